@@ -35,9 +35,11 @@ public static class FailoverPolicy
     /// <param name="complete">The copy that a forced failover would promote. Used in the refusal message.</param>
     /// <param name="command">The failover command that a refusal suggests.</param>
     public static FailoverDecision Automatic(
-        ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica? survivor, ObservedReplica? complete = null, string command = "")
+        ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary, ObservedReplica? survivor,
+        ObservedReplica? complete = null, string command = "")
     {
-        FailoverDecision may = Eligible(record, survivor, DefaultPoint(spec, survivor), complete, command);
+        RecoveryPoint point = KeepsAllWrites(spec, primary) ? RecoveryPoint.LatestWrite : DefaultPoint(spec, survivor);
+        FailoverDecision may = Eligible(record, survivor, point, complete, command);
         if (may is { Verdict: FailoverVerdict.Allowed, RecoveryPoint: RecoveryPoint.LastCheckpoint } && HasOldCheckpoint(spec, survivor!))
         {
             return Refuse(
@@ -105,15 +107,6 @@ public static class FailoverPolicy
         return may with { IsForced = true, LosesWrites = !isInSync, Successor = successor, Reason = $"forced: {reason}" };
     }
 
-    /// <summary>
-    /// The spec for an automatic failover from this primary. If that was stopped in order or may only be slow, no write is discarded.
-    /// That is not possible if the user may keep a VM's state for each checkpoint.
-    /// </summary>
-    internal static ReplicatedVolumeSpec SpecFor(ReplicatedVolumeSpec spec, ObservedReplica primary) =>
-        (primary.Serves || primary.IsDiskHung || primary.StoppedGracefully) && ReplicaSettings.Of(spec).AllowsExtraCheckpoint
-            ? spec with { Failover = spec.Failover with { RecoveryPoint = RecoveryPoint.LatestWrite } }
-            : spec;
-
     /// <summary>Returns a reason if the secondary may lack writes, and the primary serves or soon will without anyone's help.</summary>
     internal static string? WorseCopyRefusal(ObservedReplica primary, ObservedReplica? survivor) =>
         survivor?.RiskOfLoss > primary.RiskOfLoss && primary is { Answers: true, Role: Role.Primary, PoolFailingFor: null }
@@ -149,6 +142,13 @@ public static class FailoverPolicy
         !survivor.IsFollowed && spec.EffectiveCheckpointInterval is { Ticks: > 0 } interval
         && survivor.UncheckpointedFor > (2 * interval) + CheckpointMargin
             + (FailureDetector.TimeoutFactorWhileConnected * spec.Failover.HeartbeatTimeout.Value);
+
+    /// <summary>
+    /// An automatic failover discards writes only if the primary has died without notice, or if the user may keep a VM's state for each
+    /// checkpoint. In all other cases its guest may still run.
+    /// </summary>
+    private static bool KeepsAllWrites(ReplicatedVolumeSpec spec, ObservedReplica primary) =>
+        (primary.Answers || primary.StoppedGracefully) && ReplicaSettings.Of(spec).AllowsExtraCheckpoint;
 
     /// <summary>A former primary whose successor never served resumes at its latest write, because it has no checkpoint.</summary>
     private static RecoveryPoint DefaultPoint(ReplicatedVolumeSpec spec, ObservedReplica? survivor) =>

@@ -79,7 +79,7 @@ public static class FailureDetector
             ? new(PrimaryHealth.Faulted, default, $"the record was edited: {primary.Node} is a secondary of term {record.Term}")
         : primary is { Answers: true, Term: > 0 } && primary.Term < record.Term && secondary?.IsPrimaryOf(record.Term) == true
             ? new(PrimaryHealth.Faulted, default, $"the copy of term {record.Term} is on {secondary.Node}. Were the disks swapped?")
-        : secondary is not { RiskOfLoss: 0 } || !CanTakeOver(input, record, secondary) ? null
+        : secondary is not { RiskOfLoss: 0 } || !CanTakeOver(input, record, primary, secondary) ? null
         : input.Stalls.PrimaryHeld >= HeldTimeout && primary.State != ReplicaState.Faulted
             ? new(PrimaryHealth.Faulted, default, $"{primary.Node} holds all I/O. It may have no access to the record")
         : (input.IsRecordConfirmed || secondary.Connected) && IsCutOff(input) && WaitingNode(input, record) is { } waiting
@@ -87,8 +87,9 @@ public static class FailureDetector
         : null;
 
     /// <summary>Ignores the checkpoint's age. The volume then counts as PrimaryLost, whose status names the user's choices.</summary>
-    private static bool CanTakeOver(VolumeInput input, VolumeRecord record, ObservedReplica secondary) =>
-        FailoverPolicy.Automatic(input.Spec, record, secondary with { UncheckpointedFor = default }).Verdict == FailoverVerdict.Allowed;
+    private static bool CanTakeOver(VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica secondary) =>
+        FailoverPolicy.Automatic(input.Spec, record, primary, secondary with { UncheckpointedFor = default }).Verdict
+            == FailoverVerdict.Allowed;
 
     /// <summary>An unreachable primary may still serve its local guests, so the failover must not discard their writes.</summary>
     private static bool IsCutOff(VolumeInput input) =>

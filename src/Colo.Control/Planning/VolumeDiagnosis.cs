@@ -94,7 +94,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
             PrimaryHealth.Incomplete => VolumeState.TakingOver,
             _ when !primary.Serves && FailoverPolicy.WorseCopyRefusal(primary, secondary) is not null => VolumeState.PrimaryLost,
             _ when FailoverPolicy.WorseCopyDelay(record, primary, secondary) is not null => VolumeState.PrimaryLost,
-            _ => FailoverPolicy.Automatic(FailoverPolicy.SpecFor(spec, primary), record, secondary).Verdict == FailoverVerdict.Allowed
+            _ => FailoverPolicy.Automatic(spec, record, primary, secondary).Verdict == FailoverVerdict.Allowed
                 ? VolumeState.TakingOver
                 : VolumeState.PrimaryLost,
         };

@@ -313,8 +313,8 @@ public static class VolumePlanner
         FailoverDecision? manual = diagnosis.Failover;
         bool byRequest = manual is { Verdict: FailoverVerdict.Allowed };
         ObservedReplica successor = (byRequest ? manual!.Successor : null) ?? secondary!;
-        ReplicatedVolumeSpec spec = FailoverPolicy.SpecFor(input.Spec, diagnosis.Primary);
-        RecoveryPoint point = byRequest ? manual!.RecoveryPoint : FailoverPolicy.Automatic(spec, record, secondary).RecoveryPoint;
+        RecoveryPoint point = (byRequest ? manual! : FailoverPolicy.Automatic(input.Spec, record, diagnosis.Primary, secondary))
+            .RecoveryPoint;
         string reason = byRequest ? $"failover requested: {manual!.Reason}" : $"{diagnosis.Verdict.Reason}. {successor.Node} is in sync";
         string advice = !byRequest && successor is { State: ReplicaState.Syncing, HoldsOlder: true }
             ? $". If it refuses because a resync has begun, `{input.ForcedFailoverCommand}` promotes its "
@@ -366,7 +366,7 @@ public static class VolumePlanner
 
         return FailoverPolicy.WorseCopyRefusal(primary, diagnosis.Secondary)
             ?? FailoverPolicy.WorseCopyDelay(record, primary, diagnosis.Secondary)
-            ?? FailoverPolicy.Automatic(input.Spec, record, diagnosis.Secondary, copy, input.FailoverCommand).Reason;
+            ?? FailoverPolicy.Automatic(input.Spec, record, diagnosis.Primary, diagnosis.Secondary, copy, input.FailoverCommand).Reason;
     }
 
     /// <summary>

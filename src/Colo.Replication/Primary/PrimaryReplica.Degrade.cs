@@ -18,7 +18,7 @@ public sealed partial class PrimaryReplica
     /// <summary>A disk call that takes longer may be hung.</summary>
     private static readonly TimeSpan SlowDiskCall = TimeSpan.FromSeconds(1);
 
-    internal const string DiskHung = "its disk does not answer";
+    private const string DiskHung = "its disk does not answer";
 
     private ITimer? peerTimeoutTimer;
     private long shutdownPeerTimeoutTicks;

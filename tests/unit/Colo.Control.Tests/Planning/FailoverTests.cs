@@ -12,8 +12,9 @@ public sealed class FailoverTests
         ReplicatedVolumeSpec spec = Given.Spec() with { Failover = new FailoverSpec { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
         ObservedReplica restarted = Given.Secondary(stage: ReplicaState.Syncing) with { HoldsOlder = true };
 
-        FailoverPolicy.Automatic(spec, Given.Record(), restarted).Verdict.ShouldBe(FailoverVerdict.Refused);
-        FailoverPolicy.Automatic(Given.Spec(), Given.Record(), restarted).Verdict.ShouldBe(FailoverVerdict.Allowed);
+        FailoverPolicy.Automatic(spec, Given.Record(), Given.Silent("node-a", 60), restarted).Verdict.ShouldBe(FailoverVerdict.Refused);
+        FailoverPolicy.Automatic(Given.Spec(), Given.Record(), Given.Silent("node-a", 60), restarted)
+            .Verdict.ShouldBe(FailoverVerdict.Allowed);
     }
 
     [Theory]
@@ -21,7 +22,8 @@ public sealed class FailoverTests
     [InlineData(VolumeMode.HighAvailability, 0, RecoveryPoint.LastCheckpoint)]
     [InlineData(VolumeMode.MicroCheckpoint, 30, RecoveryPoint.LastCheckpoint)]
     [InlineData(VolumeMode.Colo, 30, RecoveryPoint.LastCheckpoint)]
-    public void A_slow_or_stopped_primary_loses_writes_only_to_match_a_VM(VolumeMode mode, int seconds, RecoveryPoint expected)
+    public void A_primary_that_answers_or_was_stopped_loses_writes_only_to_match_a_VM(
+        VolumeMode mode, int seconds, RecoveryPoint expected)
     {
         ReplicatedVolumeSpec spec = Given.Spec() with
         {
@@ -32,7 +34,8 @@ public sealed class FailoverTests
         VolumeAction Last(ObservedReplica primary) => Given.Plan(Given.Record(), primary, Given.Secondary(), spec).Actions[^1];
         VolumeAction promote = new VolumeAction.Promote("node-b", 8, expected);
 
-        Last(Given.Primary(stage: ReplicaState.Faulted) with { IsDiskHung = true }).ShouldBe(promote);
+        Last(Given.Primary(stage: ReplicaState.Faulted)).ShouldBe(promote);
+        Last(Given.Primary(stage: ReplicaState.WaitingArbiter) with { PoolFailingFor = Given.Heartbeat }).ShouldBe(promote);
         Last(Given.Primary() with { PoolFailingFor = Given.Heartbeat }).ShouldBe(promote);
         Last(Given.Silent("node-a", 60) with { StoppedGracefully = true }).ShouldBe(promote);
         Last(Given.Silent("node-a", 60)).ShouldBe(new VolumeAction.Promote("node-b", 8, RecoveryPoint.LastCheckpoint));
