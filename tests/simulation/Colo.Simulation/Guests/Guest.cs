@@ -18,6 +18,8 @@ internal sealed class Guest
 
     private const int Workers = 3;
     private const int MaxSectors = 64;
+
+    private static readonly TimeSpan BurstPause = TimeSpan.FromMilliseconds(40);
     private const int BurstWrites = 24;
     private const int BurstBlocks = 8;
 
@@ -136,7 +138,7 @@ internal sealed class Guest
     {
         while (device.State == NbdClientState.Connected)
         {
-            await process.Time.DelayAsync(dice.Between(TimeSpan.FromMilliseconds(1), world.Profile.GuestPause));
+            await process.Time.DelayAsync(dice.Between(TimeSpan.FromMilliseconds(1), IsBursting ? BurstPause : world.Profile.GuestPause));
             if (IsPaused)
             {
                 continue;
@@ -196,7 +198,7 @@ internal sealed class Guest
 
         world.Trace.Log($"{process.Name} writes {value} at {first}+{count}");
         long offset = (long)first * Medium.SectorBytes;
-        RequestFlags flags = !zeroes && dice.Chance(0.05) ? RequestFlags.ForceUnitAccess : RequestFlags.None;
+        RequestFlags flags = !zeroes && !IsBursting && dice.Chance(0.05) ? RequestFlags.ForceUnitAccess : RequestFlags.None;
         BlockStatus status = zeroes
             ? await device.WriteZeroesAsync(new(offset, content.Length), dice.Chance(0.5) ? RequestFlags.MayUnmap : RequestFlags.None)
             : await device.WriteAsync(offset, content, flags);
