@@ -10,7 +10,8 @@ namespace Colo.Agent.Pools;
 
 public sealed record PoolHealth(
     string Name, string Directory, bool IsHealthy, string Message, TimeSpan Latency, long FreeBytes, long TotalBytes,
-    long MaxFileBytes = 0);
+    long MaxFileBytes = 0,
+    bool HasTimedOut = false);
 
 /// <summary>
 /// Periodically writes and syncs a few bytes in each pool, with a timeout, so that hung storage does not look healthy. A pool has at most
@@ -71,7 +72,9 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
 
         TimeSpan limit = options.Limits.ProbeTimeout;
         await Task.WhenAny(probe, Task.Delay(limit));
-        Report(probe.IsCompleted ? await probe : new(name, directory, false, $"no answer to a small write within {limit}", limit, 0, 0));
+        Report(probe.IsCompleted
+            ? await probe
+            : new(name, directory, false, $"no answer to a small write within {limit}", limit, 0, 0, HasTimedOut: true));
     }
 
     private void Report(PoolHealth now)

@@ -49,6 +49,7 @@ public sealed class NodeReport(
             Name = p.Name,
             Directory = p.Directory,
             Healthy = p.IsHealthy,
+            TimedOut = p.HasTimedOut,
             Message = p.Message,
             ProbeLatency = p.Latency.ToDuration(),
             FreeBytes = p.FreeBytes,

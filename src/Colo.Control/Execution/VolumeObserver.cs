@@ -196,7 +196,8 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         }
 
         poolFailingSince.TryAdd(agent.Node, time.GetTimestamp());
-        return view with { PoolFailingFor = time.GetElapsedTime(poolFailingSince[agent.Node]), PoolFault = failing.Message };
+        TimeSpan failingFor = time.GetElapsedTime(poolFailingSince[agent.Node]);
+        return view with { PoolFailingFor = failingFor, PoolFault = failing.Message, IsPoolSlow = failing.TimedOut };
     }
 
     /// <summary>As in placement, room is the smaller of the free and the unreserved space.</summary>

@@ -107,11 +107,15 @@ public static class FailoverPolicy
         return may with { IsForced = true, LosesWrites = !isInSync, Successor = successor, Reason = $"forced: {reason}" };
     }
 
-    /// <summary>Returns a reason if the secondary may lack writes, and the primary serves or soon will without anyone's help.</summary>
+    /// <summary>
+    /// Returns a reason if the secondary may lack writes, and the primary serves or may do so without anyone's help. No timeout can tell
+    /// a slow disk from a hung one, so only an error of that disk or a user ends this.
+    /// </summary>
     internal static string? WorseCopyRefusal(ObservedReplica primary, ObservedReplica? survivor) =>
-        survivor?.RiskOfLoss > primary.RiskOfLoss && primary is { Answers: true, Role: Role.Primary, PoolFailingFor: null }
+        survivor?.RiskOfLoss > primary.RiskOfLoss && primary is { Answers: true, Role: Role.Primary }
+        && (primary.PoolFailingFor is null || primary.IsPoolSlow)
         && (primary.Serves || primary.State == ReplicaState.WaitingArbiter || primary.HasInterruptedFlush || primary.HasRebooted
-            || primary.IsClosing)
+            || primary.IsClosing || primary.IsDiskHung)
             ? $"{survivor.Node} lost power or did not complete a flush, and may lack writes that {primary.Node} has"
             : null;
 

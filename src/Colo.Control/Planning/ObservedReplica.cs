@@ -95,6 +95,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: it is faulted only because it has not attached its secondary since an orderly reboot.</summary>
     public bool HasRebooted { get; init; }
 
+    /// <summary>Primary: it is faulted only because its disk has not answered in time.</summary>
+    public bool IsDiskHung { get; init; }
+
     /// <summary>The higher this is, the more likely the copy lacks unflushed writes.</summary>
     public int RiskOfLoss => MayMissWrites ? 2 : HasInterruptedFlush ? 1 : 0;
 
@@ -184,6 +187,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public string? PoolFault { get; init; }
 
+    /// <summary>The pool's probe fails by its timeout, not with an error.</summary>
+    public bool IsPoolSlow { get; init; }
+
     public bool IsPrimaryOf(long term) => Answers && Role == Role.Primary && Term == term;
 
     public bool IsSecondaryOf(long term) => Answers && Role == Role.Secondary && Term == term;
@@ -222,6 +228,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         MayMissWrites = status.MayMissWrites,
         HasInterruptedFlush = status.InterruptedFlush,
         HasRebooted = status.Rebooted,
+        IsDiskHung = status.DiskHung,
         Fill = status.FillState,
         FillReport = status.Fill,
         CannotRepair = status.CannotRepair,

@@ -364,8 +364,14 @@ public static class VolumePlanner
                 + $"`{input.ForcedFailoverCommand}` promotes it, and discards the copy on {primary.Node}";
         }
 
-        return FailoverPolicy.WorseCopyRefusal(primary, diagnosis.Secondary)
-            ?? FailoverPolicy.WorseCopyDelay(record, primary, diagnosis.Secondary)
+        if (FailoverPolicy.WorseCopyRefusal(primary, diagnosis.Secondary) is { } worse)
+        {
+            return primary.IsDiskHung || primary.IsPoolSlow
+                ? $"{worse}. If the disk of {primary.Node} does not recover, `{input.ForcedFailoverCommand}` gives up those writes"
+                : worse;
+        }
+
+        return FailoverPolicy.WorseCopyDelay(record, primary, diagnosis.Secondary)
             ?? FailoverPolicy.Automatic(input.Spec, record, diagnosis.Primary, diagnosis.Secondary, copy, input.FailoverCommand).Reason;
     }
 

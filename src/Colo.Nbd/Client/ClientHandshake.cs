@@ -314,13 +314,14 @@ internal sealed class HandshakeDeadline : IDisposable
 {
     private readonly NbdClientOptions options;
     private readonly CancellationToken cancellationToken;
+    private readonly ClientTransport transport;
     private readonly CancellationTokenRegistration registration;
     private readonly ITimer timer;
     private volatile bool expired;
 
     public HandshakeDeadline(ClientTransport transport, NbdClientOptions options, CancellationToken cancellationToken)
     {
-        (this.options, this.cancellationToken) = (options, cancellationToken);
+        (this.transport, this.options, this.cancellationToken) = (transport, options, cancellationToken);
         registration = cancellationToken.UnsafeRegister(static state => ((ClientTransport)state!).Abort(), transport);
         timer = options.TimeProvider.CreateTimer(
             _ =>
@@ -358,7 +359,7 @@ internal sealed class HandshakeDeadline : IDisposable
         }
         catch (Exception e) when (e is IOException or SocketException or ObjectDisposedException)
         {
-            throw new NbdClientException(NbdClientErrorKind.Unreachable, $"{options.Endpoint}: {e.Message}", e);
+            throw Unanswered(NbdClientErrorKind.Unreachable, e.Message, e);
         }
     }
 
@@ -368,6 +369,9 @@ internal sealed class HandshakeDeadline : IDisposable
         registration.Dispose();
     }
 
-    private NbdClientException Expired(Exception? inner) => new(
-        NbdClientErrorKind.Timeout, $"{options.Endpoint}: the handshake timed out after {options.HandshakeTimeout}", inner);
+    private NbdClientException Expired(Exception? inner) =>
+        Unanswered(NbdClientErrorKind.Timeout, $"the handshake timed out after {options.HandshakeTimeout}", inner);
+
+    private NbdClientException Unanswered(NbdClientErrorKind kind, string reason, Exception? inner) =>
+        new(kind, $"{options.Endpoint}: {reason}", inner) { IsHandshakeUnanswered = transport.WasConnected };
 }

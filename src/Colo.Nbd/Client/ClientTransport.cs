@@ -32,39 +32,12 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
 
     public bool IsTls => tls is not null;
 
+    public bool WasConnected { get; private set; }
+
     public void Connect(NbdEndpoint endpoint)
     {
-        if (options.Dial is { } dial)
-        {
-            dialled = dial(endpoint);
-            if (aborted)
-            {
-                dialled.Dispose();
-                throw new IOException($"connecting to {endpoint} was aborted");
-            }
-
-            return;
-        }
-
-        if (endpoint.UnixPath is not null)
-        {
-            ConnectTo(new UnixDomainSocketEndPoint(endpoint.UnixPath), AddressFamily.Unix, ProtocolType.Unspecified);
-            return;
-        }
-
-        IPAddress[] addresses = Dns.GetHostAddresses(endpoint.Host!);
-        for (int i = 0; i < addresses.Length; i++)
-        {
-            try
-            {
-                ConnectTo(new IPEndPoint(addresses[i], endpoint.Port), addresses[i].AddressFamily, ProtocolType.Tcp);
-                return;
-            }
-            catch (SocketException) when (i < addresses.Length - 1)
-            {
-                socket?.Dispose();
-            }
-        }
+        Open(endpoint);
+        WasConnected = true;
     }
 
     public void StartTls(NbdTlsClientOptions tlsOptions, string defaultServerName)
@@ -188,6 +161,41 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
         Abort();
         tls?.Dispose();
         socket?.Dispose();
+    }
+
+    private void Open(NbdEndpoint endpoint)
+    {
+        if (options.Dial is { } dial)
+        {
+            dialled = dial(endpoint);
+            if (aborted)
+            {
+                dialled.Dispose();
+                throw new IOException($"connecting to {endpoint} was aborted");
+            }
+
+            return;
+        }
+
+        if (endpoint.UnixPath is not null)
+        {
+            ConnectTo(new UnixDomainSocketEndPoint(endpoint.UnixPath), AddressFamily.Unix, ProtocolType.Unspecified);
+            return;
+        }
+
+        IPAddress[] addresses = Dns.GetHostAddresses(endpoint.Host!);
+        for (int i = 0; i < addresses.Length; i++)
+        {
+            try
+            {
+                ConnectTo(new IPEndPoint(addresses[i], endpoint.Port), addresses[i].AddressFamily, ProtocolType.Tcp);
+                return;
+            }
+            catch (SocketException) when (i < addresses.Length - 1)
+            {
+                socket?.Dispose();
+            }
+        }
     }
 
     private void ConnectTo(EndPoint address, AddressFamily family, ProtocolType protocol)

@@ -37,4 +37,7 @@ public sealed class NbdClientException : Exception
     public NbdClientErrorKind Kind { get; }
 
     public NbdOptionReply? Refusal { get; }
+
+    /// <summary>The server accepted the connection, but neither completed nor rejected the handshake.</summary>
+    public bool IsHandshakeUnanswered { get; init; }
 }

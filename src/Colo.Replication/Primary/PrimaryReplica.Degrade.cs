@@ -18,7 +18,7 @@ public sealed partial class PrimaryReplica
     /// <summary>A disk call that takes longer may be hung.</summary>
     private static readonly TimeSpan SlowDiskCall = TimeSpan.FromSeconds(1);
 
-    private const string DiskHung = "its disk does not answer";
+    internal const string DiskHung = "its disk does not answer";
 
     private ITimer? peerTimeoutTimer;
     private long shutdownPeerTimeoutTicks;
@@ -225,6 +225,11 @@ public sealed partial class PrimaryReplica
             {
                 waited += step;
             }
+            catch (TimeoutException)
+            {
+                IsSecondarySlow = true;
+                throw;
+            }
         }
     }
 
@@ -242,6 +247,7 @@ public sealed partial class PrimaryReplica
             new[] { quorum.OldestForward(), CheckpointUnansweredFor(), Volatile.Read(ref resync)?.UnansweredFor() ?? TimeSpan.Zero }.Max();
         if (IsPeerOverdue(oldest))
         {
+            IsSecondarySlow = true;
             ForwardFailed($"the secondary has not answered a request for {oldest.TotalSeconds:F1} s", BlockStatus.IoError);
         }
     }

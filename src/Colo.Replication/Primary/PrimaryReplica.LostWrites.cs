@@ -10,6 +10,9 @@ namespace Colo.Replication;
 /// </summary>
 public sealed partial class PrimaryReplica
 {
+    /// <summary>Makes 10 minutes of the default takeover timeout. A disk that needs longer for a flush counts as failed.</summary>
+    private const int SlowSecondaryFactor = 20;
+
     private static readonly TimeSpan TakeoverPollInterval = TimeSpan.FromSeconds(1);
 
     private readonly TaskCompletionSource reopenRequested = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -26,6 +29,17 @@ public sealed partial class PrimaryReplica
 
     /// <summary>Completes if the owner must reopen the replica. Only then can it reconnect and copy lost writes back.</summary>
     internal Task ReopenRequested => reopenRequested.Task;
+
+    /// <summary>The secondary was late on an open connection, and has not been unreachable since.</summary>
+    internal bool IsSecondarySlow { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+
+    /// <summary>
+    /// A slow secondary still has the writes that this disk has lost, so it gets more time. A wait that ends in a reopen stays short.
+    /// </summary>
+    private TimeSpan TakeoverTimeout =>
+        IsSecondarySlow && HasLostCache && IsRecordedInSync && (serve.State == ServeState.Waiting || !mayReopen)
+            ? options.TakeoverTimeout * SlowSecondaryFactor
+            : options.TakeoverTimeout;
 
     private bool HasFailedFlush => options.Disk is { FlushFailure: not BlockStatus.Ok };
 
@@ -168,7 +182,7 @@ public sealed partial class PrimaryReplica
         // A secondary that is not recorded as InSync cannot take over. The control plane must start it, so that it can be attached.
         awaitsTakeover = IsRecordedInSync;
         long began = time.GetTimestamp();
-        while (serve.State == from && !serve.IsOver && time.GetElapsedTime(began) < options.TakeoverTimeout)
+        while (serve.State == from && !serve.IsOver && time.GetElapsedTime(began) < TakeoverTimeout)
         {
             await PollRecordAsync();
             await Task.Delay(TakeoverPollInterval, time, tasks.Closing);

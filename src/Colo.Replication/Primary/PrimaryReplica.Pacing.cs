@@ -19,7 +19,7 @@ public sealed partial class PrimaryReplica
                 return BlockStatus.Shutdown;
             }
         }
-        while (!pacer.TryAdmit(source.Length, out flush));
+        while (!pacer.TryAdmit(offsetBytes, source.Length, out flush));
 
         NoteGuestWrite();
         return await WriteSlowAsync(guest, RequestKind.Write, new(offsetBytes, source.Length), source, flags);

@@ -43,7 +43,7 @@ public sealed partial class PrimaryReplica
             return new(refused);
         }
 
-        if (!pacer.TryAdmit(source.Length, out Task? flush))
+        if (!pacer.TryAdmit(offsetBytes, source.Length, out Task? flush))
         {
             return WriteAfterFlushAsync(flush, guest, offsetBytes, source, flags);
         }

@@ -13,16 +13,16 @@ internal sealed class WritePacer(long minBytes, TimeSpan targetTime, Func<Task> 
 
     private readonly Lock gate = new();
     private readonly FlushWindow window = new(minBytes, minBytes * MaxGrowth, targetTime);
-    private WriteTotal admitted;
+    private readonly DirtyEstimate admitted = new();
     private long windowBegan = time.GetTimestamp();
     private Task running = Task.CompletedTask;
 
     /// <summary>Counts a write that may start. After false, wait for <paramref name="flush"/> and try again.</summary>
-    public bool TryAdmit(int lengthBytes, [NotNullWhen(false)] out Task? flush)
+    public bool TryAdmit(long offsetBytes, int lengthBytes, [NotNullWhen(false)] out Task? flush)
     {
         lock (gate)
         {
-            if (window.IsFilledBy(admitted))
+            if (window.IsFilledBy(admitted.Total))
             {
                 if (!running.IsCompleted)
                 {
@@ -30,11 +30,12 @@ internal sealed class WritePacer(long minBytes, TimeSpan targetTime, Func<Task> 
                     return false;
                 }
 
-                StartFlush(admitted, time.GetElapsedTime(windowBegan));
-                (admitted, windowBegan) = (default, time.GetTimestamp());
+                StartFlush(admitted.Total, time.GetElapsedTime(windowBegan));
+                admitted.Clear();
+                windowBegan = time.GetTimestamp();
             }
 
-            admitted = admitted.Add(lengthBytes);
+            admitted.Add(offsetBytes, lengthBytes);
             flush = null;
             return true;
         }

@@ -58,6 +58,7 @@ public sealed partial class Replica
             (status.State, status.Fault) = (ReplicaState.Faulted, failoverReason);
             status.InterruptedFlush = failoverReason == PrimaryReplica.InterruptedFlush;
             status.Rebooted = failoverReason == PrimaryReplica.Unconfirmed;
+            status.DiskHung = failoverReason == PrimaryReplica.DiskHung;
         }
 
         if (status.State is ReplicaState.Fenced or ReplicaState.WaitingArbiter)

@@ -23,6 +23,7 @@ public class HungDiskTests
             await Eventually.TrueAsync(
                 async () => (await pair.A.StatusAsync(uid)).Fault.Contains("does not answer", StringComparison.Ordinal),
                 "the status reports that the disk hangs");
+            (await pair.A.StatusAsync(uid)).DiskHung.ShouldBeTrue();
             Task detached = pair.A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) }).ResponseAsync;
             await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Suspended, "a has no secondary any more");
             pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);

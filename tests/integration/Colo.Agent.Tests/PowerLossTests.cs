@@ -82,6 +82,23 @@ public sealed class PowerLossTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task A_primary_that_lost_power_waits_beyond_the_takeover_timeout_for_a_slow_secondary_until_that_dies()
+    {
+        string uid = await LosePowerAfterAnUnflushedWriteAsync("--peer-timeout", "10s", "--takeover-timeout", "8s");
+        await pair!.B.SignalAsync("STOP");
+        await pair.A.StartAsync();
+
+        // Each handshake takes 10 seconds.
+        await Eventually.TrueAsync(
+            () => pair.A.Log.AsSpan().Count("the handshake timed out") >= 3 || pair.Record(uid).SecondaryState != SecondaryState.InSync,
+            "the takeover timeout has passed");
+        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
+
+        await pair.B.KillAsync();
+        await Eventually.TrueAsync(() => pair.Record(uid).SecondaryState == SecondaryState.Stale, "a serves alone");
+    }
+
+    [Fact]
     public async Task A_primary_that_still_lacks_lost_writes_is_not_promoted_again_after_a_switchover()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync();
@@ -145,10 +162,10 @@ public sealed class PowerLossTests : IAsyncDisposable
     }
 
     /// <summary>Afterwards the disk holds 0x11, although a write of 0x22 was acknowledged.</summary>
-    private async Task<string> LosePowerAfterAnUnflushedWriteAsync()
+    private async Task<string> LosePowerAfterAnUnflushedWriteAsync(params string[] arguments)
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
-        pair = await StartAsync();
+        pair = await StartAsync(arguments);
         pair.A.Launcher = [
             "unshare", "--mount", "bash", "-euc",
             "mount --bind $0/boot_id /proc/sys/kernel/random/boot_id; mount --bind $0/stat /proc/stat; exec \"$@\"",

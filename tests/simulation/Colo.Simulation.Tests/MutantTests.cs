@@ -48,6 +48,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["unknown-taken-for-known"] = 94,
         ["verify-repairs-nothing"] = 123,
         ["verify-skips-local-flush"] = 73,
+        ["writes-not-paced"] = 115,
     };
 
     private static readonly Lazy<Task<ToolResult>> Search = new(() => Simulator.RunAsync(

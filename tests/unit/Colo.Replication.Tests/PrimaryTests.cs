@@ -355,7 +355,7 @@ public sealed class PrimaryTests
     {
         MemoryArbiter arbiter = new(new VolumeRecord(Uid.Value, One.Value, PrimaryNode, SecondaryNode, SecondaryState.Stale, 1));
         await using PrimaryReplica primary = await PrimaryReplica.OpenAsync(
-            new PrimaryReplicaOptions { Uid = Uid, Node = PrimaryNode, Term = One, WriteWindowBytes = 1L << 40 },
+            new PrimaryReplicaOptions { Uid = Uid, Node = PrimaryNode, Term = One },
             local,
             arbiter,
             new MemoryTermStore(),

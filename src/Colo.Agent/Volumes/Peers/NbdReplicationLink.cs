@@ -74,6 +74,7 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
             throw new SecondaryConnectionException(
                 e.Kind switch
                 {
+                    _ when e.IsHandshakeUnanswered => SecondaryConnectionError.Stalled,
                     NbdClientErrorKind.Unreachable or NbdClientErrorKind.Timeout => SecondaryConnectionError.Unreachable,
                     NbdClientErrorKind.Tls => SecondaryConnectionError.Tls,
                     _ => SecondaryConnectionError.Rejected,

@@ -5,6 +5,9 @@ public enum SecondaryConnectionError
     /// <summary>No answer. A later attempt may succeed.</summary>
     Unreachable,
 
+    /// <summary>The agent accepted the connection and then did not answer. It may be waiting for its disk.</summary>
+    Stalled,
+
     Tls,
 
     Rejected,

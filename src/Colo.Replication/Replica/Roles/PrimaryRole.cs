@@ -152,7 +152,7 @@ public sealed class PrimaryRole
                 environment.TlsFailed(peer, e.Message);
             }
 
-            VolumeFaultKind kind = e.Error == SecondaryConnectionError.Unreachable
+            VolumeFaultKind kind = e.Error is SecondaryConnectionError.Unreachable or SecondaryConnectionError.Stalled
                 ? VolumeFaultKind.Unavailable
                 : VolumeFaultKind.Precondition;
             throw new VolumeFaultException(kind, $"secondary {peer.Node} at {peer.ReplicationAddress}: {e.Message}", e);
@@ -326,7 +326,15 @@ public sealed class PrimaryRole
 
             // A connected secondary reports no content, which the control plane needs to rebuild a lost record.
             await MapFaultsAsync(() => replica.Confirmed.WaitAsync(token));
-            await AttachAsync(await environment.ConnectAsync(peer, uid, term.Value, token), requested, isRejoin, token);
+            ISecondaryConnection connected = await environment.ConnectAsync(peer, uid, term.Value, token);
+            using ITimer overdue = environment.Time.CreateTimer(
+                _ => replica.IsSecondarySlow = true, null, environment.Limits.PeerTimeout, Timeout.InfiniteTimeSpan);
+            await AttachAsync(connected, requested, isRejoin, token);
+        }
+        catch (SecondaryConnectionException e) when (e.Error is SecondaryConnectionError.Stalled or SecondaryConnectionError.Unreachable)
+        {
+            replica.IsSecondarySlow = e.Error == SecondaryConnectionError.Stalled;
+            throw;
         }
         finally
         {

@@ -91,6 +91,7 @@ internal sealed class SimAgent
         {
             Name = Pool,
             Healthy = !parts.Machine.Disk.Hangs || parts.Machine.Disk.ProbeResponds,
+            TimedOut = parts.Machine.Disk is { Hangs: true, ProbeResponds: false },
             Message = parts.Machine.Disk.Hangs ? "the probe hangs" : "",
             FreeBytes = 1L << 40,
             TotalBytes = 1L << 40,

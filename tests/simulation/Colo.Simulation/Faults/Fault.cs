@@ -236,6 +236,9 @@ internal enum FaultKind
     /// <summary>The guest writes much faster than the disks can store, and does not flush.</summary>
     WriteBurst,
 
+    /// <summary>One node loses power, and the disk of the other stalls for more than a minute.</summary>
+    SlowFlushBesidePowerLoss,
+
     /// <summary>As <see cref="FlushOfOtherVolumeFails"/>, but among other faults.</summary>
     CacheDiscarded,
 

@@ -1,3 +1,4 @@
+using Colo.Contracts;
 using Colo.Simulation.World;
 
 namespace Colo.Simulation.Faults;
@@ -44,6 +45,28 @@ internal sealed partial class Revert
                 guest.IsBursting = isBursting;
             }
         }
+    }
+
+    private async Task SlowFlushBesidePowerLossAsync()
+    {
+        (Machine slow, Machine rebooted) = dice.Chance(0.5) ? (Primary, Secondary) : (Secondary, Primary);
+        if (!await UntilAsync(() => IsInSync && rebooted.Medium!.DirtySectors().Length > 0))
+        {
+            return;
+        }
+
+        world.Coverage.Count($"fault:{fault.Kind}");
+        (slow.Disk.Hangs, slow.Disk.ProbeResponds) = (true, dice.Chance(0.5));
+        power.Off(rebooted);
+        power.On(rebooted);
+        await process.Time.DelayAsync(fault.Lasts);
+        if (Primary == rebooted && Record.SecondaryState != SecondaryState.InSync)
+        {
+            world.Violated(new("8 a complete copy that is slow stays InSync", $"{rebooted.Node} lost power, but serves alone"));
+        }
+
+        slow.Disk.EndHang();
+        await UntilAsync(() => IsInSync);
     }
 
     /// <summary>Also checks that no flush takes longer than the peer timeout.</summary>

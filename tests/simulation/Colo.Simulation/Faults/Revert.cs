@@ -85,6 +85,7 @@ internal sealed partial class Revert(SimWorld world, Fault fault)
             FaultKind.ResyncToSlowDisk => ResyncToSlowDiskAsync(),
             FaultKind.BothFlushesSlow => SlowBothFlushesAsync(),
             FaultKind.WriteBurst => WriteBurstAsync(),
+            FaultKind.SlowFlushBesidePowerLoss => SlowFlushBesidePowerLossAsync(),
             _ => RevertNodeAsync(),
         });
     }

@@ -42,6 +42,20 @@ public sealed class FailoverTests
     }
 
     [Fact]
+    public void A_copy_that_lost_power_replaces_a_failing_disk_but_not_a_slow_one()
+    {
+        ObservedReplica failing = Given.Primary() with { PoolFailingFor = TimeSpan.FromHours(1) };
+        ObservedReplica hung = Given.Primary(stage: ReplicaState.Faulted) with { IsDiskHung = true };
+        static VolumePlan Plan(ObservedReplica primary) =>
+            Given.Plan(Given.Record(), primary, Given.Secondary() with { MayMissWrites = true });
+
+        Plan(failing).State.ShouldBe(VolumeState.TakingOver);
+        Plan(failing with { IsPoolSlow = true }).State.ShouldBe(VolumeState.PrimaryLost);
+        Plan(hung).State.ShouldBe(VolumeState.PrimaryLost);
+        Plan(hung).Message.ShouldContain("--accept-data-loss");
+    }
+
+    [Fact]
     public void A_user_who_accepts_a_loss_does_not_get_newer_data_than_the_last_checkpoint_unasked()
     {
         ReplicatedVolumeSpec spec = Given.Spec() with { Failover = new FailoverSpec { RecoveryPoint = RecoveryPoint.LastCheckpoint } };

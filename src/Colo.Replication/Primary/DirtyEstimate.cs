@@ -1,0 +1,43 @@
+using System.Collections;
+
+namespace Colo.Replication;
+
+/// <summary>
+/// Estimates the work that writes leave to the next flush. The page cache absorbs a rewrite, and merges a write with its neighbor. If
+/// those counted, a slow disk would look fast. Not thread-safe.
+/// </summary>
+internal sealed class DirtyEstimate
+{
+    private const int PageBytes = 4096;
+
+    /// <summary>The hash table takes 32 KiB. It has two bits for each page of the largest window, so most new pages are counted.</summary>
+    private const int HashBits = 18;
+    private const ulong GoldenRatio = 0x9E3779B97F4A7C15;
+
+    /// <summary>The first and the last page of each write.</summary>
+    private readonly BitArray pages = new(1 << HashBits);
+
+    public WriteTotal Total { get; private set; }
+
+    public void Add(long offsetBytes, int lengthBytes)
+    {
+        (long first, long last) = (offsetBytes / PageBytes, (offsetBytes + lengthBytes - 1) / PageBytes);
+        bool overlaps = pages[Hash(first)];
+        if (overlaps && pages[Hash(last)])
+        {
+            return;
+        }
+
+        bool isMerged = overlaps || pages[Hash(first - 1)];
+        pages[Hash(first)] = pages[Hash(last)] = true;
+        Total = new(Total.Bytes + Math.Max(lengthBytes, PageBytes), Total.Writes + (isMerged ? 0 : 1));
+    }
+
+    public void Clear()
+    {
+        pages.SetAll(value: false);
+        Total = default;
+    }
+
+    private static int Hash(long page) => (int)(unchecked((ulong)page * GoldenRatio) >> (64 - HashBits));
+}
