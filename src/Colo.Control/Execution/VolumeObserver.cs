@@ -13,6 +13,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     private const long MaxWithoutRecord = 1L << 40;
 
     private readonly Dictionary<string, long> poolFailingSince = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, long> poolSlowAt = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> missingSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> implausibleSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> reportedRevisions = new(StringComparer.Ordinal);
@@ -189,6 +190,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
             : ObservedReplica.Reported(agent.Node, agent.Volume, SinceCheckpoint(agent.Volume)) with { AnswersFor = agent.AnswersFor };
         string own = view.Pool is { Length: > 0 } made ? made : pool;
         PoolStatus? probed = agent.Status?.Pools.FirstOrDefault(p => p.Name == own);
+        view = view with { IsPoolSlow = IsPoolSlow(agent.Node, probed) };
         if (probed is not { Healthy: false } failing)
         {
             poolFailingSince.Remove(agent.Node);
@@ -196,8 +198,18 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         }
 
         poolFailingSince.TryAdd(agent.Node, time.GetTimestamp());
-        TimeSpan failingFor = time.GetElapsedTime(poolFailingSince[agent.Node]);
-        return view with { PoolFailingFor = failingFor, PoolFault = failing.Message, IsPoolSlow = failing.TimedOut };
+        return view with { PoolFailingFor = time.GetElapsedTime(poolFailingSince[agent.Node]), PoolFault = failing.Message };
+    }
+
+    /// <summary>Stays true for a while after a stall, so that a replica whose calls have timed out can be reopened.</summary>
+    private bool IsPoolSlow(string node, PoolStatus? probed)
+    {
+        if (probed is { TimedOut: true })
+        {
+            poolSlowAt[node] = time.GetTimestamp();
+        }
+
+        return poolSlowAt.TryGetValue(node, out long at) && time.GetElapsedTime(at) < FailureDetector.CompleteCopyTimeout;
     }
 
     /// <summary>As in placement, room is the smaller of the free and the unreserved space.</summary>

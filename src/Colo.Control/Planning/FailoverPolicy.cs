@@ -107,15 +107,9 @@ public static class FailoverPolicy
         return may with { IsForced = true, LosesWrites = !isInSync, Successor = successor, Reason = $"forced: {reason}" };
     }
 
-    /// <summary>
-    /// Returns a reason if the secondary may lack writes, and the primary serves or may do so without anyone's help. No timeout can tell
-    /// a slow disk from a hung one, so only an error of that disk or a user ends this.
-    /// </summary>
+    /// <summary>Returns a reason if the secondary may lack writes, and the primary serves or may do so without anyone's help.</summary>
     internal static string? WorseCopyRefusal(ObservedReplica primary, ObservedReplica? survivor) =>
-        survivor?.RiskOfLoss > primary.RiskOfLoss && primary is { Answers: true, Role: Role.Primary }
-        && (primary.PoolFailingFor is null || primary.IsPoolSlow)
-        && (primary.Serves || primary.State == ReplicaState.WaitingArbiter || primary.HasInterruptedFlush || primary.HasRebooted
-            || primary.IsClosing || primary.IsDiskHung)
+        survivor?.RiskOfLoss > primary.RiskOfLoss && (primary.IsStalled || ServesSoon(primary))
             ? $"{survivor.Node} lost power or did not complete a flush, and may lack writes that {primary.Node} has"
             : null;
 
@@ -133,6 +127,11 @@ public static class FailoverPolicy
     /// <summary>A warning for the user. An unreachable degraded primary keeps serving until it reads the record.</summary>
     public static string UnreachableRisk(ObservedReplica former) =>
         former.Answers ? "" : $". {former.Node} cannot be reached. Writes that it acknowledges until it reads the record are lost";
+
+    private static bool ServesSoon(ObservedReplica primary) =>
+        primary is { Answers: true, Role: Role.Primary, PoolFailingFor: null }
+        && (primary.Serves || primary.State == ReplicaState.WaitingArbiter || primary.HasInterruptedFlush || primary.HasRebooted
+            || primary.IsClosing);
 
     /// <summary>True if the primary serves and can resync its secondary. A pause of its I/O does not count.</summary>
     private static bool IsHealthy(ObservedReplica primary) => primary is

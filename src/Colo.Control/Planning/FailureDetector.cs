@@ -67,6 +67,9 @@ public static class FailureDetector
         bool mayRollBack = former.IsSecondaryOf(record.Term) && input.Spec.EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint;
         return former is { Answers: true, PoolFailingFor: null, State: not ReplicaState.Faulted }
                 ? new(mayRollBack ? PrimaryHealth.Faulted : PrimaryHealth.Incomplete, default, reason)
+            : former.IsStalled
+                ? new(PrimaryHealth.Suspect, input.Spec.Failover.HeartbeatTimeout.Value,
+                    $"{reason}, and waits for the disk of {former.Node}. If that does not recover, stop that node")
             : !former.Answers && former.SilentFor < CompleteCopyTimeout
                 ? new(PrimaryHealth.Suspect, CompleteCopyTimeout - former.SilentFor, $"{reason}, and waits for {former.Node}")
             : null;

@@ -95,7 +95,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: it is faulted only because it has not attached its secondary since an orderly reboot.</summary>
     public bool HasRebooted { get; init; }
 
-    /// <summary>Primary: it is faulted only because its disk has not answered in time.</summary>
+    /// <summary>It is faulted only because its disk has not answered in time.</summary>
     public bool IsDiskHung { get; init; }
 
     /// <summary>The higher this is, the more likely the copy lacks unflushed writes.</summary>
@@ -187,8 +187,11 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public string? PoolFault { get; init; }
 
-    /// <summary>The pool's probe fails by its timeout, not with an error.</summary>
+    /// <summary>The pool's probe times out, or did so a moment ago.</summary>
     public bool IsPoolSlow { get; init; }
+
+    /// <summary>Its disk is late, but may still have every write. No timeout can tell a slow disk from a hung one.</summary>
+    public bool IsStalled => Answers && (IsPoolSlow || (IsDiskHung && PoolFailingFor is null));
 
     public bool IsPrimaryOf(long term) => Answers && Role == Role.Primary && Term == term;
 

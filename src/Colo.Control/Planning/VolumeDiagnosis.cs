@@ -92,7 +92,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
             PrimaryHealth.Suspect => VolumeState.PrimarySuspect,
             PrimaryHealth.Alive => null,
             PrimaryHealth.Incomplete => VolumeState.TakingOver,
-            _ when (!primary.Serves || primary.IsPoolSlow) && FailoverPolicy.WorseCopyRefusal(primary, secondary) is not null =>
+            _ when (!primary.Serves || primary.IsStalled) && FailoverPolicy.WorseCopyRefusal(primary, secondary) is not null =>
                 VolumeState.PrimaryLost,
             _ when FailoverPolicy.WorseCopyDelay(record, primary, secondary) is not null => VolumeState.PrimaryLost,
             _ => FailoverPolicy.Automatic(spec, record, primary, secondary).Verdict == FailoverVerdict.Allowed

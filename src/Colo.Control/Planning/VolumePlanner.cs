@@ -366,7 +366,7 @@ public static class VolumePlanner
 
         if (FailoverPolicy.WorseCopyRefusal(primary, diagnosis.Secondary) is { } worse)
         {
-            return primary.IsDiskHung || primary.IsPoolSlow
+            return primary.IsStalled
                 ? $"{worse}. If the disk of {primary.Node} does not recover, `{input.ForcedFailoverCommand}` gives up those writes"
                 : worse;
         }

@@ -6,6 +6,8 @@ namespace Colo.Replication;
 // A failover: the control plane calls CheckPromotion, changes the record, then calls Stop with failover, which promotes.
 public sealed partial class Replica
 {
+    private const string PromotionTimedOut = "promotion failed: the disk did not answer in time";
+
     /// <summary>The term of the last successful check in this process, or 0.</summary>
     private long checkedTerm;
 
@@ -142,7 +144,7 @@ public sealed partial class Replica
         }
         catch (Exception e) when (FaultMapping.IsExpected(e))
         {
-            SetFault($"promotion failed: {e.Message}");
+            SetFault(e.InnerException is TimeoutException ? PromotionTimedOut : $"promotion failed: {e.Message}");
             await CloseLockedAsync("promotion failed", TimeSpan.Zero);
             throw new VolumeFaultException(VolumeFaultKind.Failed, $"promotion failed: {e.Message}", e);
         }

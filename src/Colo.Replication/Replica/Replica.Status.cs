@@ -37,6 +37,7 @@ public sealed partial class Replica
         if (fault is not null)
         {
             status.State = ReplicaState.Faulted;
+            status.DiskHung = fault == PromotionTimedOut;
             status.Opening = Volatile.Read(ref openingSince) is not NotOpening and var since
                 && environment.Time.GetElapsedTime(since) < OpenTimeout;
         }

@@ -56,8 +56,13 @@ internal sealed partial class Revert
         }
 
         world.Coverage.Count($"fault:{fault.Kind}");
-        (slow.Disk.Hangs, slow.Disk.ProbeResponds) = (true, dice.Chance(0.5));
         power.Off(rebooted);
+        if (slow == Secondary && dice.Chance(0.5) && await UntilAsync(() => Primary == slow, StepPollPause))
+        {
+            world.Coverage.Count("case:the disk of a candidate stalls before its promotion");
+        }
+
+        (slow.Disk.Hangs, slow.Disk.ProbeResponds) = (true, dice.Chance(0.5));
         power.On(rebooted);
         await process.Time.DelayAsync(fault.Lasts);
         if (Primary == rebooted && Record.SecondaryState != SecondaryState.InSync)

@@ -56,6 +56,17 @@ public sealed class FailoverTests
     }
 
     [Fact]
+    public void A_promotion_waits_for_a_slow_disk_if_the_other_copy_has_lost_power()
+    {
+        ObservedReplica candidate = Given.Secondary() with { Node = "node-a", Term = Given.Record().Term - 1 };
+        ObservedReplica former = Given.Primary(stage: ReplicaState.Fenced) with { Node = "node-b", Term = candidate.Term };
+        static ObservedReplica Slow(ObservedReplica copy) => copy with { PoolFailingFor = TimeSpan.FromHours(1), IsPoolSlow = true };
+
+        Given.Plan(Given.Record(), Slow(candidate), former with { MayMissWrites = true }).State.ShouldBe(VolumeState.PrimaryLost);
+        Given.Plan(Given.Record(), candidate with { MayMissWrites = true }, Slow(former)).State.ShouldBe(VolumeState.PrimarySuspect);
+    }
+
+    [Fact]
     public void A_user_who_accepts_a_loss_does_not_get_newer_data_than_the_last_checkpoint_unasked()
     {
         ReplicatedVolumeSpec spec = Given.Spec() with { Failover = new FailoverSpec { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
