@@ -28,7 +28,7 @@ internal sealed class DirtyEstimate
             return;
         }
 
-        bool isMerged = overlaps || pages[Hash(first - 1)];
+        bool isMerged = overlaps || pages[Hash(first - 1)] || pages[Hash(last)] || pages[Hash(last + 1)];
         pages[Hash(first)] = pages[Hash(last)] = true;
         Total = new(Total.Bytes + Math.Max(lengthBytes, PageBytes), Total.Writes + (isMerged ? 0 : 1));
     }

@@ -72,6 +72,7 @@ public sealed class WritePacingTests
     [Theory]
     [InlineData(0)]
     [InlineData(4096)]
+    [InlineData(-4096)]
     public async Task Small_writes_that_the_page_cache_merges_do_not_allow_more_scattered_ones(int strideBytes)
     {
         await using Pair pair = await Pair.RunningAsync(DiskBytes);
