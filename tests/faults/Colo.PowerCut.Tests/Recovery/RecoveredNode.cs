@@ -85,8 +85,10 @@ public sealed class RecoveredNode : IAsyncDisposable
         {
             return await ReadAsync("", sizeBytes);
         }
-        catch (NbdClientException e) when (e.Message.Contains("is not the primary", StringComparison.Ordinal))
+        catch (NbdClientException e) when (e.Kind is NbdClientErrorKind.Refused or NbdClientErrorKind.Unreachable
+            && Status is { State: ReplicaState.Fenced or ReplicaState.Faulted })
         {
+            // A fenced primary first rejects guests. After the peer timeout it closes its export, and then its socket.
             return null;
         }
     }
