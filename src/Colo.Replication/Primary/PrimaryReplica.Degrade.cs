@@ -31,6 +31,9 @@ public sealed partial class PrimaryReplica
     private TimeSpan PeerTimeout =>
         IsHandingOver ? new(Math.Max(options.PeerTimeout.Ticks, shutdownPeerTimeoutTicks)) : options.PeerTimeout;
 
+    /// <summary>For work that the primary itself puts on the secondary's disk. A drop would only add a resync to that load.</summary>
+    private TimeSpan PeerDiskTimeout => PeerTimeout > DiskTimeout ? PeerTimeout : DiskTimeout;
+
     /// <summary>The agent is stopping, and the secondary can take over. If it became Stale now, no copy would be left to serve.</summary>
     private bool IsHandingOver => Volatile.Read(ref shutdownPeerTimeoutTicks) > 0 && IsRecordedInSync;
 
@@ -205,17 +208,17 @@ public sealed partial class PrimaryReplica
 
     /// <summary>
     /// The time in which this disk is slow too does not count. A burst of writes delays both disks, and the guest would wait for this one
-    /// anyway. The link's own request timeout limits the wait.
+    /// anyway. The link's own request timeout limits the wait. During a resync, every request waits behind the copy.
     /// </summary>
     private bool IsPeerOverdue(TimeSpan unanswered) =>
-        unanswered >= PeerTimeout
+        unanswered >= (IsRecordedInSync ? PeerTimeout : PeerDiskTimeout)
         && (Volatile.Read(ref diskSlowAt) is not (> 0 and var at) || time.GetElapsedTime(at) >= options.PeerTimeout);
 
     /// <exception cref="TimeoutException">The secondary is overdue.</exception>
-    private async Task<BlockStatus> WaitForPeerAsync(Task<BlockStatus> answer)
+    private async Task<BlockStatus> WaitForPeerAsync(Task<BlockStatus> answer, TimeSpan? atLeast = null)
     {
         TimeSpan waited = TimeSpan.Zero;
-        for (TimeSpan step = options.PeerTimeout; ; step = PeerCheckInterval)
+        for (TimeSpan step = atLeast ?? options.PeerTimeout; ; step = PeerCheckInterval)
         {
             try
             {

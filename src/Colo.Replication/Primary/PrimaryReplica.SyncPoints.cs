@@ -67,12 +67,10 @@ public sealed partial class PrimaryReplica
 
     private async Task<bool> TrySendSyncPointAsync(Attachment secondary)
     {
-        // The secondary needs a sync, so it may take longer than for a write.
-        TimeSpan limit = PeerTimeout > DiskTimeout ? PeerTimeout : DiskTimeout;
         BlockStatus status;
         try
         {
-            status = await secondary.Link.StoreSyncPointAsync(secondary.SyncPoint + 1).AsTask().WaitAsync(limit, time);
+            status = await secondary.Link.StoreSyncPointAsync(secondary.SyncPoint + 1).AsTask().WaitAsync(PeerDiskTimeout, time);
         }
         catch (TimeoutException)
         {

@@ -164,7 +164,7 @@ public sealed partial class PrimaryReplica
     {
         try
         {
-            return await WaitForPeerAsync(remote.FlushAsync().AsTask());
+            return await WaitForPeerAsync(remote.FlushAsync().AsTask(), atLeast: PeerDiskTimeout);
         }
         catch (TimeoutException)
         {

@@ -28,6 +28,21 @@ public sealed class WritePacingTests
     }
 
     [Fact]
+    public async Task The_flush_of_a_window_may_exceed_the_peer_timeout()
+    {
+        await using Pair pair = await Pair.RunningAsync(DiskBytes, prepare: p => p.PeerTimeout = TimeSpan.FromMilliseconds(100));
+        int flushes = pair.PrimaryDisk.Flushes;
+        Task<BlockStatus> held = await WriteUntilHeldAsync(pair, pair.SecondaryDisk, pair.Primary);
+        await Eventually.TrueAsync(() => pair.PrimaryDisk.Flushes > flushes, "both flushes have begun");
+
+        pair.Time.Advance(5 * pair.PeerTimeout);
+        flushed.SetResult();
+
+        (await held).ShouldBeOk();
+        pair.Primary.ServeState.ShouldBe(ServeState.Replicating);
+    }
+
+    [Fact]
     public async Task A_burst_waits_for_the_disk_of_a_degraded_primary()
     {
         await using Pair pair = await Pair.OpenAsync(DiskBytes);

@@ -46,6 +46,8 @@ public sealed class Pair : IAsyncDisposable
 
     public Func<Task> StoreCommittedAsync { get; set; } = () => Task.CompletedTask;
 
+    public TimeSpan PeerTimeout { get; set; } = TimeSpan.FromSeconds(10);
+
     public LoopLink Link { get; private set; } = null!;
 
     /// <summary>Creates both with zeroed disks and does not start them. The primary is degraded.</summary>
@@ -86,7 +88,7 @@ public sealed class Pair : IAsyncDisposable
     }
 
     public async Task<PrimaryReplica> OpenPrimaryAsync() => await PrimaryReplica.OpenAsync(
-        new PrimaryReplicaOptions { Uid = Uid, Node = PrimaryNode, Term = One, ResyncChunkBytes = 64 << 10 },
+        new PrimaryReplicaOptions { Uid = Uid, Node = PrimaryNode, Term = One, ResyncChunkBytes = 64 << 10, PeerTimeout = PeerTimeout },
         PrimaryDisk,
         Arbiter,
         PrimaryTerms,
