@@ -107,6 +107,7 @@ public sealed class SnapshotTests
             "the secondary reveals the revert");
         await volume.UntilAsync(_ => volume.Record.Primary == newer, "the newer copy takes over");
         await volume[newer].KillAsync();
+        await volume.UntilAsync(r => r.Seen.Replicas.Any(c => c.Node == newer && !c.Answers), "the death is noticed");
         VolumeAction demote = new VolumeAction.PrepareSecondary(reverted, volume.Record.Term, newer);
         (await volume.Executor().DoAsync(demote, (await volume.ReconcileAsync()).Seen, CancellationToken.None)).Done.ShouldBeTrue();
 
