@@ -4,15 +4,17 @@ using Microsoft.Win32.SafeHandles;
 namespace Colo.Linux;
 
 /// <summary>
-/// A file that exists while a flush takes longer than usual, and after one that failed. If written data is lost, Linux reports it once,
+/// A file that exists while a flush hangs, and after one that failed. If written data is lost, Linux reports it once,
 /// to the flush that is waiting. If that process is dead by then, the next one learns of the possible loss from this file. It must be on
 /// a tmpfs, because a disk that hangs could not store it. A second file exists during every flush, because a disk can also fail at once.
 /// </summary>
 /// <param name="path">If its directory is missing, no file is written.</param>
 public sealed class FlushNote(string path)
 {
-    /// <summary>Most disks retry for longer than this before they fail a write. Ordinary flushes are faster.</summary>
-    private static readonly TimeSpan SlowThreshold = TimeSpan.FromMilliseconds(300);
+    /// <summary>
+    /// A healthy disk under load needs seconds, and its copy must not rank with one that lost power. Linux resets a silent disk after 30.
+    /// </summary>
+    private static readonly TimeSpan SlowThreshold = TimeSpan.FromSeconds(10);
 
     private readonly Lock gate = new();
     private readonly string runningPath = path + ".running";
