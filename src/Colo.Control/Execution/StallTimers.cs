@@ -12,6 +12,9 @@ public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, 
     /// <summary>The primary's agent answers no call. It may still renew its Lease.</summary>
     public TimeSpan PrimaryUnreachable { get; init; }
 
+    /// <summary>The primary's agent answers, but its disk does not.</summary>
+    public TimeSpan PrimaryDiskSilent { get; init; }
+
     /// <summary>The only consumer is on the node of the secondary, which is reachable and in sync.</summary>
     public TimeSpan ConsumerOnSecondary { get; init; }
 
@@ -24,7 +27,7 @@ internal sealed class StallTimers(TimeProvider time)
     /// <summary>A resync that lasts this long makes progress. One that meets a full pool ends within seconds.</summary>
     private static readonly TimeSpan SteadyResync = TimeSpan.FromSeconds(30);
 
-    private (object? Subject, long Since) lost, held, attached, unfilled, unreachable, primaryUnreachable, consumerAway;
+    private (object? Subject, long Since) lost, held, attached, unfilled, unreachable, primaryUnreachable, diskSilent, consumerAway;
     private (long Token, long Since)? followAttempt;
     private Dictionary<string, long> unusedSince = [];
     private bool hasTriedToFill;
@@ -53,6 +56,7 @@ internal sealed class StallTimers(TimeProvider time)
             Measure(ref unreachable, secondary is { Answers: false }, secondary?.Node))
         {
             PrimaryUnreachable = Measure(ref primaryUnreachable, primary is { Answers: false }, primary?.Node),
+            PrimaryDiskSilent = Measure(ref diskSilent, primary is { IsDiskSilent: true }, primary?.Node),
             ConsumerOnSecondary = Measure(ref consumerAway, isOnSecondary, (record?.Term, only)),
             SinceFollowAttempt = SinceFollowAttempt(only),
         };

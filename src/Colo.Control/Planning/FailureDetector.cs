@@ -45,6 +45,20 @@ public static class FailureDetector
     /// <summary>A copy that may lack unflushed writes is promoted only after the complete copy has been unreachable this long.</summary>
     public static readonly TimeSpan CompleteCopyTimeout = TimeSpan.FromSeconds(30);
 
+    /// <summary>After this time, Linux too reports a task as hung. An overloaded disk usually answers sooner.</summary>
+    public static readonly TimeSpan SilentDiskTimeout = TimeSpan.FromMinutes(2);
+
+    /// <summary>A disk that may only be slow gets more time if the failover would discard writes, and no secondary VM continues.</summary>
+    internal static PrimaryVerdict? EvaluateSilentDisk(
+        VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, VolumeInput input) =>
+        primary.IsDiskSilent && input.Stalls.PrimaryDiskSilent < SilentDiskTimeout && secondary is { IsFollowed: false }
+        && FailoverPolicy.Automatic(input.Spec, record, primary, secondary)
+            is { Verdict: FailoverVerdict.Allowed, RecoveryPoint: RecoveryPoint.LastCheckpoint }
+            ? new(PrimaryHealth.Suspect, SilentDiskTimeout - input.Stalls.PrimaryDiskSilent,
+                $"the disk of {primary.Node} does not answer. A failover discards the writes since the last checkpoint, so it waits "
+                + $"{SilentDiskTimeout.TotalSeconds:0} s. `{input.FailoverCommand}` starts it now")
+            : null;
+
     /// <summary>
     /// Finds a recorded primary that is not promoted yet and may lack writes that the former primary has. At equal risk it stays the
     /// primary, because the check before the failover has flushed it.

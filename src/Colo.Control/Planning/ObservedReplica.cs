@@ -193,6 +193,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Its disk is late, but may still have every write. No timeout can tell a slow disk from a hung one.</summary>
     public bool IsStalled => Answers && (IsPoolSlow || (IsDiskHung && PoolFailingFor is null));
 
+    /// <summary>Unlike <see cref="IsStalled"/>, this ends as soon as the disk answers.</summary>
+    public bool IsDiskSilent => IsStalled && (IsDiskHung || PoolFailingFor is not null);
+
     public bool IsPrimaryOf(long term) => Answers && Role == Role.Primary && Term == term;
 
     public bool IsSecondaryOf(long term) => Answers && Role == Role.Secondary && Term == term;

@@ -33,6 +33,12 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
     {
         ObservedReplica primary = input.Replica(record.Primary) ?? Unknown(record.Primary);
         ObservedReplica? secondary = record.Secondary.Length == 0 ? null : input.Replica(record.Secondary) ?? Unknown(record.Secondary);
+        if (secondary is not null && input.Stalls.PrimaryDiskSilent is { Ticks: > 0 } waited)
+        {
+            // Otherwise the wait for the disk would make the checkpoint too old for the failover that ends the wait.
+            secondary = secondary with { UncheckpointedFor = secondary.UncheckpointedFor - waited };
+        }
+
         PlannedSwitchover? move = Control.PlannedSwitchover.Find(input, record);
         SwitchoverProgress? switchover = move is null ? null : Control.Switchover.Locate(move.Target, record, primary, secondary);
         ObservedReplica? complete = Control.CompleteCopy.Newest(input, record, primary, secondary);
@@ -54,6 +60,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         }
 
         PrimaryVerdict verdict = FailureDetector.EvaluatePromotion(record, primary, secondary, input)
+            ?? FailureDetector.EvaluateSilentDisk(record, primary, secondary, input)
             ?? FailureDetector.EvaluateStall(record, primary, secondary, input)
             ?? FailureDetector.Evaluate(primary, secondary, input.Spec.Failover.HeartbeatTimeout, record.MayHoldData);
         VolumeState? urgent =

@@ -364,7 +364,7 @@ public static class VolumePlanner
                 + $"`{input.ForcedFailoverCommand}` promotes it, and discards the copy on {primary.Node}";
         }
 
-        if (FailoverPolicy.WorseCopyRefusal(primary, diagnosis.Secondary) is { } worse)
+        if (record.SecondaryState == SecondaryState.InSync && FailoverPolicy.WorseCopyRefusal(primary, diagnosis.Secondary) is { } worse)
         {
             return primary.IsStalled
                 ? $"{worse}. If the disk of {primary.Node} does not recover, `{input.ForcedFailoverCommand}` gives up those writes"

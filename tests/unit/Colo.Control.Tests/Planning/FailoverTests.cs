@@ -41,6 +41,30 @@ public sealed class FailoverTests
         Last(Given.Silent("node-a", 60)).ShouldBe(new VolumeAction.Promote("node-b", 8, RecoveryPoint.LastCheckpoint));
     }
 
+    [Theory]
+    [InlineData(VolumeMode.MicroCheckpoint, 10, VolumeState.PrimarySuspect)]
+    [InlineData(VolumeMode.MicroCheckpoint, 119, VolumeState.PrimarySuspect)]
+    [InlineData(VolumeMode.MicroCheckpoint, 120, VolumeState.TakingOver)]
+    [InlineData(VolumeMode.HighAvailability, 10, VolumeState.TakingOver)]
+    public void A_silent_disk_gets_two_minutes_if_the_failover_would_discard_writes(VolumeMode mode, int seconds, VolumeState expected)
+    {
+        TimeSpan silent = TimeSpan.FromSeconds(seconds);
+        ReplicatedVolumeSpec spec = Given.Spec() with
+        {
+            Mode = mode,
+            Checkpoint = new() { Interval = Duration.FromSeconds(1) },
+            Failover = new() { RecoveryPoint = RecoveryPoint.LastCheckpoint },
+        };
+        VolumeState StateWith(ObservedReplica primary) => VolumePlanner.Plan(
+            Given.Input(Given.Record(), primary, Given.Secondary() with { UncheckpointedFor = silent }, spec) with
+            {
+                Stalls = new() { PrimaryDiskSilent = silent },
+            }).State;
+
+        StateWith(Given.Primary(stage: ReplicaState.Faulted) with { IsDiskHung = true }).ShouldBe(expected);
+        StateWith(Given.Primary() with { PoolFailingFor = silent, IsPoolSlow = true }).ShouldBe(expected);
+    }
+
     [Fact]
     public void A_copy_that_lost_power_replaces_a_failing_disk_but_not_a_slow_one()
     {
