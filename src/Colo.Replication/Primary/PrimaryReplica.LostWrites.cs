@@ -36,10 +36,8 @@ public sealed partial class PrimaryReplica
     /// <summary>
     /// A slow secondary still has the writes that this disk has lost, so it gets more time. A wait that ends in a reopen stays short.
     /// </summary>
-    private TimeSpan TakeoverTimeout =>
-        IsSecondarySlow && HasLostCache && IsRecordedInSync && (serve.State == ServeState.Waiting || !mayReopen)
-            ? options.TakeoverTimeout * SlowSecondaryFactor
-            : options.TakeoverTimeout;
+    private bool WaitsForSlowSecondary =>
+        IsSecondarySlow && HasLostCache && IsRecordedInSync && (serve.State == ServeState.Waiting || !mayReopen);
 
     private bool HasFailedFlush => options.Disk is { FlushFailure: not BlockStatus.Ok };
 
@@ -181,11 +179,13 @@ public sealed partial class PrimaryReplica
 
         // A secondary that is not recorded as InSync cannot take over. The control plane must start it, so that it can be attached.
         awaitsTakeover = IsRecordedInSync;
-        long began = time.GetTimestamp();
-        while (serve.State == from && !serve.IsOver && time.GetElapsedTime(began) < TakeoverTimeout)
+        long began = time.GetTimestamp(), awaySince = began;
+        while (serve.State == from && !serve.IsOver && time.GetElapsedTime(awaySince) < options.TakeoverTimeout
+            && time.GetElapsedTime(began) < options.TakeoverTimeout * SlowSecondaryFactor)
         {
             await PollRecordAsync();
             await Task.Delay(TakeoverPollInterval, time, tasks.Closing);
+            awaySince = WaitsForSlowSecondary ? time.GetTimestamp() : awaySince;
         }
 
         awaitsTakeover = false;
