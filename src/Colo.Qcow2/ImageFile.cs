@@ -36,6 +36,7 @@ public sealed class ImageFile : IImageFile
 
     private readonly SafeFileHandle handle;
     private readonly DiskCache cache;
+    private readonly Lock flushing = new();
     private BlockStatus flushFailure = BlockStatus.Ok;
 
     /// <summary><see cref="DiskCache.FailedFlushes"/> at the first write since the last flush began.</summary>
@@ -115,6 +116,8 @@ public sealed class ImageFile : IImageFile
     /// <summary>A failure is permanent, because Linux reports lost pages only once.</summary>
     public BlockStatus Flush()
     {
+        // Otherwise this call could succeed while another one has got the error and has not stored it yet.
+        using Lock.Scope alone = flushing.EnterScope();
         try
         {
             long atWrite = Interlocked.Exchange(ref failedFlushesAtWrite, NoWrites);

@@ -29,7 +29,7 @@ public sealed class FlushWindow(long minBytes, long maxBytes, TimeSpan targetFlu
 
         // A flush of less than the limit does not show that the disk can take more.
         long Next(long limit, long flushed, long step) =>
-            took > targetFlushTime ? limit / 2
+            took > targetFlushTime ? (long)(limit * Math.Min(0.5, targetFlushTime / took))
             : flushed < limit ? limit
             : took > targetFlushTime / 2 ? limit + step
             : limit * 2;

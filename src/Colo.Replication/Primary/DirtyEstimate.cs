@@ -14,7 +14,6 @@ internal sealed class DirtyEstimate
     private const int HashBits = 18;
     private const ulong GoldenRatio = 0x9E3779B97F4A7C15;
 
-    /// <summary>The first and the last page of each write.</summary>
     private readonly BitArray pages = new(1 << HashBits);
 
     public WriteTotal Total { get; private set; }
@@ -22,15 +21,15 @@ internal sealed class DirtyEstimate
     public void Add(long offsetBytes, int lengthBytes)
     {
         (long first, long last) = (offsetBytes / PageBytes, (offsetBytes + lengthBytes - 1) / PageBytes);
-        bool overlaps = pages[Hash(first)];
-        if (overlaps && pages[Hash(last)])
+        bool isMerged = pages[Hash(first - 1)] || pages[Hash(first)] || pages[Hash(last)] || pages[Hash(last + 1)];
+        long newBytes = 0;
+        for (long page = first; page <= last; page++)
         {
-            return;
+            newBytes += pages[Hash(page)] ? 0 : PageBytes;
+            pages[Hash(page)] = true;
         }
 
-        bool isMerged = overlaps || pages[Hash(first - 1)] || pages[Hash(last)] || pages[Hash(last + 1)];
-        pages[Hash(first)] = pages[Hash(last)] = true;
-        Total = new(Total.Bytes + Math.Max(lengthBytes, PageBytes), Total.Writes + (isMerged ? 0 : 1));
+        Total = new(Total.Bytes + newBytes, Total.Writes + (isMerged ? 0 : 1));
     }
 
     public void Clear()

@@ -278,6 +278,7 @@ public sealed partial class PrimaryReplica
     /// <summary>Called with the gate held and drained, before the state becomes Replicating.</summary>
     private void AddSecondary(Attachment added)
     {
+        pacer.Reset();
         quorum.AddChild(added.Link);
         Volatile.Write(ref attached, added);
         outOfSync.Forget();

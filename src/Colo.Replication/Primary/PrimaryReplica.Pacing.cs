@@ -9,20 +9,30 @@ public sealed partial class PrimaryReplica
     private TimeSpan PacedFlushTime => (options.PeerTimeout < DiskTimeout ? options.PeerTimeout : DiskTimeout) / 4;
 
     private async ValueTask<BlockStatus> WriteAfterFlushAsync(
-        Task? flush, GuestConnection guest, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
+        GuestConnection guest, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
-        do
+        if (!await TryAdmitAsync(pacer, guest, offsetBytes, source.Length))
         {
-            Task changed = serve.Changed;
-            if (serve.IsOver || !await guest.WaitAsync(Task.WhenAny(flush!, changed)))
-            {
-                return BlockStatus.Shutdown;
-            }
+            return BlockStatus.Shutdown;
         }
-        while (!pacer.TryAdmit(offsetBytes, source.Length, out flush));
 
         NoteGuestWrite();
         return await WriteSlowAsync(guest, RequestKind.Write, new(offsetBytes, source.Length), source, flags);
+    }
+
+    /// <summary>False if the connection or this primary ends first.</summary>
+    private async ValueTask<bool> TryAdmitAsync(WritePacer limit, GuestConnection guest, long offsetBytes, int lengthBytes)
+    {
+        while (!limit.TryAdmit(offsetBytes, lengthBytes, out Task? flush))
+        {
+            Task changed = serve.Changed;
+            if (serve.IsOver || !await guest.WaitAsync(Task.WhenAny(flush, changed)))
+            {
+                return false;
+            }
+        }
+
+        return true;
     }
 
     /// <summary>Runs outside the gate, so that a checkpoint does not wait for it. The disk remembers a failure for the guest.</summary>

@@ -54,6 +54,8 @@ public sealed partial class PrimaryReplica
     /// <returns>False if a disk failed or the secondary is lost. In the latter case the guest may have written newer data.</returns>
     private async ValueTask<bool> WriteBackAsync(long offsetBytes, ReadOnlyMemory<byte> content)
     {
+        await pacer.AdmitAsync(new(offsetBytes, content.Length));
+
         // After a failed writeback the secondary returns older content, and only a flush reveals that.
         BlockStatus flushed = CompleteSecondary is { } remote ? await FlushSecondaryAsync(remote) : BlockStatus.Shutdown;
         if (flushed != BlockStatus.Ok)

@@ -43,9 +43,9 @@ public sealed partial class PrimaryReplica
             return new(refused);
         }
 
-        if (!pacer.TryAdmit(offsetBytes, source.Length, out Task? flush))
+        if (!pacer.TryAdmit(offsetBytes, source.Length, out _))
         {
-            return WriteAfterFlushAsync(flush, guest, offsetBytes, source, flags);
+            return WriteAfterFlushAsync(guest, offsetBytes, source, flags);
         }
 
         NoteGuestWrite();
@@ -133,23 +133,6 @@ public sealed partial class PrimaryReplica
     }
 
     private bool CanZeroFast => local.Capabilities.CanZeroFast && quorum.Remote is null or { Capabilities.CanZeroFast: true };
-
-    private ValueTask<BlockStatus> ZeroAsync(GuestConnection guest, BlockRange range, RequestFlags flags) =>
-        lineage is null || range.Length <= MaxTrackedBytes
-            ? WriteSlowAsync(guest, RequestKind.Zero, range, default, flags)
-            : ZeroPiecesAsync(guest, range, flags);
-
-    private async ValueTask<BlockStatus> ZeroPiecesAsync(GuestConnection guest, BlockRange range, RequestFlags flags)
-    {
-        BlockStatus status = BlockStatus.Ok;
-        for (long at = range.Offset; at < range.End && status == BlockStatus.Ok; at += MaxTrackedBytes)
-        {
-            BlockRange piece = BlockRange.FromTo(at, Math.Min(at + MaxTrackedBytes, range.End));
-            status = await WriteSlowAsync(guest, RequestKind.Zero, piece, default, flags);
-        }
-
-        return status;
-    }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<BlockStatus> FinishReadAsync(ValueTask<BlockStatus> read, long offsetBytes, Memory<byte> destination)

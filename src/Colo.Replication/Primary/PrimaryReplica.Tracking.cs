@@ -94,7 +94,8 @@ public sealed partial class PrimaryReplica
         {
             while (await timer.WaitForNextTickAsync(token))
             {
-                pacer.ResetIfIdleFor(CoolInterval);
+                pacer.ResetIfIdle();
+                zeroPacer.ResetIfIdle();
                 try
                 {
                     await lineage!.Activity.CoolAsync(this);

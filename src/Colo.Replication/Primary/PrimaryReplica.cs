@@ -60,6 +60,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         (this.options, this.local, this.terms, this.lineage, this.time, this.observer) = (options, local, terms, lineage, time, observer);
         tasks = new OwnedTasks(observer);
         pacer = new WritePacer(options.WriteWindowBytes, PacedFlushTime, FlushWindowAsync, tasks, time);
+        zeroPacer = new WritePacer(new(options.WriteWindowBytes, options.WriteWindowBytes, PacedFlushTime), FlushWindowAsync, tasks, time);
         errors = new ErrorLatch(time, observer);
         outOfSync = new OutOfSyncRegions(local.LengthBytes);
         serve = new PrimaryState(gate, outOfSync, observer);

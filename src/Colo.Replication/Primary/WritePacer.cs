@@ -1,21 +1,30 @@
 using System.Diagnostics.CodeAnalysis;
+using Colo.Blocks;
 
 namespace Colo.Replication;
 
 /// <summary>
-/// Limits a guest's unflushed writes to what the disks can flush quickly. Otherwise the flush after a burst would look like a hung disk.
-/// A full window is flushed in the background while the guest fills the next one. Writes wait only if that one is full too.
+/// Limits unflushed writes to what the disks can flush quickly. Otherwise the flush after a burst would look like a hung disk.
+/// A full window is flushed in the background while the next one fills. Writes wait only if that one is full too.
 /// </summary>
-internal sealed class WritePacer(long minBytes, TimeSpan targetTime, Func<Task> flushAsync, OwnedTasks tasks, TimeProvider time)
+internal sealed class WritePacer(FlushWindow window, Func<Task> flushAsync, OwnedTasks tasks, TimeProvider time)
 {
     /// <summary>With the default minimum, a window can reach 512 MiB. The fixed cost of a flush is then small on any disk.</summary>
     private const int MaxGrowth = 128;
 
+    /// <summary>A window that takes this long to fill belongs to no burst.</summary>
+    private static readonly TimeSpan IdleTime = TimeSpan.FromSeconds(10);
+
     private readonly Lock gate = new();
-    private readonly FlushWindow window = new(minBytes, minBytes * MaxGrowth, targetTime);
     private readonly DirtyEstimate admitted = new();
     private long windowBegan = time.GetTimestamp();
     private Task running = Task.CompletedTask;
+    private volatile bool isNextFlushPartial;
+
+    public WritePacer(long minBytes, TimeSpan targetTime, Func<Task> flushAsync, OwnedTasks tasks, TimeProvider time)
+        : this(new(minBytes, minBytes * MaxGrowth, targetTime), flushAsync, tasks, time)
+    {
+    }
 
     /// <summary>Counts a write that may start. After false, wait for <paramref name="flush"/> and try again.</summary>
     public bool TryAdmit(long offsetBytes, int lengthBytes, [NotNullWhen(false)] out Task? flush)
@@ -30,7 +39,8 @@ internal sealed class WritePacer(long minBytes, TimeSpan targetTime, Func<Task> 
                     return false;
                 }
 
-                StartFlush(admitted.Total, time.GetElapsedTime(windowBegan));
+                StartFlush(isNextFlushPartial ? default : admitted.Total, time.GetElapsedTime(windowBegan));
+                isNextFlushPartial = false;
                 admitted.Clear();
                 windowBegan = time.GetTimestamp();
             }
@@ -41,12 +51,33 @@ internal sealed class WritePacer(long minBytes, TimeSpan targetTime, Func<Task> 
         }
     }
 
-    /// <summary>The next burst starts with a small window again, because other volumes may be using the disks by then.</summary>
-    public void ResetIfIdleFor(TimeSpan idle)
+    public async ValueTask AdmitAsync(BlockRange range)
+    {
+        while (!TryAdmit(range.Offset, (int)range.Length, out Task? flush))
+        {
+            await flush;
+        }
+    }
+
+    /// <summary>A discard may drop unflushed writes. So the next flush does not widen the window, however quick it is.</summary>
+    public void NoteDiscard() => isNextFlushPartial = true;
+
+    /// <summary>Call this when a disk is added. The flushes so far say nothing about its speed.</summary>
+    public void Reset()
     {
         lock (gate)
         {
-            if (time.GetElapsedTime(windowBegan) >= idle)
+            window.Reset();
+            isNextFlushPartial = true;
+        }
+    }
+
+    /// <summary>The next burst starts with a small window again, because other volumes may be using the disks by then.</summary>
+    public void ResetIfIdle()
+    {
+        lock (gate)
+        {
+            if (time.GetElapsedTime(windowBegan) >= IdleTime)
             {
                 window.Reset();
             }

@@ -6,8 +6,11 @@ namespace Colo.Replication;
 /// Creates the next checkpoint buffers in advance and deletes the old ones in the background, so that a checkpoint takes constant time. It
 /// owns all buffers that are not in use.
 /// </summary>
-internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorLatch errors)
+internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorLatch errors, OwnedTasks flushes, TimeProvider time)
 {
+    /// <summary>Forwards wait for such flushes, and must stay well within the primary's peer timeout, by default 3 seconds.</summary>
+    private static readonly TimeSpan PacedFlushTime = TimeSpan.FromMilliseconds(500);
+
     private long nextEpoch = 1;
     private Task<CheckpointBuffers>? prepared;
     private Task dropping = Task.CompletedTask;
@@ -26,7 +29,7 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         EpochRecord record = await store.ReadAsync();
         nextEpoch = record.Epoch + 1;
         EpochOverlays? pair = await store.OpenAsync(record.HasBuffers ? record.Epoch : 0);
-        CheckpointBuffers? adopted = pair is null ? null : await CheckpointBuffers.AdoptAsync(pair);
+        CheckpointBuffers? adopted = pair is null ? null : await CheckpointBuffers.AdoptAsync(pair, PacerFor(pair));
         if (adopted is not null)
         {
             RequireLength(adopted);
@@ -134,6 +137,7 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
     public async ValueTask DisposeAsync(CheckpointBuffers? inUse)
     {
         isClosed = true;
+        await flushes.EndAsync();
         await dropping.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (prepared is not null)
         {
@@ -170,15 +174,21 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         bool isDropping = !dropped.IsCompleted;
         try
         {
-            return CheckpointBuffers.Fresh(await store.PrepareAsync(epoch));
+            return Fresh(await store.PrepareAsync(epoch));
         }
         catch (IOException) when (isDropping)
         {
             // The old buffers may fill the medium. The first attempt does not wait for them, because large files are deleted slowly.
             await dropped.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            return CheckpointBuffers.Fresh(await store.PrepareAsync(epoch));
+            return Fresh(await store.PrepareAsync(epoch));
         }
     }
+
+    private CheckpointBuffers Fresh(EpochOverlays pair) => new(pair, PacerFor(pair));
+
+    private WritePacer? PacerFor(EpochOverlays pair) => store.IsInPool
+        ? new(PrimaryReplicaOptions.DefaultWriteWindowBytes, PacedFlushTime, () => store.TryFlushAsync(pair), flushes, time)
+        : null;
 
     private async Task DropUnusedAsync(Task before, Task<CheckpointBuffers> unused)
     {

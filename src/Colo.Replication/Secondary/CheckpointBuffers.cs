@@ -12,14 +12,17 @@ internal sealed class CheckpointBuffers
     private int fullReported;
     private long reservedBytes;
 
-    private CheckpointBuffers(EpochOverlays pair)
+    public CheckpointBuffers(EpochOverlays pair, WritePacer? pacer)
     {
-        Pair = pair;
+        (Pair, Pacer) = (pair, pacer);
         Copied = new DirtyBitmap(pair.Hidden.LengthBytes, pair.Hidden.GrainBytes);
         Written = new DirtyBitmap(pair.Active.LengthBytes, pair.Active.GrainBytes);
     }
 
     public EpochOverlays Pair { get; }
+
+    /// <summary>Null for buffers in memory. In a pool, a long flush of the buffers would stall every volume there.</summary>
+    public WritePacer? Pacer { get; }
 
     public IOverlayDevice Hidden => Pair.Hidden;
 
@@ -41,11 +44,9 @@ internal sealed class CheckpointBuffers
 
     public long AllocatedBytes => Hidden.AllocatedBytes + Active.AllocatedBytes;
 
-    public static CheckpointBuffers Fresh(EpochOverlays pair) => new(pair);
-
-    public static async ValueTask<CheckpointBuffers> AdoptAsync(EpochOverlays pair)
+    public static async ValueTask<CheckpointBuffers> AdoptAsync(EpochOverlays pair, WritePacer? pacer)
     {
-        CheckpointBuffers buffers = new(pair);
+        CheckpointBuffers buffers = new(pair, pacer);
         await MarkAsync(pair.Hidden, buffers.Copied);
         await MarkAsync(pair.Active, buffers.Written);
         return buffers;

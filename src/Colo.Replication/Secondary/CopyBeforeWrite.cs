@@ -103,6 +103,7 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
         }
         else
         {
+            await (buffers.Pacer?.AdmitAsync(run) ?? default);
             if (!buffers.TryReserve(run.Length, policy.LimitBytes))
             {
                 return -(long)BlockStatus.Overflow;

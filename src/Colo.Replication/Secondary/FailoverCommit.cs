@@ -12,12 +12,21 @@ namespace Colo.Replication;
 /// commit may be recorded. Writes to other grains go to the secondary disk only. A power loss destroys the buffers and leaves an
 /// inconsistent disk, so flushes must wait for <see cref="Completion"/>.
 /// </remarks>
-internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffers, ActiveDisk view, ErrorLatch errors)
+internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffers, ActiveDisk view, ErrorLatch errors, TimeProvider time)
 {
     private const int ChunkBytes = 1 << 20;
 
     /// <summary>The smallest hole of common file systems.</summary>
     private const int HoleBytes = 4096;
+
+    /// <summary>At this size, the fixed cost of a flush is small even on a fast disk.</summary>
+    private const int MaxUnflushedBytes = 64 << 20;
+
+    /// <summary>The other volumes of the pool may wait for such a flush. This is a quarter of the default peer timeout.</summary>
+    private static readonly TimeSpan PacedFlushTime = TimeSpan.FromMilliseconds(750);
+
+    private readonly FlushWindow window = new(PrimaryReplicaOptions.DefaultWriteWindowBytes, MaxUnflushedBytes, PacedFlushTime);
+    private WriteTotal unflushed;
 
     /// <summary>Keeps the commit and guest writes out of each other's ranges.</summary>
     private readonly RangeLock inFlight = new();
@@ -67,10 +76,8 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
         }
 
         // A guest write may have been flushed only to the active disk while the commit ran.
-        BlockStatus flushed = await disk.FlushAsync();
-        if (flushed != BlockStatus.Ok)
+        if (!await TryFlushAsync())
         {
-            errors.Report(ReplicationError.FailoverCommit, flushed, $"flushing the committed secondary disk: {flushed}");
             return false;
         }
 
@@ -146,12 +153,15 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
             return null;
         }
 
-        if (status != BlockStatus.Ok)
-        {
-            return false;
-        }
+        return status == BlockStatus.Ok && await TryFlushAsync();
+    }
 
+    private async ValueTask<bool> TryFlushAsync()
+    {
+        long began = time.GetTimestamp();
         BlockStatus flushed = await disk.FlushAsync();
+        window.Flushed(unflushed, time.GetElapsedTime(began));
+        unflushed = default;
         return flushed == BlockStatus.Ok || Fail(flushed, $"flushing the committed secondary disk: {flushed}");
     }
 
@@ -165,6 +175,11 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
             if (token.IsCancellationRequested)
             {
                 return BlockStatus.Shutdown;
+            }
+
+            if (window.IsFilledBy(unflushed) && !await TryFlushAsync())
+            {
+                return BlockStatus.IoError;
             }
 
             BlockStatus status = await CommitAsync(pass, run);
@@ -201,6 +216,7 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
             else if (pass != Pass.HolesOnly)
             {
                 status = await disk.WriteAsync(run.Offset + at, content.Memory.Slice(at, length));
+                unflushed = unflushed.Add(length);
             }
 
             at += length;

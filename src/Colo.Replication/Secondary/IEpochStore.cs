@@ -36,12 +36,26 @@ public sealed record EpochRecord(long Epoch, EpochPhase Phase)
 }
 
 /// <summary>The hidden and active disk of one epoch. Both start empty and have the secondary disk's length.</summary>
-public sealed record EpochOverlays(long Epoch, IOverlayDevice Hidden, IOverlayDevice Active);
+public sealed record EpochOverlays(long Epoch, IOverlayDevice Hidden, IOverlayDevice Active)
+{
+    public async Task<bool> TryFlushAsync()
+    {
+        try
+        {
+            return await Hidden.FlushAsync() == BlockStatus.Ok && await Active.FlushAsync() == BlockStatus.Ok;
+        }
+        catch (ObjectDisposedException)
+        {
+            // A checkpoint has replaced them.
+            return false;
+        }
+    }
+}
 
 /// <summary>
 /// Creates, opens and deletes overlay pairs, and stores the <see cref="EpochRecord"/>. Only <see cref="PrepareAsync"/>,
-/// <see cref="DiscardAsync"/>, <see cref="IsInPlaceAsync"/> and <see cref="DiskFitsWithoutBuffersAsync"/> may overlap other calls.
-/// Failures throw IOException.
+/// <see cref="DiscardAsync"/>, <see cref="IsInPlaceAsync"/>, <see cref="TryFlushAsync"/> and <see cref="DiskFitsWithoutBuffersAsync"/> may
+/// overlap other calls. Failures throw IOException.
 /// </summary>
 public interface IEpochStore
 {
@@ -53,6 +67,9 @@ public interface IEpochStore
 
     /// <summary>False if a restart would not find this open pair, because its files were deleted or replaced.</summary>
     ValueTask<bool> IsInPlaceAsync(long epoch) => new(true);
+
+    /// <summary>Does not block the caller's thread. After a failure, every later flush of that pair fails too.</summary>
+    Task<bool> TryFlushAsync(EpochOverlays pair) => pair.TryFlushAsync();
 
     ValueTask<EpochRecord> ReadAsync();
 

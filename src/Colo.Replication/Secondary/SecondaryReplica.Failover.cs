@@ -77,8 +77,9 @@ public sealed partial class SecondaryReplica
     /// <summary>Drops the checkpoint if its buffers are gone or fail a flush. No request or call waits for the flush.</summary>
     public async Task FlushBuffersAsync()
     {
+        buffers?.Pacer?.ResetIfIdle();
         if (!HoldsCheckpoint || buffers is not { } flushed
-            || (await epochs.IsInPlaceAsync(flushed.Pair.Epoch) && await TryFlushAsync(flushed)))
+            || (await epochs.IsInPlaceAsync(flushed.Pair.Epoch) && await epochs.TryFlushAsync(flushed.Pair)))
         {
             return;
         }
@@ -122,7 +123,7 @@ public sealed partial class SecondaryReplica
     /// <summary>Buffers on a disk return wrong data after a failed writeback, and only a flush reveals that.</summary>
     private async Task DropCheckpointIfLostAsync()
     {
-        if (serving == Serving.Replicating && HoldsCheckpoint && !await TryFlushAsync(buffers!))
+        if (serving == Serving.Replicating && HoldsCheckpoint && !await epochs.TryFlushAsync(buffers!.Pair))
         {
             await DropLostCheckpointAsync();
         }
@@ -132,19 +133,6 @@ public sealed partial class SecondaryReplica
     {
         errors.Report(ReplicationError.Backup, BlockStatus.IoError, "the buffer failed a flush or is gone, so the last checkpoint is lost");
         await TryDropCheckpointAsync(isLost: true);
-    }
-
-    private static async Task<bool> TryFlushAsync(CheckpointBuffers pair)
-    {
-        try
-        {
-            return await pair.Hidden.FlushAsync() == BlockStatus.Ok && await pair.Active.FlushAsync() == BlockStatus.Ok;
-        }
-        catch (ObjectDisposedException)
-        {
-            // A checkpoint has replaced them.
-            return false;
-        }
     }
 
     /// <summary>Called when a primary attaches. If that happens long after the check, the failover was abandoned.</summary>
@@ -220,7 +208,7 @@ public sealed partial class SecondaryReplica
 
     private void BeginCommit(CheckpointBuffers buffered)
     {
-        failoverCommit = new FailoverCommit(disk, buffered, view, errors);
+        failoverCommit = new FailoverCommit(disk, buffered, view, errors, time);
         serving = Serving.Committing;
         Enter(ReplicationState.Failover);
         buffered.Ended.TrySetResult();

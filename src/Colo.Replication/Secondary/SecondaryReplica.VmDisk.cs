@@ -125,6 +125,11 @@ public sealed partial class SecondaryReplica
                 return BlockStatus.NotPermitted;
             }
 
+            if (!zeroes && replica.buffers?.Pacer is { } pacer)
+            {
+                await pacer.AdmitAsync(range);
+            }
+
             while (true)
             {
                 await replica.gate.EnterAsync();

@@ -15,6 +15,16 @@ public sealed class FlushWindowTests
     }
 
     [Fact]
+    public void One_slow_flush_shrinks_the_window_to_the_new_speed()
+    {
+        FlushAt(1000 * MiB);
+
+        window.Flushed(new(32 * MiB, Writes: 1), TimeSpan.FromSeconds(16));
+
+        window.Bytes.ShouldBe(2 * MiB);
+    }
+
+    [Fact]
     public void A_quick_flush_of_holes_does_not_widen_the_window()
     {
         window.Flushed(default, TimeSpan.Zero);

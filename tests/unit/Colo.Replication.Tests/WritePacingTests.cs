@@ -102,11 +102,167 @@ public sealed class WritePacingTests
         (await held).ShouldBeOk();
     }
 
+    [Fact]
+    public async Task A_discard_waits_for_the_flush_of_a_buffer_in_the_pool()
+    {
+        await using Pair pair = await Pair.RunningAsync(DiskBytes, fill: 1, prepare: p => p.Epochs.IsInPool = true);
+        pair.Epochs.Hidden.Gate = HoldFlush;
+
+        Task<BlockStatus> discard = pair.Secondary.OpenTarget(Pair.One).WriteZeroesAsync(new(0, DiskBytes)).AsTask();
+        long unflushedBytes = pair.Epochs.Hidden.AllocatedBytes;
+        flushed.SetResult();
+
+        (await discard).ShouldBeOk();
+        unflushedBytes.ShouldBeLessThanOrEqualTo(8 * MiB);
+    }
+
+    [Fact]
+    public async Task A_secondary_VM_waits_for_the_flush_of_a_buffer_in_the_pool()
+    {
+        await using Pair pair = await Pair.RunningAsync(DiskBytes, prepare: p => p.Epochs.IsInPool = true);
+        pair.Epochs.Active.Gate = HoldFlush;
+
+        Task<BlockStatus>[] writes =
+            [.. Enumerable.Range(0, 16).Select(i => pair.Secondary.SecondaryVmDisk.WriteAsync(i * MiB, new byte[MiB]).AsTask())];
+        long unflushedBytes = pair.Epochs.Active.AllocatedBytes;
+        flushed.SetResult();
+
+        (await Task.WhenAll(writes)).ShouldAllBe(status => status == BlockStatus.Ok);
+        unflushedBytes.ShouldBeLessThanOrEqualTo(8 * MiB);
+    }
+
+    [Fact]
+    public async Task A_commit_flushes_before_it_has_written_everything()
+    {
+        await using Pair pair = await Pair.RunningAsync(DiskBytes, fill: 1);
+        (await pair.Primary.WriteZeroesAsync(new(0, DiskBytes))).ShouldBeOk();
+        List<int> committedBytes = [];
+        pair.SecondaryDisk.Fault = (operation, _) =>
+        {
+            committedBytes.AddRange(operation == "flush" ? [pair.SecondaryDisk.Content.Count((byte)1)] : []);
+            return BlockStatus.Ok;
+        };
+
+        await pair.Secondary.StopAsync(Pair.One.Next(), failover: true, Contracts.RecoveryPoint.LastCheckpoint);
+        (await pair.Secondary.PromotedDisk.FlushAsync()).ShouldBeOk();
+
+        committedBytes.Where(bytes => bytes > 0).Distinct().ShouldBe([4 * MiB, 12 * MiB, DiskBytes]);
+    }
+
+    [Fact]
+    public async Task Large_zero_requests_reach_a_slow_secondary_in_a_few_pieces_at_a_time()
+    {
+        await using Pair pair = await Pair.RunningAsync(DiskBytes, fill: 1);
+        pair.SecondaryDisk.Gate = (_, _) => flushed.Task;
+        IClientDevice dying = pair.Primary.OpenClient();
+
+        Task<BlockStatus> first = pair.Primary.WriteZeroesAsync(new(0, 6 * MiB)).AsTask();
+        Task<BlockStatus> second = pair.Primary.WriteZeroesAsync(new(6 * MiB, 6 * MiB)).AsTask();
+        Task<BlockStatus> third = dying.WriteZeroesAsync(new(12 * MiB, 4 * MiB)).AsTask();
+        try
+        {
+            pair.PrimaryDisk.Content.Count((byte)0).ShouldBe(8 * MiB);
+            dying.End();
+            (await third).ShouldBe(BlockStatus.Shutdown);
+        }
+        finally
+        {
+            flushed.SetResult();
+        }
+
+        (await Task.WhenAll(first, second)).ShouldAllBe(status => status == BlockStatus.Ok);
+        pair.SecondaryDisk.Content.Count((byte)0).ShouldBe(12 * MiB);
+    }
+
+    [Fact]
+    public async Task Scattered_zero_requests_wait_for_the_disk()
+    {
+        await using Pair pair = await Pair.RunningAsync(DiskBytes);
+        pair.PrimaryDisk.Gate = HoldFlush;
+
+        Task<BlockStatus>[] requests =
+            [.. Enumerable.Range(0, 500).Select(i => pair.Primary.WriteZeroesAsync(new(i * GapBytes, 512)).AsTask())];
+        int admitted = pair.PrimaryDisk.Writes;
+        flushed.SetResult();
+
+        (await Task.WhenAll(requests)).ShouldAllBe(status => status == BlockStatus.Ok);
+        admitted.ShouldBeLessThanOrEqualTo(128);
+    }
+
+    [Theory]
+    [InlineData(false, 2 * MiB)]
+    [InlineData(true, MiB)]
+    public async Task A_quick_flush_widens_the_window_unless_data_was_discarded(bool discards, int expectedBytes)
+    {
+        FlushWindow window = new(MiB, DiskBytes, TimeSpan.FromDays(1));
+        OwnedTasks flushes = new(new Recorder());
+        WritePacer pacer = new(window, () => Task.CompletedTask, flushes, TimeProvider.System);
+
+        await pacer.AdmitAsync(new(0, MiB));
+        if (discards)
+        {
+            pacer.NoteDiscard();
+        }
+
+        await pacer.AdmitAsync(new(MiB, MiB));
+        await flushes.EndAsync();
+
+        window.Bytes.ShouldBe(expectedBytes);
+    }
+
+    [Fact]
+    public async Task A_window_that_grew_without_a_secondary_ends_with_the_attach()
+    {
+        const int Writes = 128;
+        await using Pair pair = await Pair.OpenAsync(Writes * MiB);
+        byte[] data = new byte[MiB];
+        for (int i = 0; i < Writes; i++)
+        {
+            (await pair.Primary.WriteAsync(i * MiB, data)).ShouldBeOk();
+        }
+
+        await pair.Secondary.StartAsync(Pair.One, filling: true);
+        await pair.Primary.StartAsync(Pair.One, pair.NewLink(), AttachMode.Full);
+        await Eventually.TrueAsync(() => pair.Arbiter.Record.SecondaryState == Contracts.SecondaryState.InSync, "the resync has ended");
+        pair.SecondaryDisk.Gate = HoldFlush;
+        Task<BlockStatus>[] writes = [.. Enumerable.Range(0, 32).Select(i => pair.Primary.WriteAsync(i * MiB, data).AsTask())];
+        int admitted = pair.PrimaryDisk.Writes - Writes;
+        flushed.SetResult();
+
+        (await Task.WhenAll(writes)).ShouldAllBe(status => status == BlockStatus.Ok);
+        admitted.ShouldBeLessThanOrEqualTo(16);
+    }
+
+    [Fact]
+    public void Each_written_page_counts_once()
+    {
+        DirtyEstimate estimate = new();
+
+        estimate.Add(0, 1);
+        estimate.Add(MiB - 1, 1);
+        estimate.Add(0, MiB);
+        estimate.Add(0, MiB);
+
+        estimate.Total.Bytes.ShouldBe(MiB);
+    }
+
+    [Fact]
+    public async Task A_hole_is_zeroed_in_one_request()
+    {
+        await using Pair pair = await Pair.RunningAsync(DiskBytes, prepare: p => p.PrimaryDisk.ReportsHoles = true);
+
+        (await pair.Primary.WriteZeroesAsync(new(0, DiskBytes))).ShouldBeOk();
+
+        pair.SecondaryDisk.Writes.ShouldBe(1);
+    }
+
+    private Task HoldFlush(string operation, long offset) => operation == "flush" ? flushed.Task : Task.CompletedTask;
+
     /// <summary>Returns the first write that has to wait.</summary>
     private async Task<Task<BlockStatus>> WriteUntilHeldAsync(
         Pair pair, MemoryDisk slow, IBlockDevice guest, int writeBytes = MiB, int allowedWrites = 8)
     {
-        slow.Gate = (operation, _) => operation == "flush" ? flushed.Task : Task.CompletedTask;
+        slow.Gate = HoldFlush;
         int before = pair.PrimaryDisk.Writes;
         byte[] data = new byte[writeBytes];
         for (int i = 0; i < allowedWrites; i++)

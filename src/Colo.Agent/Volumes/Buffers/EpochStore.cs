@@ -86,6 +86,9 @@ public sealed class EpochStore : IBufferStore
 
     public ValueTask<EpochRecord> ReadAsync() => new(Read());
 
+    public Task<bool> TryFlushAsync(EpochOverlays pair) =>
+        IsInPool ? FileThread.RunAsync(pair.TryFlushAsync).Unwrap() : pair.TryFlushAsync();
+
     public async ValueTask<bool> DiskFitsWithoutBuffersAsync() => await FileThread.RunAsync(() =>
     {
         try

@@ -9,6 +9,8 @@ public sealed class MemoryEpochStore(long lengthBytes, int grainBytes = 4096) : 
 
     public EpochRecord Record { get; private set; } = EpochRecord.None;
 
+    public bool IsInPool { get; set; }
+
     public bool FailsToPrepare { get; set; }
 
     public bool FailsToCommit { get; set; }

@@ -1,0 +1,93 @@
+using Colo.Blocks;
+
+namespace Colo.Replication;
+
+// A few small requests can zero gigabytes. The secondary may have to save all of that data first, which would exceed the peer timeout.
+// So the primary forwards only a few pieces at a time.
+public sealed partial class PrimaryReplica
+{
+    /// <summary>Even a deep queue of such requests covers only a few megabytes.</summary>
+    private const int SmallZeroBytes = 64 << 10;
+
+    /// <summary>Together, the pieces in flight are as large as the two smallest windows of the <see cref="WritePacer"/>.</summary>
+    private const int ZeroPieceBytes = 4 << 20;
+    private const int ZeroPiecesInFlight = 2;
+
+    private readonly SemaphoreSlim zeroSlots = new(ZeroPiecesInFlight);
+
+    /// <summary>Most zero requests cost a flush nothing. So they must not widen the window of writes, and their own stays small.</summary>
+    private readonly WritePacer zeroPacer;
+
+    private async ValueTask<BlockStatus> ZeroAsync(GuestConnection guest, BlockRange range, RequestFlags flags)
+    {
+        // Each end of the range can dirty a page or split an extent.
+        if (!await TryAdmitAsync(zeroPacer, guest, range.Offset, 1) || !await TryAdmitAsync(zeroPacer, guest, range.End - 1, 1))
+        {
+            return BlockStatus.Shutdown;
+        }
+
+        pacer.NoteDiscard();
+        return await (range.Length <= SmallZeroBytes
+            ? WriteSlowAsync(guest, RequestKind.Zero, range, default, flags)
+            : ZeroPartsAsync(guest, range, flags));
+    }
+
+    private async ValueTask<BlockStatus> ZeroPartsAsync(GuestConnection guest, BlockRange range, RequestFlags flags)
+    {
+        BlockStatus status = BlockStatus.Ok;
+        for (long at = range.Offset; at < range.End && status == BlockStatus.Ok; at += MaxTrackedBytes)
+        {
+            BlockRange part = BlockRange.FromTo(at, Math.Min(at + MaxTrackedBytes, range.End));
+            status = serve.State == ServeState.Degraded || serve.IsOver || (part.Length > ZeroPieceBytes && await IsHoleOnBothAsync(part))
+                ? await WriteSlowAsync(guest, RequestKind.Zero, part, default, flags)
+                : await ZeroPiecesAsync(guest, part, flags);
+        }
+
+        return status;
+    }
+
+    private async ValueTask<bool> IsHoleOnBothAsync(BlockRange range)
+    {
+        List<BlockExtent> extents = [];
+        return IsRecordedInSync && await quorum.LocalCalls.WaitAsync(local.GetExtentsAsync(range, extents, maxExtents: 1)) == BlockStatus.Ok
+            && extents is [var first] && first.Range == range && (first.Kind & ExtentKind.Zero) != 0;
+    }
+
+    private async ValueTask<BlockStatus> ZeroPiecesAsync(GuestConnection guest, BlockRange range, RequestFlags flags)
+    {
+        BlockStatus status = BlockStatus.Ok;
+        for (long at = range.Offset; at < range.End && status == BlockStatus.Ok; at += ZeroPieceBytes)
+        {
+            if (!await TryTakeZeroSlotAsync(guest))
+            {
+                return BlockStatus.Shutdown;
+            }
+
+            try
+            {
+                BlockRange piece = BlockRange.FromTo(at, Math.Min(at + ZeroPieceBytes, range.End));
+                status = await WriteSlowAsync(guest, RequestKind.Zero, piece, default, flags);
+            }
+            finally
+            {
+                zeroSlots.Release();
+            }
+        }
+
+        return status;
+    }
+
+    /// <summary>False if the connection ends first. The slots may belong to requests of another guest that wait for the arbiter.</summary>
+    private async ValueTask<bool> TryTakeZeroSlotAsync(GuestConnection guest)
+    {
+        using CancellationTokenSource ended = new();
+        Task taken = zeroSlots.WaitAsync(ended.Token);
+        if (!await guest.WaitAsync(taken))
+        {
+            await ended.CancelAsync();
+            await taken.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        return taken.IsCompletedSuccessfully;
+    }
+}
