@@ -239,6 +239,9 @@ internal enum FaultKind
     /// <summary>One node loses power, and the disk of the other stalls for more than a minute.</summary>
     SlowFlushBesidePowerLoss,
 
+    /// <summary>The primary's disk stalls for less than two minutes, in a mode in which every failover discards writes.</summary>
+    PrimaryStalls,
+
     /// <summary>As <see cref="FlushOfOtherVolumeFails"/>, but among other faults.</summary>
     CacheDiscarded,
 

@@ -65,6 +65,15 @@ internal sealed partial class Revert
         (slow.Disk.Hangs, slow.Disk.ProbeResponds) = (true, dice.Chance(0.5));
         power.On(rebooted);
         await process.Time.DelayAsync(fault.Lasts);
+        if (slow == Secondary && dice.Chance(0.5))
+        {
+            world.Coverage.Count("case:the agent of a slow secondary restarts");
+            power.Kill(slow);
+            await process.Time.DelayAsync(SlowSecondary);
+            slow.Disk.EndHang();
+            power.StartAgent(slow);
+        }
+
         if (Primary == rebooted && Record.SecondaryState != SecondaryState.InSync)
         {
             world.Violated(new("8 a complete copy that is slow stays InSync", $"{rebooted.Node} lost power, but serves alone"));
@@ -72,6 +81,23 @@ internal sealed partial class Revert
 
         slow.Disk.EndHang();
         await UntilAsync(() => IsInSync);
+    }
+
+    private async Task StallPrimaryAsync()
+    {
+        (DiskFaults disk, long term, ReplicatedVolumeSpec spec) = (Primary.Disk, Record.Term, world.Volume.Spec);
+        world.Coverage.Count($"fault:{fault.Kind}");
+        world.SetMode(VolumeMode.MicroCheckpoint);
+        (disk.Hangs, disk.ProbeResponds) = (true, dice.Chance(0.5));
+        await process.Time.DelayAsync(fault.Lasts);
+        disk.EndHang();
+        await process.Time.DelayAsync(SlowSecondary);
+        if (Record.Term != term)
+        {
+            world.Violated(new("3 a disk that is only slow causes no failover to the last checkpoint", $"{Record}"));
+        }
+
+        world.SetMode(spec.Mode);
     }
 
     /// <summary>Also checks that no flush takes longer than the peer timeout.</summary>

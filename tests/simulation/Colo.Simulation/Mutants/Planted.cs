@@ -1,5 +1,6 @@
 using Colo.Blocks;
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Replication;
 using Colo.Simulation.Agents;
 using Colo.Simulation.World;
@@ -55,6 +56,7 @@ internal static class Planted
         ["follower-not-awaited"] = () => new FollowerNotAwaited { FirstSeed = Profile.FirstLockstepSeed },
         ["followers-token-not-raised"] = () => new TokenNotRaised { FirstSeed = Profile.FirstLockstepSeed },
         ["writes-not-paced"] = () => new Mutant { PacesWrites = false, FirstSeed = Profile.FirstPacedSeed },
+        ["slow-disk-taken-for-failed"] = () => new SlowDiskTakenForFailed(),
         ["remount-not-seen"] = () => new Mutant { SeesRemounts = false },
         ["hung-disk-not-noticed"] = () => new Mutant { WaitsForState = false },
         ["deleted-without-consent"] = () => new DeletedWithoutConsent(),
@@ -103,6 +105,18 @@ internal static class Planted
         ["peers-life-ignored"] = () => new OnLink((link, parts) => new MisreadLineage(link, report =>
             report with { Record = report.Record with { Life = parts.Machine.Lineage!.Record.PeerLife } })),
     };
+
+    /// <summary>The control plane cannot tell a late disk from one that returns errors.</summary>
+    private sealed class SlowDiskTakenForFailed : Mutant
+    {
+        public override ObservedAgent Change(ObservedAgent observed)
+        {
+            (_, _, _, NodeStatus? node, VolumeStatus? volume) = observed;
+            node?.Pools[0].TimedOut = false;
+            volume?.DiskHung = false;
+            return observed;
+        }
+    }
 
     /// <summary>A restored record is not recognized by its older revision.</summary>
     private sealed class RevisionIgnored : Mutant

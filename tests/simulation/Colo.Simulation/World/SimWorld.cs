@@ -250,6 +250,8 @@ internal sealed class SimWorld : IDisposable
         Volume = Volume with { Spec = Volume.Spec with { Size = new(sizeBytes) } };
     }
 
+    public void SetMode(VolumeMode mode) => Volume = Volume with { Spec = Volume.Spec with { Mode = mode } };
+
     public void Settle(VolumeIntent judged, IEnumerable<SettledRequest> settled)
     {
         foreach (SettledRequest request in settled)
