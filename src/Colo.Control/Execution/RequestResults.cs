@@ -38,7 +38,7 @@ internal static class RequestResults
         { Switchover: { Step: SwitchoverStep.Done } done } when input.Record is { } record && record.RollbackTerm == record.Term =>
             new(RequestVerb.Switchover, false, done.Reason + ByRollback),
         { Switchover: { Step: SwitchoverStep.Done } done } => new(RequestVerb.Switchover, true, done.Reason),
-        { Switchover: { Step: SwitchoverStep.NotReady } notReady, State: not VolumeState.TakingOver } =>
+        { Switchover: { Step: SwitchoverStep.NotReady, IsReportLate: false } notReady, State: not VolumeState.TakingOver } =>
             new(RequestVerb.Switchover, false, notReady.Reason),
         _ => null,
     };

@@ -17,7 +17,11 @@ public enum SwitchoverStep
     Done,
 }
 
-public sealed record SwitchoverProgress(SwitchoverStep Step, string Reason);
+public sealed record SwitchoverProgress(SwitchoverStep Step, string Reason)
+{
+    /// <summary>The record is newer than the target's last report. A request waits for the next report instead of failing.</summary>
+    public bool IsReportLate { get; init; }
+}
 
 /// <summary>
 /// Derives the next step of a switchover from the record and the agents' reports, so it survives a crash of the control plane. Before the
@@ -57,7 +61,8 @@ public static class Switchover
         if (!secondary.IsSecondaryOf(record.Term)
             || secondary.State is not (ReplicaState.Running or ReplicaState.Prepared or ReplicaState.Done))
         {
-            return NotReady($"{target}'s replica is {secondary.State}, not Running");
+            return NotReady($"{target}'s replica is {secondary.State}, not Running")
+                with { IsReportLate = secondary.State == ReplicaState.Syncing && primary.Connected };
         }
 
         if (primary.State == ReplicaState.Absent)
