@@ -270,7 +270,8 @@ public sealed partial class PrimaryReplica
 
     private void CopyFailed(ResyncCopy copy)
     {
-        if (copy.FailedStatus == BlockStatus.Ok)
+        // A copy that waited for the local disk may end after the next attach.
+        if (copy.FailedStatus == BlockStatus.Ok || copy != Volatile.Read(ref resync))
         {
             return;
         }

@@ -150,7 +150,7 @@ public sealed partial class PrimaryReplica
         Task<BlockStatus> there = FlushSecondaryAsync(secondary.Link);
         BlockStatus here = await quorum.LocalCalls.WaitAsync(local.FlushAsync());
         BlockStatus answered = await there;
-        if (answered != BlockStatus.Ok)
+        if (answered != BlockStatus.Ok && ReferenceEquals(Attached, secondary))
         {
             ForwardFailed($"a periodic flush failed on the secondary: {answered}", answered, isFlush: true);
         }

@@ -39,6 +39,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["revision-ignored"] = 88,
         ["revoked-token-accepted"] = 802,
         ["secondary-flush-skipped"] = 13,
+        ["slow-disk-taken-for-failed"] = 20,
         ["smaller-copy-serves"] = 11,
         ["stale-promoted"] = 2,
         ["sync-point-not-sent"] = 43,

@@ -234,6 +234,34 @@ public sealed class WritePacingTests
     }
 
     [Fact]
+    public async Task A_failed_flush_on_a_former_link_does_not_end_the_next_one()
+    {
+        await using Pair pair = await Pair.OpenAsync(DiskBytes);
+        await pair.Secondary.StartAsync(Pair.One, filling: true);
+        pair.NewLink().Gate = HoldFlush;
+        await pair.Primary.StartAsync(Pair.One, pair.Link, AttachMode.Full);
+        int flushes = 0;
+        pair.PrimaryDisk.Gate = (operation, _) =>
+            operation == "flush" && Interlocked.Increment(ref flushes) == 1 ? flushed.Task : Task.CompletedTask;
+        (await pair.Primary.WriteAsync(0, new byte[4 * MiB])).ShouldBeOk();
+        (await pair.Primary.WriteAsync(0, new byte[4 * MiB])).ShouldBeOk();
+        await Eventually.TrueAsync(() => flushes == 1, "the flush of the first window has begun");
+        try
+        {
+            pair.Link.Break("cut");
+            await Eventually.TrueAsync(() => pair.Primary.ServeState == ServeState.Degraded, "the primary is degraded");
+            await pair.Primary.AttachSecondaryAsync(Pair.One, pair.NewLink(), AttachMode.Full);
+        }
+        finally
+        {
+            flushed.SetResult();
+        }
+
+        (await pair.Primary.WriteAsync(0, new byte[MiB])).ShouldBeOk();
+        pair.Primary.ServeState.ShouldBe(ServeState.Replicating);
+    }
+
+    [Fact]
     public void Each_written_page_counts_once()
     {
         DirtyEstimate estimate = new();

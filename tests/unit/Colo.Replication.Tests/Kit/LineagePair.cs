@@ -127,7 +127,7 @@ public sealed class LineagePair : IAsyncDisposable
     public async Task<long> SyncAsync(Node from, Node to, AttachMode mode = AttachMode.Auto)
     {
         await AttachAsync(from, to, mode);
-        (await from.Primary.ResyncCompletion).ShouldBeTrue(from.Primary.ResyncProgress?.Failure);
+        (await from.Primary.ResyncCompletion).ShouldBeTrue($"{from.Primary.ResyncProgress?.Failure}: {from.Primary.ServeReason}");
         Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.InSync);
         return Link.SentBytes;
     }
