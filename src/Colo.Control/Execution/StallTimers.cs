@@ -15,6 +15,9 @@ public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, 
     /// <summary>The primary's agent answers, but its disk does not.</summary>
     public TimeSpan PrimaryDiskSilent { get; init; }
 
+    /// <summary>The part of the last checkpoint's age that was spent waiting for the primary's disk.</summary>
+    public TimeSpan CheckpointDelayedByDisk { get; init; }
+
     /// <summary>The only consumer is on the node of the secondary, which is reachable and in sync.</summary>
     public TimeSpan ConsumerOnSecondary { get; init; }
 
@@ -30,6 +33,7 @@ internal sealed class StallTimers(TimeProvider time)
     private (object? Subject, long Since) lost, held, attached, unfilled, unreachable, primaryUnreachable, diskSilent, consumerAway;
     private (long Token, long Since)? followAttempt;
     private Dictionary<string, long> unusedSince = [];
+    private (long Term, TimeSpan Age, TimeSpan Delay) checkpoint;
     private bool hasTriedToFill;
 
     /// <param name="record">Null if it is unreadable or in doubt.</param>
@@ -57,6 +61,7 @@ internal sealed class StallTimers(TimeProvider time)
         {
             PrimaryUnreachable = Measure(ref primaryUnreachable, primary is { Answers: false }, primary?.Node),
             PrimaryDiskSilent = Measure(ref diskSilent, primary is { IsDiskSilent: true }, primary?.Node),
+            CheckpointDelayedByDisk = MeasureCheckpointDelay(primary, secondary),
             ConsumerOnSecondary = Measure(ref consumerAway, isOnSecondary, (record?.Term, only)),
             SinceFollowAttempt = SinceFollowAttempt(only),
         };
@@ -85,6 +90,31 @@ internal sealed class StallTimers(TimeProvider time)
 
     private TimeSpan? SinceFollowAttempt(VolumeConsumer? consumer) =>
         followAttempt is { } last && last.Token == consumer?.Token ? time.GetElapsedTime(last.Since) : null;
+
+    /// <summary>The delay is kept until the next checkpoint, because the silent disk or its node may still fail.</summary>
+    private TimeSpan MeasureCheckpointDelay(ObservedReplica? primary, ObservedReplica? secondary)
+    {
+        if (secondary is not { Answers: true, State: ReplicaState.Running })
+        {
+            return checkpoint.Delay;
+        }
+
+        if (secondary.Term != checkpoint.Term || secondary.UncheckpointedFor < checkpoint.Age)
+        {
+            checkpoint = (secondary.Term, default, default);
+        }
+
+        if (primary is { IsDiskSilent: true }
+            || (checkpoint.Delay > TimeSpan.Zero && primary is { State: ReplicaState.Faulted } or { PoolFailingFor: not null }))
+        {
+            // A new leader has not seen the start of the wait. It assumes the longest one.
+            long aged = (secondary.UncheckpointedFor - checkpoint.Age).Ticks;
+            checkpoint.Delay += new TimeSpan(Math.Clamp(aged, 0, FailureDetector.SilentDiskTimeout.Ticks));
+        }
+
+        checkpoint.Age = secondary.UncheckpointedFor;
+        return checkpoint.Delay;
+    }
 
     private TimeSpan Measure(ref (object? Subject, long Since) timer, bool holds, object? subject)
     {

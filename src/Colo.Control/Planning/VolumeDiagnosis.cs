@@ -33,7 +33,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
     {
         ObservedReplica primary = input.Replica(record.Primary) ?? Unknown(record.Primary);
         ObservedReplica? secondary = record.Secondary.Length == 0 ? null : input.Replica(record.Secondary) ?? Unknown(record.Secondary);
-        if (secondary is not null && input.Stalls.PrimaryDiskSilent is { Ticks: > 0 } waited)
+        if (secondary is not null && input.Stalls.CheckpointDelayedByDisk is { Ticks: > 0 } waited)
         {
             // Otherwise the wait for the disk would make the checkpoint too old for the failover that ends the wait.
             secondary = secondary with { UncheckpointedFor = secondary.UncheckpointedFor - waited };

@@ -58,11 +58,30 @@ public sealed class FailoverTests
         VolumeState StateWith(ObservedReplica primary) => VolumePlanner.Plan(
             Given.Input(Given.Record(), primary, Given.Secondary() with { UncheckpointedFor = silent }, spec) with
             {
-                Stalls = new() { PrimaryDiskSilent = silent },
+                Stalls = new() { PrimaryDiskSilent = silent, CheckpointDelayedByDisk = silent },
             }).State;
 
         StateWith(Given.Primary(stage: ReplicaState.Faulted) with { IsDiskHung = true }).ShouldBe(expected);
         StateWith(Given.Primary() with { PoolFailingFor = silent, IsPoolSlow = true }).ShouldBe(expected);
+    }
+
+    [Fact]
+    public void The_wait_for_a_disk_does_not_age_the_checkpoint_even_if_the_disk_fails_afterwards()
+    {
+        StallTimers timers = new(TimeProvider.System);
+        ObservedReplica failed = Given.Primary(stage: ReplicaState.Faulted), hung = failed with { IsDiskHung = true };
+        double DelayAt(int ageSeconds, ObservedReplica primary) => timers.Update(
+            Given.Record(),
+            isLost: false,
+            [primary, Given.Secondary() with { UncheckpointedFor = TimeSpan.FromSeconds(ageSeconds) }])
+            .CheckpointDelayedByDisk.TotalSeconds;
+
+        DelayAt(10, Given.Primary()).ShouldBe(0);
+        DelayAt(80, hung).ShouldBe(70);
+        DelayAt(100, failed).ShouldBe(90);
+        DelayAt(500, Given.Primary()).ShouldBe(90);
+        DelayAt(5, failed).ShouldBe(0);
+        DelayAt(500, hung).ShouldBe(120);
     }
 
     [Fact]

@@ -63,6 +63,17 @@ public sealed class SwitchoverTests
         plan.Actions.ShouldNotContain(a => a is VolumeAction.HoldWrites || a is VolumeAction.ReplaceRecord);
     }
 
+    [Theory]
+    [InlineData(SecondaryState.InSync, 0)]
+    [InlineData(SecondaryState.Syncing, 1)]
+    public void A_request_waits_if_only_the_report_of_the_target_still_says_Syncing(SecondaryState recorded, int answers)
+    {
+        ObservedReplica target = Given.Secondary() with { State = ReplicaState.Syncing };
+        VolumeInput input = Given.Input(Given.Record(recorded), Given.Primary(), target) with { Intent = ToB };
+
+        RequestResults.Evaluate("v", VolumePlanner.Plan(input), input).Count.ShouldBe(answers);
+    }
+
     [Fact]
     public void It_is_done_when_the_target_serves_and_the_former_primary_is_taken_in_again()
     {
