@@ -208,10 +208,11 @@ public sealed partial class PrimaryReplica
 
     /// <summary>
     /// The time in which this disk is slow too does not count. A burst of writes delays both disks, and the guest would wait for this one
-    /// anyway. The link's own request timeout limits the wait. During a resync, every request waits behind the copy.
+    /// anyway. The link's own request timeout limits the wait. During a resync, every request waits behind the copy. A secondary that
+    /// answers other requests is working through a queue too.
     /// </summary>
     private bool IsPeerOverdue(TimeSpan unanswered) =>
-        unanswered >= (IsRecordedInSync ? PeerTimeout : PeerDiskTimeout)
+        unanswered >= (IsRecordedInSync && !quorum.HasRemoteAnsweredWithin(options.PeerTimeout) ? PeerTimeout : PeerDiskTimeout)
         && (Volatile.Read(ref diskSlowAt) is not (> 0 and var at) || time.GetElapsedTime(at) >= options.PeerTimeout);
 
     /// <exception cref="TimeoutException">The secondary is overdue.</exception>

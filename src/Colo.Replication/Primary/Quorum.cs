@@ -15,6 +15,7 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
     private QuorumRequest[] all = [];
     private IReplicationLink? remote;
     private long requests;
+    private long remoteAnsweredAt;
 
     /// <summary>Local calls that bypass the quorum, and that a guest may wait for: reads, repairs and the periodic flush.</summary>
     public PendingCalls LocalCalls { get; } = new(time);
@@ -86,6 +87,11 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
 
         return time.GetElapsedTime(oldest, now);
     }
+
+    public void NoteRemoteAnswer() => Volatile.Write(ref remoteAnsweredAt, time.GetTimestamp());
+
+    public bool HasRemoteAnsweredWithin(TimeSpan limit) =>
+        Volatile.Read(ref remoteAnsweredAt) is > 0 and var at && time.GetElapsedTime(at) < limit;
 
     public long? OldestLocalCall()
     {
@@ -278,6 +284,7 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
     private void RemoteAnswered()
     {
         Remote = StatusOf(ref remoteAnswer);
+        quorum.NoteRemoteAnswer();
         Volatile.Write(ref forwardedAt, 0);
         Answered();
     }

@@ -261,6 +261,26 @@ public sealed class WritePacingTests
         pair.Primary.ServeState.ShouldBe(ServeState.Replicating);
     }
 
+    [Theory]
+    [InlineData(9, true)]
+    [InlineData(11, false)]
+    public async Task A_request_gets_ten_seconds_while_the_secondary_answers_others(int seconds, bool staysAttached)
+    {
+        await using Pair pair = await Pair.RunningAsync(DiskBytes, prepare: p => p.PeerTimeout = TimeSpan.FromSeconds(3));
+        pair.Link.Gate = (operation, offset) => operation == "write" && offset == 0 ? flushed.Task : Task.CompletedTask;
+        Task<BlockStatus> queued = pair.Primary.WriteAsync(0, new byte[512]).AsTask();
+
+        for (int i = 0; i < seconds && pair.Primary.ServeState == ServeState.Replicating; i++)
+        {
+            (await pair.Primary.WriteAsync(MiB, new byte[512])).ShouldBeOk();
+            pair.Time.Advance(TimeSpan.FromSeconds(1));
+        }
+
+        flushed.SetResult();
+        (await queued).ShouldBeOk();
+        (pair.Primary.ServeState == ServeState.Replicating).ShouldBe(staysAttached);
+    }
+
     [Fact]
     public void Each_written_page_counts_once()
     {
