@@ -130,7 +130,7 @@ public static class FailureDetector
             return mayHoldData && primary.State == ReplicaState.Absent && primary.MissingFor >= MissingReplicaTimeout
                 ? new(PrimaryHealth.Faulted, default, $"{primary.Node} answers, but its replica is missing (is its pool mounted?)")
                 : primary is { IsOpening: true, PoolFailingFor: null }
-                ? new(PrimaryHealth.Suspect, heartbeatTimeout, $"{primary.Node} is still opening its replica")
+                ? new(PrimaryHealth.Suspect, heartbeatTimeout, $"{primary.Node} is still opening or closing its replica")
                 : primary is { State: ReplicaState.Faulted, IsOpening: false }
                 ? new(PrimaryHealth.Faulted, default, $"{primary.Node} cannot serve: {primary.Error ?? "its replica is faulted"}")
                 : EvaluateDisk(primary, heartbeatTimeout);

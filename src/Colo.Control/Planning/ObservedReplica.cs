@@ -22,7 +22,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public ReplicaState State { get; init; }
 
-    /// <summary>The state is Faulted only because the agent has just started and is still opening the replica.</summary>
+    /// <summary>The state is Faulted only because the agent is still opening the replica after its start, or is closing it.</summary>
     public bool IsOpening { get; init; }
 
     /// <summary>The state is Faulted only because a call is closing the primary, for example to release or reopen it.</summary>

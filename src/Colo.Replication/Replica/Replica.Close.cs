@@ -83,6 +83,7 @@ public sealed partial class Replica
     /// <summary>Closes the open role. The state is marked as clean only if the role drained and flushed.</summary>
     private async Task CloseLockedAsync(string why, TimeSpan drain, bool takesCheckpoint = false)
     {
+        Volatile.Write(ref closingSince, environment.Time.GetTimestamp());
         PrimaryRole? closed = primary;
         bool? clean = closed is not null ? await closed.CloseAsync(drain, takesCheckpoint)
             : secondary is { } target ? await target.CloseAsync(drain)

@@ -11,6 +11,7 @@ public sealed partial class Replica
     private const long NotOpening = long.MinValue;
 
     private long openingSince = NotOpening;
+    private long closingSince;
 
     public VolumeStatus Status()
     {
@@ -60,6 +61,12 @@ public sealed partial class Replica
             status.InterruptedFlush = failoverReason == PrimaryReplica.InterruptedFlush;
             status.Rebooted = failoverReason == PrimaryReplica.Unconfirmed;
             status.DiskHung = failoverReason == PrimaryReplica.DiskHung;
+        }
+        else if (status is { Role: Role.Primary, State: ReplicaState.Faulted, Fault: "" })
+        {
+            // A healthy primary is closing for a switchover or a growth. A failover could discard its writes.
+            status.Opening = environment.Time.GetElapsedTime(Volatile.Read(ref closingSince)) < OpenTimeout;
+            status.DiskHung = !status.Opening;
         }
 
         if (status.State is ReplicaState.Fenced or ReplicaState.WaitingArbiter)

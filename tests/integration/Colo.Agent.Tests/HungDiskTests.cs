@@ -62,6 +62,27 @@ public class HungDiskTests
     }
 
     [Fact]
+    public async Task A_primary_that_closes_on_request_gives_no_reason_for_a_failover()
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync();
+        string uid = await pair.CreateAsync("v");
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 17, "0", "4k");
+        System.Collections.Concurrent.ConcurrentQueue<VolumeStatus> duringFlushes = [];
+        Action endWatch = pair.DiskOfA!.FailFlushesOf("disk.raw", () =>
+        {
+            duringFlushes.Enqueue(StatusNow());
+            return false;
+        });
+
+        await pair.A.Client.ReleaseAsync(new ReleaseRequest { Volume = Ref(uid, 1) });
+        endWatch();
+
+        duringFlushes.Where(status => status.State == ReplicaState.Faulted).Select(status => status.Opening).Distinct().ShouldBe([true]);
+
+        VolumeStatus StatusNow() => pair.A.StatusAsync(uid).GetAwaiter().GetResult();
+    }
+
+    [Fact]
     public async Task A_secondary_reports_the_new_term_while_its_promotion_waits_for_the_disk()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
