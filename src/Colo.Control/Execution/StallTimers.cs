@@ -23,6 +23,11 @@ public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, 
 
     /// <summary>Time since the last attempt to move the primary to this consumer began. Null: there was none.</summary>
     public TimeSpan? SinceFollowAttempt { get; init; }
+
+    /// <summary>Otherwise the wait for the disk could make the checkpoint too old for the failover that ends the wait.</summary>
+    internal ObservedReplica WithoutDiskWait(ObservedReplica candidate) => CheckpointDelayedByDisk > TimeSpan.Zero
+        ? candidate with { UncheckpointedFor = candidate.UncheckpointedFor - CheckpointDelayedByDisk }
+        : candidate;
 }
 
 internal sealed class StallTimers(TimeProvider time)
@@ -94,7 +99,7 @@ internal sealed class StallTimers(TimeProvider time)
     /// <summary>The delay is kept until the next checkpoint, because the silent disk or its node may still fail.</summary>
     private TimeSpan MeasureCheckpointDelay(ObservedReplica? primary, ObservedReplica? secondary)
     {
-        if (secondary is not { Answers: true, State: ReplicaState.Running })
+        if (secondary is not { Answers: true, Role: Role.Secondary, State: ReplicaState.Running })
         {
             return checkpoint.Delay;
         }

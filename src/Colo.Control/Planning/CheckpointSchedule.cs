@@ -10,6 +10,15 @@ public static class CheckpointSchedule
     /// <summary>Minimum time before a failed checkpoint is retried.</summary>
     public static readonly TimeSpan ShortestGap = TimeSpan.FromMilliseconds(500);
 
+    /// <summary>A disk that leaves one call unanswered may still accept writes. A failover after the wait would discard them.</summary>
+    internal static string? DueDuringDiskWait(
+        ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary) =>
+        record.SecondaryState == SecondaryState.InSync && primary.IsPrimaryOf(record.Term)
+        && primary is { IsDiskSilent: true, Connected: true }
+        && secondary is { Answers: true, State: ReplicaState.Running, PoolFailingFor: null }
+            ? Due(spec, isRequested: false, primary, secondary)
+            : null;
+
     public static string? Due(ReplicatedVolumeSpec spec, bool isRequested, ObservedReplica primary, ObservedReplica secondary)
     {
         if (secondary.IsFollowed)

@@ -32,13 +32,8 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
     public static VolumeDiagnosis Of(VolumeInput input, VolumeRecord record)
     {
         ObservedReplica primary = input.Replica(record.Primary) ?? Unknown(record.Primary);
-        ObservedReplica? secondary = record.Secondary.Length == 0 ? null : input.Replica(record.Secondary) ?? Unknown(record.Secondary);
-        if (secondary is not null && input.Stalls.CheckpointDelayedByDisk is { Ticks: > 0 } waited)
-        {
-            // Otherwise the wait for the disk would make the checkpoint too old for the failover that ends the wait.
-            secondary = secondary with { UncheckpointedFor = secondary.UncheckpointedFor - waited };
-        }
-
+        ObservedReplica? secondary = record.Secondary.Length == 0 ? null
+            : input.Stalls.WithoutDiskWait(input.Replica(record.Secondary) ?? Unknown(record.Secondary));
         PlannedSwitchover? move = Control.PlannedSwitchover.Find(input, record);
         SwitchoverProgress? switchover = move is null ? null : Control.Switchover.Locate(move.Target, record, primary, secondary);
         ObservedReplica? complete = Control.CompleteCopy.Newest(input, record, primary, secondary);

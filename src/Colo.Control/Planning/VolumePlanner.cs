@@ -86,7 +86,7 @@ public static class VolumePlanner
         // Until the promotion, a former primary that cannot read the record keeps acknowledging writes that both copies have.
         // A request covers them only while it is recent.
         bool isRequested = input.Intent.WithoutExpired(input.Now).Failover?.OfTerm == record.Term - 1;
-        bool hasOldCheckpoint = FailoverPolicy.HasOldCheckpoint(input.Spec, primary) && !isRequested;
+        bool hasOldCheckpoint = FailoverPolicy.HasOldCheckpoint(input.Spec, input.Stalls.WithoutDiskWait(primary)) && !isRequested;
         bool hasLostCheckpoint = state == VolumeState.Promoting
             && (primary.State == ReplicaState.Prepared || primary.LacksCheckpoint || hasOldCheckpoint)
             && PromotionPoint(input, primary) == RecoveryPoint.LastCheckpoint;
@@ -105,6 +105,8 @@ public static class VolumePlanner
             VolumeState.TakingOver => TakeOver(input, secondary, diagnosis),
             VolumeState.PrimaryLost when WasNeverServed(input, record, secondary) => PlaceAgain(input, record, diagnosis),
             VolumeState.PrimaryLost => PrimaryLost(input, diagnosis),
+            VolumeState.PrimarySuspect when CheckpointSchedule.DueDuringDiskWait(input.Spec, record, primary, secondary) is { } due =>
+                Act(state, diagnosis.Verdict.Reason, new VolumeAction.Checkpoint(primary.Node, record.Term, due)),
             VolumeState.PrimarySuspect => Wait(
                 state, diagnosis.Verdict.Reason, diagnosis.Verdict.Remaining < IdleRecheck ? diagnosis.Verdict.Remaining : IdleRecheck),
             VolumeState.Promoting when givesUpCheckpoint && hasBetterCopy => Act(state, $"{secondary!.Node} takes over again, as requested",

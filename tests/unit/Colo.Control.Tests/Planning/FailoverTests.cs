@@ -4,6 +4,9 @@ namespace Colo.Control.Tests.Planning;
 
 public sealed class FailoverTests
 {
+    private static readonly ReplicatedVolumeSpec CheckpointEverySecond =
+        Given.Spec() with { Mode = VolumeMode.MicroCheckpoint, Checkpoint = new() { Interval = Duration.FromSeconds(1) } };
+
     private static readonly ObservedReplica Survivor = Given.Secondary() with { Connected = false };
 
     [Fact]
@@ -63,6 +66,35 @@ public sealed class FailoverTests
 
         StateWith(Given.Primary(stage: ReplicaState.Faulted) with { IsDiskHung = true }).ShouldBe(expected);
         StateWith(Given.Primary() with { PoolFailingFor = silent, IsPoolSlow = true }).ShouldBe(expected);
+    }
+
+    [Fact]
+    public void Checkpoints_continue_during_the_wait_for_a_disk()
+    {
+        ObservedReplica hung = Given.Primary() with
+        {
+            State = ReplicaState.Faulted,
+            IsDiskHung = true,
+            SinceCheckpoint = TimeSpan.FromSeconds(1),
+        };
+
+        VolumePlan plan = VolumePlanner.Plan(Given.Input(Given.Record(), hung, Given.Secondary(), CheckpointEverySecond));
+
+        plan.State.ShouldBe(VolumeState.PrimarySuspect);
+        plan.Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.Checkpoint>();
+    }
+
+    [Fact]
+    public void A_promotion_is_retried_after_the_wait_for_a_disk()
+    {
+        TimeSpan waited = FailureDetector.SilentDiskTimeout;
+        VolumeRecord swapped = Given.Record(SecondaryState.Stale) with { Term = 8, Primary = "node-b", Secondary = "node-a" };
+        VolumeInput input = Given.Input(
+            swapped, Given.Silent("node-a", 60), Given.Secondary() with { UncheckpointedFor = waited }, CheckpointEverySecond);
+
+        VolumePlanner.Plan(input).Actions.ShouldBeEmpty();
+        VolumePlanner.Plan(input with { Stalls = new() { CheckpointDelayedByDisk = waited } }).Actions
+            .ShouldBe([new VolumeAction.Promote("node-b", 8, RecoveryPoint.LastCheckpoint)]);
     }
 
     [Fact]
