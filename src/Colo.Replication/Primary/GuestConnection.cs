@@ -50,5 +50,21 @@ internal sealed class GuestConnection(PrimaryReplica replica, PrimaryState serve
         return !HasEnded;
     }
 
+    /// <summary>False if the connection ends first. The slots may belong to requests of another guest that wait for the arbiter.</summary>
+    public ValueTask<bool> TryTakeAsync(SemaphoreSlim slots) => slots.Wait(0) ? new(true) : WaitForSlotAsync(slots);
+
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+
+    private async ValueTask<bool> WaitForSlotAsync(SemaphoreSlim slots)
+    {
+        using CancellationTokenSource abandoned = new();
+        Task taken = slots.WaitAsync(abandoned.Token);
+        if (!await WaitAsync(taken))
+        {
+            await abandoned.CancelAsync();
+            await taken.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        return taken.IsCompletedSuccessfully;
+    }
 }

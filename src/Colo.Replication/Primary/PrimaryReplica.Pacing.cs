@@ -5,10 +5,15 @@ namespace Colo.Replication;
 // Slows a guest down to the speed of the disks. See WritePacer.
 public sealed partial class PrimaryReplica
 {
+    /// <summary>Twice the threads of a file, as for reads.</summary>
+    private const int UncachedWritesInFlight = 16;
+
+    private readonly SemaphoreSlim uncachedWriteSlots = new(UncachedWritesInFlight);
+
     /// <summary>A guest's own flush may cover two windows. It must still end well within both timeouts.</summary>
     private TimeSpan PacedFlushTime => (options.PeerTimeout < DiskTimeout ? options.PeerTimeout : DiskTimeout) / 4;
 
-    private async ValueTask<BlockStatus> WriteAfterFlushAsync(
+    private async ValueTask<BlockStatus> WritePacedAsync(
         GuestConnection guest, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
         if (!await TryAdmitAsync(pacer, guest, offsetBytes, source.Length))
@@ -17,7 +22,29 @@ public sealed partial class PrimaryReplica
         }
 
         NoteGuestWrite();
-        return await WriteSlowAsync(guest, RequestKind.Write, new(offsetBytes, source.Length), source, flags);
+        BlockRange range = new(offsetBytes, source.Length);
+        return await ((flags & RequestFlags.ForceUnitAccess) != 0
+            ? WriteUncachedAsync(guest, RequestKind.Write, range, source, flags)
+            : WriteSlowAsync(guest, RequestKind.Write, range, source, flags));
+    }
+
+    /// <summary>FUA writes and zero requests are not merged in the page cache. So even one window of them can be a long queue.</summary>
+    private async ValueTask<BlockStatus> WriteUncachedAsync(
+        GuestConnection guest, RequestKind kind, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)
+    {
+        if (!await guest.TryTakeAsync(uncachedWriteSlots))
+        {
+            return BlockStatus.Shutdown;
+        }
+
+        try
+        {
+            return await WriteSlowAsync(guest, kind, range, source, flags);
+        }
+        finally
+        {
+            uncachedWriteSlots.Release();
+        }
     }
 
     /// <summary>False if the connection or this primary ends first.</summary>

@@ -4,37 +4,11 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// The guest's requests. The first methods are the fast path, which waits only for the disks. The slow path waits for the gate, a state
+/// The guest's writes. The first methods are the fast path, which waits only for the disks. The slow path waits for the gate, a state
 /// change or an overlapping request.
 /// </summary>
 public sealed partial class PrimaryReplica
 {
-    internal ValueTask<BlockStatus> ReadAsync(GuestConnection guest, long offsetBytes, Memory<byte> destination)
-    {
-        BlockStatus refused = this.CheckRead(offsetBytes, destination.Length);
-        if (refused != BlockStatus.Ok)
-        {
-            return new(refused);
-        }
-
-        if (serve.State is not (ServeState.Replicating or ServeState.Degraded)
-            || outOfSync.LocalFailed is { CountSet: > 0 }
-            || outOfSync.InDoubt is not null
-            || OnlySecondaryIsComplete)
-        {
-            return ReadSlowAsync(guest, offsetBytes, destination);
-        }
-
-        ValueTask<BlockStatus> read = local.ReadAsync(offsetBytes, destination);
-        if (!read.IsCompletedSuccessfully)
-        {
-            return FinishReadAsync(read, offsetBytes, destination);
-        }
-
-        BlockStatus status = read.Result;
-        return status == BlockStatus.Ok ? new(status) : ReadRemoteAsync(status, offsetBytes, destination);
-    }
-
     internal ValueTask<BlockStatus> WriteAsync(GuestConnection guest, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
         BlockStatus refused = this.CheckWrite(offsetBytes, source.Length);
@@ -43,9 +17,9 @@ public sealed partial class PrimaryReplica
             return new(refused);
         }
 
-        if (!pacer.TryAdmit(offsetBytes, source.Length, out _))
+        if ((flags & RequestFlags.ForceUnitAccess) != 0 || !pacer.TryAdmit(offsetBytes, source.Length, out _))
         {
-            return WriteAfterFlushAsync(guest, offsetBytes, source, flags);
+            return WritePacedAsync(guest, offsetBytes, source, flags);
         }
 
         NoteGuestWrite();
@@ -126,125 +100,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    internal ValueTask<BlockStatus> GetExtentsAsync(GuestConnection guest, BlockRange range, IList<BlockExtent> extents, int maxExtents)
-    {
-        BlockStatus refused = this.CheckRead(range.Offset, range.Length);
-        return refused == BlockStatus.Ok ? ReadExtentsAsync(guest, range, extents, maxExtents) : new(refused);
-    }
-
     private bool CanZeroFast => local.Capabilities.CanZeroFast && quorum.Remote is null or { Capabilities.CanZeroFast: true };
-
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<BlockStatus> FinishReadAsync(ValueTask<BlockStatus> read, long offsetBytes, Memory<byte> destination)
-    {
-        BlockStatus status = await quorum.LocalCalls.WaitAsync(read);
-        return status == BlockStatus.Ok ? status : await ReadRemoteAsync(status, offsetBytes, destination);
-    }
-
-    /// <summary>
-    /// A read that must wait for a state change, resync its range first, or go to the secondary. A failover must not change data that the
-    /// guest has read.
-    /// </summary>
-    private async ValueTask<BlockStatus> ReadSlowAsync(GuestConnection guest, long offsetBytes, Memory<byte> destination)
-    {
-        BlockRange range = new(offsetBytes, destination.Length);
-        while (true)
-        {
-            Task changed = serve.Changed;
-            ServeState state = serve.State;
-            if (state is ServeState.Fenced or ServeState.Closed || guest.HasEnded)
-            {
-                return BlockStatus.Shutdown;
-            }
-
-            if (serve.HoldsReads)
-            {
-                await guest.WaitAsync(changed);
-                continue;
-            }
-
-            if (state != ServeState.Degraded && outOfSync.InDoubt is { } inDoubt && inDoubt.IsAnySet(range))
-            {
-                // A failover must not change what a guest has read. So both copies get the same bytes first.
-                if (state != ServeState.Replicating || !await ResyncRangeAsync(range.ExpandTo(inDoubt.GrainBytes, local.LengthBytes)))
-                {
-                    await guest.WaitAsync(changed);
-                }
-
-                continue;
-            }
-
-            if (OnlySecondaryIsComplete || (state != ServeState.Degraded && outOfSync.LocalFailed?.IsAnySet(range) == true))
-            {
-                IReplicationLink? link = CompleteSecondary;
-                BlockStatus read = link is null ? BlockStatus.Shutdown : await link.ReadAsync(offsetBytes, destination);
-                if (read == BlockStatus.Ok || (link is { Lost.IsCompleted: false } && serve.State == ServeState.Replicating))
-                {
-                    return read;
-                }
-
-                await guest.WaitAsync(changed);
-                continue;
-            }
-
-            BlockStatus status = await quorum.LocalCalls.WaitAsync(local.ReadAsync(offsetBytes, destination));
-            return status == BlockStatus.Ok ? status : await ReadRemoteAsync(status, offsetBytes, destination);
-        }
-    }
-
-    /// <summary>
-    /// Reads from the secondary what the local disk cannot read, if the secondary is in sync. The answer is written back to the local disk,
-    /// which makes the sector readable again.
-    /// </summary>
-    private async ValueTask<BlockStatus> ReadRemoteAsync(BlockStatus localStatus, long offsetBytes, Memory<byte> destination)
-    {
-        errors.Report(
-            ReplicationError.PrimaryDisk,
-            localStatus,
-            $"a read of {destination.Length} bytes at {offsetBytes} of the primary disk: {localStatus}");
-        await gate.EnterAsync();
-        try
-        {
-            if (CompleteSecondary is not { } remote || await remote.ReadAsync(offsetBytes, destination) != BlockStatus.Ok)
-            {
-                return localStatus;
-            }
-
-            RepairFailedRead(new(offsetBytes, destination.Length));
-            return BlockStatus.Ok;
-        }
-        finally
-        {
-            gate.Exit();
-        }
-    }
-
-    private async ValueTask<BlockStatus> ReadExtentsAsync(
-        GuestConnection guest, BlockRange range, IList<BlockExtent> extents, int maxExtents)
-    {
-        while (true)
-        {
-            Task changed = serve.Changed;
-            switch (serve.State)
-            {
-                case ServeState.Fenced or ServeState.Closed:
-                case var _ when guest.HasEnded:
-                    return BlockStatus.Shutdown;
-                case var _ when serve.HoldsReads:
-                    await guest.WaitAsync(changed);
-                    continue;
-            }
-
-            if (outOfSync.InDoubt is null && outOfSync.LocalFailed is not { CountSet: > 0 } && !OnlySecondaryIsComplete)
-            {
-                return await quorum.LocalCalls.WaitAsync(local.GetExtentsAsync(range, extents, maxExtents));
-            }
-
-            // Report data, which is always valid. Reporting zeroes would reveal content that may still change.
-            extents.Add(new(range, ExtentKind.Data));
-            return BlockStatus.Ok;
-        }
-    }
 
     /// <summary>Handles write-zeroes and requests that must wait. A request never starts if its connection ends meanwhile.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]

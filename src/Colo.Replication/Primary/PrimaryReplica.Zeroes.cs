@@ -6,7 +6,7 @@ namespace Colo.Replication;
 // So the primary forwards only a few pieces at a time.
 public sealed partial class PrimaryReplica
 {
-    /// <summary>Even a deep queue of such requests covers only a few megabytes.</summary>
+    /// <summary>All such requests in flight cover only a megabyte.</summary>
     private const int SmallZeroBytes = 64 << 10;
 
     /// <summary>Together, the pieces in flight are as large as the two smallest windows of the <see cref="WritePacer"/>.</summary>
@@ -28,7 +28,7 @@ public sealed partial class PrimaryReplica
 
         pacer.NoteDiscard();
         return await (range.Length <= SmallZeroBytes
-            ? WriteSlowAsync(guest, RequestKind.Zero, range, default, flags)
+            ? WriteUncachedAsync(guest, RequestKind.Zero, range, default, flags)
             : ZeroPartsAsync(guest, range, flags));
     }
 
@@ -39,7 +39,7 @@ public sealed partial class PrimaryReplica
         {
             BlockRange part = BlockRange.FromTo(at, Math.Min(at + MaxTrackedBytes, range.End));
             status = serve.State == ServeState.Degraded || serve.IsOver || (part.Length > ZeroPieceBytes && await IsHoleOnBothAsync(part))
-                ? await WriteSlowAsync(guest, RequestKind.Zero, part, default, flags)
+                ? await WriteUncachedAsync(guest, RequestKind.Zero, part, default, flags)
                 : await ZeroPiecesAsync(guest, part, flags);
         }
 
@@ -58,7 +58,7 @@ public sealed partial class PrimaryReplica
         BlockStatus status = BlockStatus.Ok;
         for (long at = range.Offset; at < range.End && status == BlockStatus.Ok; at += ZeroPieceBytes)
         {
-            if (!await TryTakeZeroSlotAsync(guest))
+            if (!await guest.TryTakeAsync(zeroSlots))
             {
                 return BlockStatus.Shutdown;
             }
@@ -75,19 +75,5 @@ public sealed partial class PrimaryReplica
         }
 
         return status;
-    }
-
-    /// <summary>False if the connection ends first. The slots may belong to requests of another guest that wait for the arbiter.</summary>
-    private async ValueTask<bool> TryTakeZeroSlotAsync(GuestConnection guest)
-    {
-        using CancellationTokenSource ended = new();
-        Task taken = zeroSlots.WaitAsync(ended.Token);
-        if (!await guest.WaitAsync(taken))
-        {
-            await ended.CancelAsync();
-            await taken.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-
-        return taken.IsCompletedSuccessfully;
     }
 }

@@ -1,0 +1,198 @@
+using System.Runtime.CompilerServices;
+using Colo.Blocks;
+
+namespace Colo.Replication;
+
+// The guest's reads. Guests can queue more than a disk serves within the disk timeout, so only a few reads go to the disk at a time.
+// The others wait here, where they do not make the disk look hung, and do not delay a flush or a resync.
+public sealed partial class PrimaryReplica
+{
+    /// <summary>Twice the threads of a file, so that each finds its next read waiting.</summary>
+    private const int ReadsInFlight = 16;
+
+    /// <summary>A longer read is split, so that the bytes in flight have a limit too.</summary>
+    private const int ReadPieceBytes = 512 << 10;
+
+    private readonly SemaphoreSlim readSlots = new(ReadsInFlight);
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    internal async ValueTask<BlockStatus> ReadAsync(GuestConnection guest, long offsetBytes, Memory<byte> destination)
+    {
+        BlockStatus status = this.CheckRead(offsetBytes, destination.Length);
+        for (int at = 0; at < destination.Length && status == BlockStatus.Ok; at += ReadPieceBytes)
+        {
+            if (!await guest.TryTakeAsync(readSlots))
+            {
+                return BlockStatus.Shutdown;
+            }
+
+            try
+            {
+                Memory<byte> piece = destination.Slice(at, Math.Min(ReadPieceBytes, destination.Length - at));
+                status = await ReadPieceAsync(guest, offsetBytes + at, piece);
+            }
+            finally
+            {
+                readSlots.Release();
+            }
+        }
+
+        return status;
+    }
+
+    internal async ValueTask<BlockStatus> GetExtentsAsync(
+        GuestConnection guest, BlockRange range, IList<BlockExtent> extents, int maxExtents)
+    {
+        BlockStatus refused = this.CheckRead(range.Offset, range.Length);
+        if (refused != BlockStatus.Ok)
+        {
+            return refused;
+        }
+
+        if (!await guest.TryTakeAsync(readSlots))
+        {
+            return BlockStatus.Shutdown;
+        }
+
+        try
+        {
+            return await ReadExtentsAsync(guest, range, extents, maxExtents);
+        }
+        finally
+        {
+            readSlots.Release();
+        }
+    }
+
+    private ValueTask<BlockStatus> ReadPieceAsync(GuestConnection guest, long offsetBytes, Memory<byte> destination)
+    {
+        if (serve.State is not (ServeState.Replicating or ServeState.Degraded)
+            || outOfSync.LocalFailed is { CountSet: > 0 }
+            || outOfSync.InDoubt is not null
+            || OnlySecondaryIsComplete)
+        {
+            return ReadSlowAsync(guest, offsetBytes, destination);
+        }
+
+        ValueTask<BlockStatus> read = local.ReadAsync(offsetBytes, destination);
+        if (!read.IsCompletedSuccessfully)
+        {
+            return FinishReadAsync(read, offsetBytes, destination);
+        }
+
+        BlockStatus status = read.Result;
+        return status == BlockStatus.Ok ? new(status) : ReadRemoteAsync(status, offsetBytes, destination);
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<BlockStatus> FinishReadAsync(ValueTask<BlockStatus> read, long offsetBytes, Memory<byte> destination)
+    {
+        BlockStatus status = await quorum.LocalCalls.WaitAsync(read);
+        return status == BlockStatus.Ok ? status : await ReadRemoteAsync(status, offsetBytes, destination);
+    }
+
+    /// <summary>
+    /// A read that must wait for a state change, resync its range first, or go to the secondary. A failover must not change data that the
+    /// guest has read.
+    /// </summary>
+    private async ValueTask<BlockStatus> ReadSlowAsync(GuestConnection guest, long offsetBytes, Memory<byte> destination)
+    {
+        BlockRange range = new(offsetBytes, destination.Length);
+        while (true)
+        {
+            Task changed = serve.Changed;
+            ServeState state = serve.State;
+            if (state is ServeState.Fenced or ServeState.Closed || guest.HasEnded)
+            {
+                return BlockStatus.Shutdown;
+            }
+
+            if (serve.HoldsReads)
+            {
+                await guest.WaitAsync(changed);
+                continue;
+            }
+
+            if (state != ServeState.Degraded && outOfSync.InDoubt is { } inDoubt && inDoubt.IsAnySet(range))
+            {
+                // A failover must not change what a guest has read. So both copies get the same bytes first.
+                if (state != ServeState.Replicating || !await ResyncRangeAsync(range.ExpandTo(inDoubt.GrainBytes, local.LengthBytes)))
+                {
+                    await guest.WaitAsync(changed);
+                }
+
+                continue;
+            }
+
+            if (OnlySecondaryIsComplete || (state != ServeState.Degraded && outOfSync.LocalFailed?.IsAnySet(range) == true))
+            {
+                IReplicationLink? link = CompleteSecondary;
+                BlockStatus read = link is null ? BlockStatus.Shutdown : await link.ReadAsync(offsetBytes, destination);
+                if (read == BlockStatus.Ok || (link is { Lost.IsCompleted: false } && serve.State == ServeState.Replicating))
+                {
+                    return read;
+                }
+
+                await guest.WaitAsync(changed);
+                continue;
+            }
+
+            BlockStatus status = await quorum.LocalCalls.WaitAsync(local.ReadAsync(offsetBytes, destination));
+            return status == BlockStatus.Ok ? status : await ReadRemoteAsync(status, offsetBytes, destination);
+        }
+    }
+
+    /// <summary>
+    /// Reads from the secondary what the local disk cannot read, if the secondary is in sync. The answer is written back to the local disk,
+    /// which makes the sector readable again.
+    /// </summary>
+    private async ValueTask<BlockStatus> ReadRemoteAsync(BlockStatus localStatus, long offsetBytes, Memory<byte> destination)
+    {
+        errors.Report(
+            ReplicationError.PrimaryDisk,
+            localStatus,
+            $"a read of {destination.Length} bytes at {offsetBytes} of the primary disk: {localStatus}");
+        await gate.EnterAsync();
+        try
+        {
+            if (CompleteSecondary is not { } remote || await remote.ReadAsync(offsetBytes, destination) != BlockStatus.Ok)
+            {
+                return localStatus;
+            }
+
+            RepairFailedRead(new(offsetBytes, destination.Length));
+            return BlockStatus.Ok;
+        }
+        finally
+        {
+            gate.Exit();
+        }
+    }
+
+    private async ValueTask<BlockStatus> ReadExtentsAsync(
+        GuestConnection guest, BlockRange range, IList<BlockExtent> extents, int maxExtents)
+    {
+        while (true)
+        {
+            Task changed = serve.Changed;
+            switch (serve.State)
+            {
+                case ServeState.Fenced or ServeState.Closed:
+                case var _ when guest.HasEnded:
+                    return BlockStatus.Shutdown;
+                case var _ when serve.HoldsReads:
+                    await guest.WaitAsync(changed);
+                    continue;
+            }
+
+            if (outOfSync.InDoubt is null && outOfSync.LocalFailed is not { CountSet: > 0 } && !OnlySecondaryIsComplete)
+            {
+                return await quorum.LocalCalls.WaitAsync(local.GetExtentsAsync(range, extents, maxExtents));
+            }
+
+            // Report data, which is always valid. Reporting zeroes would reveal content that may still change.
+            extents.Add(new(range, ExtentKind.Data));
+            return BlockStatus.Ok;
+        }
+    }
+}
