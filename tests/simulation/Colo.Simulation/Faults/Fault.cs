@@ -242,6 +242,9 @@ internal enum FaultKind
     /// <summary>The primary's disk stalls for less than two minutes, in a mode in which every failover discards writes.</summary>
     PrimaryStalls,
 
+    /// <summary>A guest queues more reads or FUA writes than the primary's disk serves within its timeout.</summary>
+    LongQueue,
+
     /// <summary>As <see cref="FlushOfOtherVolumeFails"/>, but among other faults.</summary>
     CacheDiscarded,
 

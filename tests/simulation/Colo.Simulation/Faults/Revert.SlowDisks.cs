@@ -83,6 +83,22 @@ internal sealed partial class Revert
         await UntilAsync(() => IsInSync);
     }
 
+    private async Task FillQueueAsync()
+    {
+        await CoolAsync();
+        (Machine primary, long term) = (Primary, Record.Term);
+        world.Coverage.Count($"fault:{fault.Kind}");
+        primary.Disk.SeekTime = fault.Lasts / Guests.Guest.MaxInFlight;
+        world.Guests.Single(g => g.Node == primary.Node).FillQueue(withReads: dice.Chance(0.5));
+        await process.Time.DelayAsync(fault.Lasts);
+        primary.Disk.SeekTime = default;
+        PauseGuests(false);
+        if (Record.Term != term)
+        {
+            world.Violated(new("3 a long queue on a healthy disk causes no failover", $"{Record}"));
+        }
+    }
+
     private async Task StallPrimaryAsync()
     {
         (DiskFaults disk, long term, ReplicatedVolumeSpec spec) = (Primary.Disk, Record.Term, world.Volume.Spec);

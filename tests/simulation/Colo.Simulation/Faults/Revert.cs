@@ -86,6 +86,7 @@ internal sealed partial class Revert(SimWorld world, Fault fault)
             FaultKind.BothFlushesSlow => SlowBothFlushesAsync(),
             FaultKind.WriteBurst => WriteBurstAsync(),
             FaultKind.SlowFlushBesidePowerLoss => SlowFlushBesidePowerLossAsync(),
+            FaultKind.LongQueue => FillQueueAsync(),
             FaultKind.PrimaryStalls => StallPrimaryAsync(),
             _ => RevertNodeAsync(),
         });

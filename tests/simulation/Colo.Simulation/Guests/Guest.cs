@@ -94,6 +94,17 @@ internal sealed class Guest
         }
     }
 
+    /// <summary>Sends as many reads or FUA writes as the connection allows.</summary>
+    public void FillQueue(bool withReads)
+    {
+        for (int i = 0; i < MaxInFlight && disk is { Device.State: NbdClientState.Connected } now; i++)
+        {
+            world.Own(process, withReads
+                ? ReadAsync(now.Device, i, 1, now.Term)
+                : WriteAsync(now.Device, i, 1, now.Term, zeroes: false, isDurable: true));
+        }
+    }
+
     /// <summary>Reads the blocks that <see cref="WriteBurst"/> writes to.</summary>
     public void ReadBack()
     {
@@ -180,7 +191,7 @@ internal sealed class Guest
         };
     }
 
-    private async Task<bool> WriteAsync(NbdClientDevice device, int first, int count, long term, bool zeroes)
+    private async Task<bool> WriteAsync(NbdClientDevice device, int first, int count, long term, bool zeroes, bool isDurable = false)
     {
         int value = zeroes ? 0 : world.NextValue();
         byte[] content = new byte[count * Medium.SectorBytes];
@@ -198,7 +209,8 @@ internal sealed class Guest
 
         world.Trace.Log($"{process.Name} writes {value} at {first}+{count}");
         long offset = (long)first * Medium.SectorBytes;
-        RequestFlags flags = !zeroes && !IsBursting && dice.Chance(0.05) ? RequestFlags.ForceUnitAccess : RequestFlags.None;
+        isDurable |= !zeroes && !IsBursting && dice.Chance(0.05);
+        RequestFlags flags = isDurable ? RequestFlags.ForceUnitAccess : RequestFlags.None;
         BlockStatus status = zeroes
             ? await device.WriteZeroesAsync(new(offset, content.Length), dice.Chance(0.5) ? RequestFlags.MayUnmap : RequestFlags.None)
             : await device.WriteAsync(offset, content, flags);

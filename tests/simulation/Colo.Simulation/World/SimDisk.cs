@@ -19,6 +19,9 @@ internal sealed class DiskFaults
     /// <summary>The time that a flush of so many bytes takes, if that matters.</summary>
     public Func<long, TimeSpan>? FlushTime { get; set; }
 
+    /// <summary>If set, reads and FUA writes are served one after the other, and each takes this long.</summary>
+    public TimeSpan SeekTime { get; set; }
+
     public bool Hangs { get; set; }
 
     public bool LineageHangs { get; set; }
@@ -74,6 +77,7 @@ internal sealed class SimDisk : IBlockDevice
     private readonly List<(long Offset, byte[] Content)> inFlight = [];
     private FailedWriteback? failedWriteback;
     private int flushesInFlight;
+    private TimeSpan busyUntil;
 
     public SimDisk(SimProcess process, Medium medium, DiskFaults faults, Dice dice)
     {
@@ -116,7 +120,7 @@ internal sealed class SimDisk : IBlockDevice
             medium.Read(offsetBytes, destination.Span);
             RevertEvicted(offsetBytes, destination.Span);
             return BlockStatus.Ok;
-        });
+        }, least: QueueForSeek());
     }
 
     public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
@@ -198,7 +202,15 @@ internal sealed class SimDisk : IBlockDevice
 
             medium.Write(offset, content);
             return (flags & RequestFlags.ForceUnitAccess) == 0 ? BlockStatus.Ok : Flush(medium.DirtySectors());
-        });
+        }, least: (flags & RequestFlags.ForceUnitAccess) == 0 ? default : QueueForSeek());
+    }
+
+    /// <summary>Returns the time until this request is served.</summary>
+    private TimeSpan QueueForSeek()
+    {
+        TimeSpan now = process.Engine.Elapsed;
+        busyUntil = (busyUntil > now ? busyUntil : now) + faults.SeekTime;
+        return busyUntil - now;
     }
 
     private BlockStatus Flush(int[] sectors)
