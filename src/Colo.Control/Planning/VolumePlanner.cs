@@ -105,8 +105,6 @@ public static class VolumePlanner
             VolumeState.TakingOver => TakeOver(input, secondary, diagnosis),
             VolumeState.PrimaryLost when WasNeverServed(input, record, secondary) => PlaceAgain(input, record, diagnosis),
             VolumeState.PrimaryLost => PrimaryLost(input, diagnosis),
-            VolumeState.PrimarySuspect when CheckpointSchedule.DueDuringDiskWait(input.Spec, record, primary, secondary) is { } due =>
-                Act(state, diagnosis.Verdict.Reason, new VolumeAction.Checkpoint(primary.Node, record.Term, due)),
             VolumeState.PrimarySuspect => Wait(
                 state, diagnosis.Verdict.Reason, diagnosis.Verdict.Remaining < IdleRecheck ? diagnosis.Verdict.Remaining : IdleRecheck),
             VolumeState.Promoting when givesUpCheckpoint && hasBetterCopy => Act(state, $"{secondary!.Node} takes over again, as requested",
@@ -157,6 +155,12 @@ public static class VolumePlanner
             VolumeState.Protected or VolumeState.CheckpointMissing => Protect(state, input, record, primary, secondary!),
             _ => throw new InvalidOperationException($"state {state} cannot arise here"),
         };
+        if (state is VolumeState.PrimarySuspect or VolumeState.PrimaryLost
+            && CheckpointSchedule.DueDuringDiskWait(input.Spec, record, primary, secondary) is { } checkpointReason)
+        {
+            plan = Act(state, plan.Message, new VolumeAction.Checkpoint(primary.Node, record.Term, checkpointReason));
+        }
+
         if (plan.Actions.Count == 0 && Maintenance(input.Spec, record, diagnosis, plan.IsInSync) is { } action)
         {
             plan = plan with { Actions = [action] };

@@ -68,9 +68,12 @@ public sealed class FailoverTests
         StateWith(Given.Primary() with { PoolFailingFor = silent, IsPoolSlow = true }).ShouldBe(expected);
     }
 
-    [Fact]
-    public void Checkpoints_continue_during_the_wait_for_a_disk()
+    [Theory]
+    [InlineData(FailoverMode.Automatic, VolumeState.PrimarySuspect)]
+    [InlineData(FailoverMode.Manual, VolumeState.PrimaryLost)]
+    public void Checkpoints_continue_during_the_wait_for_a_disk(FailoverMode policy, VolumeState expected)
     {
+        ReplicatedVolumeSpec spec = CheckpointEverySecond with { Failover = new() { Policy = policy } };
         ObservedReplica hung = Given.Primary() with
         {
             State = ReplicaState.Faulted,
@@ -78,9 +81,9 @@ public sealed class FailoverTests
             SinceCheckpoint = TimeSpan.FromSeconds(1),
         };
 
-        VolumePlan plan = VolumePlanner.Plan(Given.Input(Given.Record(), hung, Given.Secondary(), CheckpointEverySecond));
+        VolumePlan plan = VolumePlanner.Plan(Given.Input(Given.Record(), hung, Given.Secondary(), spec));
 
-        plan.State.ShouldBe(VolumeState.PrimarySuspect);
+        plan.State.ShouldBe(expected);
         plan.Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.Checkpoint>();
     }
 
