@@ -8,7 +8,7 @@ namespace Colo.Replication;
 /// </summary>
 internal sealed class DirtyEstimate
 {
-    private const int PageBytes = 4096;
+    public const int PageBytes = 4096;
 
     /// <summary>The hash table takes 32 KiB. It has two bits for each page of the largest window, so most new pages are counted.</summary>
     private const int HashBits = 18;

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Colo.Blocks;
 
 namespace Colo.Replication;
@@ -13,6 +14,11 @@ public sealed partial class PrimaryReplica
     /// <summary>A guest's own flush may cover two windows. It must still end well within both timeouts.</summary>
     private TimeSpan PacedFlushTime => (options.PeerTimeout < DiskTimeout ? options.PeerTimeout : DiskTimeout) / 4;
 
+    /// <summary>To change a part of a page, Linux may have to read that page first.</summary>
+    private static bool IsUncached(BlockRange range, RequestFlags flags) =>
+        (flags & RequestFlags.ForceUnitAccess) != 0 || (range.Offset | range.Length) % DirtyEstimate.PageBytes != 0;
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<BlockStatus> WritePacedAsync(
         GuestConnection guest, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
@@ -23,12 +29,13 @@ public sealed partial class PrimaryReplica
 
         NoteGuestWrite();
         BlockRange range = new(offsetBytes, source.Length);
-        return await ((flags & RequestFlags.ForceUnitAccess) != 0
+        return await (IsUncached(range, flags)
             ? WriteUncachedAsync(guest, RequestKind.Write, range, source, flags)
             : WriteSlowAsync(guest, RequestKind.Write, range, source, flags));
     }
 
-    /// <summary>FUA writes and zero requests are not merged in the page cache. So even one window of them can be a long queue.</summary>
+    /// <summary>For writes and zero requests that each wait for the disk. Even one window of them can be a long queue.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<BlockStatus> WriteUncachedAsync(
         GuestConnection guest, RequestKind kind, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)
     {

@@ -17,7 +17,7 @@ public sealed partial class PrimaryReplica
             return new(refused);
         }
 
-        if ((flags & RequestFlags.ForceUnitAccess) != 0 || !pacer.TryAdmit(offsetBytes, source.Length, out _))
+        if (IsUncached(new(offsetBytes, source.Length), flags) || !pacer.TryAdmit(offsetBytes, source.Length, out _))
         {
             return WritePacedAsync(guest, offsetBytes, source, flags);
         }

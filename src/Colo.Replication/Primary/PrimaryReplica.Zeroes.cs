@@ -38,7 +38,8 @@ public sealed partial class PrimaryReplica
         for (long at = range.Offset; at < range.End && status == BlockStatus.Ok; at += MaxTrackedBytes)
         {
             BlockRange part = BlockRange.FromTo(at, Math.Min(at + MaxTrackedBytes, range.End));
-            status = serve.State == ServeState.Degraded || serve.IsOver || (part.Length > ZeroPieceBytes && await IsHoleOnBothAsync(part))
+            status = serve.State == ServeState.Degraded || serve.IsOver
+                || (part.Length > ZeroPieceBytes && await IsHoleOnBothAsync(guest, part))
                 ? await WriteUncachedAsync(guest, RequestKind.Zero, part, default, flags)
                 : await ZeroPiecesAsync(guest, part, flags);
         }
@@ -46,10 +47,10 @@ public sealed partial class PrimaryReplica
         return status;
     }
 
-    private async ValueTask<bool> IsHoleOnBothAsync(BlockRange range)
+    private async ValueTask<bool> IsHoleOnBothAsync(GuestConnection guest, BlockRange range)
     {
         List<BlockExtent> extents = [];
-        return IsRecordedInSync && await quorum.LocalCalls.WaitAsync(local.GetExtentsAsync(range, extents, maxExtents: 1)) == BlockStatus.Ok
+        return IsRecordedInSync && await GetExtentsAsync(guest, range, extents, maxExtents: 1) == BlockStatus.Ok
             && extents is [var first] && first.Range == range && (first.Kind & ExtentKind.Zero) != 0;
     }
 

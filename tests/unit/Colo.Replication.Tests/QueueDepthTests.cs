@@ -17,11 +17,12 @@ public sealed class QueueDepthTests
     [InlineData("status")]
     [InlineData("write")]
     [InlineData("zero")]
+    [InlineData("write of a sector")]
     public async Task A_long_queue_does_not_make_the_disk_count_as_hung(string operation)
     {
         await using Pair pair = await Pair.RunningAsync(DiskBytes);
         using SemaphoreSlim disk = new(0);
-        pair.PrimaryDisk.Gate = (called, _) => called == operation ? disk.WaitAsync() : Task.CompletedTask;
+        pair.PrimaryDisk.Gate = (called, _) => operation.StartsWith(called, StringComparison.Ordinal) ? disk.WaitAsync() : Task.CompletedTask;
         Task<BlockStatus>[] queued = [.. Enumerable.Range(0, Requests).Select(i => SendAsync(pair.Primary, operation, i).AsTask())];
 
         string? fault = null;
@@ -74,6 +75,7 @@ public sealed class QueueDepthTests
         "read" => device.ReadAsync(block * BlockBytes, new byte[BlockBytes]),
         "status" => device.GetExtentsAsync(new(block * BlockBytes, BlockBytes), []),
         "write" => device.WriteAsync(block * BlockBytes, new byte[BlockBytes], RequestFlags.ForceUnitAccess),
+        "write of a sector" => device.WriteAsync(block * BlockBytes, new byte[512]),
         _ => device.WriteZeroesAsync(new(block * BlockBytes, BlockBytes)),
     };
 }
