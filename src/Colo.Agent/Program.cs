@@ -7,6 +7,7 @@ PrivateFile.MakeDefault();
 return await AgentOptions.Command().RunAsync(args, async options =>
 {
     IReadOnlyList<string> warnings = options.Csi.ApplyToProcess();
+    using ThreadPoolWatchdog watchdog = new();
     await using WebApplication app = AgentHost.Build(options);
     foreach (string warning in warnings)
     {

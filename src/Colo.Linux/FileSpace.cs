@@ -11,7 +11,11 @@ internal sealed class FileSpace(FileDescriptor descriptor, FileFacts facts)
     private const int ZeroRange = Constants.FALLOC_FL_ZERO_RANGE | Constants.FALLOC_FL_KEEP_SIZE;
 
     private readonly Lock checking = new();
+    private readonly Lock seeking = new();
     private bool? reportsHoles;
+
+    /// <summary>The last run of data that was found. SEEK_HOLE has no limit, and can take a second in a fragmented file.</summary>
+    private BlockRange knownData;
 
     /// <summary>Zeroes a range with fallocate. Returns NotSupported and changes nothing if that is impossible.</summary>
     public BlockStatus ZeroFast(BlockRange range, RequestFlags flags)
@@ -23,7 +27,7 @@ internal sealed class FileSpace(FileDescriptor descriptor, FileFacts facts)
 
         if ((flags & RequestFlags.MayUnmap) != 0)
         {
-            BlockStatus punched = descriptor.Allocate(PunchHole, range);
+            BlockStatus punched = Clear(PunchHole, range);
             if (punched != BlockStatus.NotSupported)
             {
                 return punched;
@@ -33,7 +37,7 @@ internal sealed class FileSpace(FileDescriptor descriptor, FileFacts facts)
         // On a block device, the kernel may silently fall back to writing zeroes.
         return facts.IsBlockDevice && (flags & RequestFlags.FastOnly) != 0
             ? BlockStatus.NotSupported
-            : descriptor.Allocate(ZeroRange, range);
+            : Clear(ZeroRange, range);
     }
 
     /// <summary>Succeeds even if nothing can be freed, because a discard is a hint.</summary>
@@ -45,7 +49,7 @@ internal sealed class FileSpace(FileDescriptor descriptor, FileFacts facts)
             return BlockStatus.Ok;
         }
 
-        BlockStatus status = facts.IsBlockDevice ? descriptor.DiscardBlocks(inner) : descriptor.Allocate(PunchHole, inner);
+        BlockStatus status = facts.IsBlockDevice ? descriptor.DiscardBlocks(inner) : Clear(PunchHole, inner);
         return status == BlockStatus.NotSupported ? BlockStatus.Ok : status;
     }
 
@@ -62,6 +66,41 @@ internal sealed class FileSpace(FileDescriptor descriptor, FileFacts facts)
         }
 
         return BlockStatus.Ok;
+    }
+
+    /// <summary>Call this after a range may have become a hole. The larger part of the known data is kept.</summary>
+    public void ForgetData(BlockRange range)
+    {
+        lock (seeking)
+        {
+            long before = Math.Clamp(range.Offset - knownData.Offset, 0, knownData.Length);
+            long after = Math.Clamp(knownData.End - range.End, 0, knownData.Length);
+            knownData = before > after ? new(knownData.Offset, before) : new(knownData.End - after, after);
+        }
+    }
+
+    private BlockStatus Clear(int mode, BlockRange range)
+    {
+        BlockStatus status = descriptor.Allocate(mode, range);
+        ForgetData(range);
+        return status;
+    }
+
+    /// <summary>Returns the offset of the next hole, or a negative errno.</summary>
+    private long FindHoleAfter(long at)
+    {
+        lock (seeking)
+        {
+            // The known run may have grown, so the search continues at its end.
+            bool isKnown = at >= knownData.Offset && at < knownData.End;
+            long hole = descriptor.Seek(isKnown ? knownData.End - 1 : at, Constants.SEEK_HOLE);
+            if (hole > at)
+            {
+                knownData = BlockRange.FromTo(isKnown ? knownData.Offset : at, hole);
+            }
+
+            return hole;
+        }
     }
 
     /// <summary>A check that could not run, for example on a full file system, is repeated at the next call.</summary>
@@ -83,7 +122,7 @@ internal sealed class FileSpace(FileDescriptor descriptor, FileFacts facts)
             return new BlockExtent(BlockRange.FromTo(at, holeEnd), ExtentKind.Hole | ExtentKind.Zero);
         }
 
-        long hole = data == at ? descriptor.Seek(at, Constants.SEEK_HOLE) : end;
+        long hole = data == at ? FindHoleAfter(at) : end;
         if (hole <= at)
         {
             // The block was freed between the two calls. Reporting it as data is safe.

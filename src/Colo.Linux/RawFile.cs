@@ -6,7 +6,7 @@ namespace Colo.Linux;
 /// <summary>A regular file or block device as a disk. Owns the descriptor, the advisory lock and the workers.</summary>
 /// <remarks>
 /// <para>Buffered writes and cached reads complete on the caller's thread and do not allocate. All other requests run on a worker (the
-/// slow path). With O_DIRECT, every request does.</para>
+/// slow path). So does a write to a disk from the thread pool. With O_DIRECT, every request does.</para>
 /// <para>After a failed flush, every flush and FUA write fails until the file is reopened. That includes a failed flush of the
 /// <see cref="DiskCache"/> by another file, if this one has recent changes. Disposing does not flush.</para>
 /// </remarks>
@@ -112,24 +112,23 @@ public sealed class RawFile : ILocalDisk
             return new(refusal);
         }
 
-        if (facts.ReadPath == ReadPath.Direct || (flags & RequestFlags.ForceUnitAccess) != 0)
+        // Even a buffered write can wait for the disk. On the thread pool that would stop the heartbeats of all volumes.
+        if (facts.ReadPath == ReadPath.Direct || (flags & RequestFlags.ForceUnitAccess) != 0
+            || (facts.ReadPath != ReadPath.InMemory && Thread.CurrentThread.IsThreadPoolThread))
         {
             return WriteSlow(offsetBytes, source, flags);
         }
 
-        if (!descriptor.TryEnter())
-        {
-            return new(BlockStatus.Shutdown);
-        }
+        return new(WriteToCache(offsetBytes, source.Span));
+    }
 
-        try
-        {
-            return new(HidesTruncation(offsetBytes + source.Length) ? BlockStatus.IoError : WriteBytes(offsetBytes, source.Span, null));
-        }
-        finally
-        {
-            descriptor.Exit();
-        }
+    /// <summary>Writes to the page cache on this thread, for a caller that holds a lock. Not supported with O_DIRECT.</summary>
+    public BlockStatus WriteBlocking(long offsetBytes, ReadOnlySpan<byte> source)
+    {
+        BlockStatus refusal = closed ? BlockStatus.Shutdown
+            : facts.ReadPath == ReadPath.Direct ? BlockStatus.NotSupported
+            : this.CheckWrite(offsetBytes, source.Length);
+        return refusal != BlockStatus.Ok ? refusal : WriteToCache(offsetBytes, source);
     }
 
     public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None)
@@ -197,6 +196,7 @@ public sealed class RawFile : ILocalDisk
         try
         {
             BlockStatus status = descriptor.SetLength(newLengthBytes);
+            space.ForgetData(BlockRange.FromTo(newLengthBytes, long.MaxValue));
             durability.NoteChange();
             if (status == BlockStatus.Ok)
             {
@@ -272,6 +272,23 @@ public sealed class RawFile : ILocalDisk
         {
             request.Next = pool;
             pool = request;
+        }
+    }
+
+    private BlockStatus WriteToCache(long offsetBytes, ReadOnlySpan<byte> source)
+    {
+        if (!descriptor.TryEnter())
+        {
+            return BlockStatus.Shutdown;
+        }
+
+        try
+        {
+            return HidesTruncation(offsetBytes + source.Length) ? BlockStatus.IoError : WriteBytes(offsetBytes, source, null);
+        }
+        finally
+        {
+            descriptor.Exit();
         }
     }
 

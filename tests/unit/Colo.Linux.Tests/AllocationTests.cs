@@ -19,11 +19,14 @@ public sealed class AllocationTests
         using TempDirectory directory = new(onTmpfs);
         await using RawFile file = RawFile.Create(directory.File("disk"), Blocks * BlockBytes);
         byte[] block = new byte[BlockBytes];
-        CountLate(file, block, 2_000);
-        long before = GC.GetAllocatedBytesForCurrentThread();
-        int late = CountLate(file, block, 10_000);
-        (GC.GetAllocatedBytesForCurrentThread() - before).ShouldBe(0);
-        late.ShouldBe(0, "requests that did not complete at once");
+        await FileThread.RunAsync(() =>
+        {
+            CountLate(file, block, 2_000);
+            long before = GC.GetAllocatedBytesForCurrentThread();
+            int late = CountLate(file, block, 10_000);
+            (GC.GetAllocatedBytesForCurrentThread() - before).ShouldBe(0);
+            late.ShouldBe(0, "requests that did not complete at once");
+        });
     }
 
     [Fact]

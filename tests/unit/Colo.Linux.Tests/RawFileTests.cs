@@ -171,7 +171,7 @@ public sealed class RawFileTests
         await using RawFile file = Create(directory, "cached");
         byte[] bytes = new byte[1 << 20];
         new Random(3).NextBytes(bytes);
-        await file.WriteExactlyAsync(0, bytes);
+        file.WriteBlocking(0, bytes).ShouldBe(BlockStatus.Ok);
         byte[] read = new byte[bytes.Length];
         ValueTask<BlockStatus> cached = file.ReadAsync(0, read);
         cached.IsCompletedSuccessfully.ShouldBeTrue();
@@ -191,6 +191,40 @@ public sealed class RawFileTests
             },
             "a read takes the slow path");
         read.ShouldBe(bytes);
+    }
+
+    [Fact]
+    public async Task A_write_from_the_thread_pool_runs_on_a_worker()
+    {
+        using TempDirectory directory = new();
+        await using RawFile file = Create(directory, "cached");
+
+        await Task.Run(async () => await file.WriteExactlyAsync(0, new byte[512]));
+
+        file.SlowPathRequests.ShouldBe(1);
+    }
+
+    [Fact]
+    public async Task The_extents_follow_every_write_and_discard()
+    {
+        const int Blocks = 16, BlockBytes = Length / Blocks;
+        using TempDirectory directory = new(onTmpfs: true);
+        await using RawFile file = Create(directory, "tmpfs");
+        bool[] hasData = new bool[Blocks];
+        Random random = new(7);
+        for (int step = 0; step < 500; step++)
+        {
+            (int changed, int asked) = (random.Next(Blocks), random.Next(Blocks));
+            BlockRange block = new(changed * BlockBytes, BlockBytes);
+            hasData[changed] = random.Next(4) > 0;
+            await (hasData[changed] ? file.WriteAsync(block.Offset, new byte[BlockBytes]) : file.DiscardAsync(block));
+
+            List<BlockExtent> extents = [];
+            await file.GetExtentsAsync(BlockRange.FromTo(asked * BlockBytes, Length), extents, maxExtents: 1);
+
+            int run = hasData.Skip(asked).TakeWhile(other => other == hasData[asked]).Count();
+            (extents[0].Kind == ExtentKind.Data, extents[0].Range.Length).ShouldBe((hasData[asked], run * BlockBytes));
+        }
     }
 
     [Fact]
@@ -214,7 +248,7 @@ public sealed class RawFileTests
         await using RawFile file = Create(directory, "cached");
         BlockStatus[] answers = await Task.WhenAll(Enumerable.Range(0, 200).Select(i => Task.Run(async () =>
         {
-            await file.WriteExactlyAsync(i * 4096, new byte[4096]);
+            file.WriteBlocking(i * 4096, new byte[4096]).ShouldBe(BlockStatus.Ok);
             return await file.FlushAsync();
         })));
         answers.ShouldAllBe(a => a == BlockStatus.Ok);
@@ -321,10 +355,10 @@ public sealed class RawFileTests
         await using RawFile file = Create(directory, "cached");
 
         long before = WriteCallsOfThisThread();
-        ValueTask<BlockStatus> write = file.WriteAsync(0, new byte[1 << 20]);
+        BlockStatus write = file.WriteBlocking(0, new byte[1 << 20]);
         long calls = WriteCallsOfThisThread() - before;
 
-        (await write).ShouldBe(BlockStatus.Ok);
+        write.ShouldBe(BlockStatus.Ok);
         calls.ShouldBeGreaterThanOrEqualTo(16);
     }
 

@@ -171,8 +171,7 @@ internal sealed class LineageMapFile : IAsyncDisposable
         MapSector.Write(sectors, first, source);
 
         // The write goes to the page cache and normally completes at once. Only a slow file system blocks here.
-        ValueTask<BlockStatus> written = file.WriteAsync(MapAt + (first * SectorBytes), sectors);
-        Require(written.IsCompleted ? written.Result : written.AsTask().GetAwaiter().GetResult(), "writing the map");
+        Require(file.WriteBlocking(MapAt + (first * SectorBytes), sectors), "writing the map");
     }
 
     public async Task SyncAsync() => Require(await file.FlushAsync(), "syncing the map");
