@@ -438,8 +438,9 @@ public static class VolumePlanner
         record.SecondaryState == SecondaryState.InSync && primary is { Connected: true, Serves: true } && primary.IsPrimaryOf(record.Term)
         && secondary is { Answers: true } && secondary.PoolFailingFor >= spec.Failover.HeartbeatTimeout.Value;
 
+    /// <summary>A connected primary is open already. If its disk hangs, the call could delay checkpoints and requests.</summary>
     private static VolumeAction.PreparePrimary? OpenPrimary(VolumeInput input, VolumeDiagnosis diagnosis) =>
-        diagnosis.Verdict.Health == PrimaryHealth.Faulted
+        diagnosis.Verdict.Health == PrimaryHealth.Faulted && diagnosis.Primary is not { IsDiskHung: true, Connected: true }
         && diagnosis.Primary is
             { Answers: true, State: ReplicaState.Faulted or ReplicaState.Absent, PoolFailingFor: null }
         && !(diagnosis.Primary.Suspended && input.Record!.SecondaryState == SecondaryState.InSync)

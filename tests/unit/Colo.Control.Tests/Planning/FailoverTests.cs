@@ -85,6 +85,8 @@ public sealed class FailoverTests
 
         plan.State.ShouldBe(expected);
         plan.Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.Checkpoint>();
+        VolumePlanner.Plan(Given.Input(Given.Record(), hung with { SinceCheckpoint = default }, Given.Secondary(), spec))
+            .Actions.ShouldBeEmpty();
     }
 
     [Fact]
