@@ -6,7 +6,7 @@ namespace Colo.Replication;
 // Slows a guest down to the speed of the disks. See WritePacer.
 public sealed partial class PrimaryReplica
 {
-    /// <summary>Twice the threads of a file, as for reads.</summary>
+    /// <summary>Each may wait for the disk, so a full window would be a long queue. This is twice a file's I/O threads.</summary>
     private const int UncachedWritesInFlight = 16;
 
     private readonly SemaphoreSlim uncachedWriteSlots = new(UncachedWritesInFlight);
@@ -30,16 +30,16 @@ public sealed partial class PrimaryReplica
         NoteGuestWrite();
         BlockRange range = new(offsetBytes, source.Length);
         return await (IsUncached(range, flags)
-            ? WriteUncachedAsync(guest, RequestKind.Write, range, source, flags)
+            ? WriteInSlotAsync(uncachedWriteSlots, guest, RequestKind.Write, range, source, flags)
             : WriteSlowAsync(guest, RequestKind.Write, range, source, flags));
     }
 
-    /// <summary>For writes and zero requests that each wait for the disk. Even one window of them can be a long queue.</summary>
+    /// <summary>Waits for a free slot first. That time does not count towards the timeouts of the disk and the secondary.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<BlockStatus> WriteUncachedAsync(
-        GuestConnection guest, RequestKind kind, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)
+    private async ValueTask<BlockStatus> WriteInSlotAsync(
+        SemaphoreSlim slots, GuestConnection guest, RequestKind kind, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
-        if (!await guest.TryTakeAsync(uncachedWriteSlots))
+        if (!await guest.TryTakeAsync(slots))
         {
             return BlockStatus.Shutdown;
         }
@@ -50,7 +50,7 @@ public sealed partial class PrimaryReplica
         }
         finally
         {
-            uncachedWriteSlots.Release();
+            slots.Release();
         }
     }
 

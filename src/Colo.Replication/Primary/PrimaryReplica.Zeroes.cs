@@ -28,7 +28,7 @@ public sealed partial class PrimaryReplica
 
         pacer.NoteDiscard();
         return await (range.Length <= SmallZeroBytes
-            ? WriteUncachedAsync(guest, RequestKind.Zero, range, default, flags)
+            ? WriteInSlotAsync(uncachedWriteSlots, guest, RequestKind.Zero, range, default, flags)
             : ZeroPartsAsync(guest, range, flags));
     }
 
@@ -40,7 +40,7 @@ public sealed partial class PrimaryReplica
             BlockRange part = BlockRange.FromTo(at, Math.Min(at + MaxTrackedBytes, range.End));
             status = serve.State == ServeState.Degraded || serve.IsOver
                 || (part.Length > ZeroPieceBytes && await IsHoleOnBothAsync(guest, part))
-                ? await WriteUncachedAsync(guest, RequestKind.Zero, part, default, flags)
+                ? await WriteInSlotAsync(uncachedWriteSlots, guest, RequestKind.Zero, part, default, flags)
                 : await ZeroPiecesAsync(guest, part, flags);
         }
 
@@ -59,20 +59,8 @@ public sealed partial class PrimaryReplica
         BlockStatus status = BlockStatus.Ok;
         for (long at = range.Offset; at < range.End && status == BlockStatus.Ok; at += ZeroPieceBytes)
         {
-            if (!await guest.TryTakeAsync(zeroSlots))
-            {
-                return BlockStatus.Shutdown;
-            }
-
-            try
-            {
-                BlockRange piece = BlockRange.FromTo(at, Math.Min(at + ZeroPieceBytes, range.End));
-                status = await WriteSlowAsync(guest, RequestKind.Zero, piece, default, flags);
-            }
-            finally
-            {
-                zeroSlots.Release();
-            }
+            BlockRange piece = BlockRange.FromTo(at, Math.Min(at + ZeroPieceBytes, range.End));
+            status = await WriteInSlotAsync(zeroSlots, guest, RequestKind.Zero, piece, default, flags);
         }
 
         return status;
