@@ -14,7 +14,7 @@ internal sealed class FileSpace(FileDescriptor descriptor, FileFacts facts)
     private readonly Lock seeking = new();
     private bool? reportsHoles;
 
-    /// <summary>The last run of data that was found. SEEK_HOLE has no limit, and can take a second in a fragmented file.</summary>
+    /// <summary>The last run of data that was found. SEEK_HOLE scans to the next hole, which is slow in a fragmented file.</summary>
     private BlockRange knownData;
 
     /// <summary>Zeroes a range with fallocate. Returns NotSupported and changes nothing if that is impossible.</summary>

@@ -24,7 +24,7 @@ public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, 
     /// <summary>Time since the last attempt to move the primary to this consumer began. Null: there was none.</summary>
     public TimeSpan? SinceFollowAttempt { get; init; }
 
-    /// <summary>Otherwise the wait for the disk could make the checkpoint too old for the failover that ends the wait.</summary>
+    /// <summary>Subtracts the wait from the checkpoint's age. Otherwise it could be too old for the failover that follows.</summary>
     internal ObservedReplica WithoutDiskWait(ObservedReplica candidate) => CheckpointDelayedByDisk > TimeSpan.Zero
         ? candidate with { UncheckpointedFor = candidate.UncheckpointedFor - CheckpointDelayedByDisk }
         : candidate;

@@ -7,7 +7,7 @@ namespace Colo.Replication;
 // The others wait here, where they do not make the disk look hung, and do not delay a flush or a resync.
 public sealed partial class PrimaryReplica
 {
-    /// <summary>Twice the threads of a file, so that each finds its next read waiting.</summary>
+    /// <summary>Twice a file's I/O threads, so that each thread finds its next read waiting.</summary>
     private const int ReadsInFlight = 16;
 
     /// <summary>A longer read is split, so that the bytes in flight have a limit too.</summary>

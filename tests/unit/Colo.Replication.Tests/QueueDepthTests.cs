@@ -22,7 +22,8 @@ public sealed class QueueDepthTests
     {
         await using Pair pair = await Pair.RunningAsync(DiskBytes);
         using SemaphoreSlim disk = new(0);
-        pair.PrimaryDisk.Gate = (called, _) => operation.StartsWith(called, StringComparison.Ordinal) ? disk.WaitAsync() : Task.CompletedTask;
+        pair.PrimaryDisk.Gate = (called, _) =>
+            operation.StartsWith(called, StringComparison.Ordinal) ? disk.WaitAsync() : Task.CompletedTask;
         Task<BlockStatus>[] queued = [.. Enumerable.Range(0, Requests).Select(i => SendAsync(pair.Primary, operation, i).AsTask())];
 
         string? fault = null;
