@@ -25,6 +25,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
     private readonly object abortGate = new();
     private AdaptivePoll poll = new(options.BusyPoll);
     private Socket? socket;
+    private FullPeerWatch? fullPeer;
     private Stream? dialled;
     private SslStream? tls;
     private TlsInnerStream? wire;
@@ -259,6 +260,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
             if (options.PeerSilence is { } silence)
             {
                 TcpKeepAlive.Limit(fresh, silence);
+                fullPeer = new(fresh, silence);
             }
         }
         else
@@ -309,7 +311,11 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
                 continue;
             }
 
-            socket.Poll(Timeout.InfiniteTimeSpan, SelectMode.SelectRead);
+            do
+            {
+                fullPeer?.Check();
+            }
+            while (!socket.Poll(fullPeer is null ? Timeout.InfiniteTimeSpan : FullPeerWatch.Interval, SelectMode.SelectRead) && !aborted);
         }
     }
 

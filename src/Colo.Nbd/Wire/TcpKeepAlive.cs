@@ -18,7 +18,13 @@ internal static class TcpKeepAlive
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
         socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, 1);
         socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, 1);
-        int milliseconds = (int)(silence - TimeSpan.FromMilliseconds(500)).TotalMilliseconds;
+        SetTimeout(socket, silence);
+    }
+
+    /// <param name="silence">Null restores the kernel's default.</param>
+    public static void SetTimeout(Socket socket, TimeSpan? silence)
+    {
+        int milliseconds = silence is { } limit ? (int)(limit - TimeSpan.FromMilliseconds(500)).TotalMilliseconds : 0;
         socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, UserTimeout, BitConverter.GetBytes(milliseconds));
     }
 }

@@ -1,12 +1,14 @@
 using System.Globalization;
 using System.Net;
 using System.Security.Cryptography;
+using Colo.Blocks;
+using Colo.Nbd.Client;
 using Colo.Nbd.Server;
 using Colo.Testing;
 
 namespace Colo.Conformance.Tests.ServerSide;
 
-/// <summary>A client's machine vanishes: the link of its network namespace goes down, so not even its kernel answers.</summary>
+/// <summary>A peer's machine vanishes: the link of its network namespace goes down, so not even its kernel answers.</summary>
 public sealed class SilentPeerTests : IAsyncLifetime
 {
     private readonly string name = "cs" + RandomNumberGenerator.GetHexString(6, lowercase: true);
@@ -72,6 +74,44 @@ public sealed class SilentPeerTests : IAsyncLifetime
         // The idle client's last request is the older one, so only the answers to the probes can make its silence shorter.
         await Eventually.TrueAsync(() => vanishing.SilentFor > idle.SilentFor + TimeSpan.FromSeconds(1), "only one machine is silent");
         server.ConnectionCount.ShouldBe(2);
+    }
+
+    [Fact]
+    public async Task A_server_that_has_stopped_reading_is_disconnected_only_when_its_machine_vanishes()
+    {
+        // Its buffer is full after the first write. It reports that after six seconds, twice the client's limit.
+        await using RunningTool server = RunningTool.Start("ip", ["netns", "exec", name, "/usr/bin/python3", "-uc", $"""
+            import select, socket, time
+            listener = socket.create_server(('', 10809))
+            print('ready')
+            client = listener.accept()[0]
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            client.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 1)
+            client.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 1)
+            real, relayed = socket.create_connection(('{Host}', int(input()))), 0
+            while relayed < 65536:
+                source = select.select([client, real], [], [])[0][0]
+                relayed += (real if source is client else client).send(source.recv(4096))
+            time.sleep(6)
+            print('full')
+            input()
+            """]);
+        await using NbdServer real = new(
+            new() { Listeners = [new NbdListener.Tcp(new IPEndPoint(IPAddress.Any, 0))] },
+            new NbdExportTable(new NbdExport("disk", new MemoryDisk(16 << 20))));
+        await real.StartAsync();
+        await ReadyAsync(server);
+        await server.Process.StandardInput.WriteLineAsync($"{((IPEndPoint)real.Endpoints[0]).Port}");
+        await using NbdClientDevice client = await NbdClient.ConnectAsync(
+            new NbdClientOptions { Endpoint = NbdEndpoint.Parse($"nbd://{subnet}.2/disk"), PeerSilence = TimeSpan.FromSeconds(3) });
+
+        Task<BlockStatus> write = Task.Run(async () => await client.WriteAsync(0, new byte[16 << 20]));
+        await Eventually.TrueAsync(() => server.Output.Contains("full", StringComparison.Ordinal), "the client's limit has passed");
+        write.IsCompleted.ShouldBeFalse();
+
+        await IpAsync("-n", name, "link", "set", "there", "down");
+        await Eventually.TrueAsync(() => write.IsCompleted, "the client has given up");
+        (await write).ShouldNotBe(BlockStatus.Ok);
     }
 
     [Fact]
