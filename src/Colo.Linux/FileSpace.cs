@@ -94,6 +94,12 @@ internal sealed class FileSpace(FileDescriptor descriptor, FileFacts facts)
             // The known run may have grown, so the search continues at its end.
             bool isKnown = at >= knownData.Offset && at < knownData.End;
             long hole = descriptor.Seek(isKnown ? knownData.End - 1 : at, Constants.SEEK_HOLE);
+            if (isKnown && hole < knownData.End)
+            {
+                // Preallocated space counts as data only while its pages are cached.
+                (isKnown, hole) = (false, descriptor.Seek(at, Constants.SEEK_HOLE));
+            }
+
             if (hole > at)
             {
                 knownData = BlockRange.FromTo(isKnown ? knownData.Offset : at, hole);

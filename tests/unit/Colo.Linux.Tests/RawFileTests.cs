@@ -205,6 +205,22 @@ public sealed class RawFileTests
     }
 
     [Fact]
+    public async Task The_extents_show_a_hole_that_appeared_without_a_request()
+    {
+        using TempDirectory directory = new(onTmpfs: true);
+        await using RawFile file = RawFile.Create(directory.File("disk"), Length);
+        await file.WriteExactlyAsync(0, new byte[3 * 4096]);
+        await file.GetExtentsAsync(new(0, Length), []);
+
+        // The eviction of a preallocated range has the same effect.
+        (await Tool.RunAsync("fallocate", "--punch-hole", "--offset=4096", "--length=8192", directory.File("disk"))).EnsureSuccess();
+
+        List<BlockExtent> extents = [];
+        await file.GetExtentsAsync(new(0, Length), extents);
+        extents[0].Range.Length.ShouldBe(4096);
+    }
+
+    [Fact]
     public async Task The_extents_follow_every_write_and_discard()
     {
         const int Blocks = 16, BlockBytes = Length / Blocks;
