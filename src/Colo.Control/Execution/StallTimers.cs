@@ -12,7 +12,7 @@ public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, 
     /// <summary>The primary's agent answers no call. It may still renew its Lease.</summary>
     public TimeSpan PrimaryUnreachable { get; init; }
 
-    /// <summary>The primary's agent answers, but its disk does not.</summary>
+    /// <summary>The primary's agent answers, but its disk does not. This time runs on until the primary serves again.</summary>
     public TimeSpan PrimaryDiskSilent { get; init; }
 
     /// <summary>The part of the last checkpoint's age that was spent waiting for the primary's disk.</summary>
@@ -58,6 +58,7 @@ internal sealed class StallTimers(TimeProvider time)
 
         VolumeConsumer? only = record?.Consumers is [var consumer] ? consumer : null;
         bool isOnSecondary = isInSync && secondary is { Answers: true } && only?.Node == secondary.Node;
+        bool awaitsDisk = primary is { IsDiskSilent: true } || (Equals(diskSilent.Subject, primary?.Node) && IsImpaired(primary));
         return new(
             Measure(ref lost, isLost, subject: this),
             Measure(ref held, isInSync && primary is { Suspended: true } or { Role: Role.Secondary, IsFollowed: false }, record),
@@ -65,7 +66,7 @@ internal sealed class StallTimers(TimeProvider time)
             Measure(ref unreachable, secondary is { Answers: false }, secondary?.Node))
         {
             PrimaryUnreachable = Measure(ref primaryUnreachable, primary is { Answers: false }, primary?.Node),
-            PrimaryDiskSilent = Measure(ref diskSilent, primary is { IsDiskSilent: true }, primary?.Node),
+            PrimaryDiskSilent = Measure(ref diskSilent, awaitsDisk, primary?.Node),
             CheckpointDelayedByDisk = MeasureCheckpointDelay(primary, secondary),
             ConsumerOnSecondary = Measure(ref consumerAway, isOnSecondary, (record?.Term, only)),
             SinceFollowAttempt = SinceFollowAttempt(only),
@@ -93,6 +94,9 @@ internal sealed class StallTimers(TimeProvider time)
         }
     }
 
+    private static bool IsImpaired(ObservedReplica? primary) =>
+        primary is { State: ReplicaState.Faulted } or { PoolFailingFor: not null } or { Suspended: true };
+
     private TimeSpan? SinceFollowAttempt(VolumeConsumer? consumer) =>
         followAttempt is { } last && last.Token == consumer?.Token ? time.GetElapsedTime(last.Since) : null;
 
@@ -109,8 +113,7 @@ internal sealed class StallTimers(TimeProvider time)
             checkpoint = (secondary.Term, default, default);
         }
 
-        if (primary is { IsDiskSilent: true }
-            || (checkpoint.Delay > TimeSpan.Zero && primary is { State: ReplicaState.Faulted } or { PoolFailingFor: not null }))
+        if (primary is { IsDiskSilent: true } || (checkpoint.Delay > TimeSpan.Zero && IsImpaired(primary)))
         {
             // A new leader has not seen the start of the wait. It assumes the longest one.
             long aged = (secondary.UncheckpointedFor - checkpoint.Age).Ticks;

@@ -48,16 +48,35 @@ public static class FailureDetector
     /// <summary>After this time, Linux too reports a task as hung. An overloaded disk usually answers sooner.</summary>
     public static readonly TimeSpan SilentDiskTimeout = TimeSpan.FromMinutes(2);
 
-    /// <summary>A disk that may only be slow gets more time if the failover would discard writes, and no secondary VM continues.</summary>
+    /// <summary>A disk that may only be slow gets more time if the failover would discard writes.</summary>
     internal static PrimaryVerdict? EvaluateSilentDisk(
         VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, VolumeInput input) =>
-        primary.IsDiskSilent && input.Stalls.PrimaryDiskSilent < SilentDiskTimeout && secondary is { IsFollowed: false }
-        && FailoverPolicy.Automatic(input.Spec, record, primary, secondary)
-            is { Verdict: FailoverVerdict.Allowed, RecoveryPoint: RecoveryPoint.LastCheckpoint }
+        primary.IsDiskSilent && input.Stalls.PrimaryDiskSilent < SilentDiskTimeout && WouldRollBack(record, primary, secondary, input)
             ? new(PrimaryHealth.Suspect, SilentDiskTimeout - input.Stalls.PrimaryDiskSilent,
                 $"the disk of {primary.Node} does not answer. A failover discards the writes since the last checkpoint, so it waits "
                 + $"{SilentDiskTimeout.TotalSeconds:0} s. `{input.FailoverCommand}` starts it now")
             : null;
+
+    /// <summary>
+    /// Returns a reason to delay a failover that would discard writes. A slow disk can cause any other timeout, so no fault that follows
+    /// it shortens the wait. A primary that holds I/O without a fault gets the same time.
+    /// </summary>
+    internal static string? RollbackDelay(VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, VolumeInput input)
+    {
+        bool onlyHolds = primary is { Suspended: true, State: not ReplicaState.Faulted, PoolFailingFor: null };
+        TimeSpan waited = input.Stalls.PrimaryDiskSilent > TimeSpan.Zero || !onlyHolds
+            ? input.Stalls.PrimaryDiskSilent
+            : input.Stalls.PrimaryHeld;
+        return waited > TimeSpan.Zero && waited < SilentDiskTimeout && WouldRollBack(record, primary, secondary, input)
+            ? $"it would discard the writes since the last checkpoint, so {primary.Node} gets {SilentDiskTimeout.TotalSeconds:0} s to "
+                + $"recover. `{input.FailoverCommand}` starts it now"
+            : null;
+    }
+
+    /// <summary>False if a secondary VM continues, because its guest loses nothing.</summary>
+    private static bool WouldRollBack(VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, VolumeInput input) =>
+        secondary is { IsFollowed: false } && FailoverPolicy.Automatic(input.Spec, record, primary, secondary)
+            is { Verdict: FailoverVerdict.Allowed, RecoveryPoint: RecoveryPoint.LastCheckpoint };
 
     /// <summary>
     /// Finds a recorded primary that is not promoted yet and may lack writes that the former primary has. At equal risk it stays the

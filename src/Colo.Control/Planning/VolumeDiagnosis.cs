@@ -59,7 +59,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
             ?? FailureDetector.EvaluateStall(record, primary, secondary, input)
             ?? FailureDetector.Evaluate(primary, secondary, input.Spec.Failover.HeartbeatTimeout, record.MayHoldData);
         VolumeState? urgent =
-            DiagnoseTakeover(input.Spec, record, primary, secondary, verdict, switchover, failover) ?? DiagnosePrimary(record, primary);
+            DiagnoseTakeover(input, record, primary, secondary, verdict, switchover, failover) ?? DiagnosePrimary(record, primary);
         VolumeDiagnosis found = new(urgent ?? DiagnoseSecondary(input.Spec, record, primary, secondary), primary, secondary, verdict)
         {
             PlannedSwitchover = move,
@@ -76,7 +76,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
     }
 
     private static VolumeState? DiagnoseTakeover(
-        ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, PrimaryVerdict verdict,
+        VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, PrimaryVerdict verdict,
         SwitchoverProgress? switchover, FailoverDecision? failover)
     {
         if (failover is { Verdict: FailoverVerdict.Allowed })
@@ -97,7 +97,8 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
             _ when (!primary.Serves || primary.IsStalled) && FailoverPolicy.WorseCopyRefusal(primary, secondary) is not null =>
                 VolumeState.PrimaryLost,
             _ when FailoverPolicy.WorseCopyDelay(record, primary, secondary) is not null => VolumeState.PrimaryLost,
-            _ => FailoverPolicy.Automatic(spec, record, primary, secondary).Verdict == FailoverVerdict.Allowed
+            _ when FailureDetector.RollbackDelay(record, primary, secondary, input) is not null => VolumeState.PrimaryLost,
+            _ => FailoverPolicy.Automatic(input.Spec, record, primary, secondary).Verdict == FailoverVerdict.Allowed
                 ? VolumeState.TakingOver
                 : VolumeState.PrimaryLost,
         };

@@ -378,6 +378,7 @@ public static class VolumePlanner
         }
 
         return FailoverPolicy.WorseCopyDelay(record, primary, diagnosis.Secondary)
+            ?? FailureDetector.RollbackDelay(record, primary, diagnosis.Secondary, input)
             ?? FailoverPolicy.Automatic(input.Spec, record, diagnosis.Primary, diagnosis.Secondary, copy, input.FailoverCommand).Reason;
     }
 

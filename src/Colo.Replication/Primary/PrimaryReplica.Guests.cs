@@ -14,6 +14,10 @@ public sealed partial class PrimaryReplica
     /// <summary>Held while the history is stored, and while a secondary is switched on. So no secondary misses a change.</summary>
     private readonly SemaphoreSlim storingGuests = new(1);
     private long storingGuestsSince = NotStoring;
+    private volatile int storeGuestsAttempts;
+
+    /// <summary>The disk has reported no error, so it may only be slow.</summary>
+    private bool IsStoringGuestsSlowly => CannotStoreGuests && storeGuestsAttempts == 1;
 
     private bool CannotStoreGuests =>
         Volatile.Read(ref storingGuestsSince) is not NotStoring and var since && time.GetElapsedTime(since) >= DiskTimeout;
@@ -35,7 +39,12 @@ public sealed partial class PrimaryReplica
             try
             {
                 Volatile.Write(ref storingGuestsSince, time.GetTimestamp());
-                await StoreUntilDoneAsync(() => own.AddGuestsAsync(guests));
+                storeGuestsAttempts = 0;
+                await StoreUntilDoneAsync(() =>
+                {
+                    storeGuestsAttempts++;
+                    return own.AddGuestsAsync(guests);
+                });
                 Volatile.Write(ref storingGuestsSince, NotStoring);
                 if (Attached is { } secondary && !await TrySendGuestsAsync(secondary) && ReferenceEquals(Attached, secondary))
                 {

@@ -124,7 +124,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         records.HoldsOlderCopy || isRolledBack ? OlderCopy
         : awaitsTakeover && !HasLostCache && lineage is { Record.HasNewLife: false } ? (IsRecovering ? InterruptedFlush : Unconfirmed)
         : awaitsTakeover || Attached is { IsStalled: true } ? MissesWrites
-        : IsDiskHung ? DiskHung
+        : IsDiskHung || IsStoringGuestsSlowly ? DiskHung
         : CannotStoreGuests || CannotStoreSyncPoints ? "its lineage cannot be written"
         : null;
 

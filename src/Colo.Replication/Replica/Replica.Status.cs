@@ -38,9 +38,9 @@ public sealed partial class Replica
         if (fault is not null)
         {
             status.State = ReplicaState.Faulted;
-            status.DiskHung = fault == PromotionTimedOut;
-            status.Opening = Volatile.Read(ref openingSince) is not NotOpening and var since
-                && environment.Time.GetElapsedTime(since) < OpenTimeout;
+            long since = Volatile.Read(ref openingSince);
+            status.Opening = since != NotOpening && environment.Time.GetElapsedTime(since) < OpenTimeout;
+            status.DiskHung = fault == PromotionTimedOut || (since != NotOpening && !status.Opening && status.Role == Role.Primary);
         }
         else if (primary is not null && status.Fault.Length == 0 && LostFlush is { } lost)
         {

@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Microsoft.Extensions.Time.Testing;
 
 namespace Colo.Control.Tests.Planning;
 
@@ -87,6 +88,34 @@ public sealed class FailoverTests
         plan.Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.Checkpoint>();
         VolumePlanner.Plan(Given.Input(Given.Record(), hung with { SinceCheckpoint = default }, Given.Secondary(), spec))
             .Actions.ShouldBeEmpty();
+    }
+
+    [Theory]
+    [InlineData("hung", "held")]
+    [InlineData("hung", "faulted")]
+    [InlineData("held", "held")]
+    public void No_other_timeout_discards_writes_before_the_wait_for_a_disk_has_ended(string first, string then)
+    {
+        FakeTimeProvider time = new();
+        StallTimers timers = new(time);
+        VolumeRecord record = Given.Record();
+        VolumeState StateAfter(int seconds, string condition)
+        {
+            time.Advance(TimeSpan.FromSeconds(seconds));
+            ObservedReplica primary = Given.Primary(stage: condition == "held" ? ReplicaState.Running : ReplicaState.Faulted) with
+            {
+                Suspended = true,
+                Connected = false,
+                IsDiskHung = condition == "hung",
+            };
+            VolumeInput input = Given.Input(record, primary, Given.Secondary(), CheckpointEverySecond);
+            return VolumePlanner.Plan(input with { Stalls = timers.Update(record, isLost: false, input.Nodes) }).State;
+        }
+
+        StateAfter(0, first).ShouldNotBe(VolumeState.TakingOver);
+        StateAfter(50, then).ShouldBe(VolumeState.PrimaryLost);
+        StateAfter(69, then).ShouldBe(VolumeState.PrimaryLost);
+        StateAfter(1, then).ShouldBe(VolumeState.TakingOver);
     }
 
     [Fact]
