@@ -105,9 +105,23 @@ internal sealed partial class Revert
         world.Coverage.Count($"fault:{fault.Kind}");
         world.SetMode(VolumeMode.MicroCheckpoint);
         (disk.Hangs, disk.ProbeResponds) = (true, dice.Chance(0.5));
+        if (dice.Chance(0.5))
+        {
+            world.Coverage.Count("case:a primary loses its link while its disk stalls");
+            (Secondary.NeverDiesInFlush, bool before) = (true, Secondary.NeverDiesInFlush);
+            power.Kill(Secondary);
+            Secondary.NeverDiesInFlush = before;
+            power.StartAgent(Secondary);
+        }
+
         await process.Time.DelayAsync(fault.Lasts);
+
+        // The disk answers again, but is still slow.
+        disk.FlushTime = _ => SlowSecondary;
         disk.EndHang();
         await process.Time.DelayAsync(SlowSecondary);
+        disk.FlushTime = null;
+        await UntilAsync(() => IsInSync);
         if (Record.Term != term)
         {
             world.Violated(new("3 a disk that is only slow causes no failover to the last checkpoint", $"{Record}"));
