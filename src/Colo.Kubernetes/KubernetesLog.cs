@@ -35,7 +35,7 @@ internal static partial class KubernetesLog
     [LoggerMessage(5201, LogLevel.Information, "lease {Lease}: {Identity} waits, {Holder} leads")]
     public static partial void Waiting(this ILogger log, ObjectKey lease, string identity, string holder);
 
-    [LoggerMessage(5202, LogLevel.Critical, "lease {Lease}: {Identity} lost leadership and exits: {Reason}")]
+    [LoggerMessage(5202, LogLevel.Critical, "lease {Lease}: {Identity} lost leadership and stops: {Reason}")]
     public static partial void LeadershipLost(this ILogger log, ObjectKey lease, string identity, string reason);
 
     [LoggerMessage(5203, LogLevel.Information, "lease {Lease}: released by {Identity}")]

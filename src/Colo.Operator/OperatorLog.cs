@@ -8,7 +8,7 @@ internal static partial class OperatorLog
     [LoggerMessage(2000, LogLevel.Information, "operator {Identity} leads. It manages the volumes of {Namespaces}")]
     public static partial void Leads(this ILogger log, string identity, string namespaces);
 
-    [LoggerMessage(2001, LogLevel.Error, "operator {Identity} lost its leadership and exits: {Reason}")]
+    [LoggerMessage(2001, LogLevel.Error, "operator {Identity} lost its leadership and restarts: {Reason}")]
     public static partial void LeadershipLost(this ILogger log, string identity, string reason);
 
     [LoggerMessage(2004, LogLevel.Information, "signed the agent certificate of {Node} (request {Request})")]

@@ -1,5 +1,8 @@
 using System.CommandLine;
+using System.Runtime.InteropServices;
 using Colo.Hosting;
+using Colo.Kubernetes;
+using Colo.Linux;
 using Colo.Operator.Crd;
 using Colo.Operator.Hosting;
 using Colo.Operator.Options;
@@ -16,6 +19,14 @@ crd.SetAction(parsed =>
 program.Root.Add(crd);
 return await program.RunAsync(args, async options =>
 {
+    bool isTerminated = false;
+    using PosixSignalRegistration signal = PosixSignalRegistration.Create(PosixSignal.SIGTERM, _ => isTerminated = true);
     await using WebApplication app = OperatorHost.Build(options);
     await app.RunAsync();
+
+    // After a few exits, the kubelet would wait up to five minutes. Short API outages could so leave no operator to fail over.
+    if (Environment.ExitCode == LeaderElectionService.LostExitCode && !isTerminated)
+    {
+        OwnProcess.Restart();
+    }
 });

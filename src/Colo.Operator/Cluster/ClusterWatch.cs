@@ -154,7 +154,7 @@ public sealed class ClusterWatch : IDisposable
         }
     }
 
-    /// <summary>A leader exits during a restore of etcd. Its standby must know what the record said before.</summary>
+    /// <summary>A leader restarts during a restore of etcd. Its standby must know what the record said before.</summary>
     private void NoteRestoredRecord(ResourceChange<ReplicatedVolume> change)
     {
         if (change.Old is not { } old)

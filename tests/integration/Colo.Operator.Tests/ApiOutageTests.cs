@@ -25,7 +25,7 @@ public sealed class ApiOutageTests(KubeApiServerFixture own) : ClusterTest(own)
         await guest.WaitForWritesAsync(100, "a guest writes");
 
         await Cluster.Server.StopAsync();
-        await Eventually.TrueAsync(() => op.HasExited, "a leader that cannot renew ends");
+        await Eventually.TrueAsync(() => op.HasLostLeadership, "a leader that cannot renew stops");
         await guest.WaitForWritesAsync(500, "the guest writes without an API server");
 
         await Cluster.Agents[secondary].KillAsync();
@@ -33,7 +33,6 @@ public sealed class ApiOutageTests(KubeApiServerFixture own) : ClusterTest(own)
         await Cluster.Server.StartAgainAsync();
         await guest.WaitForWritesAsync(100, "writes go on once Stale is recorded");
 
-        await HostOperatorAsync();
         Cluster.Agents[secondary].Host = Hosted.Agent;
         Cluster.Agents[secondary].Launch();
         await Eventually.TrueAsync(

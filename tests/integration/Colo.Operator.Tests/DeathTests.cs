@@ -189,15 +189,18 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Fact]
-    public async Task A_leader_whose_lease_is_taken_ends()
+    public async Task A_leader_whose_lease_is_taken_restarts_and_can_lead_again()
     {
         OperatorProcess op = StartCandidate("first");
         await LeaderIsAsync("first");
         await Cluster.Admin.OutputAsync(
             "patch", "lease", "-n", Cluster.Namespace, "colo-operator", "--type=merge",
             "-p", """{"spec":{"holderIdentity":"somebody-else"}}""");
-        await Eventually.TrueAsync(() => op.HasExited, "it ends");
-        op.ExitCode.ShouldBe(70);
+        await Eventually.TrueAsync(() => op.HasLostLeadership, "it stops");
+
+        await LeaderIsAsync("first");
+        await op.TerminateAsync();
+        op.ExitCode.ShouldBe(0);
     }
 
     private OperatorProcess StartCandidate(string identity) =>

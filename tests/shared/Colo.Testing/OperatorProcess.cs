@@ -19,6 +19,8 @@ public sealed class OperatorProcess : IAsyncDisposable
 
     public bool HasExited => process.Process.HasExited;
 
+    public bool HasLostLeadership => Log.Contains("lost its leadership", StringComparison.Ordinal);
+
     public int ExitCode => process.Process.ExitCode;
 
     public static OperatorProcess Start(IEnumerable<string> arguments, SkewedClock? clock = null)

@@ -25,7 +25,7 @@ public sealed class DependencyTests
         ["Colo.Control"] = ["Colo.Contracts"],
         ["Colo.Kubernetes"] = [],
         ["Colo.Cli"] = ["Colo.Contracts", "Colo.Control", "Colo.Kubernetes", "Colo.Linux"],
-        ["Colo.Operator"] = ["Colo.Hosting", "Colo.Contracts", "Colo.Control", "Colo.Kubernetes", "Colo.Csi"],
+        ["Colo.Operator"] = ["Colo.Hosting", "Colo.Contracts", "Colo.Control", "Colo.Kubernetes", "Colo.Csi", "Colo.Linux"],
     };
 
     /// <summary>These projects receive their dependencies. Only executables compose them.</summary>

@@ -9,7 +9,7 @@ namespace Colo.Operator.Tests.Kit;
 public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
 {
     /// <summary>
-    /// A leader exits if it has not renewed within two thirds of this. On a busy machine, the first request of a new operator alone can
+    /// A leader stops if it has not renewed within two thirds of this. On a busy machine, the first request of a new operator alone can
     /// take over 5 seconds. A standby must still take over within the timeout of a test.
     /// </summary>
     protected const string LeaderLease = "--leader-lease=30s";
