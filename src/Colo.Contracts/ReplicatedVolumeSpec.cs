@@ -143,7 +143,8 @@ public sealed record FailoverSpec
 
     /// <summary>
     /// State of the disk after a failover. The default is LatestWrite in mode HighAvailability, and LastCheckpoint in the other modes.
-    /// In mode HighAvailability, an automatic failover keeps every write if the primary's agent still answers or was stopped in order,
+    /// In mode HighAvailability, an automatic failover keeps every write if the primary's agent still answers, is still connected to the
+    /// secondary, or was stopped in order,
     /// unless checkpoint.interval is 0s.
     /// </summary>
     public RecoveryPoint? RecoveryPoint { get; init; }

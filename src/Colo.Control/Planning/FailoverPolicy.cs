@@ -38,7 +38,7 @@ public static class FailoverPolicy
         ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary, ObservedReplica? survivor,
         ObservedReplica? complete = null, string command = "")
     {
-        RecoveryPoint point = KeepsAllWrites(spec, primary) ? RecoveryPoint.LatestWrite : DefaultPoint(spec, survivor);
+        RecoveryPoint point = KeepsAllWrites(spec, primary, survivor) ? RecoveryPoint.LatestWrite : DefaultPoint(spec, survivor);
         FailoverDecision may = Eligible(record, survivor, point, complete, command);
         if (may is { Verdict: FailoverVerdict.Allowed, RecoveryPoint: RecoveryPoint.LastCheckpoint } && HasOldCheckpoint(spec, survivor!))
         {
@@ -150,8 +150,9 @@ public static class FailoverPolicy
     /// An automatic failover discards writes only if the primary has died without notice, or if the user may keep a VM's state for each
     /// checkpoint. In all other cases its guest may still run.
     /// </summary>
-    private static bool KeepsAllWrites(ReplicatedVolumeSpec spec, ObservedReplica primary) =>
-        (primary.Answers || primary.StoppedGracefully) && ReplicaSettings.Of(spec).AllowsExtraCheckpoint;
+    private static bool KeepsAllWrites(ReplicatedVolumeSpec spec, ObservedReplica primary, ObservedReplica? survivor) =>
+        (primary.Answers || primary.StoppedGracefully || survivor is { HearsPrimary: true })
+        && ReplicaSettings.Of(spec).AllowsExtraCheckpoint;
 
     /// <summary>A former primary whose successor never served resumes at its latest write, because it has no checkpoint.</summary>
     private static RecoveryPoint DefaultPoint(ReplicatedVolumeSpec spec, ObservedReplica? survivor) =>

@@ -155,7 +155,7 @@ public static class FailureDetector
                 : EvaluateDisk(primary, heartbeatTimeout);
         }
 
-        bool stillConnected = survivor is { Answers: true, Connected: true, IsPrimarySilent: false };
+        bool stillConnected = survivor is { HearsPrimary: true };
         TimeSpan needed = stillConnected ? heartbeatTimeout * TimeoutFactorWhileConnected : heartbeatTimeout;
         if (primary.StoppedGracefully && needed < RestartTimeout)
         {

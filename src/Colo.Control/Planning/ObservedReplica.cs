@@ -49,6 +49,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Secondary: the connection has not timed out yet, but the primary's machine no longer answers on it.</summary>
     public bool IsPrimarySilent { get; init; }
 
+    /// <summary>Secondary: the primary's machine is running. Its agent may be frozen, or cut off from the control plane only.</summary>
+    public bool HearsPrimary => Answers && Connected && !IsPrimarySilent;
+
     /// <summary>Secondary: the age of the oldest write that its checkpoint lacks, when it last saw the primary.</summary>
     public TimeSpan UncheckpointedFor { get; init; }
 

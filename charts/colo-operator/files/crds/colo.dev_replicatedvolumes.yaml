@@ -205,7 +205,7 @@ spec:
                     - Manual
                     default: Automatic
                   recoveryPoint:
-                    description: "State of the disk after a failover. The default is LatestWrite in mode HighAvailability, and LastCheckpoint in the other modes. In mode HighAvailability, an automatic failover keeps every write if the primary's agent still answers or was stopped in order, unless checkpoint.interval is 0s. LatestWrite: The disk has every acknowledged write. LastCheckpoint: The disk returns to the last checkpoint, plus the secondary VM's own writes. This field must be LastCheckpoint unless the mode is HighAvailability, because the saved VM state matches only that disk."
+                    description: "State of the disk after a failover. The default is LatestWrite in mode HighAvailability, and LastCheckpoint in the other modes. In mode HighAvailability, an automatic failover keeps every write if the primary's agent still answers, is still connected to the secondary, or was stopped in order, unless checkpoint.interval is 0s. LatestWrite: The disk has every acknowledged write. LastCheckpoint: The disk returns to the last checkpoint, plus the secondary VM's own writes. This field must be LastCheckpoint unless the mode is HighAvailability, because the saved VM state matches only that disk."
                     type: string
                     enum:
                     - LatestWrite

@@ -35,7 +35,8 @@ public sealed class FailoverTests
             Checkpoint = new() { Interval = Duration.FromSeconds(seconds) },
             Failover = new() { RecoveryPoint = RecoveryPoint.LastCheckpoint },
         };
-        VolumeAction Last(ObservedReplica primary) => Given.Plan(Given.Record(), primary, Given.Secondary(), spec).Actions[^1];
+        VolumeAction Last(ObservedReplica primary) =>
+            Given.Plan(Given.Record(), primary, Given.Secondary() with { Connected = false }, spec).Actions[^1];
         VolumeAction promote = new VolumeAction.Promote("node-b", 8, expected);
 
         Last(Given.Primary(stage: ReplicaState.Faulted)).ShouldBe(promote);
@@ -88,6 +89,18 @@ public sealed class FailoverTests
         plan.Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.Checkpoint>();
         VolumePlanner.Plan(Given.Input(Given.Record(), hung with { SinceCheckpoint = default }, Given.Secondary(), spec))
             .Actions.ShouldBeEmpty();
+    }
+
+    [Theory]
+    [InlineData(false, RecoveryPoint.LatestWrite)]
+    [InlineData(true, RecoveryPoint.LastCheckpoint)]
+    public void A_failover_from_a_primary_that_still_replicates_keeps_every_write(bool isMachineSilent, RecoveryPoint expected)
+    {
+        ReplicatedVolumeSpec spec =
+            Given.Spec() with { Checkpoint = new(), Failover = new() { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
+        ObservedReplica secondary = Given.Secondary() with { IsPrimarySilent = isMachineSilent };
+
+        FailoverPolicy.Automatic(spec, Given.Record(), Given.Silent("node-a", 60), secondary).RecoveryPoint.ShouldBe(expected);
     }
 
     [Theory]

@@ -44,7 +44,7 @@ public sealed class StallTests
     [InlineData(97, false)]
     public void No_automatic_failover_returns_to_a_checkpoint_that_is_much_older_than_the_interval(int seconds, bool failsOver)
     {
-        ObservedReplica secondary = Given.Secondary() with { UncheckpointedFor = TimeSpan.FromSeconds(seconds) };
+        ObservedReplica secondary = Given.Secondary() with { Connected = false, UncheckpointedFor = TimeSpan.FromSeconds(seconds) };
 
         Given.Plan(Record, Given.Silent("node-a", 60), secondary, RollsBack)
             .State.ShouldBe(failsOver ? VolumeState.TakingOver : VolumeState.PrimaryLost);
