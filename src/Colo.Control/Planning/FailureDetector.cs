@@ -27,6 +27,9 @@ public static class FailureDetector
     /// <summary>A live replication connection extends the timeout. It stays finite, because a frozen process keeps connections.</summary>
     public const int TimeoutFactorWhileConnected = 2;
 
+    /// <summary>An agent that the operator cannot call shows that it lives only by its Lease, once per second.</summary>
+    private static readonly TimeSpan ShortestTimeoutWhileConnected = TimeSpan.FromSeconds(2);
+
     /// <summary>After a graceful stop. A restart takes longer than the heartbeat timeout, and guests wait for it.</summary>
     public static readonly TimeSpan RestartTimeout = TimeSpan.FromSeconds(30);
 
@@ -156,7 +159,9 @@ public static class FailureDetector
         }
 
         bool stillConnected = survivor is { HearsPrimary: true };
-        TimeSpan needed = stillConnected ? heartbeatTimeout * TimeoutFactorWhileConnected : heartbeatTimeout;
+        TimeSpan needed = stillConnected
+            ? new(Math.Max(heartbeatTimeout.Ticks * TimeoutFactorWhileConnected, ShortestTimeoutWhileConnected.Ticks))
+            : heartbeatTimeout;
         if (primary.StoppedGracefully && needed < RestartTimeout)
         {
             needed = RestartTimeout;

@@ -14,7 +14,7 @@ public sealed class FailoverTests
     public void A_copy_that_was_started_again_without_its_buffers_does_not_pass_for_the_last_checkpoint()
     {
         ReplicatedVolumeSpec spec = Given.Spec() with { Failover = new FailoverSpec { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
-        ObservedReplica restarted = Given.Secondary(stage: ReplicaState.Syncing) with { HoldsOlder = true };
+        ObservedReplica restarted = Given.Secondary(stage: ReplicaState.Syncing) with { Connected = false, HoldsOlder = true };
 
         FailoverPolicy.Automatic(spec, Given.Record(), Given.Silent("node-a", 60), restarted).Verdict.ShouldBe(FailoverVerdict.Refused);
         FailoverPolicy.Automatic(Given.Spec(), Given.Record(), Given.Silent("node-a", 60), restarted)
@@ -102,6 +102,11 @@ public sealed class FailoverTests
 
         FailoverPolicy.Automatic(spec, Given.Record(), Given.Silent("node-a", 60), secondary).RecoveryPoint.ShouldBe(expected);
     }
+
+    [Fact]
+    public void A_connected_primary_does_not_count_as_dead_between_two_renewals_of_its_Lease() =>
+        FailureDetector.Evaluate(Given.Silent("node-a", 1.5), Given.Secondary(), heartbeatTimeout: TimeSpan.FromMilliseconds(500))
+            .Health.ShouldBe(PrimaryHealth.Suspect);
 
     [Theory]
     [InlineData("hung", "held")]
