@@ -116,11 +116,12 @@ internal sealed partial class Revert
 
         await process.Time.DelayAsync(fault.Lasts);
 
-        // The disk answers again, but is still slow.
-        disk.FlushTime = _ => SlowSecondary;
+        // The disk answers again, but the primary needs a moment before it can serve alone.
+        string node = Primary.Node;
+        world.Network.Cut(node, SimArbiter.Node);
         disk.EndHang();
         await process.Time.DelayAsync(SlowSecondary);
-        disk.FlushTime = null;
+        world.Network.Heal(node, SimArbiter.Node);
         await UntilAsync(() => IsInSync);
         if (Record.Term != term)
         {
