@@ -211,11 +211,6 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
                 break;
             }
 
-            if (action is VolumeAction.Checkpoint)
-            {
-                observer.CheckpointTried();
-            }
-
             ActionOutcome outcome = await DoWhileAnsweringAsync(executor, action, decision.Seen, request.Volume.Spec, token);
             events.Add(
                 !outcome.Done ? new("Failed", outcome.Message, IsWarning: true)
@@ -236,8 +231,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             }
 
             failure ??= outcome.Message;
-            bool isRefusal = action is VolumeAction.CheckCandidate or VolumeAction.StartSecondary || plan.State == VolumeState.PrimaryLost;
-            foreach (VolumeAction back in isRefusal ? plan.IfRefused : [])
+            foreach (VolumeAction back in AfterFailure(plan, action))
             {
                 ActionOutcome undone = await DoWhileAnsweringAsync(executor, back, decision.Seen, request.Volume.Spec, token);
                 events.Add(new(undone.Done ? back.GetType().Name : "Failed", undone.Message, !undone.Done));
@@ -260,6 +254,15 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         return new(plan, status, decision.Seen, events, settled, Worked: false, Remaining(plan) ?? FirstBackoff) { Deleted = deleted };
     }
 
+    private static IEnumerable<VolumeAction> AfterFailure(VolumePlan plan, VolumeAction failed)
+    {
+        bool isRefusal = failed is VolumeAction.CheckCandidate or VolumeAction.StartSecondary || plan.State == VolumeState.PrimaryLost;
+        IEnumerable<VolumeAction> actions = isRefusal ? plan.IfRefused : [];
+        return plan.DueCheckpoint is { } due && failed == plan.Actions[0] && failed is not VolumeAction.Checkpoint
+            ? actions.Append(due)
+            : actions;
+    }
+
     private static bool IsDone(VolumePlan plan) => plan.Deletion is { } deletion && !deletion.Waiting.Any();
 
     /// <summary>
@@ -269,6 +272,11 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     private async Task<ActionOutcome> DoWhileAnsweringAsync(
         ActionExecutor executor, VolumeAction action, VolumeObservation seen, ReplicatedVolumeSpec spec, CancellationToken token)
     {
+        if (action is VolumeAction.Checkpoint)
+        {
+            observer.CheckpointTried();
+        }
+
         using CancellationTokenSource call = CancellationTokenSource.CreateLinkedTokenSource(token);
         TimeSpan timeout = spec.Failover.HeartbeatTimeout.Value;
         long start = time.GetTimestamp();

@@ -10,13 +10,14 @@ public static class CheckpointSchedule
     /// <summary>Minimum time before a failed checkpoint is retried.</summary>
     public static readonly TimeSpan ShortestGap = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>A disk that leaves one call unanswered may still accept writes. A failover after the wait would discard them.</summary>
-    internal static string? DueDuringDiskWait(
+    /// <summary>Applies in any state of the volume. Even a disk that leaves one call unanswered may still accept writes.</summary>
+    internal static VolumeAction.Checkpoint? DueWhileReplicating(
         ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary) =>
         record.SecondaryState == SecondaryState.InSync && primary.IsPrimaryOf(record.Term)
-        && primary is { IsDiskSilent: true, Connected: true }
+        && primary.Connected && primary is { IsDiskSilent: true } or { State: ReplicaState.Running, PoolFailingFor: null }
         && secondary is { Answers: true, State: ReplicaState.Running, PoolFailingFor: null }
-            ? Due(spec, isRequested: false, primary, secondary)
+        && Due(spec, isRequested: false, primary, secondary) is { } reason
+            ? new(primary.Node, record.Term, reason)
             : null;
 
     public static string? Due(ReplicatedVolumeSpec spec, bool isRequested, ObservedReplica primary, ObservedReplica secondary)

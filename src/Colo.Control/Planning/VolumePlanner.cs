@@ -155,10 +155,10 @@ public static class VolumePlanner
             VolumeState.Protected or VolumeState.CheckpointMissing => Protect(state, input, record, primary, secondary!),
             _ => throw new InvalidOperationException($"state {state} cannot arise here"),
         };
-        if (state is VolumeState.PrimarySuspect or VolumeState.PrimaryLost
-            && CheckpointSchedule.DueDuringDiskWait(input.Spec, record, primary, secondary) is { } checkpointReason)
+        VolumeAction.Checkpoint? checkpoint = CheckpointSchedule.DueWhileReplicating(input.Spec, record, primary, secondary);
+        if (state is VolumeState.PrimarySuspect or VolumeState.PrimaryLost && checkpoint is not null)
         {
-            plan = Act(state, plan.Message, new VolumeAction.Checkpoint(primary.Node, record.Term, checkpointReason));
+            plan = Act(state, plan.Message, checkpoint);
         }
 
         if (plan.Actions.Count == 0 && Maintenance(input.Spec, record, diagnosis, plan.IsInSync) is { } action)
@@ -171,6 +171,7 @@ public static class VolumePlanner
             Phase = VolumeConditions.PhaseOf(diagnosis.Underlying, record, primary),
             Switchover = diagnosis.PlannedSwitchover is { IsRequested: true } ? diagnosis.Switchover : null,
             Failover = givesUpCheckpoint ? null : diagnosis.Failover,
+            DueCheckpoint = checkpoint,
             Rebuild = diagnosis.Rebuild,
             TargetPrimary = diagnosis.PlannedSwitchover?.Target,
             FollowsConsumer = state == VolumeState.SwitchingOver && diagnosis.PlannedSwitchover!.FollowsConsumer,

@@ -59,6 +59,9 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
     /// <summary>Reopens copies if the one that should serve refuses. Each action runs, even if another fails.</summary>
     public IReadOnlyList<VolumeAction> IfRefused { get; init; } = [];
 
+    /// <summary>Taken if the first action fails. The guest keeps writing, so a plan that is stuck must not stop the checkpoints.</summary>
+    public VolumeAction.Checkpoint? DueCheckpoint { get; init; }
+
     public SwitchoverProgress? Switchover { get; init; }
 
     public FailoverDecision? Failover { get; init; }

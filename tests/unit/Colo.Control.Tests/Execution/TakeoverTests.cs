@@ -74,6 +74,27 @@ public sealed class TakeoverTests
     }
 
     [Fact]
+    public async Task Checkpoints_continue_while_the_target_refuses_a_switchover()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(arguments: ["--probe-interval", "10m"]);
+        volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Checkpoint = new() { Interval = Duration.FromSeconds(1) } } };
+        await volume.UntilProtectedAsync();
+        string target = volume.Record.Secondary;
+        volume[target].ForbidPool();
+
+        await volume.UntilAsync(
+            outcome =>
+            {
+                volume.Intent = VolumeIntent.None with { SwitchOverTo = target };
+                return outcome is { Plan.State: VolumeState.SwitchingOver, Worked: false }
+                    && outcome.Events.Any(e => e is ("Checkpoint", _, _));
+            },
+            "a checkpoint follows a refusal");
+
+        volume.Record.Term.ShouldBe(1);
+    }
+
+    [Fact]
     public async Task A_candidate_that_cannot_write_its_state_refuses_and_the_dead_primary_serves_when_it_returns()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
