@@ -70,8 +70,11 @@ public static class FailureDetector
         TimeSpan waited = input.Stalls.PrimaryDiskSilent > TimeSpan.Zero || !onlyHolds
             ? input.Stalls.PrimaryDiskSilent
             : input.Stalls.PrimaryHeld;
-        return waited > TimeSpan.Zero && waited < SilentDiskTimeout && WouldRollBack(record, primary, secondary, input)
-            ? $"it would discard the writes since the last checkpoint, so {primary.Node} gets {SilentDiskTimeout.TotalSeconds:0} s to "
+
+        // A disk may answer at the end of its wait. The primary then needs time to resume.
+        TimeSpan limit = primary.IsDiskSilent ? SilentDiskTimeout : SilentDiskTimeout + HeldTimeout;
+        return waited > TimeSpan.Zero && waited < limit && WouldRollBack(record, primary, secondary, input)
+            ? $"it would discard the writes since the last checkpoint, so {primary.Node} gets {limit.TotalSeconds:0} s to "
                 + $"recover. `{input.FailoverCommand}` starts it now"
             : null;
     }

@@ -132,7 +132,7 @@ public sealed class FailoverTests
 
         StateAfter(0, first).ShouldNotBe(VolumeState.TakingOver);
         StateAfter(50, then).ShouldBe(VolumeState.PrimaryLost);
-        StateAfter(69, then).ShouldBe(VolumeState.PrimaryLost);
+        StateAfter(99, then).ShouldBe(VolumeState.PrimaryLost);
         StateAfter(1, then).ShouldBe(VolumeState.TakingOver);
     }
 
