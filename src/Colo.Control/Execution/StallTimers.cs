@@ -15,7 +15,7 @@ public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, 
     /// <summary>The primary's agent answers, but its disk does not. This time runs on until the primary serves again.</summary>
     public TimeSpan PrimaryDiskSilent { get; init; }
 
-    /// <summary>The part of the last checkpoint's age that was spent waiting for the primary's disk.</summary>
+    /// <summary>The part of the last checkpoint's age that was spent waiting for the primary or its disk.</summary>
     public TimeSpan CheckpointDelayedByDisk { get; init; }
 
     /// <summary>The only consumer is on the node of the secondary, which is reachable and in sync.</summary>
@@ -59,6 +59,7 @@ internal sealed class StallTimers(TimeProvider time)
         VolumeConsumer? only = record?.Consumers is [var consumer] ? consumer : null;
         bool isOnSecondary = isInSync && secondary is { Answers: true } && only?.Node == secondary.Node;
         bool awaitsDisk = primary is { IsDiskSilent: true } || (Equals(diskSilent.Subject, primary?.Node) && IsImpaired(primary));
+        bool isAwaited = awaitsDisk || (held.Subject is not null && primary is { Suspended: true });
         return new(
             Measure(ref lost, isLost, subject: this),
             Measure(ref held, isInSync && primary is { Suspended: true } or { Role: Role.Secondary, IsFollowed: false }, record),
@@ -67,7 +68,7 @@ internal sealed class StallTimers(TimeProvider time)
         {
             PrimaryUnreachable = Measure(ref primaryUnreachable, primary is { Answers: false }, primary?.Node),
             PrimaryDiskSilent = Measure(ref diskSilent, awaitsDisk, primary?.Node),
-            CheckpointDelayedByDisk = MeasureCheckpointDelay(primary, secondary),
+            CheckpointDelayedByDisk = MeasureCheckpointDelay(isAwaited, secondary),
             ConsumerOnSecondary = Measure(ref consumerAway, isOnSecondary, (record?.Term, only)),
             SinceFollowAttempt = SinceFollowAttempt(only),
         };
@@ -101,7 +102,7 @@ internal sealed class StallTimers(TimeProvider time)
         followAttempt is { } last && last.Token == consumer?.Token ? time.GetElapsedTime(last.Since) : null;
 
     /// <summary>The delay is kept until the next checkpoint, because the silent disk or its node may still fail.</summary>
-    private TimeSpan MeasureCheckpointDelay(ObservedReplica? primary, ObservedReplica? secondary)
+    private TimeSpan MeasureCheckpointDelay(bool isPrimaryAwaited, ObservedReplica? secondary)
     {
         if (secondary is not { Answers: true, Role: Role.Secondary, State: ReplicaState.Running })
         {
@@ -113,7 +114,7 @@ internal sealed class StallTimers(TimeProvider time)
             checkpoint = (secondary.Term, default, default);
         }
 
-        if (primary is { IsDiskSilent: true } || (checkpoint.Delay > TimeSpan.Zero && IsImpaired(primary)))
+        if (isPrimaryAwaited)
         {
             // A new leader has not seen the start of the wait. It assumes the longest one.
             long aged = (secondary.UncheckpointedFor - checkpoint.Age).Ticks;

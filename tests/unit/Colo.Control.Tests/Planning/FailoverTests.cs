@@ -136,6 +136,35 @@ public sealed class FailoverTests
         StateAfter(1, then).ShouldBe(VolumeState.TakingOver);
     }
 
+    [Theory]
+    [InlineData("failed flush", 1)]
+    [InlineData("failed pool", 1)]
+    [InlineData("closed", 150)]
+    [InlineData("held", 150)]
+    public void The_wait_for_a_disk_ends_in_a_failover_even_if_the_checkpoint_ages_only_afterwards(string then, int expectedSeconds)
+    {
+        FakeTimeProvider time = new();
+        StallTimers timers = new(time);
+        VolumeRecord record = Given.Record();
+        ObservedReplica faulted = Given.Primary(stage: ReplicaState.Faulted) with { Connected = true };
+        ObservedReplica primary = then switch
+        {
+            "failed flush" => faulted,
+            "failed pool" => faulted with { Connected = false, PoolFailingFor = TimeSpan.FromSeconds(10) },
+            "closed" => faulted with { Connected = false },
+            _ => Given.Primary() with { Connected = false, Suspended = true },
+        };
+        timers.Update(record, isLost: false, [faulted with { IsDiskHung = true }, Given.Secondary()]);
+
+        Enumerable.Range(1, 300).FirstOrDefault(seconds =>
+        {
+            time.Advance(TimeSpan.FromSeconds(1));
+            ObservedReplica secondary = Given.Secondary() with { UncheckpointedFor = TimeSpan.FromSeconds(seconds) };
+            VolumeInput input = Given.Input(record, primary, secondary, CheckpointEverySecond);
+            return VolumePlanner.Plan(input with { Stalls = timers.Update(record, false, input.Nodes) }).State == VolumeState.TakingOver;
+        }).ShouldBe(expectedSeconds);
+    }
+
     [Fact]
     public void A_promotion_is_retried_after_the_wait_for_a_disk()
     {
