@@ -113,6 +113,12 @@ internal sealed partial class Revert
             Secondary.NeverDiesInFlush = before;
             power.StartAgent(Secondary);
         }
+        else if (dice.Chance(0.5))
+        {
+            await FailStalledDiskAsync(disk, term);
+            world.SetMode(spec.Mode);
+            return;
+        }
 
         await process.Time.DelayAsync(fault.Lasts);
 
@@ -129,6 +135,21 @@ internal sealed partial class Revert
         }
 
         world.SetMode(spec.Mode);
+    }
+
+    private async Task FailStalledDiskAsync(DiskFaults disk, long term)
+    {
+        await process.Time.DelayAsync(fault.Lasts);
+        world.Coverage.Count("case:a stalled disk fails");
+        disk.FlushFails = 1;
+        disk.EndHang();
+        if (await UntilAsync(() => disk.HasFailedFlush) && IsInSync && !await UntilAsync(() => Record.Term != term))
+        {
+            world.Violated(new("14 no failover waits for a disk that has failed", $"{Record}"));
+        }
+
+        disk.FlushFails = 0;
+        await UntilAsync(() => IsInSync);
     }
 
     /// <summary>Also checks that no flush takes longer than the peer timeout.</summary>
