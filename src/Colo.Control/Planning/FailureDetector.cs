@@ -61,24 +61,14 @@ public static class FailureDetector
             : null;
 
     /// <summary>
-    /// Returns a reason to delay a failover that would discard writes, if the primary only holds I/O, or reopens after its disk was silent.
-    /// A pool that fails its probe, or a fault of a replicating primary, is an error that waiting does not cure.
+    /// Returns a reason to delay a failover that would discard writes, if the primary holds I/O but reports no fault. Its disk may have
+    /// been silent for most of that time, so both timeouts add up.
     /// </summary>
     internal static string? RollbackDelay(VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, VolumeInput input)
     {
-        if (primary is not { Connected: false, PoolFailingFor: null, IsDiskSilent: false })
-        {
-            return null;
-        }
-
-        bool onlyHolds = primary is { Suspended: true, State: not ReplicaState.Faulted };
-        TimeSpan waited = input.Stalls.PrimaryDiskSilent > TimeSpan.Zero || !onlyHolds
-            ? input.Stalls.PrimaryDiskSilent
-            : input.Stalls.PrimaryHeld;
-
-        // A disk may answer at the end of its wait. The primary then needs time to resume.
         TimeSpan limit = SilentDiskTimeout + HeldTimeout;
-        return waited > TimeSpan.Zero && waited < limit && WouldRollBack(record, primary, secondary, input)
+        return primary is { Suspended: true, State: not ReplicaState.Faulted, PoolFailingFor: null } && input.Stalls.PrimaryHeld < limit
+            && WouldRollBack(record, primary, secondary, input)
             ? $"it would discard the writes since the last checkpoint, so {primary.Node} gets {limit.TotalSeconds:0} s to "
                 + $"recover. `{input.FailoverCommand}` starts it now"
             : null;
