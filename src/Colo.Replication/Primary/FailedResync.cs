@@ -2,7 +2,7 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>Remembers the secondary whose resync met a full pool or a failing flush, until a resync completes. Thread-safe.</summary>
+/// <summary>Remembers the secondary whose resync met a full, failing or hung disk, until a resync completes. Thread-safe.</summary>
 internal sealed class FailedResync(TimeProvider time)
 {
     /// <summary>Doubles with each failure, because each attempt changes the record twice and meets the same fault again.</summary>
@@ -14,30 +14,35 @@ internal sealed class FailedResync(TimeProvider time)
     /// <summary>This pause is longer, because each failed flush also fails the other busy replicas in that pool.</summary>
     private static readonly TimeSpan LongestPauseIfFailing = TimeSpan.FromMinutes(5);
 
+    /// <summary>Each attempt stalls the guest. But the disk may only be overloaded, and recover without a repair.</summary>
+    private static readonly TimeSpan LongestPauseIfLate = TimeSpan.FromMinutes(1);
+
     private volatile Failure? last;
 
-    private sealed record Failure(Attachment Attachment, bool IsFull, long At, TimeSpan Pause);
+    private sealed record Failure(Attachment Attachment, BlockStatus? Status, long At, TimeSpan Pause);
 
-    public bool WasFull(string node) => Of(node) is { IsFull: true };
+    public bool WasFull(string node) => Of(node) is { Status: BlockStatus.NoSpace };
 
     /// <summary>Returns why the next resync of that node should wait, or null.</summary>
     public string? ReasonToWait(string node) =>
         Of(node) is not { } failure || time.GetElapsedTime(failure.At) >= failure.Pause ? null
-        : failure.IsFull ? $"the pool of {node} is full. Free some space there. The resync is retried"
+        : failure.Status is null ? $"{node} did not answer in time during the last resyncs. Check its disk. The resync is retried"
+        : failure.Status == BlockStatus.NoSpace ? $"the pool of {node} is full. Free some space there. The resync is retried"
         : $"the disk of {node} fails to flush. Repair it, or exclude that node from placement. The resync is retried";
 
     /// <summary>All failed requests of one attachment count once. The first failed flush causes no pause. It may be temporary.</summary>
-    public void Note(Attachment secondary, BlockStatus status)
+    /// <param name="status">Null after a timeout.</param>
+    public void Note(Attachment secondary, BlockStatus? status)
     {
         Failure? former = Of(secondary.Link.PeerNode);
         if (former?.Attachment != secondary)
         {
             bool isFull = status == BlockStatus.NoSpace;
-            TimeSpan longest = isFull ? LongestPauseIfFull : LongestPauseIfFailing;
+            TimeSpan longest = isFull ? LongestPauseIfFull : status is null ? LongestPauseIfLate : LongestPauseIfFailing;
             TimeSpan pause = former is null && !isFull ? TimeSpan.Zero
                 : former?.Pause >= FirstPause ? former.Pause + former.Pause
                 : FirstPause;
-            last = new(secondary, isFull, time.GetTimestamp(), pause < longest ? pause : longest);
+            last = new(secondary, status, time.GetTimestamp(), pause < longest ? pause : longest);
         }
     }
 

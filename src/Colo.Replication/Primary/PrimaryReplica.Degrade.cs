@@ -121,6 +121,7 @@ public sealed partial class PrimaryReplica
     /// </summary>
     private async Task DegradeAsync(string reason, bool mayHaveLostWrites, ServeState from)
     {
+        BlockRange[] unverified = Volatile.Read(ref verify) is { Progress.State: VerifyState.Running, LateRange: { } late } ? [late] : [];
         DisconnectSecondary();
         Task<RecordOutcome> recording = RecordStaleAsync(mayRecover: from == ServeState.Replicating);
         if (await Task.WhenAny(recording, Task.Delay(HoldReadsAfter, time)) != recording)
@@ -139,7 +140,7 @@ public sealed partial class PrimaryReplica
 
         if (lineage is not null)
         {
-            List<BlockRange> doubtful = Doubtful();
+            List<BlockRange> doubtful = [.. Doubtful(), .. unverified];
             await StoreUntilDoneAsync(() => lineage.DegradeAsync(doubtful, mayHaveLostWrites));
         }
 
@@ -231,9 +232,18 @@ public sealed partial class PrimaryReplica
             }
             catch (TimeoutException)
             {
-                IsSecondarySlow = true;
+                NotePeerTimeout();
                 throw;
             }
+        }
+    }
+
+    private void NotePeerTimeout()
+    {
+        IsSecondarySlow = true;
+        if (Attached is { IsReadable: false } secondary && !IsRecordedInSync)
+        {
+            failedResync.Note(secondary, status: null);
         }
     }
 
@@ -251,7 +261,7 @@ public sealed partial class PrimaryReplica
             new[] { quorum.OldestForward(), CheckpointUnansweredFor(), Volatile.Read(ref resync)?.UnansweredFor() ?? TimeSpan.Zero }.Max();
         if (IsPeerOverdue(oldest))
         {
-            IsSecondarySlow = true;
+            NotePeerTimeout();
             ForwardFailed($"the secondary has not answered a request for {oldest.TotalSeconds:F1} s", BlockStatus.IoError);
         }
     }

@@ -149,6 +149,7 @@ public sealed partial class PrimaryReplica
             }
 
             run.CheckedBytes = step.End;
+            run.ForgetStep();
             await throttle.PauseAsync(ours.BytesRead - throttled, time.GetElapsedTime(began), stopped);
             throttled = ours.BytesRead;
             stopped.ThrowIfCancellationRequested();
@@ -173,6 +174,11 @@ public sealed partial class PrimaryReplica
         Task<BlockStatus> remoteRead = theirs.Checksums!.ReadAsync(offset, remote).AsTask();
         ValueTask<BlockStatus> ownRead = ours.ReadAsync(offset, own);
         BlockStatus ownStatus = await (isLocked ? quorum.LocalCalls.WaitAsync(ownRead) : ownRead);
+        if (!isLocked && ownStatus == BlockStatus.Ok)
+        {
+            run.AwaitSecondary(range);
+        }
+
         theirs.LastRead = await AnswerInTimeAsync(run, remoteRead);
         if (ownStatus != BlockStatus.Ok || theirs.LastRead != BlockStatus.Ok)
         {
@@ -428,6 +434,15 @@ public sealed partial class PrimaryReplica
         private readonly DateTimeOffset started = time.GetUtcNow();
         private long? firstDifference;
         private VerifyProgress? ended;
+        private volatile Step? step;
+
+        private sealed record Step(BlockRange Range, long Since);
+
+        /// <summary>
+        /// A range that the primary has read, but the secondary is late with. A bad sector can block its disk until it is detached. The
+        /// resync must then overwrite this range, or every verify would end there.
+        /// </summary>
+        public BlockRange? LateRange => step is { } last && time.GetElapsedTime(last.Since) >= SlowDiskCall ? last.Range : null;
 
         public string Id => id;
 
@@ -448,6 +463,10 @@ public sealed partial class PrimaryReplica
         public long? FirstLost { get; private set; }
 
         public VerifyProgress Progress => Volatile.Read(ref ended) ?? Measure(VerifyState.Running, null, null);
+
+        public void AwaitSecondary(BlockRange range) => step = new(range, time.GetTimestamp());
+
+        public void ForgetStep() => step = null;
 
         public void AddDifference(BlockRange block)
         {

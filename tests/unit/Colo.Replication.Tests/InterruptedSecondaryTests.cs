@@ -1,6 +1,7 @@
 using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Replication.Tests.Kit;
+using Colo.Testing;
 using Microsoft.Extensions.Time.Testing;
 
 namespace Colo.Replication.Tests;
@@ -83,5 +84,34 @@ public sealed class InterruptedSecondaryTests
 
             pair.A.Primary.ReasonToDelayResyncOf("b").ShouldBeNull();
         }
+    }
+
+    [Fact]
+    public async Task Resyncs_that_time_out_are_delayed_too()
+    {
+        FakeTimeProvider time = new();
+        await using LineagePair pair = await LineagePair.RunningAsync(p => p.Time = time);
+        await pair.A.Primary.DetachSecondaryAsync(new(1));
+        await pair.A.Primary.WriteAsync(0, 4096, 0x41);
+
+        // The pause grows until it outlasts the step of the clock.
+        for (int attempt = 0; attempt < 6; attempt++)
+        {
+            TaskCompletionSource reached = new(TaskCreationOptions.RunContinuationsAsynchronously), givenUp = new();
+            pair.B.Disk.Gate = (op, _) => op == "write" && reached.TrySetResult() ? givenUp.Task : Task.CompletedTask;
+            await pair.AttachAsync(pair.A, pair.B, AttachMode.Auto);
+            await reached.Task;
+            await Eventually.TrueAsync(
+                () =>
+                {
+                    time.Advance(TimeSpan.FromSeconds(4));
+                    return pair.A.Primary.ServeState != ServeState.Replicating;
+                },
+                "the write has timed out");
+            givenUp.SetResult();
+            await pair.DegradedAsync(pair.A);
+        }
+
+        pair.A.Primary.ReasonToDelayResyncOf("b").ShouldNotBeNull().ShouldContain("did not answer in time");
     }
 }

@@ -154,6 +154,32 @@ public sealed class VerifyTests
     }
 
     [Fact]
+    public async Task A_sector_that_blocks_the_secondary_until_it_is_detached_is_repaired_by_the_resync()
+    {
+        FakeTimeProvider time = new();
+        await using LineagePair pair = await LineagePair.RunningAsync(p => p.Time = time);
+        TaskCompletionSource givenUp = new();
+        int reads = 0;
+        pair.B.Disk.Content[8 * BlockBytes] = pair.B.Disk.Content[0] = 1;
+        pair.B.Disk.Gate = (op, _) => op == "read" && Interlocked.Increment(ref reads) > 0 ? givenUp.Task : Task.CompletedTask;
+        await pair.A.Primary.StartVerifyAsync(One, "blocked", 0);
+        await Eventually.TrueAsync(
+            () =>
+            {
+                time.Advance(TimeSpan.FromMilliseconds(500));
+                return reads > 1;
+            },
+            "the first read has timed out");
+
+        pair.LoseLink();
+        await pair.DegradedAsync(pair.A);
+        givenUp.SetResult();
+        await pair.SyncAsync(pair.A, pair.B);
+
+        pair.ShouldBeEqual();
+    }
+
+    [Fact]
     public async Task A_wanted_verify_stays_wanted_until_everything_was_compared()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
