@@ -11,7 +11,7 @@ public class KillTests
     [Fact]
     public async Task A_primary_that_was_killed_and_comes_back_serves_what_it_acknowledged_and_joins_its_secondary_again()
     {
-        await using AgentPair pair = await AgentPair.StartAsync();
+        await using AgentPair pair = await AgentPair.StartAsync("--peer-timeout", "1m");
         string uid = await pair.CreateAsync("restart");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "1M");
         await pair.A.KillAsync();
@@ -29,7 +29,7 @@ public class KillTests
     [Fact]
     public async Task After_a_clean_shutdown_of_both_nothing_is_copied_and_the_pair_is_in_sync_at_once()
     {
-        await using AgentPair pair = await AgentPair.StartAsync();
+        await using AgentPair pair = await AgentPair.StartAsync("--peer-timeout", "1m");
         string uid = await pair.CreateAsync("clean");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x21, "0", "1M");
         (await pair.A.TerminateAsync()).ShouldBe(0);

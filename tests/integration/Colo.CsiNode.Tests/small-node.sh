@@ -35,7 +35,8 @@ host() {
     -chardev "socket,id=files,path=$work/files.sock" -device vhost-user-fs-pci,chardev=files,tag=host \
     -netdev "user,id=net$(for port in "$2" $(ports "$@"); do printf ,hostfwd=tcp:127.0.0.1:%s-:%s "$port" "$port"; done)" \
     -device virtio-net-pci,netdev=net -drive "file=$work/pool.img,format=raw,if=virtio,cache=unsafe" \
-    -kernel "$kernel" -initrd "$initramfs" -append "console=ttyS0 quiet panic=-1 mitigations=off script=$0 work=$work" </dev/null
+    -kernel "$kernel" -initrd "$initramfs" \
+    -append "console=ttyS0 quiet no_timer_check panic=-1 mitigations=off script=$0 work=$work" </dev/null
 }
 
 init() {

@@ -18,7 +18,7 @@ public sealed class ApiOutageTests(KubeApiServerFixture own) : ClusterTest(own)
     {
         await HostNodesAsync("a");
         await Cluster.AddNodeAsync("b");
-        OperatorProcess op = StartOperator("--leader-elect=true", LeaderLease);
+        OperatorProcess op = StartOperator("--leader-elect=true", LeaderLease, "--identity=only");
         (_, string secondary) = await ProtectedVolumeAsync(WithPrimaryOn("a"));
         string uri = (await Cluster.StatusAsync("v", "endpoint.uri"))!;
         await using GuestWriter guest = GuestWriter.Start(uri, new() { ThinkTime = TimeSpan.FromMilliseconds(5) });

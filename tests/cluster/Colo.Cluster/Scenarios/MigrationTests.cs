@@ -98,7 +98,7 @@ public sealed class MigrationTests(KubeCluster cluster) : Scenario(cluster)
     /// <summary>KubeVirt also opens the device with O_DIRECT, and stops the guest on an error.</summary>
     private static string Qemu(string pod) =>
         "exec qemu-system-x86_64 -M pc -accel tcg -m 256 -nodefaults -no-user-config -no-reboot -display none -kernel /vm/kernel "
-        + "-initrd /vm/initramfs -append 'console=ttyS0 quiet panic=-1 guest.files=400 guest.until=line' "
+        + "-initrd /vm/initramfs -append 'console=ttyS0 quiet no_timer_check panic=-1 guest.files=400 guest.until=line' "
         + $"-qmp unix:/vm/{pod}.qmp,server=on,wait=off -serial chardev:console "
         + $"-chardev socket,id=console,path=/vm/{pod}.serial,server=on,wait=off,logfile=/vm/{pod}.log "
         + $"-drive if=virtio,format=raw,file=/data,cache=none,werror=stop,rerror=stop,throttling.bps-write={WriteBytesPerSecond}";

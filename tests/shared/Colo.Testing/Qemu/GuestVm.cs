@@ -22,7 +22,8 @@ public sealed class GuestVm : IAsyncDisposable
     /// <param name="files">How many files the guest writes before it verifies and powers off.</param>
     public static GuestVm Start(GuestInitramfs boot, string nbdSocket, string export, int files)
     {
-        string append = string.Create(CultureInfo.InvariantCulture, $"console=ttyS0 quiet panic=-1 guest.files={files}");
+        // On a busy host, the check of the timer fails and the kernel panics.
+        string append = string.Create(CultureInfo.InvariantCulture, $"console=ttyS0 quiet no_timer_check panic=-1 guest.files={files}");
         return new GuestVm(RunningTool.Start(
             "qemu-system-x86_64",
             [
