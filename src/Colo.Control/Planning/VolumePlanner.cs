@@ -166,12 +166,14 @@ public static class VolumePlanner
             plan = plan with { Actions = [action] };
         }
 
+        // The guest is frozen only for a plan that has a checkpoint among its actions.
+        bool lacksFreeze = input.Spec.Checkpoint.Quiesce != QuiesceMode.None && !plan.Actions.Any(a => a is VolumeAction.Checkpoint);
         return plan with
         {
             Phase = VolumeConditions.PhaseOf(diagnosis.Underlying, record, primary),
             Switchover = diagnosis.PlannedSwitchover is { IsRequested: true } ? diagnosis.Switchover : null,
             Failover = givesUpCheckpoint ? null : diagnosis.Failover,
-            DueCheckpoint = checkpoint,
+            DueCheckpoint = lacksFreeze ? null : checkpoint,
             Rebuild = diagnosis.Rebuild,
             TargetPrimary = diagnosis.PlannedSwitchover?.Target,
             FollowsConsumer = state == VolumeState.SwitchingOver && diagnosis.PlannedSwitchover!.FollowsConsumer,
