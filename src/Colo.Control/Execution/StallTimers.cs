@@ -39,6 +39,7 @@ internal sealed class StallTimers(TimeProvider time)
     private (long Token, long Since)? followAttempt;
     private Dictionary<string, long> unusedSince = [];
     private (long Term, TimeSpan Age, TimeSpan Delay) checkpoint;
+    private long? bothDisksSilentAt;
     private bool hasTriedToFill;
 
     /// <param name="record">Null if it is unreadable or in doubt.</param>
@@ -60,6 +61,7 @@ internal sealed class StallTimers(TimeProvider time)
         bool isOnSecondary = isInSync && secondary is { Answers: true } && only?.Node == secondary.Node;
         bool awaitsDisk = primary is { IsDiskSilent: true } || (Equals(diskSilent.Subject, primary?.Node) && IsImpaired(primary));
         bool isAwaited = awaitsDisk || (held.Subject is not null && primary is { Suspended: true });
+        SkipSharedStall(primary is { IsDiskSilent: true } && secondary is { IsDiskSilent: true });
         return new(
             Measure(ref lost, isLost, subject: this),
             Measure(ref held, isInSync && primary is { Suspended: true } or { Role: Role.Secondary, IsFollowed: false }, record),
@@ -100,6 +102,16 @@ internal sealed class StallTimers(TimeProvider time)
 
     private TimeSpan? SinceFollowAttempt(VolumeConsumer? consumer) =>
         followAttempt is { } last && last.Token == consumer?.Token ? time.GetElapsedTime(last.Since) : null;
+
+    /// <summary>Disks that stall together, for example on one storage system, usually recover within seconds of each other.</summary>
+    private void SkipSharedStall(bool areBothSilent)
+    {
+        long now = time.GetTimestamp();
+        long skipped = now - (bothDisksSilentAt ?? now);
+        diskSilent.Since = Math.Min(diskSilent.Since + skipped, now);
+        held.Since = Math.Min(held.Since + skipped, now);
+        bothDisksSilentAt = areBothSilent ? now : null;
+    }
 
     /// <summary>The delay is kept until the next checkpoint, because the silent disk or its node may still fail.</summary>
     private TimeSpan MeasureCheckpointDelay(bool isPrimaryAwaited, ObservedReplica? secondary)

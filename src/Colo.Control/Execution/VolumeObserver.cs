@@ -190,7 +190,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
             : ObservedReplica.Reported(agent.Node, agent.Volume, SinceCheckpoint(agent.Volume)) with { AnswersFor = agent.AnswersFor };
         string own = view.Pool is { Length: > 0 } made ? made : pool;
         PoolStatus? probed = agent.Status?.Pools.FirstOrDefault(p => p.Name == own);
-        view = view with { IsPoolSlow = IsPoolSlow(agent.Node, probed) };
+        view = view with { IsPoolSlow = IsPoolSlow(agent.Node, probed), HasPoolError = probed is { Healthy: false, TimedOut: false } };
         if (probed is not { Healthy: false } failing)
         {
             poolFailingSince.Remove(agent.Node);

@@ -193,11 +193,14 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>The pool's probe times out, or did so a moment ago.</summary>
     public bool IsPoolSlow { get; init; }
 
+    /// <summary>The last probe ended with an error, not with a timeout.</summary>
+    public bool HasPoolError { get; init; }
+
     /// <summary>Its disk is late, but may still have every write. No timeout can tell a slow disk from a hung one.</summary>
     public bool IsStalled => Answers && (IsPoolSlow || (IsDiskHung && PoolFailingFor is null));
 
-    /// <summary>Unlike <see cref="IsStalled"/>, this ends as soon as the disk answers.</summary>
-    public bool IsDiskSilent => IsStalled && (IsDiskHung || PoolFailingFor is not null);
+    /// <summary>Unlike <see cref="IsStalled"/>, this ends as soon as the disk answers, even with an error.</summary>
+    public bool IsDiskSilent => IsStalled && !HasPoolError && (IsDiskHung || PoolFailingFor is not null);
 
     public bool IsPrimaryOf(long term) => Answers && Role == Role.Primary && Term == term;
 

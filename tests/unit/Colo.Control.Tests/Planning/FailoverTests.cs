@@ -149,7 +149,10 @@ public sealed class FailoverTests
         ObservedReplica primary = then switch
         {
             "failed flush" => faulted,
-            "failed pool" => faulted with { Connected = false, PoolFailingFor = TimeSpan.FromSeconds(10) },
+            "failed pool" => faulted with
+            {
+                Connected = false, PoolFailingFor = TimeSpan.FromSeconds(10), IsPoolSlow = true, HasPoolError = true,
+            },
             "closed" => faulted with { Connected = false },
             _ => Given.Primary() with { Connected = false, Suspended = true },
         };
@@ -162,6 +165,30 @@ public sealed class FailoverTests
             VolumeInput input = Given.Input(record, primary, secondary, CheckpointEverySecond);
             return VolumePlanner.Plan(input with { Stalls = timers.Update(record, false, input.Nodes) }).State == VolumeState.TakingOver;
         }).ShouldBe(expectedSeconds);
+    }
+
+    [Theory]
+    [InlineData("hung", 120)]
+    [InlineData("held", 150)]
+    public void The_wait_for_a_disk_does_not_count_the_time_in_which_both_disks_hang(string then, int expectedSeconds)
+    {
+        const int bothHangUntil = 600;
+        FakeTimeProvider time = new();
+        StallTimers timers = new(time);
+        VolumeRecord record = Given.Record();
+        ObservedReplica held = Given.Primary() with { Connected = false, Suspended = true };
+        ObservedReplica hung = held with { State = ReplicaState.Faulted, IsDiskHung = true };
+
+        Enumerable.Range(1, 1000).FirstOrDefault(seconds =>
+        {
+            time.Advance(TimeSpan.FromSeconds(1));
+            TimeSpan elapsed = TimeSpan.FromSeconds(seconds);
+            ObservedReplica secondary = Given.Secondary() with { UncheckpointedFor = elapsed };
+            VolumeInput input = seconds < bothHangUntil
+                ? Given.Input(record, hung, secondary with { IsPoolSlow = true, PoolFailingFor = elapsed }, CheckpointEverySecond)
+                : Given.Input(record, then == "hung" ? hung : held, secondary, CheckpointEverySecond);
+            return VolumePlanner.Plan(input with { Stalls = timers.Update(record, false, input.Nodes) }).State == VolumeState.TakingOver;
+        }).ShouldBe(bothHangUntil + expectedSeconds);
     }
 
     [Fact]
