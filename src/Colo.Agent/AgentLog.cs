@@ -92,6 +92,9 @@ internal static partial class AgentLog
     [LoggerMessage(1473, LogLevel.Warning, "volume {Volume}: a guest that reconnects may not notice lost writes: {Reason}")]
     public static partial void GuestNoteFailed(this ILogger log, string volume, string reason);
 
+    [LoggerMessage(1474, LogLevel.Warning, "{Path}: {Reason}. If the agent restarts on a failed pool, guests may not find their socket")]
+    public static partial void SocketNoteFailed(this ILogger log, string path, string reason);
+
     [LoggerMessage(1418, LogLevel.Error, "volume {Volume}: the check of the replica's files did not run")]
     public static partial void SelfCheckSkipped(this ILogger log, string volume, Exception error);
 

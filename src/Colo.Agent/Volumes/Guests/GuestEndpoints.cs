@@ -13,7 +13,7 @@ namespace Colo.Agent.Volumes;
 /// --guest-nodes all, any other volume can be opened by its full name.
 /// </summary>
 public sealed class GuestEndpoints(
-    AgentOptions options, NbdListeners listeners, RecordStores records, PrimaryLinks links, PeerNames peers)
+    AgentOptions options, NbdListeners listeners, RecordStores records, PrimaryLinks links, PeerNames peers, ILogger<GuestEndpoints> log)
 {
     /// <summary>The export UID/local serves a guest only while this node is the primary.</summary>
     private const string LocalSuffix = "/local";
@@ -27,6 +27,10 @@ public sealed class GuestEndpoints(
     /// <summary>The endpoints of volumes without a replica here. Unused ones are dropped when another is added.</summary>
     private readonly Dictionary<GuestVolume, OtherVolume> others = [];
     private readonly LookupTurns turns = new(TimeProvider.System);
+    private readonly SocketNotes notes = new(AgentDirectories.Memory(options), log);
+
+    /// <summary>A replica in a slow pool may open its socket while that socket is being restored.</summary>
+    private readonly SemaphoreSlim opening = new(1);
     private NbdServer? sharedServer;
     private Func<string, Replica?> replicaOf = _ => null;
     private bool isStopping;
@@ -92,37 +96,60 @@ public sealed class GuestEndpoints(
     /// <summary>Opens the volume's socket unless it is open. Calls for one volume must not overlap.</summary>
     public async Task OpenAsync(ReplicaSpec spec)
     {
-        Task? former;
-        lock (guard)
+        do
         {
-            if (isStopping || (spec.Role != Role.Primary && !links.CanReachPeers))
+            Task? former;
+            lock (guard)
             {
-                return;
+                if (isStopping || (spec.Role != Role.Primary && !links.CanReachPeers))
+                {
+                    return;
+                }
+
+                if (sockets.TryGetValue(spec.Uid, out VolumeSocket? open) && open.Stopped is null)
+                {
+                    (open.Spec, open.HasReplica) = (spec, true);
+                    break;
+                }
+
+                former = open?.Stopped;
             }
 
-            if (sockets.TryGetValue(spec.Uid, out VolumeSocket? open) && open.Stopped is null)
-            {
-                (open.Spec, open.HasReplica) = (spec, true);
-                return;
-            }
-
-            former = open?.Stopped;
+            await (former ?? Task.CompletedTask);
         }
+        while (!await TryAddSocketAsync(spec));
 
-        await (former ?? Task.CompletedTask);
-        VolumeSocket socket = new(spec);
-        socket.Endpoints = NewEndpoints(socket);
-        socket.Server = await listeners.ServeUnixAsync(
-            ReplicaFiles.SocketOf(options, spec.Uid, Role.Primary), new Provider(this, socket, isTcp: false), default);
-        lock (guard)
+        notes.Write(spec);
+    }
+
+    /// <summary>Opens the former agent's sockets whose replicas did not open. Their guests can then reach the other node.</summary>
+    /// <param name="mayHaveReplica">False for a UID that is in no pool.</param>
+    public async Task RestoreAsync(Func<string, bool> mayHaveReplica)
+    {
+        foreach (ReplicaSpec spec in links.CanReachPeers ? notes.ReadAll() : [])
         {
-            sockets[spec.Uid] = socket;
+            if (!mayHaveReplica(spec.Uid))
+            {
+                notes.Delete(spec.Uid);
+                continue;
+            }
+
+            try
+            {
+                await TryAddSocketAsync(spec);
+            }
+            catch (Exception e)
+            {
+                // One volume must not keep the agent from starting.
+                log.SocketNoteFailed(ReplicaFiles.SocketOf(options, spec.Uid, Role.Primary), e.Message);
+            }
         }
     }
 
     /// <summary>The replica was deleted. If the volume still exists, the socket stays until its last guest has left.</summary>
     public Task RemoveAsync(string uid, bool isVolumeDeleted)
     {
+        notes.Delete(uid);
         if (isVolumeDeleted)
         {
             links.GuestNotes.Delete(uid);
@@ -176,6 +203,37 @@ public sealed class GuestEndpoints(
         abandoned.ForEach(export => _ = export.CloseAsync());
     }
 
+    /// <summary>False if the volume has a socket.</summary>
+    private async Task<bool> TryAddSocketAsync(ReplicaSpec spec)
+    {
+        await opening.WaitAsync();
+        try
+        {
+            lock (guard)
+            {
+                if (sockets.ContainsKey(spec.Uid))
+                {
+                    return false;
+                }
+            }
+
+            VolumeSocket socket = new(spec);
+            socket.Endpoints = NewEndpoints(socket);
+            socket.Server = await listeners.ServeUnixAsync(
+                ReplicaFiles.SocketOf(options, spec.Uid, Role.Primary), new Provider(this, socket, isTcp: false), default);
+            lock (guard)
+            {
+                sockets[spec.Uid] = socket;
+            }
+
+            return true;
+        }
+        finally
+        {
+            opening.Release();
+        }
+    }
+
     private (GuestEndpoint Default, GuestEndpoint Local) NewEndpoints(VolumeSocket socket)
     {
         GuestNode node = links.GuestNode with { ReplicaOf = replicaOf };
@@ -226,6 +284,12 @@ public sealed class GuestEndpoints(
         if (volume is null || (endpoint is null && !MayAdd(volume)) || (own is null && parsed.Kind != GuestKind.Ordinary))
         {
             return unknown;
+        }
+
+        if (parsed.Kind == GuestKind.Takeover && own is { HasReplica: true } && replicaOf(volume.Uid) is null)
+        {
+            // The pool may only be slow. A refusal would make the keeper kill its VM.
+            return NbdExportAnswer.Unavailable($"the replica on node {options.NodeName} is not open");
         }
 
         if (isTcp && peers.RefusalOfGuest(peer, volume.Subject) is { } refusal)

@@ -45,6 +45,21 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
     }
 
     [Fact]
+    public async Task A_guest_reaches_the_primary_after_its_agent_has_restarted_with_an_unreadable_replica()
+    {
+        string uid = await nodes.CreateAsync("b", "a");
+        await nodes.A.KillAsync();
+        await File.WriteAllTextAsync(Path.Combine(nodes.A.PoolDirectory, uid, "replica.state"), "damaged");
+        await nodes.A.StartAsync();
+        (await nodes.A.StatusAsync(uid)).State.ShouldBe(ReplicaState.Faulted);
+
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(UriOn("a", uid));
+
+        (await guest.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        await guest.ShouldHoldAsync(0xaa);
+    }
+
+    [Fact]
     public async Task A_guest_leaves_a_frozen_primary_and_the_guest_of_that_primary_follows_when_it_wakes_up()
     {
         string uid = await nodes.CreateAsync("a", "b");
