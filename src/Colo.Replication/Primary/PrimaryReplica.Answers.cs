@@ -10,6 +10,9 @@ public sealed partial class PrimaryReplica
     /// <summary>Size of the read that probes the secondary. The data is ignored.</summary>
     private const int ProbeBytes = 4096;
 
+    /// <summary>The probed block may be unreadable. The next resync must overwrite it, or every probe would fail.</summary>
+    private bool hasProbeFailed;
+
     private readonly Lock lateGate = new();
     private List<QuorumRequest> late = [];
     private bool isConfirming;
@@ -261,6 +264,7 @@ public sealed partial class PrimaryReplica
         BlockStatus answer = await read;
         if (answer != BlockStatus.Ok)
         {
+            Volatile.Write(ref hasProbeFailed, answer == BlockStatus.IoError);
             ForwardFailed($"a read failed on the secondary: {answer}", answer);
         }
 

@@ -122,6 +122,11 @@ public sealed partial class PrimaryReplica
     private async Task DegradeAsync(string reason, bool mayHaveLostWrites, ServeState from)
     {
         BlockRange[] unverified = Volatile.Read(ref verify) is { Progress.State: VerifyState.Running, LateRange: { } late } ? [late] : [];
+        if (Interlocked.Exchange(ref hasProbeFailed, false))
+        {
+            unverified = [.. unverified, new(0, ProbeBytes)];
+        }
+
         DisconnectSecondary();
         Task<RecordOutcome> recording = RecordStaleAsync(mayRecover: from == ServeState.Replicating);
         if (await Task.WhenAny(recording, Task.Delay(HoldReadsAfter, time)) != recording)

@@ -2,6 +2,7 @@ using Colo.Contracts;
 using Colo.Blocks;
 using Colo.Replication.Tests.Kit;
 using Colo.Testing;
+using Microsoft.Extensions.Time.Testing;
 using static Colo.Replication.Tests.Kit.Pair;
 
 namespace Colo.Replication.Tests;
@@ -95,6 +96,27 @@ public sealed class LateAnswerTests
         await pair.PassTimeUntil(() => write.IsCompleted, "the arbiter has answered");
         (await write).ShouldBe(BlockStatus.Ok);
         pair.Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.Stale);
+    }
+
+    [Fact]
+    public async Task A_block_that_fails_the_probe_is_overwritten_by_the_resync()
+    {
+        FakeTimeProvider time = new();
+        await using LineagePair pair = await LineagePair.RunningAsync(p => p.Time = time);
+        TaskCompletionSource reached = new(TaskCreationOptions.RunContinuationsAsynchronously), answer = new();
+        pair.B.Disk.Content[0] = 1;
+        pair.B.Disk.Fault = (op, offset) => op == "read" && offset == 0 ? BlockStatus.IoError : BlockStatus.Ok;
+        pair.Link.ReturnGate = (op, _) => op == "write" && reached.TrySetResult() ? answer.Task : Task.CompletedTask;
+        Task<BlockStatus> write = pair.A.Primary.WriteAsync(LineagePair.LengthBytes / 2, Data).AsTask();
+        await reached.Task;
+        time.Advance(Slept);
+        answer.SetResult();
+        (await write).ShouldBe(BlockStatus.Ok);
+        await pair.DegradedAsync(pair.A);
+
+        await pair.SyncAsync(pair.A, pair.B);
+
+        pair.ShouldBeEqual();
     }
 
     [Fact]
