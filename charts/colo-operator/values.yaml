@@ -46,7 +46,9 @@ agent:
   pools:
     - name: default
       path: /var/lib/colo/default
-      type: DirectoryOrCreate     # Directory: the agent does not start if the path is missing, such as on an unmounted disk
+      # The container mounts this parent instead, so that it starts even if the pool's disk is dead. Omit it if the path is a symbolic link.
+      mount: /var/lib/colo
+      type: DirectoryOrCreate     # Directory (without mount): the agent does not start if the path is missing, such as on an unmounted disk
   # A directory on a tmpfs of the node, for checkpoint buffers with medium Memory and for the notes of failed flushes.
   # Both must survive the agent's pod.
   memoryBuffer:

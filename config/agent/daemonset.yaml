@@ -102,7 +102,7 @@ spec:
               cpu: 100m
               memory: 256Mi
           volumeMounts:
-            - {name: pool-default, mountPath: /var/lib/colo/default}
+            - {name: pool-default, mountPath: /var/lib/colo}
             - {name: run, mountPath: /run/colo}
             - {name: memory-buffers, mountPath: /dev/shm/colo}
             - {name: tmp, mountPath: /tmp}
@@ -115,7 +115,7 @@ spec:
             - {name: tls, mountPath: /etc/colo/tls, readOnly: true}
       volumes:
         - name: pool-default
-          hostPath: {path: /var/lib/colo/default, type: DirectoryOrCreate}
+          hostPath: {path: /var/lib/colo, type: DirectoryOrCreate}
         - name: run
           hostPath: {path: /run/colo, type: DirectoryOrCreate}
         - name: memory-buffers

@@ -83,3 +83,12 @@ annotations:
 {{- define "colo-operator.hasTls" -}}
 {{- if ne .Values.tls.mode "none" }}true{{ end -}}
 {{- end -}}
+
+{{/* The taint of a lost node stays until its agent is back, so it must not keep the agent away. */}}
+{{- define "colo-operator.agentTolerations" -}}
+{{- $all := default list .Values.agent.tolerations -}}
+{{- if .Values.csi.freePodsOfLostNodes -}}
+{{- $all = append $all (dict "key" "colo.dev/node-lost" "operator" "Exists") -}}
+{{- end -}}
+{{- with $all }}{{ toYaml . }}{{ end -}}
+{{- end -}}

@@ -3,6 +3,24 @@
 {{- /* Only a privileged container may open /dev/fuse and the loop devices. */ -}}
 {{- $securityContext = dict "runAsUser" 0 "runAsGroup" 0 "privileged" true "readOnlyRootFilesystem" true -}}
 {{- end -}}
+{{- $poolMounts := list -}}
+{{- $mounted := dict -}}
+{{- range .Values.agent.pools -}}
+{{- $path := clean (default .path .mount) -}}
+{{- if not (hasPrefix (printf "%s/" $path) (printf "%s/" .path)) -}}
+{{- fail (printf "agent.pools: the mount of pool %s must contain its path %s, but is %s" .name .path $path) -}}
+{{- end -}}
+{{- if hasPrefix (printf "%s/" $path) (printf "%s/" $.Values.csi.kubeletDirectory) -}}
+{{- fail (printf "agent.pools: pool %s mounts %s, which must not contain csi.kubeletDirectory" .name $path) -}}
+{{- end -}}
+{{- if and .mount (eq (default "" .type) "Directory") -}}
+{{- fail (printf "agent.pools: pool %s has a mount, so type Directory would not check its path. Remove one of the two" .name) -}}
+{{- end -}}
+{{- if not (hasKey $mounted $path) -}}
+{{- $_ := set $mounted $path true -}}
+{{- $poolMounts = append $poolMounts (dict "name" .name "path" $path "type" .type) -}}
+{{- end -}}
+{{- end -}}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -144,7 +162,7 @@ spec:
           resources:
             {{- toYaml .Values.agent.resources | nindent 12 }}
           volumeMounts:
-            {{- range .Values.agent.pools }}
+            {{- range $poolMounts }}
             - {name: pool-{{ .name }}, mountPath: {{ .path }}}
             {{- end }}
             - {name: run, mountPath: {{ .Values.agent.runDirectory }}}
@@ -164,7 +182,7 @@ spec:
             - {name: tls, mountPath: /etc/colo/tls, readOnly: true}
             {{- end }}
       volumes:
-        {{- range .Values.agent.pools }}
+        {{- range $poolMounts }}
         - name: pool-{{ .name }}
           hostPath: {path: {{ .path }}, type: {{ default "DirectoryOrCreate" .type }}}
         {{- end }}
@@ -207,9 +225,9 @@ spec:
       nodeSelector:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.agent.tolerations }}
+      {{- with include "colo-operator.agentTolerations" . }}
       tolerations:
-        {{- toYaml . | nindent 8 }}
+        {{- . | nindent 8 }}
       {{- end }}
       {{- with .Values.agent.affinity }}
       affinity:

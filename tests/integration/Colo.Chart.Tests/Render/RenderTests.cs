@@ -52,6 +52,19 @@ public sealed class RenderTests
     }
 
     [Fact]
+    public async Task Pools_with_the_same_parent_share_one_mount_and_their_own_disks_are_not_mounted()
+    {
+        Manifest daemonSet = (await ColoChart.TemplateAsync(
+            ColoChart.Newest, "--set", "csi.enabled=false", "--set-json",
+            """agent.pools=[{"name":"a","path":"/pools/a","mount":"/pools"},{"name":"b","path":"/pools/b","mount":"/pools"}]"""))
+            .Single(m => m.Kind == "DaemonSet");
+
+        daemonSet.Spec["template"]!["spec"]!["volumes"]!.AsArray().Select(v => (string?)v!["hostPath"]?["path"]).OfType<string>()
+            .ShouldBe(["/pools", "/run/colo", "/dev/shm/colo"]);
+        daemonSet.Arguments.ShouldContain("--pool=b=/pools/b");
+    }
+
+    [Fact]
     public async Task Without_CSI_an_agent_gets_only_the_network_pools_sockets_and_buffers_of_its_node()
     {
         Manifest daemonSet = (await ColoChart.TemplateAsync(
