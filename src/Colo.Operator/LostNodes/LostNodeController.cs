@@ -63,14 +63,17 @@ internal sealed class LostNodeController(
     private async Task FreeAsync(NodeHeartbeats lost, CancellationToken token)
     {
         IReadOnlyList<StrandedPod> found = await stranded.OnAsync(lost.Node, token);
-        if (found.Count == 0 || !await kubelets.IsUnchangedAsync(lost.Node, lost.Kubelet!, token) || NodeLoss.IsBack(Observe(lost.Node)))
+        bool isAlive = NodeLoss.KubeletRenews(lost);
+        string cause = isAlive ? $"the agent of {lost.Node} stays away" : $"{lost.Node} is lost";
+        if (found.Count == 0 || !(isAlive || await kubelets.IsUnchangedAsync(lost.Node, lost.Kubelet!, token))
+            || NodeLoss.IsBack(Observe(lost.Node)))
         {
             return;
         }
 
         foreach (StrandedPod kept in found.Where(p => p.Obstacle is not null && losses[lost.Node].Reported.Add(p.Pod.Uid)))
         {
-            Report(kept.Pod, EventReason.KeptOnLostNode, $"{lost.Node} is lost, but the pod is not deleted: {kept.Obstacle}");
+            Report(kept.Pod, EventReason.KeptOnLostNode, $"{cause}, but the pod is not deleted: {kept.Obstacle}");
         }
 
         Resource<Pod>[] movable = [.. found.Where(p => p.Obstacle is null).Select(p => p.Pod)];
@@ -83,16 +86,16 @@ internal sealed class LostNodeController(
         foreach (Resource<Pod> pod in movable)
         {
             // A webhook may protect one pod. That must not keep the others.
-            await TryAsync(lost.Node, () => DeleteAsync(pod, lost.Node, token));
+            await TryAsync(lost.Node, () => DeleteAsync(pod, lost.Node, cause, token));
         }
     }
 
-    private async Task DeleteAsync(Resource<Pod> pod, string node, CancellationToken token)
+    private async Task DeleteAsync(Resource<Pod> pod, string node, string cause, CancellationToken token)
     {
         if (await pods.DeleteAtOnceAsync(pod.Key, pod.Uid, token))
         {
             log.PodFreed(pod.Key.ToString(), node);
-            Report(pod, EventReason.DeletedFromLostNode, $"{node} is lost. The pod is deleted, so that it starts on another node");
+            Report(pod, EventReason.DeletedFromLostNode, $"{cause}. The pod is deleted, so that it starts on another node");
         }
     }
 

@@ -23,12 +23,28 @@ internal static class NodeLoss
     /// <summary>Time for a late renewal.</summary>
     private static readonly TimeSpan KubeletMargin = TimeSpan.FromSeconds(3);
 
-    /// <summary>A node is lost if its agent is silent and its kubelet has missed a renewal that it could have made.</summary>
+    /// <summary>Pods cannot use their volumes without the agent of their node. A restart or an upgrade of it ends sooner.</summary>
+    private static readonly TimeSpan AgentRestartTimeout = TimeSpan.FromMinutes(2);
+
+    /// <summary>Time for all agents to reconnect after an outage of the API server.</summary>
+    private static readonly TimeSpan ReconnectTime = TimeSpan.FromSeconds(30);
+
     /// <param name="nodes">All nodes with an agent.</param>
     /// <param name="apiWorksFor">Time for which the renewals of agents have arrived without a gap.</param>
-    public static IEnumerable<NodeHeartbeats> Lost(IReadOnlyCollection<NodeHeartbeats> nodes, TimeSpan apiWorksFor)
+    public static IEnumerable<NodeHeartbeats> Lost(IReadOnlyCollection<NodeHeartbeats> nodes, TimeSpan apiWorksFor) =>
+        Dead(nodes, apiWorksFor).Concat(WithoutAgent(nodes, apiWorksFor));
+
+    /// <summary>Needs a heartbeat. A node that is merely not lost may be one that a new operator has not watched for long enough.</summary>
+    public static bool IsBack(NodeHeartbeats node) =>
+        node.AgentSilentFor == TimeSpan.Zero || (KubeletRenews(node) && node.AgentSilentFor < AgentRestartTimeout);
+
+    public static bool KubeletRenews(NodeHeartbeats node) =>
+        node.Kubelet is { WasRenewed: true } kubelet && kubelet.SilentFor < Timeout(kubelet);
+
+    /// <summary>The agent is silent, and the kubelet has missed a renewal that it could have made.</summary>
+    private static IEnumerable<NodeHeartbeats> Dead(IReadOnlyCollection<NodeHeartbeats> nodes, TimeSpan apiWorksFor)
     {
-        NodeHeartbeats[] silent = [.. nodes.Where(n => n.AgentSilentFor >= AgentTimeout && !IsBack(n))];
+        NodeHeartbeats[] silent = [.. nodes.Where(n => n.AgentSilentFor >= AgentTimeout && !KubeletRenews(n))];
 
         // If most nodes are silent, the control plane is probably the part that is cut off. A kubelet that renews disproves that.
         return silent.Length * 2 > nodes.Count
@@ -36,9 +52,11 @@ internal static class NodeLoss
             : silent.Where(n => n.Kubelet is { } kubelet && kubelet.SilentFor >= Timeout(kubelet) && apiWorksFor >= Timeout(kubelet));
     }
 
-    /// <summary>Needs a heartbeat. A node that is merely not lost may be one that a new operator has not watched for long enough.</summary>
-    public static bool IsBack(NodeHeartbeats node) =>
-        node.AgentSilentFor == TimeSpan.Zero || (node.Kubelet is { WasRenewed: true } kubelet && kubelet.SilentFor < Timeout(kubelet));
+    /// <summary>The node lives, but its agent stays away. If most agents are away, the cause is not the node.</summary>
+    private static IEnumerable<NodeHeartbeats> WithoutAgent(IReadOnlyCollection<NodeHeartbeats> nodes, TimeSpan apiWorksFor) =>
+        apiWorksFor < ReconnectTime || nodes.Count(n => n.AgentSilentFor >= AgentTimeout) * 2 > nodes.Count
+            ? []
+            : nodes.Where(n => n.AgentSilentFor >= AgentRestartTimeout && KubeletRenews(n));
 
     private static TimeSpan Timeout(KubeletHeartbeat kubelet) => (kubelet.LeaseDuration / RenewalsPerLease) + KubeletMargin;
 }

@@ -12,12 +12,23 @@ public sealed class NodeLossTests
 
     [Theory]
     [InlineData(3, 13, 13, true)]
-    [InlineData(600, 12, 600, false)]
+    [InlineData(119, 12, 600, false)]
     [InlineData(2, 600, 600, false)]
     [InlineData(600, 600, 12, false)]
-    public void A_node_is_lost_only_if_agent_and_kubelet_are_silent_while_the_API_server_works(
+    public void A_node_is_lost_at_once_only_if_agent_and_kubelet_are_silent_while_the_API_server_works(
         int agent, int kubelet, int apiWorksFor, bool isLost) =>
         NodeLoss.Lost([Alive, Node("x", agent, kubelet)], TimeSpan.FromSeconds(apiWorksFor)).Count().ShouldBe(isLost ? 1 : 0);
+
+    [Fact]
+    public void A_living_node_is_lost_if_its_agent_stays_away_while_most_others_run()
+    {
+        NodeHeartbeats away = Node("x", agent: 120, kubelet: 1);
+
+        NodeLoss.Lost([Alive, away], TimeSpan.FromHours(1)).ShouldBe([away]);
+        NodeLoss.IsBack(away).ShouldBeFalse();
+        NodeLoss.Lost([Alive, away], apiWorksFor: TimeSpan.FromSeconds(29)).ShouldBeEmpty();
+        NodeLoss.Lost([Alive, away, Node("y", agent: 10, kubelet: 1)], TimeSpan.FromHours(1)).ShouldBeEmpty();
+    }
 
     [Fact]
     public void A_node_without_a_kubelets_Lease_is_never_lost() =>
