@@ -12,6 +12,8 @@ spec:
     app.kubernetes.io/component: agent
   # A guest reaches the agent of its own node. A connection to another node would hang for minutes if that node died.
   internalTrafficPolicy: Local
+  # An agent with a failed pool is not ready, but it still leads its guests to the primary.
+  publishNotReadyAddresses: true
   ports:
     - {name: nbd, port: {{ .Values.agent.ports.guest }}, targetPort: guest, protocol: TCP}
 {{- end }}

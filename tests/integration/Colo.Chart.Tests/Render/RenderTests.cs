@@ -52,6 +52,15 @@ public sealed class RenderTests
     }
 
     [Fact]
+    public async Task Guests_over_TCP_reach_the_agent_of_their_node_even_if_its_pool_has_failed()
+    {
+        Manifest service = (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "agent.guestTcp.enabled=true"))
+            .Single(m => m.Kind == "Service" && (string?)m.Spec["internalTrafficPolicy"] == "Local");
+
+        ((bool?)service.Spec["publishNotReadyAddresses"]).ShouldBe(true);
+    }
+
+    [Fact]
     public async Task Pools_with_the_same_parent_share_one_mount_and_their_own_disks_are_not_mounted()
     {
         Manifest daemonSet = (await ColoChart.TemplateAsync(
