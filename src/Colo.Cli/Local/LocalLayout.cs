@@ -105,9 +105,17 @@ public sealed class LocalLayout
 
     public void CreateNode(string node, IEnumerable<string> pools)
     {
-        foreach (string directory in pools.Select(pool => Pool(node, pool)).Prepend(Node(node)))
+        PrivateDirectory.Create(Node(node));
+        foreach (string pool in pools)
         {
-            PrivateDirectory.Create(directory);
+            try
+            {
+                PrivateDirectory.Create(Pool(node, pool));
+            }
+            catch (IOException e) when (e is not UnsafeDirectoryException)
+            {
+                // The agent reports a failed pool, and still leads its guests to the other node.
+            }
         }
     }
 
