@@ -9,7 +9,7 @@ namespace Colo.Operator.LostNodes;
 
 /// <summary>
 /// Taints a lost node and deletes its pods that use our volumes, so that their controllers start them on other nodes. Removes the taint
-/// when the node is back.
+/// when the node's agent is back.
 /// </summary>
 internal sealed class LostNodeController(
     IKubernetes api, ClusterWatch cluster, KubeletLeases kubelets, StrandedPods stranded, EventRecorder events, TimeProvider time,
@@ -43,7 +43,7 @@ internal sealed class LostNodeController(
 
     private async Task PassAsync(CancellationToken token)
     {
-        foreach (Resource<V1Node> node in cluster.Nodes.Where(n => LostNodeTaint.IsOn(n.Value) && NodeLoss.IsBack(Observe(n.Key.Name))))
+        foreach (Resource<V1Node> node in cluster.Nodes.Where(n => LostNodeTaint.IsOn(n.Value) && Observe(n.Key.Name).HasAgent))
         {
             await TryAsync(node.Key.Name, () => UntaintAsync(node, token));
         }

@@ -7,7 +7,10 @@ internal sealed record KubeletHeartbeat(string Version, TimeSpan LeaseDuration, 
 
 /// <param name="AgentSilentFor">Time without a report or a renewal of the agent's Lease. Zero: reachable.</param>
 /// <param name="Kubelet">Null: the node has no Lease.</param>
-internal sealed record NodeHeartbeats(string Node, TimeSpan AgentSilentFor, KubeletHeartbeat? Kubelet);
+internal sealed record NodeHeartbeats(string Node, TimeSpan AgentSilentFor, KubeletHeartbeat? Kubelet)
+{
+    public bool HasAgent => AgentSilentFor == TimeSpan.Zero;
+}
 
 /// <summary>
 /// Decides which nodes are lost. A wrong decision restarts pods but loses no data, because the record admits only one writer.
@@ -36,7 +39,7 @@ internal static class NodeLoss
 
     /// <summary>Needs a heartbeat. A node that is merely not lost may be one that a new operator has not watched for long enough.</summary>
     public static bool IsBack(NodeHeartbeats node) =>
-        node.AgentSilentFor == TimeSpan.Zero || (KubeletRenews(node) && node.AgentSilentFor < AgentRestartTimeout);
+        node.HasAgent || (KubeletRenews(node) && node.AgentSilentFor < AgentRestartTimeout);
 
     public static bool KubeletRenews(NodeHeartbeats node) =>
         node.Kubelet is { WasRenewed: true } kubelet && kubelet.SilentFor < Timeout(kubelet);
