@@ -58,6 +58,9 @@ internal sealed partial class ConsumerGate
     /// <summary>Counts the requests of guests and consumers.</summary>
     public NbdExportMetrics Metrics { get; } = new();
 
+    /// <summary>False only in the simulator.</summary>
+    public bool UsesThreads { get; init; } = true;
+
     /// <summary>Called before the first request of each guest or consumer.</summary>
     public Action? Used { get; set; }
 
@@ -85,7 +88,7 @@ internal sealed partial class ConsumerGate
         {
             RequireNamedLocked(target);
             EvictLocked(a => a.Node == target.Consumer);
-            link = new(disk.OpenClient(), cache, Metrics);
+            link = new(disk.OpenClient(), cache, Metrics, UsesThreads ? new() : null);
             AdmitLocked(new(target.Consumer, target.Token, Export: null, link));
             replaced = evicted;
         }

@@ -11,7 +11,9 @@ namespace Colo.Agent.Volumes;
 /// A disk that hangs keeps the buffers of its requests, and may use them long after a failover. So each request gets a buffer of its own.
 /// The front can then repeat the request elsewhere and return the caller's buffer.
 /// </remarks>
-internal sealed class LocalLink(IClientDevice client, PrimaryCache cache, NbdExportMetrics metrics) : PrimaryLink(cache, client.LengthBytes)
+/// <param name="thread">Owned. Null: requests start on the caller's thread, as the simulator needs it.</param>
+internal sealed class LocalLink(IClientDevice client, PrimaryCache cache, NbdExportMetrics metrics, LinkThread? thread)
+    : PrimaryLink(cache, client.LengthBytes)
 {
     /// <summary>
     /// Room for eight devices with 256 requests of 128 KiB each. Further requests wait. The pool is not the shared one, because the primary
@@ -79,28 +81,37 @@ internal sealed class LocalLink(IClientDevice client, PrimaryCache cache, NbdExp
             return new(BlockStatus.Shutdown);
         }
 
-        Memory<byte> data = buffer?.Memory ?? default;
-        request.Source.CopyTo(data);
-        Call call = new(request, buffer, request.Extents is null ? null : [], Stopwatch.GetTimestamp());
-        ValueTask<BlockStatus> result = (request with { Source = data, Destination = data, Extents = call.Extents }).SendTo(client);
-        return result.IsCompletedSuccessfully ? new(Finish(call, result.Result, isAwaited: true)) : Await(call, result);
-    }
-
-    private ValueTask<BlockStatus> Await(in Call call, ValueTask<BlockStatus> result)
-    {
+        request.Source.CopyTo(buffer?.Memory ?? default);
         PendingCall waiting;
         ValueTask<BlockStatus> answer;
         lock (guard)
         {
             waiting = idle.TryPop(out PendingCall? reused) ? reused : new(this);
+            waiting.Call = new(request, buffer, request.Extents is null ? null : [], Stopwatch.GetTimestamp());
             answer = !HasEnded && pending.Add(waiting) ? waiting.Task : new(BlockStatus.Shutdown);
         }
 
-        waiting.Watch(call, result);
+        if (thread is null)
+        {
+            waiting.Start();
+        }
+        else
+        {
+            thread.Add(waiting.Start, request.Source.Length);
+        }
+
         return answer;
     }
 
-    private void Completed(PendingCall waiting, in Call call, BlockStatus status)
+    private ValueTask<BlockStatus> Execute(in Call call)
+    {
+        Memory<byte> data = call.Buffer?.Memory ?? default;
+        return HasEnded
+            ? new(BlockStatus.Shutdown)
+            : (call.Request with { Source = data, Destination = data, Extents = call.Extents }).SendTo(client);
+    }
+
+    private void Completed(PendingCall waiting, BlockStatus status, Exception? thrown = null)
     {
         bool isAwaited;
         lock (guard)
@@ -108,14 +119,14 @@ internal sealed class LocalLink(IClientDevice client, PrimaryCache cache, NbdExp
             isAwaited = pending.Remove(waiting);
         }
 
-        Finish(call, status, isAwaited);
+        Finish(waiting.Call, status, isAwaited);
         if (isAwaited)
         {
-            waiting.Answer(status);
+            waiting.Answer(status, thrown);
         }
     }
 
-    private BlockStatus Finish(in Call call, BlockStatus status, bool isAwaited)
+    private void Finish(in Call call, BlockStatus status, bool isAwaited)
     {
         if (isAwaited && status == BlockStatus.Ok)
         {
@@ -134,7 +145,6 @@ internal sealed class LocalLink(IClientDevice client, PrimaryCache cache, NbdExp
         }
 
         Leave();
-        return status;
     }
 
     private void Leave()
@@ -142,6 +152,7 @@ internal sealed class LocalLink(IClientDevice client, PrimaryCache cache, NbdExp
         if (Interlocked.Decrement(ref users) == 0 && drained.TrySetResult())
         {
             metrics.Detach(counters);
+            thread?.Stop();
         }
     }
 
@@ -160,30 +171,38 @@ internal sealed class LocalLink(IClientDevice client, PrimaryCache cache, NbdExp
     /// <summary>The caller's request, and the buffer and list that the primary gets instead of the caller's.</summary>
     private readonly record struct Call(FrontRequest Request, PooledBuffer? Buffer, List<BlockExtent>? Extents, long Start);
 
-    /// <summary>A call that completes later. The object and its delegate are reused, so waiting does not allocate.</summary>
+    /// <summary>The object and its delegates are reused, so that a request does not allocate.</summary>
     private sealed class PendingCall : IValueTaskSource<BlockStatus>
     {
         private readonly LocalLink link;
         private readonly Action completed;
         private ManualResetValueTaskSourceCore<BlockStatus> core;
         private ConfiguredValueTaskAwaitable<BlockStatus>.ConfiguredValueTaskAwaiter awaiter;
-        private Call call;
 
         public PendingCall(LocalLink link)
         {
             this.link = link;
-            completed = () => link.Completed(this, call, awaiter.GetResult());
+            Start = Execute;
+            completed = () => link.Completed(this, awaiter.GetResult());
         }
+
+        public Call Call { get; set; }
+
+        public Action Start { get; }
 
         public ValueTask<BlockStatus> Task => new(this, core.Version);
 
-        public void Watch(in Call begun, ValueTask<BlockStatus> result)
+        public void Answer(BlockStatus status, Exception? thrown = null)
         {
-            (call, awaiter) = (begun, result.ConfigureAwait(false).GetAwaiter());
-            awaiter.UnsafeOnCompleted(completed);
+            if (thrown is null)
+            {
+                core.SetResult(status);
+            }
+            else
+            {
+                core.SetException(thrown);
+            }
         }
-
-        public void Answer(BlockStatus status) => core.SetResult(status);
 
         public BlockStatus GetResult(short token)
         {
@@ -197,5 +216,27 @@ internal sealed class LocalLink(IClientDevice client, PrimaryCache cache, NbdExp
 
         public void OnCompleted(Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
             core.OnCompleted(continuation, state, token, flags);
+
+        private void Execute()
+        {
+            try
+            {
+                awaiter = link.Execute(Call).ConfigureAwait(false).GetAwaiter();
+            }
+            catch (Exception e)
+            {
+                link.Completed(this, BlockStatus.IoError, e);
+                return;
+            }
+
+            if (awaiter.IsCompleted)
+            {
+                completed();
+            }
+            else
+            {
+                awaiter.UnsafeOnCompleted(completed);
+            }
+        }
     }
 }

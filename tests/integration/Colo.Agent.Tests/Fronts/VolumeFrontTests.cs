@@ -22,6 +22,7 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         new("v", 1, "a", "b", SecondaryState.InSync, revision: Token, consumers: [new("x", Token, ConsumerAccess.Exclusive)]);
     private readonly ConcurrentQueue<PrimaryLink> guestLinks = new();
     private volatile bool refusesGuests;
+    private bool usesThreads;
     private int reads;
     private long triedTerm;
     private volatile PrimaryLink? frontLink;
@@ -283,6 +284,42 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     }
 
     [Fact]
+    public async Task Writes_that_block_a_thread_in_the_former_primary_or_wait_behind_it_are_repeated_on_the_new_one()
+    {
+        usesThreads = true;
+        await using VolumeFront front = await ConnectedAsync();
+        LocalLink former = (LocalLink)frontLink!;
+        TaskCompletionSource blocked = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        using ManualResetEventSlim disk = new();
+        disks["a"].Gate = (_, _) =>
+        {
+            blocked.TrySetResult();
+            disk.Wait();
+            return Task.CompletedTask;
+        };
+        try
+        {
+            Task<BlockStatus> first = Task.Run(() => front.WriteAsync(0, new byte[] { 1 }).AsTask());
+            await blocked.Task;
+            Task<BlockStatus> second = Task.Run(() => front.WriteAsync(1, new byte[] { 2 }).AsTask());
+
+            FailOver();
+
+            (await CompletedAsync(first)).ShouldBe(BlockStatus.Ok);
+            (await CompletedAsync(second)).ShouldBe(BlockStatus.Ok);
+            former.Drained.IsCompleted.ShouldBeFalse();
+        }
+        finally
+        {
+            disk.Set();
+        }
+
+        await former.Drained;
+        disks["b"].Content[..2].ToArray().ShouldBe([1, 2]);
+        disks["a"].Content[1].ShouldBe<byte>(0);
+    }
+
+    [Fact]
     public async Task A_read_that_hangs_in_the_former_primary_does_not_touch_the_callers_buffer_later()
     {
         await using VolumeFront front = await ConnectedAsync();
@@ -415,7 +452,7 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     private Task<PrimaryLink> ConnectAsync(FrontTarget target, CancellationToken token) =>
         Serves(target.Term) && record?.ConsumerOn("x")?.Token == target.Token
             ? Task.FromResult<PrimaryLink>(
-                frontLink = new LocalLink(disks[target.Primary], CacheOf(target.Primary), new()))
+                frontLink = new LocalLink(disks[target.Primary], CacheOf(target.Primary), new(), usesThreads ? new() : null))
             : throw new IOException("refused");
 
     private bool Serves(long term)

@@ -38,6 +38,7 @@ internal sealed class SimFronts(AgentParts parts)
         ConsumerGate gate = new(primary with { Records = parts.Mutant.WrapOfGate(primary.Records) }, disk, parts.Node, parts.Time)
         {
             AdmitsGuestsOfAllNodes = true,
+            UsesThreads = false,
         };
         gates.Add(gate);
         return new Served(gate, gates, plain);
