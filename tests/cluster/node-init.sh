@@ -41,7 +41,7 @@ make_devices() {
     [[ ! -c /dev/$device ]] || cp -a "/dev/$device" "dev/$device"
   done
   # All nodes share the kernel's loop devices. Nothing adds a file to this /dev when the kernel adds a device, so create them in advance.
-  for device in {0..127}; do mknod -m 660 "dev/loop$device" b 7 "$device"; done
+  for device in {0..255}; do mknod -m 660 "dev/loop$device" b 7 "$device"; done
   mkdir dev/{pts,shm,mqueue}
   mount -t devpts -o newinstance,ptmxmode=0666,mode=620,gid=5 devpts dev/pts
   ln -s pts/ptmx dev/ptmx
