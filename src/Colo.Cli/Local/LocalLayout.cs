@@ -105,17 +105,9 @@ public sealed class LocalLayout
 
     public void CreateNode(string node, IEnumerable<string> pools)
     {
-        PrivateDirectory.Create(Node(node));
-        foreach (string pool in pools)
+        foreach (string directory in pools.Select(pool => Pool(node, pool)).Prepend(Node(node)))
         {
-            try
-            {
-                PrivateDirectory.Create(Pool(node, pool));
-            }
-            catch (IOException e) when (e is not UnsafeDirectoryException)
-            {
-                // The agent reports a failed pool, and still leads its guests to the other node.
-            }
+            PrivateDirectory.Create(directory);
         }
     }
 
