@@ -103,7 +103,7 @@ internal sealed class StallTimers(TimeProvider time)
     private TimeSpan? SinceFollowAttempt(VolumeConsumer? consumer) =>
         followAttempt is { } last && last.Token == consumer?.Token ? time.GetElapsedTime(last.Since) : null;
 
-    /// <summary>Disks that stall together, for example on one storage system, usually recover within seconds of each other.</summary>
+    /// <summary>Pauses the primary's timers while both disks hang. They may share a storage system, and then recover together.</summary>
     private void SkipSharedStall(bool areBothSilent)
     {
         long now = time.GetTimestamp();

@@ -37,7 +37,7 @@ internal static class NodeLoss
     public static IEnumerable<NodeHeartbeats> Lost(IReadOnlyCollection<NodeHeartbeats> nodes, TimeSpan apiWorksFor) =>
         Dead(nodes, apiWorksFor).Concat(WithoutAgent(nodes, apiWorksFor));
 
-    /// <summary>Needs a heartbeat. A node that is merely not lost may be one that a new operator has not watched for long enough.</summary>
+    /// <summary>True if a heartbeat shows that the node's pods can stay.</summary>
     public static bool IsBack(NodeHeartbeats node) =>
         node.HasAgent || (KubeletRenews(node) && node.AgentSilentFor < AgentRestartTimeout);
 

@@ -58,7 +58,7 @@ internal sealed partial class ConsumerGate
     /// <summary>Counts the requests of guests and consumers.</summary>
     public NbdExportMetrics Metrics { get; } = new();
 
-    /// <summary>False only in the simulator.</summary>
+    /// <summary>Gives each local link a <see cref="LinkThread"/>. The simulator turns this off to stay deterministic.</summary>
     public bool UsesThreads { get; init; } = true;
 
     /// <summary>Called before the first request of each guest or consumer.</summary>
