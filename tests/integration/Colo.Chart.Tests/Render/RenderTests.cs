@@ -73,6 +73,24 @@ public sealed class RenderTests
         daemonSet.Arguments.ShouldContain("--pool=b=/pools/b");
     }
 
+    [Theory]
+    [InlineData("""{"name":"a","path":"/pools2/a","mount":"/pools"}""", "must contain its path /pools2/a")]
+    [InlineData("""{"name":"a","path":"/var/lib/a","mount":"/var/lib"}""", "must not contain csi.kubeletDirectory")]
+    [InlineData("""{"name":"a","path":"/pools/a","mount":"/pools","type":"Directory"}""", "type Directory would not check its path")]
+    public async Task A_wrong_mount_of_a_pool_is_refused(string pool, string error) =>
+        (await ColoChart.TryTemplateAsync(ColoChart.Newest, "--set-json", $"agent.pools=[{pool}]")).Error.ShouldContain(error);
+
+    [Fact]
+    public async Task The_agent_and_the_keeper_can_return_to_a_node_that_is_tainted_as_lost()
+    {
+        IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync(
+            ColoChart.Newest, "--set", "csi.freePodsOfLostNodes=true,agent.tolerations[0].key=own,agent.tolerations[0].operator=Exists");
+
+        manifests.Where(m => m.Kind == "DaemonSet")
+            .Select(m => string.Join(' ', m.Spec["template"]!["spec"]!["tolerations"]!.AsArray().Select(t => (string?)t!["key"])))
+            .ShouldBe(["own colo.dev/node-lost", "own colo.dev/node-lost"]);
+    }
+
     [Fact]
     public async Task Without_CSI_an_agent_gets_only_the_network_pools_sockets_and_buffers_of_its_node()
     {
