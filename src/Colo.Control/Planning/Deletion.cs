@@ -8,7 +8,7 @@ public enum NodeDeletionState
 
     Waiting,
 
-    /// <summary>Unreachable for the whole grace period. The deletion continues and leaves the replica's files.</summary>
+    /// <summary>The node or its pool was down for the whole grace period. The deletion continues and leaves the files.</summary>
     GivenUp,
 }
 
@@ -34,7 +34,7 @@ internal static class Deletion
         DeletionProgress progress = new([.. nodes.Select(n => new NodeDeletion(n.Node, StateOf(n, input.DeadNodeGrace)))]);
         List<VolumeAction> actions =
         [
-            .. nodes.Where(n => n.Answers)
+            .. nodes.Where(n => StateOf(n, input.DeadNodeGrace) == NodeDeletionState.Reachable)
                 .Select(n => new VolumeAction.DeleteReplica(n.Node, Math.Max(input.Record?.Term ?? 1, n.Term), Record: null)),
         ];
         if (input.Record is not null && !progress.Waiting.Any())
@@ -50,9 +50,13 @@ internal static class Deletion
     }
 
     private static NodeDeletionState StateOf(ObservedReplica node, TimeSpan? grace) =>
-        node.Answers ? NodeDeletionState.Reachable
-        : grace is { } bound && node.SilentFor >= bound ? NodeDeletionState.GivenUp
+        DownFor(node) >= grace ? NodeDeletionState.GivenUp
+        : node.Answers ? NodeDeletionState.Reachable
         : NodeDeletionState.Waiting;
+
+    /// <summary>A replica that the agent reports is never skipped, because it may still serve.</summary>
+    private static TimeSpan? DownFor(ObservedReplica node) =>
+        !node.Answers ? node.SilentFor : node.State == ReplicaState.Absent ? node.PoolFailingFor : null;
 
     private static string Text(DeletionProgress progress, int actions)
     {

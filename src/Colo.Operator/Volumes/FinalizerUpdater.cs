@@ -69,8 +69,9 @@ internal sealed class FinalizerUpdater(IKubernetes api, VolumeEventSender events
     private void ReportLeftover(Resource<ReplicatedVolume> volume, string node, VolumeOutcome outcome)
     {
         TimeSpan silent = outcome.Seen.Agents.GetValueOrDefault(node)?.SilentFor ?? TimeSpan.Zero;
-        string left = $"{node} has not answered for {silent.TotalSeconds:0} s. Its replica stays in pool {volume.Value.Spec.StoragePool}. "
-            + $"When the node is back, remove the directory {volume.Uid} of that pool, then restart its agent";
+        string cause = silent > TimeSpan.Zero ? $"has not answered for {silent.TotalSeconds:0} s" : "has a failed disk";
+        string left = $"{node} {cause}. Its replica stays in pool {volume.Value.Spec.StoragePool}. "
+            + $"When the node works again, remove the directory {volume.Uid} of that pool, then restart its agent";
         log.ReplicaLeftBehind(volume.Key.ToString(), node, left);
         events.Send(volume, new(EventReason.ReplicaLeftBehind, left, IsWarning: true));
     }

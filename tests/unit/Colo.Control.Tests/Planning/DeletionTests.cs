@@ -33,6 +33,20 @@ public sealed class DeletionTests
         plan.Message.ShouldContain("Skipped node-b");
     }
 
+    [Theory]
+    [InlineData(299, false, false)]
+    [InlineData(300, false, true)]
+    [InlineData(300, true, false)]
+    public void A_failed_pool_is_skipped_after_the_grace_period_unless_its_replica_is_open(int seconds, bool isOpen, bool isSkipped)
+    {
+        ObservedReplica replica = isOpen ? Given.Secondary() : Given.Empty("node-b");
+
+        VolumePlan plan = Plan(TimeSpan.FromMinutes(5), Given.Primary(), replica with { PoolFailingFor = TimeSpan.FromSeconds(seconds) });
+
+        plan.Deletion!.GivenUp.Any().ShouldBe(isSkipped);
+        plan.Actions.Contains(new VolumeAction.DeleteReplica("node-b", 7, null)).ShouldBe(!isSkipped);
+    }
+
     [Fact]
     public void Without_a_grace_period_it_waits_for_ever() =>
         Plan(null, Given.Primary(), Given.Silent("node-b", 1e6)).Deletion!.Waiting.ShouldBe(["node-b"]);
