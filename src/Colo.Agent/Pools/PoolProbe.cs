@@ -179,7 +179,17 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
         long start = Stopwatch.GetTimestamp();
         try
         {
-            Directory.CreateDirectory(directory);
+            if (!Directory.Exists(directory) && new DirectoryInfo(directory).LinkTarget is { } target)
+            {
+                throw new IOException($"{directory} is a symbolic link to {target}, which is not a directory that the agent can reach");
+            }
+
+            // For a dead file system, CreateDirectory would report "already exists" instead of the I/O error.
+            if (!Paths.Exists(directory))
+            {
+                Directory.CreateDirectory(directory);
+            }
+
             Write(directory);
             DriveInfo drive = new(directory);
             return new(

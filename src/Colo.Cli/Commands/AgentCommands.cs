@@ -42,7 +42,9 @@ internal static class AgentCommands
             }
 
             layout.Create();
-            layout.CreateNode(process.Node, state.Pools);
+
+            // The agent creates missing pools itself, and runs even if one has failed.
+            layout.CreateNode(process.Node, pools: []);
             process.Start(ProgramPath.Agent(), state);
             await process.WaitUntilAnsweringAsync(token);
             Console.WriteLine($"the agent of {process.Node} answers (pid {process.Pid})");

@@ -246,6 +246,23 @@ public sealed class LocalTests
     }
 
     [Fact]
+    public async Task An_agent_starts_on_a_pool_that_is_a_broken_link_and_names_its_target()
+    {
+        await using LocalInstallation local = new();
+        await local.UpAsync();
+        (await local.LocalAsync("stop-agent", "node-b", "--kill")).EnsureSuccess();
+        LocalLayout layout = new(local.State);
+        Directory.Delete(layout.Pool("node-b", "default"), recursive: true);
+        Directory.CreateSymbolicLink(layout.Pool("node-b", "default"), "/no/such/disk");
+
+        (await local.LocalAsync("start-agent", "node-b")).EnsureSuccess();
+
+        await Eventually.TrueAsync(
+            () => File.ReadAllText(layout.AgentLog("node-b")).Contains("is a symbolic link to /no/such/disk", StringComparison.Ordinal),
+            "the agent names the link's target");
+    }
+
+    [Fact]
     public async Task No_empty_volume_replaces_one_whose_state_file_is_lost_or_whose_record_and_pools_are_missing()
     {
         await using LocalInstallation local = new();
