@@ -10,6 +10,7 @@ internal sealed class OutOfSyncRegions(long lengthBytes)
     private DirtyBitmap? inDoubt;
     private DirtyBitmap? localFailed;
     private DirtyBitmap? toRepair;
+    private DirtyBitmap? needsSpace;
 
     /// <summary>Grains that may differ since a crash. Kept until they are recopied or the secondary is recorded as Stale.</summary>
     public DirtyBitmap? InDoubt
@@ -27,6 +28,9 @@ internal sealed class OutOfSyncRegions(long lengthBytes)
     /// <summary><see cref="LocalFailed"/> plus the grains that the local disk could not read. A local write clears them.</summary>
     public DirtyBitmap? ToRepair => Volatile.Read(ref toRepair);
 
+    /// <summary>The part of <see cref="LocalFailed"/> that a guest's write could not allocate. Its repair must allocate it.</summary>
+    public DirtyBitmap? NeedsSpace => Volatile.Read(ref needsSpace);
+
     /// <summary>Writes were acknowledged without a secondary since this replica was opened, so an attach needs a resync.</summary>
     public bool HasWrittenDegraded { get; set; }
 
@@ -36,12 +40,15 @@ internal sealed class OutOfSyncRegions(long lengthBytes)
         Mark(ref localFailed, range);
     }
 
+    public void MarkNeedsSpace(BlockRange range) => Mark(ref needsSpace, range);
+
     public void MarkUnreadable(BlockRange range) => Mark(ref toRepair, range);
 
     public void Repaired(BlockRange range)
     {
         LocalFailed?.Clear(range);
         ToRepair?.Clear(range);
+        NeedsSpace?.Clear(range);
     }
 
     /// <summary>Drops the bitmaps. They no longer matter once the secondary is recorded as Stale.</summary>
@@ -49,6 +56,7 @@ internal sealed class OutOfSyncRegions(long lengthBytes)
     {
         Volatile.Write(ref localFailed, null);
         Volatile.Write(ref toRepair, null);
+        Volatile.Write(ref needsSpace, null);
         Volatile.Write(ref inDoubt, null);
     }
 

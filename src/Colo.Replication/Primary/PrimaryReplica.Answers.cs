@@ -119,6 +119,11 @@ public sealed partial class PrimaryReplica
     {
         if (failed.Kind != RequestKind.Flush)
         {
+            if (failed.Local == BlockStatus.NoSpace && (failed.Flags & RequestFlags.MayUnmap) == 0)
+            {
+                outOfSync.MarkNeedsSpace(failed.Range);
+            }
+
             RepairFailedWrite(failed.Range);
         }
 

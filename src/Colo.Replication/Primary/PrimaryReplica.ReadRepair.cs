@@ -17,10 +17,16 @@ public sealed partial class PrimaryReplica
     private int isRepairing;
     private long repairAdvancedAt;
 
+    /// <summary>A piece that the local disk has rejected. Only the repair's task uses it.</summary>
+    private BlockRange? rejectedPiece;
+
     /// <summary>The disk keeps rejecting writes that the secondary has. A switchover ends the guest's errors without a loss.</summary>
     public bool CannotRepair =>
         outOfSync.LocalFailed is { CountSet: > 0 } && Volatile.Read(ref isRepairing) == 1
         && time.GetElapsedTime(Volatile.Read(ref repairAdvancedAt)) >= DiskTimeout;
+
+    /// <summary>Other pieces do not count as progress then. A hole or an allocated block can be repaired even in a full pool.</summary>
+    private bool IsRepairStuck => rejectedPiece is { } piece && outOfSync.LocalFailed?.IsAnySet(piece) == true;
 
     /// <summary>The link for guest reads and read repair. Null unless the secondary has every acknowledged write.</summary>
     private IReplicationLink? CompleteSecondary =>
@@ -80,6 +86,7 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>A repair can cover the whole activity log. Writing zeroes into its holes could fill the pool.</summary>
+    /// <remarks>Zeroes that a guest could not write are written. Otherwise the repair would succeed while the guest still fails.</remarks>
     private async ValueTask<BlockStatus> WriteAroundHolesAsync(long offsetBytes, ReadOnlyMemory<byte> content)
     {
         List<BlockExtent> extents = [];
@@ -92,7 +99,8 @@ public sealed partial class PrimaryReplica
         foreach (BlockExtent extent in extents)
         {
             ReadOnlyMemory<byte> piece = content.Slice((int)(extent.Range.Offset - offsetBytes), (int)extent.Range.Length);
-            bool staysHole = (extent.Kind & ExtentKind.Zero) != 0 && piece.Span.IsAllZero();
+            bool staysHole = (extent.Kind & ExtentKind.Zero) != 0 && piece.Span.IsAllZero()
+                && outOfSync.NeedsSpace?.IsAnySet(extent.Range) != true;
             BlockStatus written = staysHole ? BlockStatus.Ok : await local.WriteAsync(extent.Range.Offset, piece);
             if (written != BlockStatus.Ok)
             {
@@ -181,7 +189,12 @@ public sealed partial class PrimaryReplica
             }
 
             outOfSync.Repaired(piece);
-            Volatile.Write(ref repairAdvancedAt, time.GetTimestamp());
+            if (!IsRepairStuck)
+            {
+                rejectedPiece = null;
+                Volatile.Write(ref repairAdvancedAt, time.GetTimestamp());
+            }
+
             return true;
         }
         finally
@@ -201,7 +214,13 @@ public sealed partial class PrimaryReplica
 
         if (read != BlockStatus.IoError || HasLostCache || remote != CompleteSecondary)
         {
-            return read == BlockStatus.Ok && await WriteBackAsync(piece.Offset, buffer);
+            bool isWritten = read == BlockStatus.Ok && await WriteBackAsync(piece.Offset, buffer);
+            if (read == BlockStatus.Ok && !isWritten && !IsRepairStuck)
+            {
+                rejectedPiece = piece;
+            }
+
+            return isWritten;
         }
 
         // The secondary has a bad sector. If this disk completes a flush, it has lost nothing, and the guest knows of its failed write.

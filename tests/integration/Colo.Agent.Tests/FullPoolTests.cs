@@ -31,6 +31,32 @@ public class FullPoolTests
         (await pair.A.StatusAsync(uid)).BytesOutOfSync.ShouldBeGreaterThanOrEqualTo(1 << 20);
     }
 
+    [Theory]
+    [InlineData("write -P 0 8M 2M")]
+    [InlineData("write -z 8M 2M")]
+    [InlineData("write -P 7 0 4M")] // Its first part is allocated, and can be repaired.
+    public async Task A_primary_whose_pool_stays_too_full_for_a_write_asks_for_a_switchover(string command)
+    {
+        await using AgentPair pair = await AgentPair.StartOnFaultyDisksAsync();
+        string uid = await pair.CreateAsync("full");
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "1M");
+        Func<Task> makeRoom = await pair.DiskOfA!.FillAsync();
+
+        // The write is repeated, as a front would do.
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                (await Tool.RunAsync("qemu-io", "-f", "raw", "-t", "writeback", "-c", command, pair.A.GuestUri(uid)))
+                    .Output.ShouldContain("No space left");
+                return (await pair.A.StatusAsync(uid)).CannotRepair;
+            },
+            "the primary asks for a switchover");
+
+        await makeRoom();
+        await Eventually.TrueAsync(async () => !(await pair.A.StatusAsync(uid)).CannotRepair, "the repair is complete");
+        await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
+    }
+
     [Fact]
     public async Task A_resync_into_a_full_pool_completes_if_later_ranges_free_enough_space()
     {
