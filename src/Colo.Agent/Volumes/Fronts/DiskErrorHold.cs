@@ -15,6 +15,9 @@ internal sealed class DiskErrorHold(Func<Task<bool>> mayFailOverAsync, TimeProvi
     /// <summary>Pause before a write that found the pool full is repeated. Space often returns sooner than a failover.</summary>
     private static readonly TimeSpan NoSpacePause = TimeSpan.FromSeconds(1);
 
+    /// <summary>After this long without an error, the repeated writes have succeeded. The next error gets a full wait again.</summary>
+    private static readonly TimeSpan RepeatMemory = 5 * NoSpacePause;
+
     private readonly Lock guard = new();
     private (PrimaryLink Link, Task<bool> IsCured, long LastErrorAt)? last;
 
@@ -23,10 +26,14 @@ internal sealed class DiskErrorHold(Func<Task<bool>> mayFailOverAsync, TimeProvi
 
     public static bool Holds(BlockStatus status) => status is BlockStatus.IoError or BlockStatus.NoSpace;
 
+    /// <summary>A plain write that found the pool full has lost nothing, so the same disk may get it again.</summary>
+    public static bool IsRepeatable(in FrontRequest request, BlockStatus error) =>
+        error == BlockStatus.NoSpace && request.IsChange && (request.Flags & RequestFlags.ForceUnitAccess) == 0;
+
     /// <summary>Pauses, and returns true if a write that found the pool full may be repeated on the same link.</summary>
     public async Task<bool> MayRepeatAsync(PrimaryLink failing, FrontRequest request, BlockStatus error)
     {
-        if (error != BlockStatus.NoSpace || !request.IsChange || (request.Flags & RequestFlags.ForceUnitAccess) != 0)
+        if (!IsRepeatable(request, error))
         {
             return false;
         }
@@ -52,7 +59,8 @@ internal sealed class DiskErrorHold(Func<Task<bool>> mayFailOverAsync, TimeProvi
     {
         lock (guard)
         {
-            Task<bool> isCured = last is { } known && known.Link == failing && time.GetElapsedTime(known.LastErrorAt) < ErrorMemory
+            Task<bool> isCured = last is { } known && known.Link == failing
+                && time.GetElapsedTime(known.LastErrorAt) < (known.IsCured == vain ? ErrorMemory : RepeatMemory)
                 && (!known.IsCured.IsCompleted || known.IsCured == vain)
                 ? known.IsCured
                 : WaitForCureAsync(failing);

@@ -130,7 +130,9 @@ internal sealed partial class GuestFront : IClientDevice
     {
         int age = ages.Begin();
         bool isCured = await errors.MayRepeatAsync(failing, request, error)
-            || (await errors.IsCuredAsync(failing) && (await WaitForLinkAsync(request.IsChange))?.Cache.Node != failing.Cache.Node);
+            || (await errors.IsCuredAsync(failing)
+                && (DiskErrorHold.IsRepeatable(request, error)
+                    || (await WaitForLinkAsync(request.IsChange))?.Cache.Node != failing.Cache.Node));
         ages.End(age);
         request.Extents?.Clear();
         return isCured ? await SendWhenPreparedAsync(request) : error;

@@ -365,6 +365,37 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         await disks["a"].ShouldHoldAsync(0xaa);
     }
 
+    [Fact]
+    public async Task A_guests_write_that_found_the_pool_full_is_repeated_on_a_new_link_to_the_same_primary()
+    {
+        using GuestClient guest = await GuestClient.ConnectAsync(NewEndpoint());
+        (await guest.Disk.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        disks["a"].Fault = (_, _) => BlockStatus.NoSpace;
+        Task<BlockStatus> write = guest.Disk.FillAsync(0xbb);
+        int readsBefore = reads;
+        await UntilAsync(() => reads > readsBefore);
+
+        guestLinks.Last().End("cut");
+        disks["a"].Fault = null;
+
+        (await CompletedAsync(write)).ShouldBe(BlockStatus.Ok);
+    }
+
+    [Fact]
+    public async Task A_pool_that_was_full_for_a_moment_does_not_shorten_the_wait_for_the_next_cure()
+    {
+        await using VolumeFront front = await ConnectedAsync();
+        int attempts = 0;
+        disks["a"].Fault = (_, _) => Interlocked.Increment(ref attempts) == 2 ? BlockStatus.Ok : BlockStatus.NoSpace;
+        (await CompletedAsync(front.FillAsync(0xaa))).ShouldBe(BlockStatus.Ok);
+        time.Advance(TimeSpan.FromSeconds(20));
+        DateTimeOffset start = time.GetUtcNow();
+
+        (await CompletedAsync(front.FillAsync(0xbb))).ShouldBe(BlockStatus.NoSpace);
+
+        (time.GetUtcNow() - start).TotalSeconds.ShouldBeGreaterThanOrEqualTo(30);
+    }
+
     [Theory]
     [InlineData(SecondaryState.Stale, 0, 29)]
     [InlineData(SecondaryState.InSync, 30, 600)]
