@@ -292,7 +292,7 @@ public static class VmPlanner
 
         // The agent of a node without a replica does not offer the disk again after its link breaks.
         bool followsDisks = input.Primary.Answers
-            && input.Disks.All(disk => disk.IsProtected && disk.Primary != primary.Node && disk.Secondary != primary.Node)
+            && input.Disks.All(disk => disk.IsProtected) && DiskWithoutCopyOn(input, primary.Node) is not null
             && Boot(input with { Record = record with { Primary = null } })?.Next is not null;
         return input.WantsToRun && !isEvicted && !followsDisks ? null
             : primary.Stage == InstanceStage.Launching ? Change(record with { Primary = null, Secondary = null })
@@ -343,8 +343,9 @@ public static class VmPlanner
             return new(VmPhase.Pending, new("BackOff", $"Not running: {failure.Message}. The next attempt is at {RetryTime(failure):u}"));
         }
 
-        string node = input.Disks[0].Primary;
-        if (input.Disks.FirstOrDefault(disk => disk.Primary != node && disk.Secondary != node) is { } distant)
+        string node = input.Disks.Select(disk => disk.Primary).FirstOrDefault(name => DiskWithoutCopyOn(input, name) is null)
+            ?? input.Disks[0].Primary;
+        if (DiskWithoutCopyOn(input, node) is { } distant)
         {
             return new(VmPhase.Pending, new("DisksApart", $"Not running: {Apart(input.Disks[0], distant)}"));
         }
@@ -416,7 +417,7 @@ public static class VmPlanner
             return NotProtected("Impaired", problem);
         }
 
-        if (input.Disks.FirstOrDefault(disk => disk.Primary != other && disk.Secondary != other) is { } distant)
+        if (DiskWithoutCopyOn(input, other) is { } distant)
         {
             return NotProtected("DisksApart", Apart(input.Disks[0], distant));
         }
@@ -494,6 +495,9 @@ public static class VmPlanner
     /// <summary>The first byte marks a locally administered unicast address.</summary>
     private static string MacOf(string uid, string network) =>
         "52" + string.Concat(SHA256.HashData(Encoding.UTF8.GetBytes($"{uid}/{network}")).Take(5).Select(b => $":{b:x2}"));
+
+    private static ObservedDisk? DiskWithoutCopyOn(VmInput input, string node) =>
+        input.Disks.FirstOrDefault(disk => disk.Primary != node && disk.Secondary != node);
 
     private static string OtherNode(ObservedDisk disk, string node) => disk.Secondary == node ? disk.Primary : disk.Secondary;
 

@@ -59,6 +59,15 @@ public sealed class VmPlannerTests
             .ShutdownTime.ShouldBe(Now);
 
     [Fact]
+    public void A_vm_that_has_lost_one_disk_boots_again_on_the_node_that_has_all()
+    {
+        VmInput apart = Alone with { Disks = [Disk("root", "a", "b"), Disk("data", "b", "c")] };
+
+        VmPlanner.Plan(apart).Next.ShouldNotBeNull().ShutdownTime.ShouldBe(Now);
+        VmPlanner.Plan(apart with { Record = apart.Record with { Primary = null } }).Next!.Primary!.Node.ShouldBe("b");
+    }
+
+    [Fact]
     public void A_vm_whose_disks_have_left_keeps_running_if_it_could_not_boot_beside_them() =>
         Settle(Alone with { Disks = [Disk("root", "c", "b"), Disk("data", "d", "e")] }).Record.ShutdownTime.ShouldBeNull();
 
