@@ -16,7 +16,18 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
             return new(target, true, "requested");
         }
 
-        if (record.Secondary.Length == 0 || !MayServe(input, record.Secondary))
+        if (record.Secondary.Length == 0 || input.Facts(record.Secondary) is { Excluded: true } or { IsRemoved: true })
+        {
+            return null;
+        }
+
+        // Even a cordoned node is better than a disk that fails the guest's writes.
+        if (input.Replica(record.Primary) is { CannotRepair: true } && input.Spec.Failover.Policy != FailoverMode.Manual)
+        {
+            return new(record.Secondary, false, $"the disk of {record.Primary} rejects writes");
+        }
+
+        if (input.Facts(record.Secondary) is { Schedulable: false })
         {
             return null;
         }
@@ -25,11 +36,6 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
         {
             return new(
                 record.Secondary, false, $"{record.Primary} is {(input.Facts(record.Primary)!.Schedulable ? "excluded" : "cordoned")}");
-        }
-
-        if (input.Replica(record.Primary) is { CannotRepair: true } && input.Spec.Failover.Policy != FailoverMode.Manual)
-        {
-            return new(record.Secondary, false, $"the disk of {record.Primary} rejects writes");
         }
 
         // Only a change of the field moves the primary. Switching back after a failover would interrupt the guest a second time.
@@ -43,7 +49,4 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
             ? new(record.Secondary, false, $"the volume is used on {record.Secondary}") { FollowsConsumer = true }
             : null;
     }
-
-    private static bool MayServe(VolumeInput input, string node) =>
-        input.Facts(node) is null or { Schedulable: true, Excluded: false, IsRemoved: false };
 }
