@@ -44,6 +44,9 @@ public sealed class NodeReport(
             Fronts = { fronts.All() },
             Stopping = lifetime.ApplicationStopping.IsCancellationRequested,
         };
+
+        // The control plane limits the size of this status. Two UIDs take less room than one front.
+        node.GuestVolumes.AddRange(volumes.VolumesThatMustStay().Take(2 * (NodeStatus.MaxFronts - node.Fronts.Count)));
         node.Pools.AddRange(pools.All.Select(p => new PoolStatus
         {
             Name = p.Name,

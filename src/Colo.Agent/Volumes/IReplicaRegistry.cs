@@ -39,6 +39,9 @@ public interface IReplicaRegistry
 
     int Count { get; }
 
+    /// <inheritdoc cref="GuestEndpoints.VolumesThatMustStay"/>
+    IReadOnlyList<string> VolumesThatMustStay();
+
     /// <summary>The pool space that the disks and buffers may grow to.</summary>
     long ProvisionedBytes(string pool);
 

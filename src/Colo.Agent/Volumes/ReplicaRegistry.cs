@@ -145,6 +145,8 @@ public sealed class ReplicaRegistry(
 
     public int Count => Replicas().Count;
 
+    public IReadOnlyList<string> VolumesThatMustStay() => guests.VolumesThatMustStay();
+
     public long ProvisionedBytes(string pool) => Replicas().Where(r => r.Pool == pool).Sum(r => r.SizeBytes + BufferOnDisk(r));
 
     /// <summary>Does no I/O, so that a hung pool cannot block the agent's reports.</summary>

@@ -14,6 +14,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
 
     private readonly Dictionary<string, long> poolFailingSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> poolSlowAt = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, long> guestSeenAt = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> missingSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> implausibleSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> reportedRevisions = new(StringComparer.Ordinal);
@@ -90,7 +91,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
             RememberRevisions(observed);
         }
 
-        ObservedReplica[] replicas = [.. observed.Select(s => ToReplica(s, pool))];
+        ObservedReplica[] replicas = [.. observed.Select(s => ToReplica(s, pool) with { SinceGuest = SinceGuest(s) })];
         IsRecordConfirmed |= current is not null && current == NewestRecord
             && replicas.Any(r => r.Node == current.Primary && r.IsPrimaryOf(current.Term) && r.Serves)
             && !replicas.Any(r => current.Names(r.Node) && ReportTrust.Contradicts(r, current));
@@ -199,6 +200,16 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
 
         poolFailingSince.TryAdd(agent.Node, time.GetTimestamp());
         return view with { PoolFailingFor = time.GetElapsedTime(poolFailingSince[agent.Node]), PoolFault = failing.Message };
+    }
+
+    private TimeSpan? SinceGuest(ObservedAgent agent)
+    {
+        if (agent is { Answers: true, Status: { } status } && status.GuestVolumes.Contains(uid))
+        {
+            guestSeenAt[agent.Node] = time.GetTimestamp();
+        }
+
+        return guestSeenAt.TryGetValue(agent.Node, out long at) ? time.GetElapsedTime(at) : null;
     }
 
     /// <summary>Stays true for a while after a stall, so that a replica whose calls have timed out can be reopened.</summary>

@@ -193,6 +193,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>The pool's probe times out, or did so a moment ago.</summary>
     public bool IsPoolSlow { get; init; }
 
+    /// <summary>Time since the node last reported a guest that needs a replica there. Null: it has reported none.</summary>
+    public TimeSpan? SinceGuest { get; init; }
+
     /// <summary>The last probe ended with an error, not with a timeout.</summary>
     public bool HasPoolError { get; init; }
 

@@ -39,6 +39,13 @@ public static class Replacement
             };
     }
 
+    /// <summary>
+    /// A guest reaches its volume only on the nodes of the replicas, so a move would stop a VM that has survived the failure.
+    /// The wait outlasts the connection, because the guest may be reconnecting to a restarted agent.
+    /// </summary>
+    public static bool WaitsForGuest(VolumeInput input, ObservedReplica? secondary) =>
+        secondary?.SinceGuest < input.Spec.Failover.ReplaceAfter.Value && input.Facts(secondary.Node) is { Excluded: false };
+
     /// <summary>For example, its pool is full or its port is blocked. A copy that may have writes of its own waits for the user.</summary>
     internal static bool StaysUnfilled(VolumeInput input, ObservedReplica primary, ObservedReplica? secondary) =>
         input.Spec.Failover.ReplaceAfter.Value is var limit && limit > TimeSpan.Zero

@@ -183,13 +183,20 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
             return WithRebuild(input, record);
         }
 
-        return Replacement.Target(input, record, out string refusal) is { } target
-            ? this with { State = VolumeState.Replacing, ReplacementReason = reason, ReplacementNode = target }
-            : WithRebuild(input, record) with
-            {
-                ReplacementRefusal = $". The secondary cannot be replaced ({reason}), because no other node fits: {refusal}",
-                ReplacementReason = reason,
-            };
+        string? target = Replacement.Target(input, record, out string refusal);
+        if (target is not null && !Replacement.WaitsForGuest(input, Secondary))
+        {
+            return this with { State = VolumeState.Replacing, ReplacementReason = reason, ReplacementNode = target };
+        }
+
+        string obstacle = target is null
+            ? $"no other node fits: {refusal}"
+            : $"a guest on {record.Secondary} would lose its disk. Repair that node, or move the guest to {record.Primary}";
+        return WithRebuild(input, record) with
+        {
+            ReplacementRefusal = $". The secondary cannot be replaced ({reason}), because {obstacle}",
+            ReplacementReason = reason,
+        };
     }
 
     private VolumeDiagnosis WithRebuild(VolumeInput input, VolumeRecord record)

@@ -167,6 +167,19 @@ public sealed class GuestEndpoints(
         }
     }
 
+    /// <summary>The UIDs of the volumes with a guest that could not reconnect if the replica left this node.</summary>
+    internal string[] VolumesThatMustStay()
+    {
+        lock (guard)
+        {
+            return [.. sockets.Values.Where(IsNeeded).Select(socket => socket.Spec.Uid)];
+        }
+
+        bool IsNeeded(VolumeSocket socket) => options.ServesAllVolumes
+            ? socket.Server!.ConnectionCount > 0
+            : socket.Exports.Any(export => export.Connections.Count > 0);
+    }
+
     /// <summary>The primary is about to be closed. Drains its guests on this node if they cannot follow the next one.</summary>
     internal Task DrainIfLastAsync(string uid, TimeSpan drain)
     {

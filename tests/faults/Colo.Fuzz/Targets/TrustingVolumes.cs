@@ -105,6 +105,8 @@ internal sealed class TrustingVolumes(AgentOptions options) : IReplicaRegistry
 
     public int Count => 0;
 
+    public IReadOnlyList<string> VolumesThatMustStay() => [];
+
     public long ProvisionedBytes(string pool) => 0;
 
     public VolumeCounters? Counters(string uid) => null;

@@ -44,6 +44,26 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
         await guest.VerifyAsync();
     }
 
+    [Theory]
+    [InlineData("a", "b")]
+    [InlineData("b", "a")]
+    public async Task A_node_reports_a_guest_that_needs_its_replica_while_it_is_connected(string primary, string secondary)
+    {
+        string uid = await nodes.CreateAsync(primary, secondary);
+        await using NbdClientDevice independent = await NbdClient.ConnectAsync(SharedUriOn("b", uid));
+        (await IsReportedAsync()).ShouldBeFalse();
+
+        await using (await NbdClient.ConnectAsync(UriOn(secondary, uid)))
+        {
+            await Eventually.TrueAsync(IsReportedAsync, "the guest is reported");
+        }
+
+        await Eventually.TrueAsync(async () => !await IsReportedAsync(), "the guest is no longer reported");
+
+        async Task<bool> IsReportedAsync() =>
+            (await (secondary == "a" ? nodes.A : nodes.B).Client.StatusAsync(new StatusRequest())).Node.GuestVolumes.Contains(uid);
+    }
+
     [Fact]
     public async Task A_guest_reaches_the_primary_after_its_agent_has_restarted_with_an_unreadable_replica()
     {

@@ -23,6 +23,28 @@ public sealed class ChangesOfCopiesTests
     }
 
     [Theory]
+    [InlineData(0, false, false)]
+    [InlineData(599, false, false)]
+    [InlineData(600, false, true)]
+    [InlineData(0, true, true)]
+    public void A_failed_copy_stays_on_the_node_of_a_guest_unless_that_node_is_excluded(int sinceGuest, bool isExcluded, bool moves)
+    {
+        ObservedReplica failed =
+            Given.Empty("node-b") with { PoolFailingFor = TimeSpan.FromHours(1), SinceGuest = TimeSpan.FromSeconds(sinceGuest) };
+        NodeFacts[] nodes = [A, B with { Excluded = isExcluded }, C];
+
+        VolumePlan plan = Plan(nodes, Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded), failed);
+
+        plan.Actions.OfType<VolumeAction.ReplaceRecord>().Any().ShouldBe(moves);
+        plan.Message.Contains("a guest on node-b would lose its disk", StringComparison.Ordinal).ShouldBe(!moves);
+    }
+
+    [Fact]
+    public void A_primary_whose_pool_is_full_hands_over_even_to_a_cordoned_node() =>
+        Plan([A, B with { Schedulable = false }], Given.Record(), Given.Primary() with { CannotRepair = true }, Given.Secondary())
+            .State.ShouldBe(VolumeState.SwitchingOver);
+
+    [Theory]
     [InlineData(119, VolumeState.SecondaryLost)]
     [InlineData(120, VolumeState.Replacing)]
     public void The_spec_can_shorten_the_wait_for_a_node(int silentSeconds, VolumeState expected)
