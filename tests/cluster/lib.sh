@@ -68,6 +68,9 @@ ended() { ! pid_of "$1"; }
 end_node() {
   local pid device devices=""
   if pid=$(pid_of "$1"); then devices=$(find "/proc/$pid/root/run/colo/csi/devices" -type l -printf '%l\n' 2>/dev/null) || true; fi
+  # Processes that wait for a frozen pool do not die.
+  local pool=/proc/$pid/root/var/lib/colo/default
+  [[ $(stat -c %d "$pool" 2>/dev/null) == $(stat -c %d "${pool%/*}" 2>/dev/null) ]] || fsfreeze --unfreeze "$pool" 2>/dev/null || true
   end_process "$1"
   for device in $devices; do
     # Another program may have the number by now.

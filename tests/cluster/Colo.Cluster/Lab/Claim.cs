@@ -105,6 +105,9 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
     public Task WaitProtectedAsync() =>
         Poll.UntilAsync($"{name} is Protected", async () => await FieldAsync("status.phase") is var now && now == "Protected" ? null : now);
 
+    public Task WaitPrimaryLeavesAsync(Node node) => Poll.UntilAsync(
+        $"the primary has left {node.Name}", async () => await FieldAsync("status.currentPrimary") == node.Name ? "not yet" : null);
+
     /// <summary>Returns when the kubelet reports the new capacity.</summary>
     public async Task GrowAsync(string size)
     {
@@ -138,7 +141,7 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
 
         foreach (Node node in cluster.Nodes)
         {
-            if (Directory.Exists(node.OnDisk($"/var/lib/colo/default/{uid}")))
+            if (Directory.Exists(node.PathOf($"/var/lib/colo/default/{uid}")))
             {
                 return $"a replica on {node.Name}";
             }

@@ -7,6 +7,7 @@ namespace Colo.Cluster.Lab;
 public abstract class Scenario(KubeCluster cluster) : IAsyncLifetime
 {
     private readonly List<IAsyncDisposable> volumes = [];
+    private readonly Dictionary<Node, PoolDisk> disks = [];
 
     protected KubeCluster Cluster => cluster;
 
@@ -20,13 +21,33 @@ public abstract class Scenario(KubeCluster cluster) : IAsyncLifetime
         }
 
         // Repair the nodes first, because deleting a volume needs its agents.
-        await cluster.HealthyAsync();
-        foreach (IAsyncDisposable volume in volumes)
+        try
         {
-            await volume.DisposeAsync();
+            await cluster.HealthyAsync();
+            foreach (IAsyncDisposable volume in volumes)
+            {
+                await volume.DisposeAsync();
+            }
+        }
+        finally
+        {
+            await Task.WhenAll(disks.Values.Select(disk => disk.DisposeAsync().AsTask()));
         }
 
         GC.SuppressFinalize(this);
+    }
+
+    /// <summary>Gives each node's pool a disk that can fail. Call it before the first volume is created.</summary>
+    internal async Task<IReadOnlyDictionary<Node, PoolDisk>> PoolDisksAsync()
+    {
+        foreach (Node node in cluster.Nodes)
+        {
+            disks[node] = new(cluster, node);
+            await disks[node].MountAsync();
+        }
+
+        await cluster.HealthyAsync();
+        return disks;
     }
 
     /// <summary>Creates a protected volume. Its primary shares a node with the leading operator only if requested.</summary>

@@ -100,7 +100,7 @@ internal sealed class Vm(KubeCluster cluster, Node first, Node second) : IAsyncD
         JsonNode volume = await cluster.Kubectl.JsonAsync("get", "rvol", $"{Name}-data");
         Node node = cluster.NodeOf((string)volume["status"]!["currentPrimary"]!);
         string copy = files.File("after.img");
-        File.Copy(node.OnDisk($"/var/lib/colo/default/{volume["metadata"]!["uid"]}/disk.raw"), copy);
+        File.Copy(node.PathOf($"/var/lib/colo/default/{volume["metadata"]!["uid"]}/disk.raw"), copy);
         await Tool.RunAsync("/sbin/e2fsck", "-p", "-E", "journal_only", copy);
         (await Tool.RunAsync("/sbin/e2fsck", "-fn", copy)).EnsureSuccess();
         string[] stored = (await Tool.RunAsync("/sbin/debugfs", "-R", $"cat {RecordClient.FileName}", copy)).EnsureSuccess()

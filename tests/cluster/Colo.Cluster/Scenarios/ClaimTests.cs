@@ -72,6 +72,32 @@ public sealed class ClaimTests(KubeCluster cluster) : Scenario(cluster)
         client.Errors.ShouldBe(0);
     });
 
+    [Fact]
+    public async Task Claim_whose_local_disk_hangs()
+    {
+        IReadOnlyDictionary<Node, PoolDisk> disks = await PoolDisksAsync();
+        await WithDatabaseAsync((claim, client, node) => disks[node].WhileFrozenAsync(async () =>
+        {
+            await claim.WaitPrimaryLeavesAsync(node);
+            await client.WaitForCommitsAsync();
+            client.Errors.ShouldBe(0);
+        }));
+    }
+
+    [Fact]
+    public async Task Claim_whose_agent_restarts_on_a_dead_disk()
+    {
+        IReadOnlyDictionary<Node, PoolDisk> disks = await PoolDisksAsync();
+        await WithDatabaseAsync((claim, client, node) => disks[node].WhileDeadAsync(async () =>
+        {
+            await claim.WaitPrimaryLeavesAsync(node);
+            await client.WaitForCommitsAsync();
+            await disks[node].RestartAgentAsync();
+            await client.WaitForCommitsAsync();
+            client.Errors.ShouldBe(0);
+        }));
+    }
+
     /// <summary>Uses XFS, because ext4 grows only with CAP_SYS_RESOURCE, which a test machine may lack.</summary>
     [Fact]
     public async Task Claim_that_grows_while_it_writes()

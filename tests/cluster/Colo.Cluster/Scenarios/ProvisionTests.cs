@@ -64,6 +64,22 @@ public sealed class ProvisionTests(KubeCluster cluster) : Scenario(cluster)
     }
 
     [Fact]
+    public async Task Deleted_while_its_secondary_has_a_dead_disk()
+    {
+        IReadOnlyDictionary<Node, PoolDisk> disks = await PoolDisksAsync();
+        Volume volume = await VolumeAsync();
+
+        await disks[volume.Secondary].WhileDeadAsync(async () =>
+        {
+            await disks[volume.Secondary].RestartAgentAsync();
+            await volume.DeleteAsync();
+        });
+
+        (await Cluster.Kubectl.OutputAsync("get", "events", $"--field-selector=involvedObject.name={volume.Name}"))
+            .ShouldContain($"{volume.Secondary.Name} has a failed disk");
+    }
+
+    [Fact]
     public async Task Deleted_while_its_secondary_is_dead()
     {
         Volume volume = await VolumeAsync();

@@ -123,6 +123,12 @@ public sealed class VmTests(KubeCluster cluster) : Scenario(cluster)
     }
 
     [Fact]
+    public Task Vm_in_lockstep_whose_disk_dies() => LoseDiskAsync(ProtectionMode.Lockstep);
+
+    [Fact]
+    public Task Vm_in_mode_Restart_whose_disk_dies() => LoseDiskAsync(ProtectionMode.Restart);
+
+    [Fact]
     public async Task Vm_that_is_controlled_with_coloctl()
     {
         Vm vm = await ProtectedAsync(ProtectionMode.Restart);
@@ -241,6 +247,31 @@ public sealed class VmTests(KubeCluster cluster) : Scenario(cluster)
         Built.Program("Colo.Cli", "coloctl"),
         ["vm", .. arguments, "--kubeconfig", ClusterSettings.Kubeconfig],
         new Dictionary<string, string> { ["PATH"] = Path.GetDirectoryName(await KubePrograms.PathOfAsync("kubectl"))! });
+
+    private async Task LoseDiskAsync(ProtectionMode mode)
+    {
+        IReadOnlyDictionary<Node, PoolDisk> disks = await PoolDisksAsync();
+        Vm vm = await ProtectedAsync(mode);
+        await using RecordClient client = new();
+
+        Measurements.Add("the connection paused for", await client.LongestPauseAsync(() => disks[vm.First].WhileDeadAsync(async () =>
+        {
+            // In lockstep, the VM may have followed its disks.
+            await Poll.UntilAsync("the copy has moved, or waits for the VM", async () =>
+            {
+                string status = await Cluster.Kubectl.OutputAsync(
+                    "get", "rvol", $"{vm.Name}-data", "-o", "jsonpath={.status.currentSecondary} {.status.message}");
+                return status.StartsWith(vm.Third.Name, StringComparison.Ordinal)
+                    || status.Contains("would lose its disk", StringComparison.Ordinal) ? null : status;
+            });
+            await client.WaitForRecordsAsync();
+            await disks[vm.First].RestartAgentAsync();
+            await client.WaitForRecordsAsync();
+        })));
+
+        await vm.WaitAsync("Protected again", s => s.Phase == VmPhase.Protected);
+        await vm.VerifyAsync(client);
+    }
 
     private async Task<Vm> ProtectedAsync(ProtectionMode mode)
     {

@@ -1,0 +1,69 @@
+namespace Colo.Cluster.Lab;
+
+/// <summary>A disk of its own for a node's pool, so that the pool can fail while the node keeps running.</summary>
+internal sealed class PoolDisk(KubeCluster cluster, Node node) : IAsyncDisposable
+{
+    private const string Pool = "/var/lib/colo/default";
+    private const string Image = "/var/tmp/pool.img";
+
+    private bool isMounted;
+
+    /// <summary>The pool must hold no replicas. The agent's ID is copied to the disk.</summary>
+    public async Task MountAsync()
+    {
+        await RunAsync($"truncate --size 8G {Image}; mkfs.xfs -qf {Image}; cd {Pool}; mount -o loop {Image} {Pool}; cp -a . {Pool}");
+        isMounted = true;
+        await RestartAgentAsync();
+    }
+
+    /// <summary>All writes block in the kernel while the action runs.</summary>
+    public async Task WhileFrozenAsync(Func<Task> action)
+    {
+        await RunOnDiskAsync("fsfreeze --freeze");
+        try
+        {
+            await action();
+        }
+        finally
+        {
+            await RunOnDiskAsync("fsfreeze --unfreeze");
+        }
+    }
+
+    /// <summary>Every access fails while the action runs. Afterwards the pool is empty, as with a new disk.</summary>
+    public async Task WhileDeadAsync(Func<Task> action)
+    {
+        await RunOnDiskAsync("xfs_io -x -c shutdown");
+        try
+        {
+            await action();
+        }
+        finally
+        {
+            await DisposeAsync();
+        }
+    }
+
+    /// <summary>Returns when the agent runs in a new container, which has the node's current mounts.</summary>
+    public async Task RestartAgentAsync()
+    {
+        Pod agent = (await cluster.PodsAsync("agent")).Single(pod => pod.Node == node.Name);
+        await cluster.Kubectl.OutputAsync("-n", ClusterSettings.Namespace, "delete", "pod", agent.Name);
+        await Poll.UntilAsync($"the agent of {node.Name} runs", async () => await node.PidsAsync("colo-agent.dll") is [] ? "no" : null);
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        if (isMounted)
+        {
+            isMounted = false;
+            await RunAsync($"umount --lazy {Pool}; rm {Image}");
+            await RestartAgentAsync();
+        }
+    }
+
+    /// <summary>Without the mount, the command would hit this machine's own file system.</summary>
+    private Task<string> RunOnDiskAsync(string command) => RunAsync($"mountpoint {Pool}; {command} {Pool}");
+
+    private Task<string> RunAsync(string script) => ClusterSettings.ScriptAsync("node.sh", "sh", node.Name, "sh", "-ec", script);
+}
