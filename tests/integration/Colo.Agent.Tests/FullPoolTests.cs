@@ -31,11 +31,8 @@ public class FullPoolTests
         (await pair.A.StatusAsync(uid)).BytesOutOfSync.ShouldBeGreaterThanOrEqualTo(1 << 20);
     }
 
-    [Theory]
-    [InlineData("write -P 0 8M 2M")]
-    [InlineData("write -z 8M 2M")]
-    [InlineData("write -P 7 0 4M")] // Its first part is allocated, and can be repaired.
-    public async Task A_primary_whose_pool_stays_too_full_for_a_write_asks_for_a_switchover(string command)
+    [Fact]
+    public async Task A_primary_whose_pool_stays_too_full_for_a_part_of_a_write_asks_for_a_switchover()
     {
         await using AgentPair pair = await AgentPair.StartOnFaultyDisksAsync();
         string uid = await pair.CreateAsync("full");
@@ -46,7 +43,7 @@ public class FullPoolTests
         await Eventually.TrueAsync(
             async () =>
             {
-                (await Tool.RunAsync("qemu-io", "-f", "raw", "-t", "writeback", "-c", command, pair.A.GuestUri(uid)))
+                (await Tool.RunAsync("qemu-io", "-f", "raw", "-t", "writeback", "-c", "write -P 7 0 4M", pair.A.GuestUri(uid)))
                     .Output.ShouldContain("No space left");
                 return (await pair.A.StatusAsync(uid)).CannotRepair;
             },

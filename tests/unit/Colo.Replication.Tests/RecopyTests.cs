@@ -55,6 +55,20 @@ public sealed class RecopyTests
     }
 
     [Fact]
+    public async Task The_repair_of_zeroes_that_found_the_pool_full_lasts_until_they_are_written()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        pair.A.Disk.ReportsHoles = true;
+        int writes = 0;
+        pair.A.Disk.Fault = (op, _) => op == "write" && writes++ < 2 ? BlockStatus.NoSpace : BlockStatus.Ok;
+
+        (await pair.A.Primary.WriteAsync(0, new byte[4096])).ShouldBe(BlockStatus.NoSpace);
+        await Eventually.TrueAsync(() => pair.A.Primary.HasAllContent, "the block is repaired");
+
+        writes.ShouldBe(3, "the guest's write, a failed repair and a successful one");
+    }
+
+    [Fact]
     public async Task A_primary_whose_own_flush_fails_keeps_the_secondary_attached()
     {
         await using LineagePair pair = await RestartedAfterWriteAsync();
