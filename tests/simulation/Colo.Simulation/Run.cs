@@ -30,12 +30,17 @@ internal sealed class Run
     private readonly List<Revert> reverts;
     private readonly TimeSpan faultPeriod;
 
+    /// <summary>A switchover and a resync follow these errors, so the copies must still be equal at the end.</summary>
+    private long errorsOfFullPool;
+
     private Run(SimWorld world, IReadOnlyList<Fault> faults, TimeSpan faultPeriod)
     {
         (this.world, this.faultPeriod) = (world, faultPeriod);
         injector = new(world, [.. faults.Where(f => !Schedule.IsRevert(f))]);
         reverts = [.. faults.Where(Schedule.IsRevert).Select(f => new Revert(world, f))];
     }
+
+    private long PrimaryDiskErrors => world.Coverage.Counts.GetValueOrDefault("error:1 PrimaryDisk");
 
     public static async Task<RunResult> OfAsync(long seed, Mutant mutant, IReadOnlyCollection<int> without, TextWriter? live)
     {
@@ -88,7 +93,9 @@ internal sealed class Run
 
         foreach (Revert revert in reverts)
         {
+            long errors = PrimaryDiskErrors;
             await revert.RunAsync();
+            errorsOfFullPool += revert.Kind == FaultKind.PoolStaysFull ? PrimaryDiskErrors - errors : 0;
             if (!await RecoverAsync(watcher, mayRefuse: false))
             {
                 return;
@@ -172,7 +179,7 @@ internal sealed class Run
             return;
         }
 
-        if (IsProtected() && !world.Coverage.Counts.ContainsKey("error:1 PrimaryDisk"))
+        if (IsProtected() && PrimaryDiskErrors == errorsOfFullPool)
         {
             int[] one = Content.ValuesOf(world.Machine(world.Arbiter.Record!.Primary).Medium!.Content);
             int[] other = Content.ValuesOf(world.Machine(world.Arbiter.Record.Secondary).Medium!.Content);

@@ -256,6 +256,9 @@ internal enum FaultKind
 
     /// <summary>The node shuts down in order, and boots again.</summary>
     Rebooted,
+
+    /// <summary>The primary's pool has no space for a hole that the guest writes to.</summary>
+    PoolStaysFull,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

@@ -37,6 +37,8 @@ internal sealed partial class Revert(SimWorld world, Fault fault)
     /// <summary>The record at the time of the snapshot, if that is of a primary with an attached secondary.</summary>
     private VolumeRecord? recordOfSnapshot;
 
+    public FaultKind Kind => fault.Kind;
+
     private VolumeRecord Record => world.Arbiter.Record!;
 
     private Machine Primary => world.Machine(Record.Primary);
@@ -88,6 +90,7 @@ internal sealed partial class Revert(SimWorld world, Fault fault)
             FaultKind.SlowFlushBesidePowerLoss => SlowFlushBesidePowerLossAsync(),
             FaultKind.LongQueue => FillQueueAsync(),
             FaultKind.PrimaryStalls => StallPrimaryAsync(),
+            FaultKind.PoolStaysFull => KeepPoolFullAsync(),
             _ => RevertNodeAsync(),
         });
     }

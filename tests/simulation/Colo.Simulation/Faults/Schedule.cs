@@ -32,7 +32,7 @@ internal static class Schedule
         FaultKind.KilledInFlushBesidePowerLoss, FaultKind.KilledInFlushOfPromotion, FaultKind.KilledInFlushBesideHeldPrimary,
         FaultKind.KilledInFlushBesideCutOffPrimary, FaultKind.CandidateDiesBesideWorseCopy, FaultKind.LineageHangs,
         FaultKind.RecordLostInFailover, FaultKind.PrimaryShutDown, FaultKind.ResyncToSlowDisk, FaultKind.BothFlushesSlow,
-        FaultKind.WriteBurst, FaultKind.SlowFlushBesidePowerLoss, FaultKind.PrimaryStalls, FaultKind.LongQueue,
+        FaultKind.WriteBurst, FaultKind.SlowFlushBesidePowerLoss, FaultKind.PrimaryStalls, FaultKind.LongQueue, FaultKind.PoolStaysFull,
     ];
 
     /// <summary>These have their own dice, so that adding one changes no other fault of any seed.</summary>
@@ -170,6 +170,7 @@ internal static class Schedule
         Add("slow flushes beside a power loss", lostCaches / 2, FaultKind.SlowFlushBesidePowerLoss, length, (80, 100));
         Add("stalled primaries", stops, FaultKind.PrimaryStalls, length, (15, 100));
         Add("long queues", lostCaches / 2, FaultKind.LongQueue, length, (15, 20));
+        Add("pools that stay full", lostCaches / 2, FaultKind.PoolStaysFull, length, (30, 30));
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

@@ -94,6 +94,15 @@ internal sealed class Guest
         }
     }
 
+    /// <summary>Does not wait for the reply.</summary>
+    public void Write(int first, int count, bool zeroes)
+    {
+        if (disk is { Device.State: NbdClientState.Connected } now)
+        {
+            world.Own(process, WriteAsync(now.Device, first, count, now.Term, zeroes));
+        }
+    }
+
     /// <summary>Sends as many reads or FUA writes as the connection allows.</summary>
     public void FillQueue(bool withReads)
     {

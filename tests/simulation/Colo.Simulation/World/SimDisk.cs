@@ -14,6 +14,9 @@ internal sealed class DiskFaults
 
     public double IsFull { get; set; }
 
+    /// <summary>If set, a write that ends after this offset finds no space.</summary>
+    public long? AllocatedBytes { get; set; }
+
     public TimeSpan Slowness { get; set; }
 
     /// <summary>The time that a flush of so many bytes takes, if that matters.</summary>
@@ -189,7 +192,7 @@ internal sealed class SimDisk : IBlockDevice
         return DoAsync(() =>
         {
             inFlight.Remove(write);
-            if (dice.Chance(faults.IsFull))
+            if (dice.Chance(faults.IsFull) || offset + content.Length > faults.AllocatedBytes)
             {
                 return BlockStatus.NoSpace;
             }
