@@ -124,6 +124,11 @@ public sealed partial class PrimaryReplica
                 outOfSync.MarkNeedsSpace(failed.Range);
             }
 
+            if (failed.Local == BlockStatus.NoSpace)
+            {
+                noSpace.Add();
+            }
+
             RepairFailedWrite(failed.Range);
         }
 

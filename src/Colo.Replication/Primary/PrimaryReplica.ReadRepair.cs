@@ -14,6 +14,7 @@ public sealed partial class PrimaryReplica
     private static readonly TimeSpan RepairInterval = TimeSpan.FromSeconds(1);
 
     private readonly RequestGate repairWrites = new();
+    private readonly FailureStreak noSpace;
     private int isRepairing;
     private long repairAdvancedAt;
 
@@ -21,7 +22,10 @@ public sealed partial class PrimaryReplica
     private BlockRange? rejectedPiece;
 
     /// <summary>The disk keeps rejecting writes that the secondary has. A switchover ends the guest's errors without a loss.</summary>
-    public bool CannotRepair =>
+    /// <remarks>In a pool that gains a little space now and then, each repair succeeds while the guest keeps failing.</remarks>
+    public bool CannotRepair => IsRepairOverdue || (noSpace.IsPersistent && CompleteSecondary is not null);
+
+    private bool IsRepairOverdue =>
         outOfSync.LocalFailed is { CountSet: > 0 } && Volatile.Read(ref isRepairing) == 1
         && time.GetElapsedTime(Volatile.Read(ref repairAdvancedAt)) >= DiskTimeout;
 

@@ -60,7 +60,7 @@ public sealed partial class PrimaryReplica
             {
                 await Task.Delay(FullLogRetryPause, time);
                 // Extents with a failed write never leave the log.
-                return CannotRepair ? BlockStatus.NoSpace : BlockStatus.Ok;
+                return IsRepairOverdue ? BlockStatus.NoSpace : BlockStatus.Ok;
             }
 
             return BlockStatus.Ok;
