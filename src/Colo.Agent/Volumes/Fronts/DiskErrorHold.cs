@@ -26,9 +26,8 @@ internal sealed class DiskErrorHold(Func<Task<bool>> mayFailOverAsync, TimeProvi
 
     public static bool Holds(BlockStatus status) => status is BlockStatus.IoError or BlockStatus.NoSpace;
 
-    /// <summary>A plain write that found the pool full has lost nothing, so the same disk may get it again.</summary>
-    public static bool IsRepeatable(in FrontRequest request, BlockStatus error) =>
-        error == BlockStatus.NoSpace && request.IsChange && (request.Flags & RequestFlags.ForceUnitAccess) == 0;
+    /// <summary>The same disk may get the write again. If a FUA write has lost earlier ones, the next flush still fails.</summary>
+    public static bool IsRepeatable(in FrontRequest request, BlockStatus error) => error == BlockStatus.NoSpace && request.IsChange;
 
     /// <summary>Pauses, and returns true if a write that found the pool full may be repeated on the same link.</summary>
     public async Task<bool> MayRepeatAsync(PrimaryLink failing, FrontRequest request, BlockStatus error)

@@ -353,14 +353,17 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         await disks["b"].ShouldHoldAsync(0xaa);
     }
 
-    [Fact]
-    public async Task A_write_that_finds_the_pool_full_for_a_moment_succeeds()
+    [Theory]
+    [InlineData(RequestFlags.None)]
+    [InlineData(RequestFlags.ForceUnitAccess)]
+    public async Task A_write_that_finds_the_pool_full_for_a_moment_succeeds(RequestFlags flags)
     {
         await using VolumeFront front = await ConnectedAsync();
         int attempts = 0;
         disks["a"].Fault = (_, _) => Interlocked.Increment(ref attempts) <= 2 ? BlockStatus.NoSpace : BlockStatus.Ok;
+        byte[] block = [.. Enumerable.Repeat<byte>(0xaa, 4096)];
 
-        (await CompletedAsync(front.FillAsync(0xaa))).ShouldBe(BlockStatus.Ok);
+        (await CompletedAsync(front.WriteAsync(0, block, flags).AsTask())).ShouldBe(BlockStatus.Ok);
 
         await disks["a"].ShouldHoldAsync(0xaa);
     }
