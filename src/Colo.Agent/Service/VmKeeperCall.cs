@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using Colo.Agent.Volumes;
 using Colo.Contracts;
 using Colo.Linux;
 using Grpc.Core;

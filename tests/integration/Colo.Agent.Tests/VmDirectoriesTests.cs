@@ -1,5 +1,5 @@
 using System.Net.Sockets;
-using Colo.Agent.Service;
+using Colo.Agent.Volumes;
 using Colo.Contracts;
 using Colo.Testing;
 using Microsoft.Extensions.Time.Testing;
@@ -34,6 +34,20 @@ public sealed class VmDirectoriesTests : IDisposable
 
         (await File.ReadAllTextAsync(Path.Combine(instance.Root, VmDirectory.DiskSocketName(0)))).ShouldBe("new socket");
         (await File.ReadAllTextAsync(Path.Combine(instance.Qemu, VmDirectory.DiskSocketName(0)))).ShouldBe("new socket");
+    }
+
+    [Fact]
+    public async Task A_restarted_agent_knows_the_disks_of_a_vm_until_that_vm_has_ended()
+    {
+        using VmDirectories former = NewAgent();
+        former.Prepare(instance, ["own"]);
+        using VmDirectories restarted = NewAgent();
+
+        await restarted.SweepAsync(CancellationToken.None);
+        restarted.HasDisk("own").ShouldBeTrue();
+
+        await SweepLaterAsync(restarted);
+        restarted.HasDisk("own").ShouldBeFalse();
     }
 
     [Fact]

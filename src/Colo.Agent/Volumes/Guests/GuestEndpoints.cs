@@ -12,8 +12,14 @@ namespace Colo.Agent.Volumes;
 /// The disks that guests can open on this node. A volume with a replica here has a unix socket, which outlasts changes of role. With
 /// --guest-nodes all, any other volume can be opened by its full name.
 /// </summary>
-public sealed class GuestEndpoints(
-    AgentOptions options, NbdListeners listeners, RecordStores records, PrimaryLinks links, PeerNames peers, ILogger<GuestEndpoints> log)
+public sealed partial class GuestEndpoints(
+    AgentOptions options,
+    NbdListeners listeners,
+    RecordStores records,
+    PrimaryLinks links,
+    PeerNames peers,
+    VmDirectories vms,
+    ILogger<GuestEndpoints> log)
 {
     /// <summary>The export UID/local serves a guest only while this node is the primary.</summary>
     private const string LocalSuffix = "/local";
@@ -50,6 +56,11 @@ public sealed class GuestEndpoints(
 
         public bool HasReplica { get; set; } = true;
 
+        /// <summary>An agent has closed a guest's connection, and no guest has written since.</summary>
+        public bool AwaitsGuest { get; set; }
+
+        public bool HasGuestNote { get; set; }
+
         public Task? Stopped { get; set; }
     }
 
@@ -73,6 +84,7 @@ public sealed class GuestEndpoints(
     public async Task StartAsync(Func<string, Replica?> replicas, CancellationToken token)
     {
         replicaOf = replicas;
+        guestNoteTimer = TimeProvider.System.CreateTimer(_ => UpdateGuestNotes(), null, GuestNoteInterval, GuestNoteInterval);
         if (options.ServesAllVolumes)
         {
             sharedServer = await listeners.ServeUnixAsync(
@@ -86,6 +98,8 @@ public sealed class GuestEndpoints(
         VolumeSocket[] open;
         lock (guard)
         {
+            guestNoteTimer?.Dispose();
+            UpdateGuestNotes();
             isStopping = true;
             open = [.. sockets.Values];
         }
@@ -162,22 +176,10 @@ public sealed class GuestEndpoints(
                 return Task.CompletedTask;
             }
 
-            socket.HasReplica = false;
+            (socket.HasReplica, socket.AwaitsGuest) = (false, false);
+            UpdateGuestNote(socket);
             return isVolumeDeleted ? CloseAsync(socket, TimeSpan.Zero) : CloseIfUnusedAsync(socket);
         }
-    }
-
-    /// <summary>The UIDs of the volumes with a guest that could not reconnect if the replica left this node.</summary>
-    internal string[] VolumesThatMustStay()
-    {
-        lock (guard)
-        {
-            return [.. sockets.Values.Where(IsNeeded).Select(socket => socket.Spec.Uid)];
-        }
-
-        bool IsNeeded(VolumeSocket socket) => options.ServesAllVolumes
-            ? socket.Server!.ConnectionCount > 0
-            : socket.Exports.Any(export => export.Connections.Count > 0);
     }
 
     /// <summary>The primary is about to be closed. Drains its guests on this node if they cannot follow the next one.</summary>
@@ -202,6 +204,8 @@ public sealed class GuestEndpoints(
         {
             if (sockets.TryGetValue(uid, out VolumeSocket? socket))
             {
+                UpdateGuestNote(socket);
+                socket.AwaitsGuest = socket.HasGuestNote;
                 abandoned.AddRange(socket.Exports);
                 socket.Endpoints = NewEndpoints(socket);
             }
@@ -230,7 +234,8 @@ public sealed class GuestEndpoints(
                 }
             }
 
-            VolumeSocket socket = new(spec);
+            bool hadGuest = notes.HasGuest(spec.Uid);
+            VolumeSocket socket = new(spec) { AwaitsGuest = hadGuest, HasGuestNote = hadGuest };
             socket.Endpoints = NewEndpoints(socket);
             socket.Server = await listeners.ServeUnixAsync(
                 ReplicaFiles.SocketOf(options, spec.Uid, Role.Primary), new Provider(this, socket, isTcp: false), default);

@@ -11,11 +11,21 @@ namespace Colo.Agent.Volumes;
 internal sealed class SocketNotes(string directory, ILogger log)
 {
     private const string Extension = ".socket-note";
+    private const string GuestExtension = ".has-guest";
 
     public void Write(ReplicaSpec spec) =>
         Try(PathOf(spec.Uid), path => PrivateFile.Replace(path, JsonSerializer.Serialize(spec, StoredReplicaJson.Default.ReplicaSpec)));
 
-    public void Delete(string uid) => Try(PathOf(uid), File.Delete);
+    public void Delete(string uid)
+    {
+        SetHasGuest(uid, false);
+        Try(PathOf(uid), File.Delete);
+    }
+
+    public bool HasGuest(string uid) => File.Exists(PathOf(uid, GuestExtension));
+
+    public void SetHasGuest(string uid, bool hasGuest) =>
+        Try(PathOf(uid, GuestExtension), hasGuest ? path => PrivateFile.Replace(path, "") : File.Delete);
 
     public List<ReplicaSpec> ReadAll()
     {
@@ -48,5 +58,5 @@ internal sealed class SocketNotes(string directory, ILogger log)
         }
     }
 
-    private string PathOf(string uid) => Path.Combine(directory, uid + Extension);
+    private string PathOf(string uid, string extension = Extension) => Path.Combine(directory, uid + extension);
 }

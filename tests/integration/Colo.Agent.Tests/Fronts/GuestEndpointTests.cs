@@ -65,6 +65,27 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
     }
 
     [Fact]
+    public async Task A_restarted_agent_reports_an_idle_guest_until_that_guest_has_written_and_left()
+    {
+        string uid = await nodes.CreateAsync("b", "a");
+        await using NbdClientDevice idle = await NbdClient.ConnectAsync(UriOn("a", uid));
+        await Eventually.TrueAsync(IsReportedAsync, "the guest is reported");
+
+        await nodes.A.KillAsync();
+        await nodes.A.StartAsync();
+
+        (await IsReportedAsync()).ShouldBeTrue();
+        await using (NbdClientDevice returned = await NbdClient.ConnectAsync(UriOn("a", uid)))
+        {
+            (await returned.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        }
+
+        await Eventually.TrueAsync(async () => !await IsReportedAsync(), "the guest is no longer reported");
+
+        async Task<bool> IsReportedAsync() => (await nodes.A.Client.StatusAsync(new StatusRequest())).Node.GuestVolumes.Contains(uid);
+    }
+
+    [Fact]
     public async Task A_guest_reaches_the_primary_after_its_agent_has_restarted_with_an_unreadable_replica()
     {
         string uid = await nodes.CreateAsync("b", "a");

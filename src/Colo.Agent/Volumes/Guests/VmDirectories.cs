@@ -4,7 +4,7 @@ using Colo.Agent.Options;
 using Colo.Contracts;
 using Colo.Linux;
 
-namespace Colo.Agent.Service;
+namespace Colo.Agent.Volumes;
 
 /// <summary>
 /// Links the sockets of a VM's disks into its <see cref="VmDirectory"/>, so that its pod needs no access to the other sockets. Removes the
@@ -23,7 +23,11 @@ public sealed class VmDirectories(AgentOptions options, TimeProvider time) : Bac
 
     private readonly string parent = VmDirectory.ParentOf(options.SocketDirectory);
     private readonly ConcurrentDictionary<string, long> aliveAt = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, string[]> disks = new(StringComparer.Ordinal);
     private readonly Lock linking = new();
+
+    /// <summary>A VM of this node has the volume as a disk, whether it is connected or not.</summary>
+    public bool HasDisk(string uid) => disks.Any(instance => instance.Value.Contains(uid));
 
     /// <summary>Call this for each order. The first one fixes the disks of the instance.</summary>
     /// <exception cref="IOException">The instance has no directory, or its disks cannot be linked.</exception>
@@ -100,6 +104,7 @@ public sealed class VmDirectories(AgentOptions options, TimeProvider time) : Bac
             Directories.Delete(root);
             File.Delete(root + DisksSuffix);
             aliveAt.TryRemove(root, out _);
+            disks.TryRemove(root, out _);
             return;
         }
 
@@ -110,7 +115,7 @@ public sealed class VmDirectories(AgentOptions options, TimeProvider time) : Bac
     {
         lock (linking)
         {
-            string[] uids = File.Exists(root + DisksSuffix) ? File.ReadAllLines(root + DisksSuffix) : [];
+            string[] uids = disks[root] = File.Exists(root + DisksSuffix) ? File.ReadAllLines(root + DisksSuffix) : [];
             foreach ((int index, string uid) in uids.Index())
             {
                 (string socket, string name) = (Path.Combine(options.SocketDirectory, uid + ".sock"), VmDirectory.DiskSocketName(index));
