@@ -10,6 +10,9 @@ internal sealed partial class Revert
     /// <summary>One piece of a read repair. It succeeds each time, which must not count as progress.</summary>
     private const int AllocatedSectors = (1 << 20) / Medium.SectorBytes;
 
+    /// <summary>Space may return for half of this time, so that no single repair is late.</summary>
+    private const int SpacePeriodSeconds = 4;
+
     /// <summary>As in a front.</summary>
     private static readonly TimeSpan RepeatPause = TimeSpan.FromSeconds(1);
 
@@ -24,10 +27,11 @@ internal sealed partial class Revert
         await process.Time.DelayAsync(RepeatPause);
 
         world.Coverage.Count($"fault:{fault.Kind}");
-        full.Disk.AllocatedBytes = hole * Medium.SectorBytes;
-        bool zeroes = dice.Chance(0.5);
+        (bool zeroes, bool spaceReturns) = (dice.Chance(0.5), dice.Chance(0.5));
         for (TimeSpan waited = default; Record.Term == term && waited < fault.Lasts; waited += RepeatPause)
         {
+            bool hasSpace = spaceReturns && waited.Seconds % SpacePeriodSeconds >= SpacePeriodSeconds / 2;
+            full.Disk.AllocatedBytes = hasSpace ? null : hole * Medium.SectorBytes;
             guest.Write(0, hole + HoleSectors, zeroes);
             await process.Time.DelayAsync(RepeatPause);
         }
