@@ -47,7 +47,7 @@ public sealed class ReplicaRegistry(
         string[] ready = [.. listings.Where(listing => listing.Value.IsCompletedSuccessfully).Select(listing => listing.Key)];
         adopting = Task.WhenAll([AdoptAsync(ready), .. listings.Keys.Except(ready, StringComparer.Ordinal).Select(AdoptLateAsync)]);
         await WaitForDisksAsync(adopting);
-        await guests.RestoreAsync(uid => !IsAdopted || PoolOf(uid) is not null);
+        await guests.RestoreAsync();
         log.Ready(options.NodeName, Replicas().Count, addresses.Replication);
     }
 

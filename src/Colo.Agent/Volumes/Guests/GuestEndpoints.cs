@@ -137,17 +137,11 @@ public sealed partial class GuestEndpoints(
     }
 
     /// <summary>Opens the former agent's sockets whose replicas did not open. Their guests can then reach the other node.</summary>
-    /// <param name="mayHaveReplica">False for a UID that is in no pool.</param>
-    public async Task RestoreAsync(Func<string, bool> mayHaveReplica)
+    /// <remarks>That includes a replica that is in no pool, because its disk may have been unmounted or replaced.</remarks>
+    public async Task RestoreAsync()
     {
         foreach (ReplicaSpec spec in links.CanReachPeers ? notes.ReadAll() : [])
         {
-            if (!mayHaveReplica(spec.Uid))
-            {
-                notes.Delete(spec.Uid);
-                continue;
-            }
-
             try
             {
                 await TryAddSocketAsync(spec);

@@ -86,6 +86,19 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
     }
 
     [Fact]
+    public async Task A_guest_reaches_the_primary_after_its_agent_has_restarted_with_an_empty_pool()
+    {
+        string uid = await nodes.CreateAsync("b", "a");
+        await nodes.A.KillAsync();
+        Directory.Delete(Path.Combine(nodes.A.PoolDirectory, uid), recursive: true);
+        await nodes.A.StartAsync();
+
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(UriOn("a", uid));
+
+        (await guest.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+    }
+
+    [Fact]
     public async Task A_guest_reaches_the_primary_after_its_agent_has_restarted_with_an_unreadable_replica()
     {
         string uid = await nodes.CreateAsync("b", "a");
