@@ -138,8 +138,7 @@ public static class VolumePlanner
             VolumeState.SecondaryLost when primary.Connected && record.SecondaryState == SecondaryState.InSync
                 && CheckpointSchedule.Due(input.Spec, isRequested: false, primary, secondary!) is { } due =>
                 Act(state, SecondaryLostReason(record, primary, secondary), new VolumeAction.Checkpoint(primary.Node, record.Term, due)),
-            VolumeState.SecondaryLost =>
-                Wait(state, SecondaryLostReason(record, primary, secondary) + diagnosis.ReplacementRefusal, IdleRecheck),
+            VolumeState.SecondaryLost => Wait(state, SecondaryLostReason(record, primary, secondary), IdleRecheck),
             VolumeState.SecondaryUnprepared => PrepareSecondary(record, primary, secondary!),
             VolumeState.SecondaryStopped =>
                 Act(state, $"{secondary!.Node} is ready to be started{Refusal(primary)}", Connect(record, primary, startSecondary: true)),
@@ -155,6 +154,11 @@ public static class VolumePlanner
             VolumeState.Protected or VolumeState.CheckpointMissing => Protect(state, input, record, primary, secondary!),
             _ => throw new InvalidOperationException($"state {state} cannot arise here"),
         };
+        if (state is VolumeState.SecondaryLost or VolumeState.SecondaryUnprepared or VolumeState.SecondaryStopped or VolumeState.Unattached)
+        {
+            plan = plan with { Message = plan.Message + diagnosis.ReplacementRefusal };
+        }
+
         VolumeAction.Checkpoint? checkpoint = CheckpointSchedule.DueWhileReplicating(input.Spec, record, primary, secondary);
         if (state is VolumeState.PrimarySuspect or VolumeState.PrimaryLost && checkpoint is not null)
         {

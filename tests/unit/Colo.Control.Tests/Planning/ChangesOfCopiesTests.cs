@@ -40,6 +40,11 @@ public sealed class ChangesOfCopiesTests
     }
 
     [Fact]
+    public void The_status_says_why_a_copy_cannot_move_while_it_is_being_prepared_again() =>
+        Plan([A, B with { Excluded = true }], Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded),
+            Given.Empty("node-b")).Message.ShouldContain("The secondary cannot be replaced");
+
+    [Fact]
     public void A_primary_whose_pool_is_full_hands_over_even_to_a_cordoned_node() =>
         Plan([A, B with { Schedulable = false }], Given.Record(), Given.Primary() with { CannotRepair = true }, Given.Secondary())
             .State.ShouldBe(VolumeState.SwitchingOver);
