@@ -154,8 +154,38 @@ public sealed partial class GuestEndpoints(
         }
     }
 
-    /// <summary>The replica was deleted. If the volume still exists, the socket stays until its last guest has left.</summary>
-    public Task RemoveAsync(string uid, bool isVolumeDeleted)
+    /// <summary>The replica was deleted. The socket stays if the replica is rebuilt on this node.</summary>
+    public async Task RemoveAsync(string uid, bool isVolumeDeleted)
+    {
+        if (isVolumeDeleted || !await MayBeInRecordAsync(uid))
+        {
+            await RemoveSocketAsync(uid, isVolumeDeleted);
+        }
+    }
+
+    private async Task<bool> MayBeInRecordAsync(string uid)
+    {
+        ReplicaSpec? spec;
+        lock (guard)
+        {
+            spec = sockets.GetValueOrDefault(uid)?.Spec;
+        }
+
+        try
+        {
+            return spec is not null && links.CanReachPeers
+                && await records.OfGuests(spec).Store.ReadAsync(CancellationToken.None) is { } record
+                && (record.Primary == options.NodeName || record.Secondary == options.NodeName);
+        }
+        catch (Exception)
+        {
+            // A needless socket does no harm.
+            return true;
+        }
+    }
+
+    /// <summary>If the volume still exists, the socket stays until its last guest has left.</summary>
+    private Task RemoveSocketAsync(string uid, bool isVolumeDeleted)
     {
         notes.Delete(uid);
         if (isVolumeDeleted)

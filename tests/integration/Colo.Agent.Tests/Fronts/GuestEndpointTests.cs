@@ -98,14 +98,20 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
         (await guest.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
     }
 
-    [Fact]
-    public async Task A_guest_reaches_the_primary_after_its_agent_has_restarted_with_an_unreadable_replica()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_guest_reaches_the_primary_after_its_agent_has_restarted_with_an_unreadable_replica(bool isSetAside)
     {
         string uid = await nodes.CreateAsync("b", "a");
         await nodes.A.KillAsync();
         await File.WriteAllTextAsync(Path.Combine(nodes.A.PoolDirectory, uid, "replica.state"), "damaged");
         await nodes.A.StartAsync();
         (await nodes.A.StatusAsync(uid)).State.ShouldBe(ReplicaState.Faulted);
+        if (isSetAside)
+        {
+            await nodes.A.Client.DeleteAsync(new DeleteRequest { Volume = new() { Uid = uid, Term = 1 } });
+        }
 
         await using NbdClientDevice guest = await NbdClient.ConnectAsync(UriOn("a", uid));
 
