@@ -22,7 +22,13 @@ internal sealed class SocketNotes(string directory, ILogger log)
         Try(PathOf(uid), File.Delete);
     }
 
-    public bool HasGuest(string uid) => File.Exists(PathOf(uid, GuestExtension));
+    /// <summary>True if in doubt, because a copy must not move away from its guest.</summary>
+    public bool HasGuest(string uid)
+    {
+        bool hasGuest = true;
+        Try(PathOf(uid, GuestExtension), path => hasGuest = Paths.Exists(path));
+        return hasGuest;
+    }
 
     public void SetHasGuest(string uid, bool hasGuest) =>
         Try(PathOf(uid, GuestExtension), hasGuest ? path => PrivateFile.Replace(path, "") : File.Delete);

@@ -33,7 +33,7 @@ public sealed class VmDirectories(AgentOptions options, TimeProvider time) : Bac
     /// <exception cref="IOException">The instance has no directory, or its disks cannot be linked.</exception>
     public void Prepare(VmDirectory directory, IEnumerable<string> diskUids)
     {
-        if (!Directory.Exists(directory.Root))
+        if (!Paths.Exists(directory.Root))
         {
             throw new DirectoryNotFoundException();
         }
@@ -42,7 +42,7 @@ public sealed class VmDirectories(AgentOptions options, TimeProvider time) : Bac
         aliveAt[directory.Root] = time.GetTimestamp();
         lock (linking)
         {
-            if (!File.Exists(directory.Root + DisksSuffix))
+            if (!Paths.Exists(directory.Root + DisksSuffix))
             {
                 PrivateFile.Replace(directory.Root + DisksSuffix, string.Join('\n', diskUids));
             }
@@ -54,7 +54,7 @@ public sealed class VmDirectories(AgentOptions options, TimeProvider time) : Bac
     /// <summary>Renews the links, and removes what is abandoned.</summary>
     public async Task SweepAsync(CancellationToken token)
     {
-        if (!Directory.Exists(parent))
+        if (!Paths.Exists(parent))
         {
             return;
         }
@@ -115,7 +115,7 @@ public sealed class VmDirectories(AgentOptions options, TimeProvider time) : Bac
     {
         lock (linking)
         {
-            string[] uids = disks[root] = File.Exists(root + DisksSuffix) ? File.ReadAllLines(root + DisksSuffix) : [];
+            string[] uids = disks[root] = Paths.Exists(root + DisksSuffix) ? File.ReadAllLines(root + DisksSuffix) : [];
             foreach ((int index, string uid) in uids.Index())
             {
                 (string socket, string name) = (Path.Combine(options.SocketDirectory, uid + ".sock"), VmDirectory.DiskSocketName(index));
