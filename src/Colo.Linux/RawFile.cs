@@ -364,7 +364,12 @@ public sealed class RawFile : ILocalDisk
         bool isDirect = facts.ReadPath == ReadPath.Direct;
         if (isDurable && (!isDirect || direct.IsAligned(request.Range.Offset, request.Memory.Span)))
         {
-            return durability.WriteThrough(request.Range.Offset, request.Memory.Span);
+            // A write to a part of a page fails if that page is unreadable. Without a sync, that error cannot mean lost writes.
+            bool isPartial = !isDirect && (request.Range.Offset | request.Range.End) % Environment.SystemPageSize != 0;
+            BlockStatus cached = isPartial && durability.Failure == BlockStatus.Ok
+                ? descriptor.Write(request.Range.Offset, request.Memory.Span)
+                : BlockStatus.Ok;
+            return cached == BlockStatus.Ok ? durability.WriteThrough(request.Range.Offset, request.Memory.Span) : cached;
         }
 
         return Synced(request, WriteBytes(request.Range.Offset, request.Memory.Span, bounce));

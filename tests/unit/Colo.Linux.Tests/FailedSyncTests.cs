@@ -161,9 +161,21 @@ public sealed class FailedSyncTests : IAsyncLifetime
         disk.BreakFile(bad.Path);
 
         (await cut.FlushAsync()).ShouldBe(BlockStatus.IoError);
-        (await bad.WriteAsync(0, new byte[512], RequestFlags.ForceUnitAccess)).ShouldBe(BlockStatus.IoError);
+        (await bad.WriteAsync(0, new byte[4096], RequestFlags.ForceUnitAccess)).ShouldBe(BlockStatus.IoError);
 
         (await other.FlushAsync()).ShouldBe(BlockStatus.Ok);
+    }
+
+    [Fact]
+    public async Task A_fua_write_to_a_part_of_an_unreadable_page_does_not_count_as_a_failed_flush()
+    {
+        await using RawFile file = RawFile.Create(Path.Combine(disk.Directory, "file"), 4096);
+        Action heal = disk.BreakFile(file.Path);
+        (await file.WriteAsync(0, new byte[512], RequestFlags.ForceUnitAccess)).ShouldBe(BlockStatus.IoError);
+
+        heal();
+
+        (await file.FlushAsync()).ShouldBe(BlockStatus.Ok);
     }
 
     [Fact]
