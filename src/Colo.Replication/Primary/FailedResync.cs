@@ -28,9 +28,9 @@ internal sealed class FailedResync(TimeProvider time)
         Of(node) is not { } failure || time.GetElapsedTime(failure.At) >= failure.Pause ? null
         : failure.Status is null ? $"{node} did not answer in time during the last resyncs. Check its disk. The resync is retried"
         : failure.Status == BlockStatus.NoSpace ? $"the pool of {node} is full. Free some space there. The resync is retried"
-        : $"the disk of {node} fails to flush. Repair it, or exclude that node from placement. The resync is retried";
+        : $"the disk of {node} fails to write or flush. Repair it, or exclude that node from placement. The resync is retried";
 
-    /// <summary>All failed requests of one attachment count once. The first failed flush causes no pause. It may be temporary.</summary>
+    /// <summary>All failed requests of one attachment count once. The first I/O error causes no pause. It may be temporary.</summary>
     /// <param name="status">Null after a timeout.</param>
     public void Note(Attachment secondary, BlockStatus? status)
     {

@@ -45,8 +45,9 @@ public sealed partial class PrimaryReplica
     private void ForwardFailed(string reason, BlockStatus status, bool isFlush = false)
     {
         Attachment? secondary = Attached;
-        bool hasFailedFlush = isFlush && status != BlockStatus.Shutdown && secondary is { Link.Lost.IsCompleted: false };
-        if ((status == BlockStatus.NoSpace || hasFailedFlush) && secondary is { IsReadable: false })
+        bool isDiskError = status != BlockStatus.Shutdown && secondary is { Link.Lost.IsCompleted: false };
+        bool hasFailedFlush = isFlush && isDiskError;
+        if ((status == BlockStatus.NoSpace || hasFailedFlush || (isDiskError && !IsRecordedInSync)) && secondary is { IsReadable: false })
         {
             failedResync.Note(secondary, status);
         }
