@@ -124,12 +124,9 @@ public sealed partial class PrimaryReplica
                 outOfSync.MarkNeedsSpace(failed.Range);
             }
 
-            if (failed.Local == BlockStatus.NoSpace)
-            {
-                noSpace.Add();
-            }
-
+            failedWrites.Add();
             RepairFailedWrite(failed.Range);
+            RepairPartialPagesFirst(failed.Range);
         }
 
         // A full disk has lost nothing.

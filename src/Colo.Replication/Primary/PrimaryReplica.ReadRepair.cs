@@ -1,3 +1,4 @@
+using System.Threading.Channels;
 using Colo.Blocks;
 
 namespace Colo.Replication;
@@ -14,7 +15,10 @@ public sealed partial class PrimaryReplica
     private static readonly TimeSpan RepairInterval = TimeSpan.FromSeconds(1);
 
     private readonly RequestGate repairWrites = new();
-    private readonly FailureStreak noSpace;
+    private readonly FailureStreak failedWrites;
+
+    /// <summary>Pages that are repaired first, because a guest waits for them. If one does not fit, the next attempt adds it.</summary>
+    private readonly Channel<BlockRange> awaitedPages = Channel.CreateBounded<BlockRange>(2 * UncachedWritesInFlight);
     private int isRepairing;
     private long repairAdvancedAt;
 
@@ -23,7 +27,7 @@ public sealed partial class PrimaryReplica
 
     /// <summary>The disk keeps rejecting writes that the secondary has. A switchover ends the guest's errors without a loss.</summary>
     /// <remarks>In a pool that gains a little space now and then, each repair succeeds while the guest keeps failing.</remarks>
-    public bool CannotRepair => IsRepairOverdue || (noSpace.IsPersistent && CompleteSecondary is not null);
+    public bool CannotRepair => IsRepairOverdue || (failedWrites.IsPersistent && CompleteSecondary is not null);
 
     private bool IsRepairOverdue =>
         outOfSync.LocalFailed is { CountSet: > 0 } && Volatile.Read(ref isRepairing) == 1
@@ -49,6 +53,17 @@ public sealed partial class PrimaryReplica
     {
         outOfSync.MarkLocalFailed(range);
         BeginRepair();
+    }
+
+    /// <summary>Linux must read a page to change a part of it. With a bad sector, that fails until the whole page is written.</summary>
+    private void RepairPartialPagesFirst(BlockRange failed)
+    {
+        const int PageBytes = DirtyEstimate.PageBytes;
+        foreach (long edge in new[] { failed.Offset, failed.End }.Where(edge => edge % PageBytes != 0))
+        {
+            long page = edge - (edge % PageBytes);
+            awaitedPages.Writer.TryWrite(BlockRange.FromTo(page, Math.Min(page + PageBytes, LengthBytes)));
+        }
     }
 
     /// <summary>The caller must be in the gate, so that no other secondary is attached meanwhile.</summary>
@@ -167,6 +182,11 @@ public sealed partial class PrimaryReplica
         {
             for (long offset = range.Offset; offset < range.End; offset += RepairPieceBytes)
             {
+                for (int left = awaitedPages.Reader.Count; left > 0 && awaitedPages.Reader.TryRead(out BlockRange page); left--)
+                {
+                    await TryRepairAsync(page);
+                }
+
                 if (!await TryRepairAsync(BlockRange.FromTo(offset, Math.Min(offset + RepairPieceBytes, range.End))))
                 {
                     await Task.Delay(RepairInterval, time, tasks.Closing);

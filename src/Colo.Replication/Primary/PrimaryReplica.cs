@@ -73,7 +73,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         resyncSettings = options.ResyncSettings;
         resyncLimit = new ResyncLimit(resyncSettings.MaxBytesPerSecond);
         failedResync = new FailedResync(time);
-        noSpace = new FailureStreak(time, DiskTimeout);
+        failedWrites = new FailureStreak(time, DiskTimeout);
 
         // Observe the exception, so that an unawaited Confirmed does not raise UnobservedTaskException.
         _ = confirmed.Task.ContinueWith(

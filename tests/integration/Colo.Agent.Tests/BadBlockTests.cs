@@ -8,7 +8,7 @@ using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>One metadata file fails with EIO, while the rest of its pool works.</summary>
+/// <summary>One file fails with EIO, while the rest of its pool works.</summary>
 public sealed class BadBlockTests
 {
     [Theory]
@@ -85,6 +85,25 @@ public sealed class BadBlockTests
         heal();
         await pair.A.Client.PrepareAsync(Request(uid, 1, Role.Primary));
         await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
+    }
+
+    [Theory]
+    [InlineData(RequestFlags.None)]
+    [InlineData(RequestFlags.ForceUnitAccess)]
+    public async Task A_guest_gets_no_error_for_a_small_write_that_the_primarys_disk_fails_once(RequestFlags flags)
+    {
+        // Only an agent that can reach peers holds errors back.
+        await using AgentPair pair = await StartOnFaultyDisksAsync("--peer-address", "c=127.0.0.1:1");
+        string uid = await pair.CreateAsync("sector");
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(pair.A.GuestUri(uid));
+        pair.DiskOfA!.FailNextWriteOf("disk.raw");
+
+        (await guest.WriteAsync(512, Enumerable.Repeat<byte>(0x11, 512).ToArray(), flags)).ShouldBe(BlockStatus.Ok);
+
+        (await guest.FlushAsync()).ShouldBe(BlockStatus.Ok);
+        (await pair.A.StatusAsync(uid)).Error.Message.ShouldContain("on the primary disk");
+        await Guest.ExpectDiskAsync(pair.A.DiskPath(uid), 0x11, "512", "512");
+        await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
     private static string FileOf(AgentUnderTest agent, string uid, string name) =>

@@ -30,8 +30,8 @@ internal sealed class Run
     private readonly List<Revert> reverts;
     private readonly TimeSpan faultPeriod;
 
-    /// <summary>A switchover and a resync follow these errors, so the copies must still be equal at the end.</summary>
-    private long errorsOfFullPool;
+    /// <summary>A resync or read repair follows these errors, so the copies must still be equal at the end.</summary>
+    private long repairedErrors;
 
     private Run(SimWorld world, IReadOnlyList<Fault> faults, TimeSpan faultPeriod)
     {
@@ -95,13 +95,14 @@ internal sealed class Run
         {
             long errors = PrimaryDiskErrors;
             await revert.RunAsync();
-            errorsOfFullPool += revert.Kind == FaultKind.PoolStaysFull ? PrimaryDiskErrors - errors : 0;
+            repairedErrors += revert.Kind == FaultKind.PoolStaysFull ? PrimaryDiskErrors - errors : 0;
             if (!await RecoverAsync(watcher, mayRefuse: false))
             {
                 return;
             }
         }
 
+        long earlierErrors = PrimaryDiskErrors;
         if (world.HasFronts
             && !await (world.HasVms ? world.Vms.FinishAsync(watcher, Recovery) : world.Users.FinishAsync(watcher, Recovery)))
         {
@@ -109,6 +110,7 @@ internal sealed class Run
             return;
         }
 
+        repairedErrors += PrimaryDiskErrors - earlierErrors;
         await QuiesceAsync(watcher);
     }
 
@@ -179,7 +181,7 @@ internal sealed class Run
             return;
         }
 
-        if (IsProtected() && PrimaryDiskErrors == errorsOfFullPool)
+        if (IsProtected() && PrimaryDiskErrors == repairedErrors)
         {
             int[] one = Content.ValuesOf(world.Machine(world.Arbiter.Record!.Primary).Medium!.Content);
             int[] other = Content.ValuesOf(world.Machine(world.Arbiter.Record.Secondary).Medium!.Content);

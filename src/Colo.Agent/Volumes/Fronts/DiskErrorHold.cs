@@ -12,11 +12,11 @@ internal sealed class DiskErrorHold(Func<Task<bool>> mayFailOverAsync, TimeProvi
     /// <summary>After a vain wait, errors pass at once until there was none for this long. Otherwise each one would wait again.</summary>
     private static readonly TimeSpan ErrorMemory = TimeSpan.FromMinutes(1);
 
-    /// <summary>Pause before a write that found the pool full is repeated. Space often returns sooner than a failover.</summary>
-    private static readonly TimeSpan NoSpacePause = TimeSpan.FromSeconds(1);
+    /// <summary>Pause before a failed write is repeated. No failover comes if space returns, or if read repair cures the disk.</summary>
+    private static readonly TimeSpan RepeatPause = TimeSpan.FromSeconds(1);
 
     /// <summary>After this long without an error, the repeated writes have succeeded. The next error gets a full wait again.</summary>
-    private static readonly TimeSpan RepeatMemory = 5 * NoSpacePause;
+    private static readonly TimeSpan RepeatMemory = 5 * RepeatPause;
 
     private readonly Lock guard = new();
     private (PrimaryLink Link, Task<bool> IsCured, long LastErrorAt)? last;
@@ -26,19 +26,17 @@ internal sealed class DiskErrorHold(Func<Task<bool>> mayFailOverAsync, TimeProvi
 
     public static bool Holds(BlockStatus status) => status is BlockStatus.IoError or BlockStatus.NoSpace;
 
-    /// <summary>The same disk may get the write again. If a FUA write has lost earlier ones, the next flush still fails.</summary>
-    public static bool IsRepeatable(in FrontRequest request, BlockStatus error) => error == BlockStatus.NoSpace && request.IsChange;
-
-    /// <summary>Pauses, and returns true if a write that found the pool full may be repeated on the same link.</summary>
-    public async Task<bool> MayRepeatAsync(PrimaryLink failing, FrontRequest request, BlockStatus error)
+    /// <summary>Pauses, and returns true if a failed write may be repeated on the same link.</summary>
+    /// <remarks>That hides no loss: if a FUA write has lost earlier ones, the next flush still fails.</remarks>
+    public async Task<bool> MayRepeatAsync(PrimaryLink failing, FrontRequest request)
     {
-        if (!IsRepeatable(request, error))
+        if (!request.IsChange)
         {
             return false;
         }
 
         Task<bool> isCured = Wait(failing);
-        bool hasEnded = await Task.WhenAny(isCured, Task.Delay(NoSpacePause, time)) == isCured;
+        bool hasEnded = await Task.WhenAny(isCured, Task.Delay(RepeatPause, time)) == isCured;
         vain = hasEnded ? isCured : vain;
         return !hasEnded;
     }

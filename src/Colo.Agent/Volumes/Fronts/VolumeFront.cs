@@ -134,7 +134,7 @@ internal sealed partial class VolumeFront : IVolumeFront
 
                 // An answer counts only while its link lasts. So every acknowledged change is counted before the next link is checked.
                 if (!current.HasEnded && (!DiskErrorHold.Holds(status)
-                    || !(await errors.MayRepeatAsync(current, request, status) || await errors.IsCuredAsync(current))))
+                    || !(await errors.MayRepeatAsync(current, request) || await errors.IsCuredAsync(current))))
                 {
                     return status;
                 }

@@ -129,10 +129,9 @@ internal sealed partial class GuestFront : IClientDevice
     private async ValueTask<BlockStatus> HoldAsync(FrontRequest request, PrimaryLink failing, BlockStatus error)
     {
         int age = ages.Begin();
-        bool isCured = await errors.MayRepeatAsync(failing, request, error)
+        bool isCured = await errors.MayRepeatAsync(failing, request)
             || (await errors.IsCuredAsync(failing)
-                && (DiskErrorHold.IsRepeatable(request, error)
-                    || (await WaitForLinkAsync(request.IsChange))?.Cache.Node != failing.Cache.Node));
+                && (request.IsChange || (await WaitForLinkAsync(request.IsChange))?.Cache.Node != failing.Cache.Node));
         ages.End(age);
         request.Extents?.Clear();
         return isCured ? await SendWhenPreparedAsync(request) : error;

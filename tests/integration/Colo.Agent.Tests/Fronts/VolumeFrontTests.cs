@@ -354,13 +354,14 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     }
 
     [Theory]
-    [InlineData(RequestFlags.None)]
-    [InlineData(RequestFlags.ForceUnitAccess)]
-    public async Task A_write_that_finds_the_pool_full_for_a_moment_succeeds(RequestFlags flags)
+    [InlineData(BlockStatus.NoSpace, RequestFlags.None)]
+    [InlineData(BlockStatus.NoSpace, RequestFlags.ForceUnitAccess)]
+    [InlineData(BlockStatus.IoError, RequestFlags.None)]
+    public async Task A_write_that_the_disk_rejects_for_a_moment_succeeds(BlockStatus error, RequestFlags flags)
     {
         await using VolumeFront front = await ConnectedAsync();
         int attempts = 0;
-        disks["a"].Fault = (_, _) => Interlocked.Increment(ref attempts) <= 2 ? BlockStatus.NoSpace : BlockStatus.Ok;
+        disks["a"].Fault = (_, _) => Interlocked.Increment(ref attempts) <= 2 ? error : BlockStatus.Ok;
         byte[] block = [.. Enumerable.Repeat<byte>(0xaa, 4096)];
 
         (await CompletedAsync(front.WriteAsync(0, block, flags).AsTask())).ShouldBe(BlockStatus.Ok);

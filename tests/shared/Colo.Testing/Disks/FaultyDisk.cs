@@ -133,6 +133,13 @@ public sealed class FaultyDisk : IAsyncDisposable
     public Action FailFlushesOf(string prefix, Func<bool> condition) =>
         FailFiles((opcode, file) => opcode == FuseOpcode.Fsync && IsNamed(file, prefix) && condition());
 
+    /// <summary>Fails one write to a file whose name starts with the prefix.</summary>
+    public void FailNextWriteOf(string prefix)
+    {
+        int writes = 0;
+        FailFiles((opcode, file) => opcode == FuseOpcode.Write && IsNamed(file, prefix) && Interlocked.Increment(ref writes) == 1);
+    }
+
     /// <summary>No request is answered.</summary>
     public Task<Func<Task>> HangAsync()
     {

@@ -115,9 +115,30 @@ internal sealed class FrontUsers(SimWorld world)
             }
         }
 
+        await RejectWritesAsync(watcher, wanted!.User!, within);
         places.ForEach(Stop);
         await watcher.Time.DelayAsync(2 * PacketDelay);
         return true;
+    }
+
+    /// <summary>The primary's disk rejects writes for a moment, as a bad sector does until it is repaired. No failover follows.</summary>
+    private async Task RejectWritesAsync(SimProcess watcher, FrontUser user, TimeSpan within)
+    {
+        TimeSpan limit = world.Engine.Elapsed + within;
+        DiskFaults disk = world.Machine(world.Arbiter.Record!.Primary).Disk;
+        world.Trace.Log("the primary's disk rejects writes for a moment");
+        disk.WriteFails = 1;
+        await watcher.Time.DelayAsync(2 * world.Profile.GuestPause);
+        disk.WriteFails = 0;
+        while (user.Pending > 0 && world.Engine.Elapsed < limit)
+        {
+            await watcher.Time.DelayAsync(Step);
+        }
+
+        if (user.HasFailed)
+        {
+            world.Violated(new("14 a short disk error does not reach a user", $"{user} has failed: {world.Arbiter.Record}"));
+        }
     }
 
     private async Task MoveAsync(SimProcess watcher, Place? former, Machine to)

@@ -4,7 +4,7 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace Colo.Replication.Tests;
 
-public sealed class FullPrimaryTests
+public sealed class RejectedWriteTests
 {
     [Theory]
     [InlineData(4, true)]
@@ -26,5 +26,27 @@ public sealed class FullPrimaryTests
         pair.A.Primary.CannotRepair.ShouldBe(asks);
         time.Advance(TimeSpan.FromSeconds(10));
         pair.A.Primary.CannotRepair.ShouldBeFalse();
+    }
+
+    [Fact]
+    public async Task The_page_of_a_failed_partial_write_is_repaired_before_the_other_recent_writes()
+    {
+        const long Page = (40 << 20) + 8192;
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.A.Primary.WriteAsync(0, 4096, 0x41);
+        TaskCompletionSource<long> firstRepair = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        pair.A.Disk.Fault = (op, offset) =>
+        {
+            if (op == "write" && offset != Page + 512)
+            {
+                firstRepair.TrySetResult(offset);
+            }
+
+            return offset == Page + 512 ? BlockStatus.IoError : BlockStatus.Ok;
+        };
+
+        await pair.A.Primary.WriteAsync(Page + 512, 512, 0x42, BlockStatus.IoError);
+
+        (await firstRepair.Task).ShouldBe(Page);
     }
 }
