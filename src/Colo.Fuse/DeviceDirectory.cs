@@ -68,6 +68,9 @@ public sealed class DeviceDirectory
             ? entry.Device.Loop
             : Follow(LinkOf(name), name) ?? Follow(LinkOf(Unpublished + name), name);
 
+    /// <summary>Gives up a device of a former process. Its users get I/O errors. It keeps its number until it is detached.</summary>
+    public void Abandon(string name) => keeper.Release(name);
+
     /// <summary>Removes the link, and the device as soon as no program uses it any more.</summary>
     /// <param name="detachElsewhere">Detaches the loop device in a process that the next server does not wait for. Without it, this
     /// process opens and closes the device, and never ends if it is killed while the kernel flushes the device.</param>

@@ -35,7 +35,7 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
     /// <summary>The front with the stored size. So the next agent never resumes a device with a smaller front.</summary>
     public IBlockDevice Disk => new StoredSizeDisk(this);
 
-    /// <summary>When the kubelet last tried to stage the volume, as a timestamp of the TimeProvider.</summary>
+    /// <summary>When the kubelet last tried to stage, publish or unpublish the volume, as a timestamp of the TimeProvider.</summary>
     public long LastWanted { get; set; }
 
     /// <summary>The last call was the stage that obtained the grant. So the operator has just checked the other consumer.</summary>

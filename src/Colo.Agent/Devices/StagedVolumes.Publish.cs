@@ -115,6 +115,7 @@ internal sealed partial class StagedVolumes
         await tools.RemoveAsync(target);
         if (volume is not null && volume.State.Targets.ContainsKey(target))
         {
+            volume.LastWanted = time.GetTimestamp();
             await volume.StoreAsync(volume.State with { Targets = volume.State.Targets.Remove(target) });
         }
     }

@@ -249,25 +249,21 @@ internal sealed partial class StagedVolumes
                 await tools.UnmountAsync(state.StagingPath, volume.IsBroken);
             }
 
-            foreach (LoopDevice view in device.FindReadOnlyViews())
-            {
-                await tools.DetachAsync(view);
-            }
-
             await volume.StoreAsync(state with { IsComplete = false, IsDetaching = true });
         }
 
-        using CancellationTokenSource patience = new(LastCloseTimeout, time);
-        try
-        {
-            await devices.DetachAsync(state.Device, tools.DetachAsync, patience.Token);
-        }
-        catch (OperationCanceledException)
+        bool retires = RetiresDevices && state.Filesystem.Length == 0;
+        if (!await (retires ? SyncDeviceAsync(state.Device, tools) : DetachAsync(state.Device, tools)))
         {
             log.StillInUse(state.Front.Name);
         }
 
         await volume.ForgetAsync();
+        if (retires)
+        {
+            retired[state.Device] = time.GetTimestamp();
+        }
+
         volumes.TryRemove(state.Front.Name, out _);
         log.Unstaged(state.Front.Name);
     }

@@ -27,6 +27,9 @@ internal sealed partial class StagedVolumes(
     private DeviceDirectory devices = null!;
     private volatile bool isStopping;
 
+    /// <summary>How long a finished stage is kept without a pod. The kubelet's next call normally comes within a second.</summary>
+    private TimeSpan UnusedTimeout => options.AbandonTimeout / 5;
+
     private string StateDirectory => Path.Combine(options.RunDirectory, "volumes");
 
     private string CacheDirectory => Path.Combine(options.RunDirectory, "caches");
@@ -67,19 +70,17 @@ internal sealed partial class StagedVolumes(
         devices = await DeviceDirectory.OpenAsync(Path.Combine(options.RunDirectory, "devices"), options.KeeperSocket, log)
             .WaitAsync(stoppingToken);
         await Task.WhenAll(volumes.Values.Select(ResumeAsync));
-        foreach (string orphan in devices.Names().Except(volumes.Values.Select(volume => volume.State.Device), StringComparer.Ordinal))
-        {
-            await CleanUpAsync($"device {orphan}", () => devices.DetachAsync(orphan, token: stoppingToken));
-        }
-
+        await RetireOrphansAsync();
         resumed.SetResult();
-        using PeriodicTimer timer = new(options.AbandonTimeout / 4, time);
+        Task detaching = Task.CompletedTask;
+        using PeriodicTimer timer = new(UnusedTimeout / 4, time);
         while (await timer.WaitForNextTickAsync(stoppingToken))
         {
+            detaching = detaching.IsCompleted ? DetachRetiredAsync() : detaching;
             foreach (string name in volumes.Keys.Where(name => IsAbandoned(name) && !calls.ContainsKey(name)))
             {
                 // A release may wait for its device. That must not delay the other volumes.
-                _ = CleanUpAsync($"the unfinished stage of {name}", () => RunAsync(
+                _ = CleanUpAsync($"the abandoned stage of {name}", () => RunAsync(
                     name, "cleanup", () => IsAbandoned(name) ? ReleaseAsync(volumes[name]) : Task.CompletedTask, CancellationToken.None));
             }
         }
@@ -117,8 +118,10 @@ internal sealed partial class StagedVolumes(
         }
     }
 
+    /// <summary>A kubelet that restarts after the last unpublish never unstages. If a publish does follow, it stages again.</summary>
     private bool IsAbandoned(string name) => volumes.TryGetValue(name, out StagedVolume? volume)
-        && !volume.State.IsComplete && time.GetElapsedTime(volume.LastWanted) > options.AbandonTimeout;
+        && volume.State is { IsComplete: false } or { Targets.IsEmpty: true }
+        && time.GetElapsedTime(volume.LastWanted) > (volume.State.IsComplete ? UnusedTimeout : options.AbandonTimeout);
 
     private async Task CleanUpAsync(string what, Func<Task> cleanUp)
     {

@@ -162,6 +162,9 @@ internal sealed class VolumeTools(string socketPath, string key)
     /// <remarks>Ignores errors of the device, because they must not prevent the unmount.</remarks>
     public Task SyncAsync(string path) => TryRunAsync("sync", "--file-system", path);
 
+    /// <summary>Also ignores errors of the device.</summary>
+    public Task SyncAsync(LoopDevice device) => TryRunAsync("sync", device.Path);
+
     /// <param name="evenIfBusy">For a device that only gives errors.</param>
     public async Task UnmountAsync(string path, bool evenIfBusy)
     {

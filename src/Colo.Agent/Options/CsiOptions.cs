@@ -30,6 +30,10 @@ public sealed class CsiOptions
     [Option("TIME", "how long the agent keeps an unfinished stage that the kubelet does not retry", Least = "1s", Most = "1h")]
     public TimeSpan AbandonTimeout { get; init; } = TimeSpan.FromMinutes(5);
 
+    /// <remarks>The kubelet kills a leftover container within seconds. This also covers a runtime that hangs for a while.</remarks>
+    [Option("TIME", "how long no other disk gets the device number of an unstaged raw block volume", Least = "0s", Most = "24h")]
+    public TimeSpan DeviceReuseDelay { get; init; } = TimeSpan.FromMinutes(5);
+
     public bool IsEnabled => KubeletDirectory.Length > 0;
 
     public string Socket => Path.Combine(KubeletDirectory, "plugins", CsiDriver.Name, "csi.sock");

@@ -20,6 +20,9 @@ public sealed class AgentCluster : IAsyncLifetime
     /// <summary>A command that runs node "a" elsewhere, with its keeper. It gets the agent's command line.</summary>
     internal IReadOnlyList<string> Launcher { get; set; } = [];
 
+    /// <summary>Most tests check that an unstage leaves no device behind.</summary>
+    internal string DeviceReuseDelay { get; init; } = "0s";
+
     public async ValueTask InitializeAsync()
     {
         await api.InitializeAsync();
@@ -33,7 +36,8 @@ public sealed class AgentCluster : IAsyncLifetime
         Cluster = await ColoCluster.StartAsync(api.Server, Namespace, "b");
         Cluster.Launcher = Launcher;
         await Cluster.AddNodeAsync(
-            "a", "--csi-kubelet-directory", Node.Options.KubeletDirectory, "--csi-run-directory", Node.Options.RunDirectory);
+            "a", "--csi-kubelet-directory", Node.Options.KubeletDirectory, "--csi-run-directory", Node.Options.RunDirectory,
+            "--csi-device-reuse-delay", DeviceReuseDelay);
         @operator = Cluster.StartOperator("--csi");
     }
 

@@ -21,13 +21,15 @@ public sealed class MemoryNode : IAsyncLifetime, IVolumeFronts, IVolumeLookup
 
     internal TimeSpan AbandonTimeout { get; init; } = TimeSpan.FromMinutes(5);
 
+    internal TimeSpan DeviceReuseDelay { get; init; }
+
     public async ValueTask InitializeAsync()
     {
         await Node.StartToolsAsync();
         CsiOptions options = new()
         {
             KubeletDirectory = Node.Options.KubeletDirectory, RunDirectory = Node.Options.RunDirectory, AbandonTimeout = AbandonTimeout,
-            MaxDirtyMib = 8,
+            MaxDirtyMib = 8, DeviceReuseDelay = DeviceReuseDelay,
         };
         volumes = new(options, this, this, TimeProvider.System, NullLogger<StagedVolumes>.Instance);
         server = new(new() { NodeName = "node-a", Csi = options }, volumes, NullLoggerFactory.Instance);

@@ -187,13 +187,33 @@ public sealed class StageTests(MemoryNode host) : IClassFixture<MemoryNode>
         await using MemoryNode impatient = new() { AbandonTimeout = TimeSpan.FromMilliseconds(200) };
         await impatient.InitializeAsync();
         (Claim staged, MemoryVolume used) = impatient.Create("block");
-        await staged.StageAsync();
+        await staged.StartPodAsync();
         (Claim claim, MemoryVolume volume) = impatient.Create("block");
         volume.Grant = new TaskCompletionSource<long>().Task;
         await Eventually.TrueAsync(async () => (await StageBrieflyAsync(claim)).Contains("node-b uses"), "the front is open");
         await Eventually.TrueAsync(() => volume.Front is null, "the front is closed");
         used.Front.ShouldNotBeNull();
-        await staged.UnstageAsync();
+        await staged.StopPodAsync();
+    }
+
+    [Theory]
+    [InlineData("ext4")]
+    [InlineData("block")]
+    public async Task A_volume_that_the_kubelet_never_unstages_is_released_and_can_be_published_again(string kind)
+    {
+        await using MemoryNode impatient = new() { AbandonTimeout = TimeSpan.FromSeconds(1), DeviceReuseDelay = TimeSpan.FromSeconds(1) };
+        await impatient.InitializeAsync();
+        (Claim claim, MemoryVolume volume) = impatient.Create(kind);
+        await claim.StartPodAsync();
+        await claim.WriteAsync("kept");
+
+        await claim.UnpublishAsync();
+
+        await Eventually.TrueAsync(() => volume.Front is null, "the front is closed");
+        await claim.PublishAsync(readOnly: true);
+        (await claim.ReadAsync()).ShouldBe("kept");
+        await claim.StopPodAsync();
+        await Eventually.TrueAsync(() => TestNode.LoopsOf(claim.Name) is [], "the devices are detached");
     }
 
     [Theory]

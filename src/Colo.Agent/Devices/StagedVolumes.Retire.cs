@@ -1,0 +1,82 @@
+using System.Collections.Concurrent;
+using Colo.Linux.Devices;
+
+namespace Colo.Agent.Devices;
+
+/// <summary>
+/// A container opens a raw device by its number, and a restarted kubelet can unstage the volume before it kills that container. If
+/// another disk got the number, the container would write there. So a raw device is first retired: it stays attached, and gives errors.
+/// </summary>
+internal sealed partial class StagedVolumes
+{
+    /// <summary>Each takes threads and buffers. This is more than the kubelet's default limit of pods.</summary>
+    private const int MaxRetiredDevices = 128;
+
+    /// <summary>The time at which each device was retired, by its name.</summary>
+    private readonly ConcurrentDictionary<string, long> retired = new(StringComparer.Ordinal);
+
+    private bool RetiresDevices => options.DeviceReuseDelay > TimeSpan.Zero;
+
+    /// <summary>A device without a volume may be one that the former agent has retired.</summary>
+    private async Task RetireOrphansAsync()
+    {
+        foreach (string orphan in devices.Names().Except(volumes.Values.Select(volume => volume.State.Device), StringComparer.Ordinal))
+        {
+            devices.Abandon(orphan);
+            retired[orphan] = time.GetTimestamp();
+        }
+
+        await DetachRetiredAsync();
+    }
+
+    /// <summary>A detach that fails is repeated by the next call.</summary>
+    private async Task DetachRetiredAsync()
+    {
+        foreach ((string name, long since) in retired.ToArray().OrderBy(device => device.Value))
+        {
+            if (time.GetElapsedTime(since) >= options.DeviceReuseDelay || retired.Count > MaxRetiredDevices)
+            {
+                await CleanUpAsync($"device {name}", async () =>
+                {
+                    await DetachAsync(name, ToolsOf(""));
+                    retired.TryRemove(name, out _);
+                });
+            }
+        }
+    }
+
+    /// <returns>False if a program still uses the device. It then vanishes with its last user.</returns>
+    private async Task<bool> DetachAsync(string name, VolumeTools tools)
+    {
+        foreach (LoopDevice view in devices.Find(name)?.FindReadOnlyViews() ?? [])
+        {
+            await tools.DetachAsync(view);
+        }
+
+        using CancellationTokenSource patience = new(LastCloseTimeout, time);
+        try
+        {
+            await devices.DetachAsync(name, tools.DetachAsync, patience.Token);
+            return true;
+        }
+        catch (OperationCanceledException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>Only the last close writes a device's dirty pages, and a read-only view keeps it open.</summary>
+    /// <returns>False after a timeout. A node that cannot reach the primary must still give the volume up.</returns>
+    private async Task<bool> SyncDeviceAsync(string name, VolumeTools tools)
+    {
+        try
+        {
+            await (devices.Find(name) is { } device ? tools.SyncAsync(device).WaitAsync(LastCloseTimeout, time) : Task.CompletedTask);
+            return true;
+        }
+        catch (TimeoutException)
+        {
+            return false;
+        }
+    }
+}
