@@ -495,7 +495,7 @@ public sealed partial class PrimaryReplica
         private bool CannotRead(BlockRange piece, BlockStatus read)
         {
             string message =
-                $"{piece.Length} bytes at offset {piece.Offset} of the primary's disk cannot be read ({read}), and no other copy has them";
+                $"{piece.Length} bytes at offset {piece.Offset} of the primary's disk cannot be read ({read}), and no copy is in sync";
             primary.errors.Report(ReplicationError.PrimaryDisk, read, message);
             lock (counting)
             {
