@@ -74,8 +74,16 @@ end_node() {
   end_process "$1"
   for device in $devices; do
     # Another program may have the number by now.
-    [[ $(losetup --noheadings --output BACK-FILE "$device" 2>/dev/null) != /pvc-* ]] || losetup --detach "$device" || true
+    [[ $(losetup --noheadings --output BACK-FILE "$device" 2>/dev/null) != /pvc-* ]] || detach_with_dependents "$device"
   done
+}
+
+# The pins and read-only views of a raw volume keep its device open.
+detach_with_dependents() {
+  local dependent dependents
+  dependents=$(grep -lxE "(/dev)?${1#/dev}" /sys/block/loop*/loop/backing_file 2>/dev/null | cut -d / -f 4) || true
+  losetup --detach "$1" || true
+  for dependent in $dependents; do detach_with_dependents "/dev/$dependent"; done
 }
 
 # ---- cgroups: one for the control plane and one per node, to freeze a node and give it a CPU share ----

@@ -115,8 +115,30 @@ internal sealed partial class StagedVolumes
         await tools.RemoveAsync(target);
         if (volume is not null && volume.State.Targets.ContainsKey(target))
         {
+            await FlushRawDeviceAsync(volume.State);
             volume.LastWanted = time.GetTimestamp();
             await volume.StoreAsync(volume.State with { Targets = volume.State.Targets.Remove(target) });
+        }
+    }
+
+    /// <summary>
+    /// A kubelet that restarts just before it unpublishes a raw volume never does. But it removes the pod's directory after the containers
+    /// have ended. The pod's UID is the last part of the target.
+    /// </summary>
+    private async Task UnpublishForgottenAsync()
+    {
+        string prefix = Path.Combine(options.KubeletDirectory, "plugins/kubernetes.io/csi/volumeDevices/publish/");
+        foreach ((string name, StagedVolume volume) in volumes)
+        {
+            foreach (string target in volume.State.Targets.Keys.Where(target => target.StartsWith(prefix, StringComparison.Ordinal)))
+            {
+                string pod = Path.GetFileName(target);
+                if (Guid.TryParse(pod, out _) && !calls.ContainsKey(name)
+                    && await ToolsOf("").IsMissingAsync(Path.Combine(options.KubeletDirectory, "pods", pod)))
+                {
+                    _ = CleanUpAsync(target, () => UnpublishAsync(name, target, CancellationToken.None));
+                }
+            }
         }
     }
 

@@ -48,9 +48,12 @@ internal sealed partial class StagedVolumes
     /// <returns>False if a program still uses the device. It then vanishes with its last user.</returns>
     private async Task<bool> DetachAsync(string name, VolumeTools tools)
     {
-        foreach (LoopDevice view in devices.Find(name)?.FindReadOnlyViews() ?? [])
+        // A device can vanish with its pin, and its number may then be another program's. So search again after each detach.
+        HashSet<LoopDevice> detached = [];
+        while (devices.Find(name)?.FindDependents().Except(detached).ToArray() is [var dependent, ..])
         {
-            await tools.DetachAsync(view);
+            detached.Add(dependent);
+            await tools.DetachAsync(dependent);
         }
 
         using CancellationTokenSource patience = new(LastCloseTimeout, time);
@@ -65,18 +68,14 @@ internal sealed partial class StagedVolumes
         }
     }
 
-    /// <summary>Only the last close writes a device's dirty pages, and a read-only view keeps it open.</summary>
-    /// <returns>False after a timeout. A node that cannot reach the primary must still give the volume up.</returns>
-    private async Task<bool> SyncDeviceAsync(string name, VolumeTools tools)
+    private async Task FlushRawDeviceAsync(StageState state)
     {
-        try
+        if (state.Filesystem.Length == 0 && devices.Find(state.Device) is { } device)
         {
-            await (devices.Find(name) is { } device ? tools.SyncAsync(device).WaitAsync(LastCloseTimeout, time) : Task.CompletedTask);
-            return true;
-        }
-        catch (TimeoutException)
-        {
-            return false;
+            foreach (LoopDevice cached in device.FindReadOnlyViews().Prepend(device))
+            {
+                await ToolsOf(state.Front.Name).FlushCacheAsync(cached);
+            }
         }
     }
 }

@@ -88,7 +88,7 @@ internal sealed partial class StagedVolumes
             throw Error(StatusCode.AlreadyExists, $"Volume {request.Name} is already staged as {kind} at {state.StagingPath}.");
         }
 
-        bool isUsable = isSame && !volume.IsBroken && !state.IsDetaching;
+        bool isUsable = isSame && !volume.IsBroken && !state.IsDetaching && !(state.IsComplete && devices.Find(state.Device) is null);
 
         // The check runs without the volume's key, so that it blocks no other call if it hangs.
         bool hasStopped = isUsable && state.IsComplete && request is { IsBlock: false, IsReadOnly: false }
@@ -249,11 +249,12 @@ internal sealed partial class StagedVolumes
                 await tools.UnmountAsync(state.StagingPath, volume.IsBroken);
             }
 
+            await FlushRawDeviceAsync(state);
             await volume.StoreAsync(state with { IsComplete = false, IsDetaching = true });
         }
 
         bool retires = RetiresDevices && state.Filesystem.Length == 0;
-        if (!await (retires ? SyncDeviceAsync(state.Device, tools) : DetachAsync(state.Device, tools)))
+        if (!retires && !await DetachAsync(state.Device, tools))
         {
             log.StillInUse(state.Front.Name);
         }

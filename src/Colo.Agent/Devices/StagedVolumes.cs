@@ -72,11 +72,12 @@ internal sealed partial class StagedVolumes(
         await Task.WhenAll(volumes.Values.Select(ResumeAsync));
         await RetireOrphansAsync();
         resumed.SetResult();
-        Task detaching = Task.CompletedTask;
+        Task detaching = Task.CompletedTask, unpublishing = Task.CompletedTask;
         using PeriodicTimer timer = new(UnusedTimeout / 4, time);
         while (await timer.WaitForNextTickAsync(stoppingToken))
         {
             detaching = detaching.IsCompleted ? DetachRetiredAsync() : detaching;
+            unpublishing = unpublishing.IsCompleted ? CleanUpAsync("the devices of deleted pods", UnpublishForgottenAsync) : unpublishing;
             foreach (string name in volumes.Keys.Where(name => IsAbandoned(name) && !calls.ContainsKey(name)))
             {
                 // A release may wait for its device. That must not delay the other volumes.

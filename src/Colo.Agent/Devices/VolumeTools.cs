@@ -150,9 +150,15 @@ internal sealed class VolumeTools(string socketPath, string key)
     /// <summary>A read-only mount does not prevent writes to a device. So readers get a second, read-only loop device above it.</summary>
     public async Task BindDeviceAsync(LoopDevice device, string target, bool isReadOnly)
     {
+        await PinAsync(device);
         string source = !isReadOnly ? device.Path
             : device.FindReadOnlyViews() is [var view, ..] ? view.Path
             : await RunAsync("losetup", "--find", "--show", "--read-only", "--direct-io=on", device.Path);
+        if (isReadOnly)
+        {
+            await PinAsync(LoopDevice.FromPath(source) ?? throw new IOException($"losetup has returned '{source}'"));
+        }
+
         await RunAsync("mkdir", "-p", Path.GetDirectoryName(target)!);
         await RunAsync("touch", target);
         await RunAsync("mount", "--bind", source, target);
@@ -162,8 +168,18 @@ internal sealed class VolumeTools(string socketPath, string key)
     /// <remarks>Ignores errors of the device, because they must not prevent the unmount.</remarks>
     public Task SyncAsync(string path) => TryRunAsync("sync", "--file-system", path);
 
-    /// <summary>Also ignores errors of the device.</summary>
-    public Task SyncAsync(LoopDevice device) => TryRunAsync("sync", device.Path);
+    /// <summary>Any user of a loop device can make the kernel detach it at the last close. That would free its number too early.</summary>
+    private Task PinAsync(LoopDevice device) => device.HasPin()
+        ? Task.CompletedTask
+        : RunAsync("losetup", "--find", "--read-only", $"--sizelimit={LoopDevice.PinBytes}", device.Path);
+
+    /// <summary>False after any other error.</summary>
+    public async Task<bool> IsMissingAsync(string path) =>
+        await TryRunAsync("stat", path) is { ExitCode: not 0 } reply && reply.Error.Contains("No such file", StringComparison.Ordinal)
+        && (await TryRunAsync("stat", Path.GetDirectoryName(path)!)).ExitCode == 0;
+
+    /// <summary>Writes and drops the cached pages, as the last close would without a pin. Ignores errors of the device.</summary>
+    public Task FlushCacheAsync(LoopDevice device) => TryRunAsync("blockdev", "--flushbufs", device.Path);
 
     /// <param name="evenIfBusy">For a device that only gives errors.</param>
     public async Task UnmountAsync(string path, bool evenIfBusy)

@@ -8,6 +8,9 @@ namespace Colo.Linux.Devices;
 /// <summary>A loop device. It outlives the process that attached its file.</summary>
 public readonly record struct LoopDevice(int Number)
 {
+    /// <summary>The size of a pin: a read-only loop device whose only purpose is to keep another one open.</summary>
+    public const int PinBytes = 512;
+
     /// <summary>
     /// The queue of a loop device has no priorities, so a write waits for all requests before it. By default it holds 128 requests of
     /// more than 1 MiB, which is room for all dirty pages. These two limits shorten it to 2 MiB.
@@ -143,8 +146,15 @@ public readonly record struct LoopDevice(int Number)
         Write("max_ratio", AllPercent);
     }
 
+    public bool HasPin() => FindReaders().Any(reader => reader.LengthBytes == PinBytes);
+
+    public IReadOnlyList<LoopDevice> FindReadOnlyViews() => [.. FindReaders().Where(reader => reader.LengthBytes != PinBytes)];
+
+    /// <summary>The views and pins, and those of the views, in the order in which they can be detached.</summary>
+    public IReadOnlyList<LoopDevice> FindDependents() => [.. FindReaders().SelectMany(reader => reader.FindReaders().Append(reader))];
+
     /// <summary>The read-only loop devices whose file is this device. Does not open this device.</summary>
-    public IReadOnlyList<LoopDevice> FindReadOnlyViews()
+    private IReadOnlyList<LoopDevice> FindReaders()
     {
         // The kernel shows "/loop3" instead of "/dev/loop3" after the mount namespace that attached the view has ended.
         string[] names = [Path, Path["/dev".Length..]];

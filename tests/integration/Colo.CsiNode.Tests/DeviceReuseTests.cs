@@ -15,6 +15,9 @@ public sealed class DeviceReuseTests
         string device = TestNode.LoopsOf(former.Name).ShouldHaveSingleItem().Path;
         await cluster.Node.RunAsync($"echo unflushed >{device}");
 
+        // A pod needs no privilege for this.
+        await cluster.Node.RunAsync($"/sbin/losetup --detach {former.Target()} {former.Target("reader")}");
+
         await former.UnpublishAsync("reader");
         await former.StopPodAsync();
         await next.StartPodAsync();

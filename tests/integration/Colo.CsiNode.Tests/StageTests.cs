@@ -216,6 +216,30 @@ public sealed class StageTests(MemoryNode host) : IClassFixture<MemoryNode>
         await Eventually.TrueAsync(() => TestNode.LoopsOf(claim.Name) is [], "the devices are detached");
     }
 
+    [Fact]
+    public async Task A_raw_volume_is_unpublished_only_for_a_pod_whose_directory_is_gone()
+    {
+        await using MemoryNode impatient = new() { AbandonTimeout = TimeSpan.FromSeconds(2) };
+        await impatient.InitializeAsync();
+        (Claim claim, MemoryVolume volume) = impatient.Create("block");
+        string kubelet = impatient.Node.Options.KubeletDirectory;
+        (Guid running, Guid deleted) = (Guid.NewGuid(), Guid.NewGuid());
+        foreach (Guid pod in new[] { running, deleted })
+        {
+            Directory.CreateDirectory($"{kubelet}/pods/{pod}");
+            await impatient.Node.Client.NodePublishVolumeAsync(new(claim.PublishRequest()) { TargetPath = TargetOf(pod) });
+        }
+
+        Directory.Delete($"{kubelet}/pods/{deleted}");
+        await Eventually.TrueAsync(() => !File.Exists(TargetOf(deleted)), "the deleted pod's device is unpublished");
+        await impatient.Node.RunAsync($"test -b {TargetOf(running)}");
+
+        Directory.Delete($"{kubelet}/pods/{running}");
+        await Eventually.TrueAsync(() => volume.Front is null, "the front is closed");
+
+        string TargetOf(Guid pod) => $"{kubelet}/plugins/kubernetes.io/csi/volumeDevices/publish/{claim.Name}/{pod}";
+    }
+
     [Theory]
     [InlineData("mkfs.ext4")]
     [InlineData("mount")]

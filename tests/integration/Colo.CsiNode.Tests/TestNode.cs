@@ -20,7 +20,7 @@ internal sealed class TestNode : IAsyncDisposable
 
     private static readonly string[] Programs =
         ["findmnt", "blkid", "mkfs.ext4", "mkfs.xfs", "e2fsck", "mount", "umount", "losetup", "mkdir", "rmdir", "mktemp", "rm", "touch",
-            "stat", "sync", "dd", "sh", "resize2fs", "xfs_growfs"];
+            "stat", "sync", "dd", "sh", "resize2fs", "xfs_growfs", "blockdev"];
 
     private readonly TempDirectory directory = new();
     private RunningTool? keeper;
@@ -108,11 +108,13 @@ internal sealed class TestNode : IAsyncDisposable
             if (LoopDevice.FromPath(new FileInfo(link).LinkTarget) is { } loop
                 && loop.BackingFile == "/" + Path.GetFileName(link).TrimStart('.'))
             {
-                foreach (LoopDevice device in loop.FindReadOnlyViews().Append(loop))
+                // In this order each device is still open, so none can vanish before its turn.
+                foreach (LoopDevice device in loop.FindDependents().Append(loop).Reverse())
                 {
                     device.Detach();
-                    device.RestoreQueue();
                 }
+
+                loop.RestoreQueue();
             }
         }
 
