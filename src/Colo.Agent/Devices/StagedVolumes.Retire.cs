@@ -9,7 +9,7 @@ namespace Colo.Agent.Devices;
 /// </summary>
 internal sealed partial class StagedVolumes
 {
-    /// <summary>Each takes threads and buffers. This is more than the kubelet's default limit of pods.</summary>
+    /// <summary>A retired device keeps its threads and buffers. This is more than the kubelet's default limit of pods.</summary>
     private const int MaxRetiredDevices = 128;
 
     /// <summary>The time at which each device was retired, by its name.</summary>

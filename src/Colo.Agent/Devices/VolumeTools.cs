@@ -173,7 +173,7 @@ internal sealed class VolumeTools(string socketPath, string key)
         ? Task.CompletedTask
         : RunAsync("losetup", "--find", "--read-only", $"--sizelimit={LoopDevice.PinBytes}", device.Path);
 
-    /// <summary>False after any other error.</summary>
+    /// <summary>True only if the path is known to be missing, and its directory exists.</summary>
     public async Task<bool> IsMissingAsync(string path) =>
         await TryRunAsync("stat", path) is { ExitCode: not 0 } reply && reply.Error.Contains("No such file", StringComparison.Ordinal)
         && (await TryRunAsync("stat", Path.GetDirectoryName(path)!)).ExitCode == 0;
