@@ -19,7 +19,7 @@ internal sealed class FailedResync(TimeProvider time)
 
     private volatile Failure? last;
 
-    private sealed record Failure(Attachment Attachment, BlockStatus? Status, long At, TimeSpan Pause);
+    private sealed record Failure(Attachment Attachment, BlockStatus? Status, string Reason, long At, TimeSpan Pause);
 
     public bool WasFull(string node) => Of(node) is { Status: BlockStatus.NoSpace };
 
@@ -28,11 +28,12 @@ internal sealed class FailedResync(TimeProvider time)
         Of(node) is not { } failure || time.GetElapsedTime(failure.At) >= failure.Pause ? null
         : failure.Status is null ? $"{node} did not answer in time during the last resyncs. Check its disk. The resync is retried"
         : failure.Status == BlockStatus.NoSpace ? $"the pool of {node} is full. Free some space there. The resync is retried"
-        : $"the disk of {node} fails to write or flush. Repair it, or exclude that node from placement. The resync is retried";
+        : $"the last resyncs failed ({failure.Reason}). If the disk of {node} is the cause, repair it, or exclude that node from "
+            + "placement. The resync is retried";
 
     /// <summary>All failed requests of one attachment count once. The first I/O error causes no pause. It may be temporary.</summary>
     /// <param name="status">Null after a timeout.</param>
-    public void Note(Attachment secondary, BlockStatus? status)
+    public void Note(Attachment secondary, BlockStatus? status, string reason = "")
     {
         Failure? former = Of(secondary.Link.PeerNode);
         if (former?.Attachment != secondary)
@@ -42,7 +43,7 @@ internal sealed class FailedResync(TimeProvider time)
             TimeSpan pause = former is null && !isFull ? TimeSpan.Zero
                 : former?.Pause >= FirstPause ? former.Pause + former.Pause
                 : FirstPause;
-            last = new(secondary, status, time.GetTimestamp(), pause < longest ? pause : longest);
+            last = new(secondary, status, reason, time.GetTimestamp(), pause < longest ? pause : longest);
         }
     }
 

@@ -49,7 +49,7 @@ public sealed partial class PrimaryReplica
         bool hasFailedFlush = isFlush && isDiskError;
         if ((status == BlockStatus.NoSpace || hasFailedFlush || (isDiskError && !IsRecordedInSync)) && secondary is { IsReadable: false })
         {
-            failedResync.Note(secondary, status);
+            failedResync.Note(secondary, status, reason);
         }
 
         Degrade(reason, status, ServeState.Replicating, mayHaveLostWrites: hasFailedFlush);

@@ -276,7 +276,6 @@ public sealed partial class PrimaryReplica
             return;
         }
 
-        string reason = copy.Progress.Failure ?? $"the copy failed: {copy.FailedStatus}";
-        ForwardFailed($"resync: {reason}", copy.FailedStatus, copy.HasFailedFlush);
+        ForwardFailed($"resync: {copy.Failure}", copy.FailedStatus, copy.HasFailedFlush);
     }
 }

@@ -74,6 +74,8 @@ public sealed partial class PrimaryReplica
 
         public BlockStatus FailedStatus { get; private set; }
 
+        public string? Failure => failure;
+
         public bool HasFailedFlush { get; private set; }
 
         /// <summary>The age of the copy's oldest pending request to the secondary. Guest writes to the same range wait for it.</summary>

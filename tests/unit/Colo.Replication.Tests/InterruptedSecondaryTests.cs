@@ -59,8 +59,8 @@ public sealed class InterruptedSecondaryTests
 
     [Theory]
     [InlineData("write", BlockStatus.NoSpace, "is full", new[] { 1, 2, 4, 8, 16, 30, 30 })]
-    [InlineData("write", BlockStatus.IoError, "fails to write", new[] { 0, 1, 2, 4 })]
-    [InlineData("flush", BlockStatus.IoError, "or flush", new[] { 0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 300 })]
+    [InlineData("write", BlockStatus.IoError, "copying", new[] { 0, 1, 2, 4 })]
+    [InlineData("flush", BlockStatus.IoError, "flush", new[] { 0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 300 })]
     public async Task The_pause_after_a_resync_that_the_secondarys_disk_fails_doubles_up_to_a_limit(
         string failing, BlockStatus status, string reason, int[] pauses)
     {

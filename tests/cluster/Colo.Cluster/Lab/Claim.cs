@@ -17,9 +17,6 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
     private string volume = "";
     private string uid = "";
 
-    /// <summary>The loop device of a raw volume stays for some minutes after its last pod.</summary>
-    private bool isBlock;
-
     /// <summary>
     /// Runs a shell script in the pod, and returns when the volume is Protected. The pod has this machine's programs, its node's network,
     /// and the claim at /data.
@@ -27,7 +24,7 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
     public async Task ApplyAsync(string script, string volumeMode = "Filesystem", string storageClass = "colo", Claim? source = null)
     {
         string dataSource = source is null ? "" : $"dataSource: {{kind: PersistentVolumeClaim, name: {source.Name}}}";
-        isBlock = volumeMode == "Block";
+        bool isBlock = volumeMode == "Block";
         await cluster.Kubectl.ApplyAsync(
             $$"""
             apiVersion: v1
@@ -66,17 +63,13 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
     }
 
     /// <summary>Applies only a ReadWriteMany Block claim. The caller creates and deletes its pods.</summary>
-    public Task ApplySharedBlockAsync()
-    {
-        isBlock = true;
-        return cluster.Kubectl.ApplyAsync(
-            $$"""
-            apiVersion: v1
-            kind: PersistentVolumeClaim
-            metadata: {name: {{name}}}
-            spec: {storageClassName: colo, accessModes: [ReadWriteMany], volumeMode: Block, resources: {requests: {storage: 256Mi} } }
-            """);
-    }
+    public Task ApplySharedBlockAsync() => cluster.Kubectl.ApplyAsync(
+        $$"""
+        apiVersion: v1
+        kind: PersistentVolumeClaim
+        metadata: {name: {{name}}}
+        spec: {storageClassName: colo, accessModes: [ReadWriteMany], volumeMode: Block, resources: {requests: {storage: 256Mi} } }
+        """);
 
     /// <summary>Returns when the volume is Protected.</summary>
     public async Task WaitBoundAsync()
@@ -161,6 +154,6 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
         }
 
         string loops = (await Tool.RunAsync("/sbin/losetup", "--list")).EnsureSuccess();
-        return !isBlock && loops.Contains(volume, StringComparison.Ordinal) ? loops : null;
+        return loops.Contains(volume, StringComparison.Ordinal) ? loops : null;
     }
 }
