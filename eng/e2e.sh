@@ -91,7 +91,7 @@ install_chart() {
     --namespace "$namespace" --create-namespace --wait --timeout 3m \
     --set image.repository=localhost/colo,image.tag=e2e,image.pullPolicy=Never --set operator.deletionGrace=20s \
     --set csi.freePodsOfLostNodes=true --set "vm.enabled=$with_vms,vm.accelerator=tcg,vm.allowedBridges={br-vm}" \
-    >"$results/helm.log" 2>&1 ||
+    --set "agent.extraArgs={--csi-device-reuse-delay=30s}" >"$results/helm.log" 2>&1 ||
     { cat "$results/helm.log" >&2; kubectl -n "$namespace" get pods -o wide >&2; return 1; }
   kubectl -n "$namespace" rollout status "daemonset/$release-agent" --timeout=120s >/dev/null
 }

@@ -68,6 +68,9 @@ public sealed class DeviceDirectory
             ? entry.Device.Loop
             : Follow(LinkOf(name), name) ?? Follow(LinkOf(Unpublished + name), name);
 
+    /// <summary>False for a lost device, and for one whose FUSE connection was aborted.</summary>
+    public bool IsServed(string name) => served.ContainsKey(name);
+
     /// <summary>Gives up a device of a former process. Its users get I/O errors. It keeps its number until it is detached.</summary>
     public void Abandon(string name) => keeper.Release(name);
 
@@ -195,7 +198,12 @@ public sealed class DeviceDirectory
         await device.Server.Ended;
 
         // An administrator may have detached the loop device. Remove the link before the device is reused.
-        File.Delete(LinkOf(name));
+        // After an abort of the FUSE connection it is still attached, and its link is needed to detach it.
+        if (!IsOurs(device.Loop, name))
+        {
+            File.Delete(LinkOf(name));
+        }
+
         keeper.Release(name);
         device.Dispose();
         await FileThread.RunAsync(device.Loop.RestoreQueue);

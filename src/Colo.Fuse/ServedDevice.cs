@@ -82,7 +82,7 @@ internal sealed class ServedDevice : IDisposable
         using Lock.Scope turn = Attaching.EnterScope();
         for (int attempt = 0; attempt < AttachAttempts; attempt++)
         {
-            LoopDevice loop = LoopDevice.FindFree();
+            LoopDevice loop = LoopDevice.FindFree(skip: attempt);
             announce(loop);
             if (loop.TryAttach(file, blockBytes, maxDirtyBytes))
             {

@@ -91,6 +91,7 @@ internal sealed class ToolRunner(string path) : IDisposable
             using Process program = Process.Start(new ProcessStartInfo(command[0], command.Skip(1))
             {
                 UseShellExecute = false, RedirectStandardInput = true, RedirectStandardOutput = true, RedirectStandardError = true,
+                Environment = { ["LC_ALL"] = "C" }, // The agent recognizes some errors by their text.
             })!;
             program.StandardInput.Close();
             Task<string> error = FileThread.RunAsync(() => ReadStart(program.StandardError));

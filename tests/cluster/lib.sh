@@ -78,7 +78,7 @@ end_node() {
   done
 }
 
-# The pins and read-only views of a raw volume keep its device open.
+# The pin of a raw volume keeps its device open.
 detach_with_dependents() {
   local dependent dependents
   dependents=$(grep -lxE "(/dev)?${1#/dev}" /sys/block/loop*/loop/backing_file 2>/dev/null | cut -d / -f 4) || true

@@ -32,9 +32,9 @@ internal sealed partial class StagedVolumes
 
         StageState state = volume.State;
         VolumeTools tools = ToolsOf(name);
-        foreach (LoopDevice loop in device.FindReadOnlyViews().Prepend(device).Where(loop => loop.LengthBytes < state.Front.LengthBytes))
+        if (device.LengthBytes < state.Front.LengthBytes)
         {
-            await tools.GrowDeviceAsync(loop, state.Front.LengthBytes);
+            await tools.GrowDeviceAsync(device, state.Front.LengthBytes);
         }
 
         if (state.Filesystem.Length == 0)

@@ -17,7 +17,9 @@ internal sealed partial class StagedVolumes
         async () =>
         {
             await ConfirmGrantAsync(request.Name, target, token);
-            await BindAsync(await EnsureStagedAsync(request, token), request, target, isReadOnly);
+            StagedVolume volume = await EnsureStagedAsync(request, token);
+            await BindAsync(volume, request, target, isReadOnly);
+            volume.LastWanted = time.GetTimestamp();
         },
         token);
 
@@ -103,7 +105,7 @@ internal sealed partial class StagedVolumes
 
         await volume.StoreAsync(volume.State with { Targets = volume.State.Targets.SetItem(target, isReadOnly) });
         await (request.IsBlock
-            ? tools.BindDeviceAsync(devices.Find(volume.State.Device) ?? throw new IOException("its device is gone"), target, isReadOnly)
+            ? tools.BindDeviceAsync(devices.Find(volume.State.Device) ?? throw new IOException("its device is gone"), target)
             : tools.BindDirectoryAsync(request.StagingPath, target, isReadOnly));
     }
 
@@ -121,25 +123,45 @@ internal sealed partial class StagedVolumes
         }
     }
 
-    /// <summary>
-    /// A kubelet that restarts just before it unpublishes a raw volume never does. But it removes the pod's directory after the containers
-    /// have ended. The pod's UID is the last part of the target.
-    /// </summary>
+    /// <summary>A kubelet that restarts just before it unpublishes a raw volume never does.</summary>
     private async Task UnpublishForgottenAsync()
     {
-        string prefix = Path.Combine(options.KubeletDirectory, "plugins/kubernetes.io/csi/volumeDevices/publish/");
         foreach ((string name, StagedVolume volume) in volumes)
         {
-            foreach (string target in volume.State.Targets.Keys.Where(target => target.StartsWith(prefix, StringComparison.Ordinal)))
+            foreach (string target in volume.State.Targets.Keys)
             {
-                string pod = Path.GetFileName(target);
-                if (Guid.TryParse(pod, out _) && !calls.ContainsKey(name)
-                    && await ToolsOf("").IsMissingAsync(Path.Combine(options.KubeletDirectory, "pods", pod)))
+                if (!calls.ContainsKey(name) && await IsForgottenAsync(volume, target))
                 {
-                    _ = CleanUpAsync(target, () => UnpublishAsync(name, target, CancellationToken.None));
+                    _ = CleanUpAsync(target, () => RunAsync(name, "cleanup", UnbindIfStillForgottenAsync, CancellationToken.None));
+                }
+
+                async Task UnbindIfStillForgottenAsync()
+                {
+                    if (volumes.GetValueOrDefault(name) == volume && await IsForgottenAsync(volume, target))
+                    {
+                        await UnbindAsync(name, target);
+                    }
                 }
             }
         }
+    }
+
+    /// <summary>
+    /// The kubelet links a raw device into the pod's directory just after each publish. It removes the link when the containers have ended,
+    /// and the directory when the pod is deleted.
+    /// </summary>
+    private async Task<bool> IsForgottenAsync(StagedVolume volume, string target)
+    {
+        string targets = Path.Combine(options.KubeletDirectory, "plugins/kubernetes.io/csi/volumeDevices/publish");
+        if (Path.GetRelativePath(targets, target).Split('/') is not [var persistentVolume, var uid] || !Guid.TryParse(uid, out _))
+        {
+            return false;
+        }
+
+        string pod = Path.Combine(options.KubeletDirectory, "pods", uid);
+        return await ToolsOf("").IsMissingAsync(pod)
+            || (time.GetElapsedTime(volume.LastWanted) > UnusedTimeout
+                && await ToolsOf("").IsMissingAsync(Path.Combine(pod, "volumeDevices/kubernetes.io~csi", persistentVolume)));
     }
 
     /// <summary>A stored target counts only if it is mounted, because its publish may have failed.</summary>

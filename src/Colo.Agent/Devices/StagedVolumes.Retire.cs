@@ -48,12 +48,9 @@ internal sealed partial class StagedVolumes
     /// <returns>False if a program still uses the device. It then vanishes with its last user.</returns>
     private async Task<bool> DetachAsync(string name, VolumeTools tools)
     {
-        // A device can vanish with its pin, and its number may then be another program's. So search again after each detach.
-        HashSet<LoopDevice> detached = [];
-        while (devices.Find(name)?.FindDependents().Except(detached).ToArray() is [var dependent, ..])
+        foreach (LoopDevice pin in devices.Find(name)?.FindPins() ?? [])
         {
-            detached.Add(dependent);
-            await tools.DetachAsync(dependent);
+            await tools.DetachAsync(pin);
         }
 
         using CancellationTokenSource patience = new(LastCloseTimeout, time);
@@ -72,10 +69,7 @@ internal sealed partial class StagedVolumes
     {
         if (state.Filesystem.Length == 0 && devices.Find(state.Device) is { } device)
         {
-            foreach (LoopDevice cached in device.FindReadOnlyViews().Prepend(device))
-            {
-                await ToolsOf(state.Front.Name).FlushCacheAsync(cached);
-            }
+            await ToolsOf(state.Front.Name).FlushCacheAsync(device);
         }
     }
 }

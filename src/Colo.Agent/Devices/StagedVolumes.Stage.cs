@@ -51,6 +51,10 @@ internal sealed partial class StagedVolumes
             if (!request.IsBlock)
             {
                 await MountAsync(volume, device, request);
+                if (volume.State is { IsComplete: false, Front.IsCopy: true } && !request.IsReadOnly)
+                {
+                    await GrowCopyAsync(volume, device, request);
+                }
             }
 
             if (!volume.State.IsComplete)
@@ -88,7 +92,8 @@ internal sealed partial class StagedVolumes
             throw Error(StatusCode.AlreadyExists, $"Volume {request.Name} is already staged as {kind} at {state.StagingPath}.");
         }
 
-        bool isUsable = isSame && !volume.IsBroken && !state.IsDetaching && !(state.IsComplete && devices.Find(state.Device) is null);
+        bool hasLostDevice = devices.Find(state.Device) is null ? state.IsComplete : !devices.IsServed(state.Device);
+        bool isUsable = isSame && !volume.IsBroken && !state.IsDetaching && !hasLostDevice;
 
         // The check runs without the volume's key, so that it blocks no other call if it hangs.
         bool hasStopped = isUsable && state.IsComplete && request is { IsBlock: false, IsReadOnly: false }
@@ -199,10 +204,6 @@ internal sealed partial class StagedVolumes
         }
 
         await tools.MountAsync(device, request.StagingPath, filesystem, flags);
-        if (volume.State.Front.IsCopy && !flags.Contains("ro"))
-        {
-            await GrowCopyAsync(volume, device, request);
-        }
     }
 
     /// <summary>The kubelet does not expand a clone that is larger than its source. A smaller filesystem is better than none.</summary>

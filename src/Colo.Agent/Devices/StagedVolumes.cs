@@ -77,7 +77,7 @@ internal sealed partial class StagedVolumes(
         while (await timer.WaitForNextTickAsync(stoppingToken))
         {
             detaching = detaching.IsCompleted ? DetachRetiredAsync() : detaching;
-            unpublishing = unpublishing.IsCompleted ? CleanUpAsync("the devices of deleted pods", UnpublishForgottenAsync) : unpublishing;
+            unpublishing = unpublishing.IsCompleted ? CleanUpAsync("the devices of ended pods", UnpublishForgottenAsync) : unpublishing;
             foreach (string name in volumes.Keys.Where(name => IsAbandoned(name) && !calls.ContainsKey(name)))
             {
                 // A release may wait for its device. That must not delay the other volumes.

@@ -147,21 +147,16 @@ internal sealed class VolumeTools(string socketPath, string key)
         await (isReadOnly ? RunAsync("sh", "-c", BindReadOnly, "sh", source, target) : RunAsync("mount", "--bind", source, target));
     }
 
-    /// <summary>A read-only mount does not prevent writes to a device. So readers get a second, read-only loop device above it.</summary>
-    public async Task BindDeviceAsync(LoopDevice device, string target, bool isReadOnly)
+    /// <summary>
+    /// All pods get the same device, because a second one would have its own page cache and return old data. The kubelet enforces
+    /// readOnly through the container's device permissions.
+    /// </summary>
+    public async Task BindDeviceAsync(LoopDevice device, string target)
     {
         await PinAsync(device);
-        string source = !isReadOnly ? device.Path
-            : device.FindReadOnlyViews() is [var view, ..] ? view.Path
-            : await RunAsync("losetup", "--find", "--show", "--read-only", "--direct-io=on", device.Path);
-        if (isReadOnly)
-        {
-            await PinAsync(LoopDevice.FromPath(source) ?? throw new IOException($"losetup has returned '{source}'"));
-        }
-
         await RunAsync("mkdir", "-p", Path.GetDirectoryName(target)!);
         await RunAsync("touch", target);
-        await RunAsync("mount", "--bind", source, target);
+        await RunAsync("mount", "--bind", device.Path, target);
     }
 
     /// <summary>Writes the filesystem's dirty pages. An unmount does not, if another mount namespace has a copy of the mount.</summary>
@@ -169,7 +164,7 @@ internal sealed class VolumeTools(string socketPath, string key)
     public Task SyncAsync(string path) => TryRunAsync("sync", "--file-system", path);
 
     /// <summary>Any user of a loop device can make the kernel detach it at the last close. That would free its number too early.</summary>
-    private Task PinAsync(LoopDevice device) => device.HasPin()
+    private Task PinAsync(LoopDevice device) => device.FindPins().Count > 0
         ? Task.CompletedTask
         : RunAsync("losetup", "--find", "--read-only", $"--sizelimit={LoopDevice.PinBytes}", device.Path);
 

@@ -27,7 +27,11 @@ public sealed class CsiOptions
     public bool IoFlusher { get; init; } = true;
 
     /// <remarks>The kubelet retries at least every two minutes.</remarks>
-    [Option("TIME", "how long the agent keeps an unfinished stage that the kubelet does not retry", Least = "1s", Most = "1h")]
+    [Option(
+        "TIME",
+        "how long the agent keeps an unfinished stage that the kubelet does not retry. A finished one without a pod gets a fifth of that",
+        Least = "1s",
+        Most = "1h")]
     public TimeSpan AbandonTimeout { get; init; } = TimeSpan.FromMinutes(5);
 
     /// <remarks>The kubelet kills a leftover container within seconds. This also covers a runtime that hangs for a while.</remarks>

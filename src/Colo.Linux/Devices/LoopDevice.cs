@@ -19,6 +19,9 @@ public readonly record struct LoopDevice(int Number)
 
     private const int QueueRequestKib = 64;
 
+    /// <summary>More free devices than other programs can take between our search and our open.</summary>
+    private const int DevicesLeftToOthers = 16;
+
     /// <summary>The default of nr_requests.</summary>
     private const int DefaultQueueRequests = 128;
 
@@ -63,11 +66,32 @@ public readonly record struct LoopDevice(int Number)
                 : null;
     }
 
-    /// <summary>Another process may take the returned device first.</summary>
+    /// <summary>
+    /// Avoids the lowest free devices, which every other program takes. losetup locks its device while it flushes the file, and that file
+    /// may be a device that this process serves. If this process were killed while it waits for that lock, it would never end.
+    /// </summary>
+    /// <param name="skip">How many earlier results another process has taken first.</param>
     /// <exception cref="IOException">The kernel has no loop devices, or this user may not use them.</exception>
-    public static unsafe LoopDevice FindFree()
+    public static unsafe LoopDevice FindFree(int skip = 0)
     {
         using SafeFileHandle control = Open("/dev/loop-control");
+        LoopDevice free = new(-1);
+        for (int found = 0; found <= DevicesLeftToOthers + skip;)
+        {
+            free = new(free.Number + 1);
+            if (!Directory.Exists(free.PathOf("loop")))
+            {
+                _ = Libc.Ioctl(control, Constants.LOOP_CTL_ADD, (void*)free.Number); // Fails if the device exists.
+                found++;
+            }
+        }
+
+        if (File.Exists(free.Path))
+        {
+            return free;
+        }
+
+        // A node that is itself a container may have a fixed /dev with only the lowest numbers.
         int number = Libc.Ioctl(control, Constants.LOOP_CTL_GET_FREE, null);
         return number >= 0 ? new LoopDevice(number) : throw Errno.LastError("there is no free loop device");
     }
@@ -81,7 +105,12 @@ public readonly record struct LoopDevice(int Number)
     /// <exception cref="IOException">Also if /sys is read-only.</exception>
     public unsafe bool TryAttach(SafeFileHandle file, int blockBytes, long maxDirtyBytes)
     {
-        using SafeFileHandle device = Open(Path);
+        using SafeFileHandle? device = BackingFile is null ? TryClaim() : null;
+        if (device is null)
+        {
+            return false;
+        }
+
         LoopConfig config = new()
         {
             File = (uint)file.DangerousGetHandle(), BlockBytes = (uint)blockBytes, Flags = Constants.LO_FLAGS_DIRECT_IO,
@@ -93,6 +122,9 @@ public readonly record struct LoopDevice(int Number)
                 return false;
             }
 
+            // The flag that "blockdev --setro" sets outlives the device's former file.
+            int readOnly = 0;
+            _ = Libc.Ioctl(device, Constants.BLKROSET, &readOnly);
             SetQueue(QueueRequests, QueueRequestKib);
             if (Libc.Ioctl(device, Constants.LOOP_CONFIGURE, &config) < 0)
             {
@@ -146,40 +178,29 @@ public readonly record struct LoopDevice(int Number)
         Write("max_ratio", AllPercent);
     }
 
-    public bool HasPin() => FindReaders().Any(reader => reader.LengthBytes == PinBytes);
-
-    public IReadOnlyList<LoopDevice> FindReadOnlyViews() => [.. FindReaders().Where(reader => reader.LengthBytes != PinBytes)];
-
-    /// <summary>The views and pins, and those of the views, in the order in which they can be detached.</summary>
-    public IReadOnlyList<LoopDevice> FindDependents() => [.. FindReaders().SelectMany(reader => reader.FindReaders().Append(reader))];
-
-    /// <summary>The read-only loop devices whose file is this device. Does not open this device.</summary>
-    private IReadOnlyList<LoopDevice> FindReaders()
+    /// <summary>Opens no device.</summary>
+    public IReadOnlyList<LoopDevice> FindPins()
     {
-        // The kernel shows "/loop3" instead of "/dev/loop3" after the mount namespace that attached the view has ended.
+        // The kernel shows "/loop3" instead of "/dev/loop3" after the mount namespace that attached the pin has ended.
+        // A pod that has a read-only loop device can give it a file of that name, but cannot change its size.
         string[] names = [Path, Path["/dev".Length..]];
         return
         [
             .. Directory.EnumerateFileSystemEntries("/sys/block", "loop*")
                 .Select(entry => FromPath("/dev/" + System.IO.Path.GetFileName(entry))).OfType<LoopDevice>()
-                .Where(view => view.BackingFile is { } file && names.Contains(file, StringComparer.Ordinal) && view.IsReadOnly)
-                .Where(IsFileOf),
+                .Where(pin => pin is { LengthBytes: PinBytes, IsReadOnly: true })
+                .Where(pin => names.Contains(pin.BackingFile, StringComparer.Ordinal)),
         ];
     }
 
-    /// <summary>The name proves nothing, because any reader of a view can replace its file by one that has the same name.</summary>
-    private unsafe bool IsFileOf(LoopDevice view)
+    /// <summary>While the device is open exclusively, no other process can attach a file.</summary>
+    /// <returns>Null if another process has the device, or is still adding or detaching it.</returns>
+    private SafeFileHandle? TryClaim()
     {
-        // struct loop_info64 has 29 words. The third is the device number of the file, or 0 for a regular file.
-        ulong* status = stackalloc ulong[29];
-        using SafeFileHandle opened = Open(view.Path, Constants.O_RDONLY);
-        if (Libc.Ioctl(opened, Constants.LOOP_GET_STATUS64, status) < 0)
-        {
-            return Marshal.GetLastPInvokeError() == Errno.ENXIO ? false : throw Errno.LastError($"{view.Path}: its file is unknown");
-        }
-
-        (ulong major, ulong minor) = ((status[2] >> 8) & 0xfff, (status[2] & 0xff) | ((status[2] >> 12) & 0xfff00));
-        return ReadAttribute("dev") == string.Create(CultureInfo.InvariantCulture, $"{major}:{minor}");
+        int fd = Libc.Open(Path, Constants.O_RDWR | Constants.O_EXCL | Constants.O_CLOEXEC, 0);
+        return fd >= 0 ? new SafeFileHandle(fd, ownsHandle: true)
+            : Marshal.GetLastPInvokeError() is Errno.EBUSY or Errno.ENXIO ? null
+            : throw Errno.LastError(Path);
     }
 
     private void SetQueue(int requests, long requestKib)
@@ -239,9 +260,9 @@ public readonly record struct LoopDevice(int Number)
     private void Write(string setting, long value) =>
         File.WriteAllText($"{WritebackSettings}/{setting}", value.ToString(CultureInfo.InvariantCulture));
 
-    private static SafeFileHandle Open(string path, int access = Constants.O_RDWR)
+    private static SafeFileHandle Open(string path)
     {
-        int fd = Libc.Open(path, access | Constants.O_CLOEXEC, 0);
+        int fd = Libc.Open(path, Constants.O_RDWR | Constants.O_CLOEXEC, 0);
         return fd >= 0 ? new SafeFileHandle(fd, ownsHandle: true) : throw Errno.LastError(path);
     }
 }

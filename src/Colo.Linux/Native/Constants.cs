@@ -52,6 +52,7 @@ internal static class Constants
     public const int S_IFLNK = 0xa000;
 
     public const nuint BLKDISCARD = 0x1277;
+    public const nuint BLKROSET = 0x125d;
     public const nuint BLKSSZGET = 0x1268;
     public const nuint BLKGETSIZE64 = 0x80081272;
 
@@ -79,8 +80,8 @@ internal static class Constants
 
     public const nuint FIONBIO = 0x5421;
     public const nuint LOOP_CLR_FD = 0x4c01;
-    public const nuint LOOP_GET_STATUS64 = 0x4c05;
     public const nuint LOOP_CONFIGURE = 0x4c0a;
+    public const nuint LOOP_CTL_ADD = 0x4c80;
     public const nuint LOOP_CTL_GET_FREE = 0x4c82;
     public const uint LO_FLAGS_DIRECT_IO = 16;
 

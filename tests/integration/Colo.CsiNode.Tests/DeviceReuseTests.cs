@@ -33,7 +33,7 @@ public sealed class DeviceReuseTests
         async Task ShouldOnlyGiveErrorsAsync()
         {
             // This check comes first, so that the write cannot reach another program's device.
-            TestNode.LoopsOf(former.Name).ShouldHaveSingleItem().FindReadOnlyViews().ShouldHaveSingleItem();
+            TestNode.LoopsOf(former.Name).ShouldHaveSingleItem().FindPins().ShouldHaveSingleItem();
             ToolResult late = await cluster.Node.TryRunAsync($"echo late | dd of={device} bs=4k conv=sync oflag=direct");
             late.Error.ShouldContain("Input/output error");
         }

@@ -176,15 +176,24 @@ public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentClus
         await source.WriteAsync("last");
         await source.StopPodAsync();
 
+        // The agent dies between the first mount and the growth.
         Claim clone = await cloning;
-        await clone.StartPodAsync();
+        string mounted = Node.File(clone.Name + ".mounted");
+        Node.Replace("mount", $"""$real "$@" && touch {mounted} && while [ -e {mounted} ]; do sleep 0.02; done""");
+        Task starting = clone.StartPodAsync();
+        await Eventually.TrueAsync(() => File.Exists(mounted), "the clone is mounted");
+        await cluster.RestartAgentAsync();
+        Node.Restore("mount");
+        File.Delete(mounted);
+        await starting;
+
         (await clone.ReadAsync()).ShouldBe("last");
         (await clone.StatsAsync()).Usage[0].Total.ShouldBeGreaterThan(400 << 20);
         await clone.StopPodAsync();
     }
 
     [Fact]
-    public async Task A_raw_device_and_its_read_only_view_grow_and_keep_their_size_in_the_next_agent()
+    public async Task A_raw_device_grows_for_all_pods_and_keeps_its_size_in_the_next_agent()
     {
         const long Size = 96 << 20;
         Claim claim = await cluster.CreateAsync("block");

@@ -106,9 +106,45 @@ public sealed class StageTests(MemoryNode host) : IClassFixture<MemoryNode>
     [Theory]
     [InlineData("ext4")]
     [InlineData("block")]
-    public async Task A_second_pod_can_read_but_not_write_a_read_only_volume(string kind)
+    public async Task A_volume_whose_FUSE_connection_was_aborted_works_for_the_next_pod(string kind)
     {
         Claim claim = host.Create(kind).Claim;
+        await claim.StartPodAsync();
+        await claim.WriteAsync("kept");
+        string device = TestNode.LoopsOf(claim.Name).ShouldHaveSingleItem().Path;
+        string connection = (await Node.RunAsync($"/sbin/losetup --noheadings --output BACK-MAJ:MIN {device}")).Split(':')[1];
+        string control = Directory.CreateDirectory(Node.File("fusectl")).FullName;
+        await Node.RunAsync($"unshare --mount sh -c 'mount -t fusectl none {control} && echo 1 >{control}/{connection}/abort'");
+        (await claim.TryWriteAsync("lost")).ExitCode.ShouldNotBe(0);
+
+        await claim.StopPodAsync();
+        await claim.StartPodAsync();
+
+        (await claim.ReadAsync()).ShouldBe("kept");
+        await claim.StopPodAsync();
+        await claim.ShouldBeGoneAsync();
+    }
+
+    [Fact]
+    public async Task A_read_only_pod_of_a_raw_volume_sees_each_write_of_another_pod()
+    {
+        Claim claim = host.Create("block").Claim;
+        await claim.StartPodAsync();
+        await claim.PublishAsync("reader", readOnly: true);
+        foreach (string text in new[] { "first", "second" })
+        {
+            await claim.WriteAsync(text);
+            (await claim.ReadAsync("reader")).ShouldBe(text);
+        }
+
+        await claim.StopPodAsync();
+        await claim.ShouldBeGoneAsync();
+    }
+
+    [Fact]
+    public async Task A_second_pod_can_read_but_not_write_a_read_only_filesystem()
+    {
+        Claim claim = host.Create("ext4").Claim;
         await claim.StartPodAsync();
         await claim.PublishAsync("reader", readOnly: true);
         await claim.WriteAsync("first");
@@ -217,7 +253,7 @@ public sealed class StageTests(MemoryNode host) : IClassFixture<MemoryNode>
     }
 
     [Fact]
-    public async Task A_raw_volume_is_unpublished_only_for_a_pod_whose_directory_is_gone()
+    public async Task A_raw_volume_is_unpublished_only_for_a_pod_whose_link_or_directory_is_gone()
     {
         await using MemoryNode impatient = new() { AbandonTimeout = TimeSpan.FromSeconds(2) };
         await impatient.InitializeAsync();
@@ -226,16 +262,20 @@ public sealed class StageTests(MemoryNode host) : IClassFixture<MemoryNode>
         (Guid running, Guid deleted) = (Guid.NewGuid(), Guid.NewGuid());
         foreach (Guid pod in new[] { running, deleted })
         {
-            Directory.CreateDirectory($"{kubelet}/pods/{pod}");
+            Directory.CreateDirectory(Path.GetDirectoryName(LinkOf(pod))!);
+            File.CreateSymbolicLink(LinkOf(pod), TargetOf(pod));
             await impatient.Node.Client.NodePublishVolumeAsync(new(claim.PublishRequest()) { TargetPath = TargetOf(pod) });
         }
 
-        Directory.Delete($"{kubelet}/pods/{deleted}");
+        Directory.Delete($"{kubelet}/pods/{deleted}", recursive: true);
         await Eventually.TrueAsync(() => !File.Exists(TargetOf(deleted)), "the deleted pod's device is unpublished");
         await impatient.Node.RunAsync($"test -b {TargetOf(running)}");
 
-        Directory.Delete($"{kubelet}/pods/{running}");
+        // A completed pod keeps its directory.
+        File.Delete(LinkOf(running));
         await Eventually.TrueAsync(() => volume.Front is null, "the front is closed");
+
+        string LinkOf(Guid pod) => $"{kubelet}/pods/{pod}/volumeDevices/kubernetes.io~csi/{claim.Name}";
 
         string TargetOf(Guid pod) => $"{kubelet}/plugins/kubernetes.io/csi/volumeDevices/publish/{claim.Name}/{pod}";
     }

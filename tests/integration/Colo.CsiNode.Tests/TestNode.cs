@@ -109,7 +109,7 @@ internal sealed class TestNode : IAsyncDisposable
                 && loop.BackingFile == "/" + Path.GetFileName(link).TrimStart('.'))
             {
                 // In this order each device is still open, so none can vanish before its turn.
-                foreach (LoopDevice device in loop.FindDependents().Append(loop).Reverse())
+                foreach (LoopDevice device in loop.FindPins().Prepend(loop))
                 {
                     device.Detach();
                 }

@@ -42,22 +42,22 @@ public sealed class LoopDeviceTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_device_on_a_file_that_has_its_name_is_not_its_view()
+    public async Task A_device_on_a_file_that_has_its_name_is_not_its_pin()
     {
         // The kernel shows the file as "/loopN" when its mount namespace has ended.
         string file = $"{directory.Path}/loop{device.Number}";
         string attach = $"mount -t tmpfs forged {directory.Path} && truncate -s 1M {file} && losetup --find --show --read-only {file}";
         LoopDevice forged = await AttachAsync("unshare", "--mount", "sh", "-c", attach);
-        LoopDevice view = await AttachAsync("losetup", "--find", "--show", "--read-only", device.Path);
+        LoopDevice pin = await AttachAsync("losetup", "--find", "--show", "--read-only", "--sizelimit=512", device.Path);
         try
         {
             forged.BackingFile.ShouldBe($"/loop{device.Number}");
-            device.FindReadOnlyViews().ShouldBe([view]);
+            device.FindPins().ShouldBe([pin]);
         }
         finally
         {
             forged.Detach();
-            view.Detach();
+            pin.Detach();
         }
 
         static async Task<LoopDevice> AttachAsync(string program, params string[] arguments) =>
@@ -80,6 +80,13 @@ public sealed class LoopDeviceTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_free_device_is_not_the_one_that_other_programs_take_next()
+    {
+        LoopDevice theirs = LoopDevice.FromPath((await Tool.RunAsync("losetup", "--find")).EnsureSuccess().Trim())!.Value;
+        LoopDevice.FindFree().Number.ShouldBeGreaterThan(theirs.Number);
+    }
+
+    [Fact]
     public void A_device_in_use_gets_no_second_file()
     {
         using SafeFileHandle file = File.OpenHandle(Image);
@@ -89,10 +96,11 @@ public sealed class LoopDeviceTests : IAsyncLifetime
     [Fact]
     public async Task A_device_that_is_open_is_detached_when_it_is_closed()
     {
-        await using (RawFile disk = RawFile.Open(device.Path))
+        using (SafeFileHandle disk = File.OpenHandle(device.Path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite))
         {
             device.Detach();
-            (await disk.WriteAsync(0, new byte[BlockBytes])).ShouldBe(Blocks.BlockStatus.Ok);
+            await RandomAccess.WriteAsync(disk, new byte[BlockBytes], 0);
+            RandomAccess.FlushToDisk(disk);
             device.BackingFile.ShouldNotBeNull();
         }
 
@@ -110,7 +118,7 @@ public sealed class LoopDeviceTests : IAsyncLifetime
     [Fact]
     public async Task Its_queue_is_short_until_it_is_free_again()
     {
-        // Other tests take the lowest free devices. losetup creates this one.
+        // Other tests take lower numbers. losetup creates this one.
         LoopDevice own = new(200 + (Environment.ProcessId % 16));
         (await Tool.BashAsync($"losetup {own.Path} {Image} && losetup --detach {own.Path}")).EnsureSuccess();
         using SafeFileHandle file = File.OpenHandle(Image, access: FileAccess.ReadWrite, share: FileShare.ReadWrite);
@@ -132,6 +140,21 @@ public sealed class LoopDeviceTests : IAsyncLifetime
         own.HasShortQueue.ShouldBeFalse();
 
         string Queue(string setting) => File.ReadAllText($"/sys/block/loop{own.Number}/queue/{setting}").Trim();
+    }
+
+    [Fact]
+    public async Task It_is_writable_although_its_former_user_made_it_read_only()
+    {
+        LoopDevice own = new(220 + (Environment.ProcessId % 16));
+        (await Tool.BashAsync($"losetup {own.Path} {Image} && blockdev --setro {own.Path} && losetup --detach {own.Path}")).EnsureSuccess();
+        using SafeFileHandle file = File.OpenHandle(Image, access: FileAccess.ReadWrite, share: FileShare.ReadWrite);
+        await Eventually.TrueAsync(() => own.TryAttach(file, BlockBytes, MaxDirtyBytes), $"{own.Path} is attached");
+
+        ToolResult flag = await Tool.RunAsync("blockdev", "--getro", "--setrw", own.Path);
+        own.Detach();
+        own.RestoreQueue();
+
+        flag.EnsureSuccess().Trim().ShouldBe("0");
     }
 
     /// <summary>Linux before 6.2 has only the last one.</summary>
