@@ -19,7 +19,7 @@ public readonly record struct LoopDevice(int Number)
 
     private const int QueueRequestKib = 64;
 
-    /// <summary>More free devices than other programs can take between our search and our open.</summary>
+    /// <summary>Other programs are unlikely to take this many free devices between our search and our open.</summary>
     private const int DevicesLeftToOthers = 16;
 
     /// <summary>The default of nr_requests.</summary>
@@ -70,7 +70,7 @@ public readonly record struct LoopDevice(int Number)
     /// Avoids the lowest free devices, which every other program takes. losetup locks its device while it flushes the file, and that file
     /// may be a device that this process serves. If this process were killed while it waits for that lock, it would never end.
     /// </summary>
-    /// <param name="skip">How many earlier results another process has taken first.</param>
+    /// <param name="skip">How many further free devices to skip. Raise it if another process takes the result first.</param>
     /// <exception cref="IOException">The kernel has no loop devices, or this user may not use them.</exception>
     public static unsafe LoopDevice FindFree(int skip = 0)
     {
@@ -105,7 +105,7 @@ public readonly record struct LoopDevice(int Number)
     /// <exception cref="IOException">Also if /sys is read-only.</exception>
     public unsafe bool TryAttach(SafeFileHandle file, int blockBytes, long maxDirtyBytes)
     {
-        using SafeFileHandle? device = BackingFile is null ? TryClaim() : null;
+        using SafeFileHandle? device = BackingFile is null ? TryOpenExclusively() : null;
         if (device is null)
         {
             return false;
@@ -195,7 +195,7 @@ public readonly record struct LoopDevice(int Number)
 
     /// <summary>While the device is open exclusively, no other process can attach a file.</summary>
     /// <returns>Null if another process has the device, or is still adding or detaching it.</returns>
-    private SafeFileHandle? TryClaim()
+    private SafeFileHandle? TryOpenExclusively()
     {
         int fd = Libc.Open(Path, Constants.O_RDWR | Constants.O_EXCL | Constants.O_CLOEXEC, 0);
         return fd >= 0 ? new SafeFileHandle(fd, ownsHandle: true)
