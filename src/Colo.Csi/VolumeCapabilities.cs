@@ -17,6 +17,8 @@ public static class VolumeCapabilities
         { AccessMode.Mode: Mode.MultiNodeMultiWriter, Mount: not null } =>
             "ReadWriteMany needs volumeMode Block, because two nodes that mount one filesystem would destroy it. "
             + "Use ReadWriteOnce for a filesystem.",
+        { AccessMode.Mode: Mode.SingleNodeReaderOnly, Block: not null } =>
+            "A raw block device cannot have a read-only access mode. Use ReadWriteOnce, and set readOnly in the pod's volume.",
         _ when !IsShared(capability) && !IsSingleNode(capability.AccessMode.Mode) =>
             "ReadOnlyMany and similar access modes are not supported. "
             + "Use ReadWriteOnce, ReadWriteOncePod, or ReadWriteMany with volumeMode Block.",

@@ -35,7 +35,7 @@ internal sealed partial class StagedVolumes
             throw Error(StatusCode.NotFound, $"Volume {name} is not staged or published at {path}.");
         }
 
-        string? fault = volume.Obstacle;
+        string? fault = FaultOf(volume);
         VolumeUsage[] usage = [new() { Unit = VolumeUsage.Types.Unit.Bytes, Total = volume.State.Front.LengthBytes }];
         if (fault is null && volume.State.Filesystem.Length > 0)
         {

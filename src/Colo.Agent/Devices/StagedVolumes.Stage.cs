@@ -106,7 +106,7 @@ internal sealed partial class StagedVolumes
         // A pod can open its device by number for as long as it runs. After a release, that number could belong to another volume.
         if (await FindPublishedAsync(volume, except: null) is { } target)
         {
-            string? reason = hasStopped ? "Its filesystem has stopped after an error." : volume.Obstacle;
+            string? reason = hasStopped ? "Its filesystem has stopped after an error." : FaultOf(volume);
             throw Error(
                 StatusCode.FailedPrecondition,
                 $"Volume {request.Name} needs a new device. First delete the pod that uses the former one at {target}. {reason}");

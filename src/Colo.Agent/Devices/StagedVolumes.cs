@@ -184,5 +184,10 @@ internal sealed partial class StagedVolumes(
         !resumed.Task.IsCompleted ? "The agent waits for colo-keeper to hand over the devices of the former agent."
         : volumes.GetValueOrDefault(name)?.Obstacle ?? $"The {calls.GetValueOrDefault(name, "call")} has not finished.";
 
+    private string? FaultOf(StagedVolume volume) => volume.Obstacle
+        ?? (resumed.Task.IsCompleted && volume.State is { IsComplete: true } state && !devices.IsServed(state.Device)
+            ? "Another program has aborted the device's FUSE connection, or detached the device. Delete the pod to get a new device."
+            : null);
+
     private VolumeTools ToolsOf(string name) => new(options.ToolsSocket, name);
 }

@@ -181,6 +181,15 @@ public sealed class SanityTests(MemoryNode host) : IClassFixture<MemoryNode>
     public Task A_volume_id_that_is_a_path_is_rejected() => StageIsInvalidAsync(r => r.VolumeId = "a/../b", "volume_id");
 
     [Fact]
+    public Task A_raw_device_with_a_read_only_access_mode_is_rejected() => StageIsInvalidAsync(
+        r => r.VolumeCapability = new()
+        {
+            Block = new(),
+            AccessMode = new() { Mode = VolumeCapability.Types.AccessMode.Types.Mode.SingleNodeReaderOnly },
+        },
+        "set readOnly in the pod");
+
+    [Fact]
     public Task A_mount_option_that_changes_the_operation_is_rejected() =>
         StageIsInvalidAsync(r => r.VolumeCapability.Mount.MountFlags.Add("noatime,bind"), "'bind'");
 

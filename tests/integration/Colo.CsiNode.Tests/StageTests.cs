@@ -104,9 +104,11 @@ public sealed class StageTests(MemoryNode host) : IClassFixture<MemoryNode>
     }
 
     [Theory]
-    [InlineData("ext4")]
-    [InlineData("block")]
-    public async Task A_volume_whose_FUSE_connection_was_aborted_works_for_the_next_pod(string kind)
+    [InlineData("ext4", true)]
+    [InlineData("ext4", false)]
+    [InlineData("block", true)]
+    [InlineData("block", false)]
+    public async Task An_aborted_FUSE_connection_is_reported_and_the_next_pod_gets_a_new_device(string kind, bool isUnstaged)
     {
         Claim claim = host.Create(kind).Claim;
         await claim.StartPodAsync();
@@ -116,9 +118,12 @@ public sealed class StageTests(MemoryNode host) : IClassFixture<MemoryNode>
         string control = Directory.CreateDirectory(Node.File("fusectl")).FullName;
         await Node.RunAsync($"unshare --mount sh -c 'mount -t fusectl none {control} && echo 1 >{control}/{connection}/abort'");
         (await claim.TryWriteAsync("lost")).ExitCode.ShouldNotBe(0);
+        await Eventually.TrueAsync(
+            async () => (await claim.StatsAsync()).VolumeCondition.Message.Contains("FUSE connection", StringComparison.Ordinal),
+            "the condition reports the abort");
 
-        await claim.StopPodAsync();
-        await claim.StartPodAsync();
+        await (isUnstaged ? claim.StopPodAsync() : claim.UnpublishAsync());
+        await (isUnstaged ? claim.StartPodAsync() : claim.PublishAsync());
 
         (await claim.ReadAsync()).ShouldBe("kept");
         await claim.StopPodAsync();
