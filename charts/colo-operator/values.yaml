@@ -128,6 +128,11 @@ csi:
   lockMemory: true                # the agent's pages are never evicted (mlockall)
   ioFlusher: true                 # the agent's allocations never wait for its own volumes (PR_SET_IO_FLUSHER)
   keeper:
+    # A kubelet cannot exit while it waits for a volume whose agent is down, and then no kubelet can start the agent.
+    # After this timeout the keeper fails the node's devices to end that wait. By default, Kubernetes has evicted their pods by then.
+    hungKubelet:
+      timeoutSeconds: 360         # 0 waits for ever
+      healthzPort: 10248          # the kubelet's healthzPort
     # For each of its two containers. A limit could end fsck, or the keeper that holds the devices.
     resources:
       requests: {cpu: 5m, memory: 32Mi}

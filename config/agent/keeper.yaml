@@ -33,7 +33,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       priorityClassName: system-node-critical
-      # The keeper uses no network. With this setting, it does not wait for the pod network.
+      # The keeper connects only to the kubelet's health port, and must not wait for the pod network.
       hostNetwork: true
       securityContext:
         runAsUser: 0
@@ -44,6 +44,7 @@ spec:
           image: ghcr.io/colo-operator/colo-agent:0.1.0
           imagePullPolicy: IfNotPresent
           command: [dotnet, /app/colo-keeper.dll, /run/colo/csi/keeper/devices.sock]
+          args: ["10248", "360"]
           # Without privileges, SELinux and AppArmor may reject the descriptors that the privileged agent sends.
           securityContext: {privileged: true, readOnlyRootFilesystem: true}
           resources:

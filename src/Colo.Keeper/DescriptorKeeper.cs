@@ -10,7 +10,7 @@ namespace Colo.Keeper;
 /// of the connection means that all threads of the agent have left the kernel. Only then may the next one have the descriptors, so agents
 /// are served one after another.
 /// </remarks>
-internal sealed class DescriptorKeeper(string path) : IDisposable
+internal sealed class DescriptorKeeper(string path, KubeletWatch? kubelet) : IDisposable
 {
     /// <summary>A node has at most some hundred volumes. Each takes three descriptors.</summary>
     private const int MaxNames = 4096;
@@ -26,6 +26,11 @@ internal sealed class DescriptorKeeper(string path) : IDisposable
     {
         while (true)
         {
+            if (held.Count > 0 && kubelet?.WaitForAgent(listener) == false)
+            {
+                ReleaseAll();
+            }
+
             using DescriptorSocket agent = new(listener.Accept());
             if (TrySendAll(agent))
             {
@@ -35,6 +40,17 @@ internal sealed class DescriptorKeeper(string path) : IDisposable
     }
 
     public void Dispose() => listener.Dispose();
+
+    private void ReleaseAll()
+    {
+        foreach (NamedDescriptors descriptors in held.Values)
+        {
+            Console.Error.WriteLine($"releases {descriptors.Name}, because no agent runs and the kubelet hangs. Its users get I/O errors");
+            descriptors.Dispose();
+        }
+
+        held.Clear();
+    }
 
     private bool TrySendAll(DescriptorSocket agent)
     {

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Runtime.InteropServices;
 using Colo.Keeper;
 using Colo.Linux;
@@ -6,11 +7,13 @@ const string Usage = """
     Keeps the block devices of a node's colo-agent alive while the agent restarts.
 
     Usage:
-      colo-keeper SOCKET        Hold the descriptors of the agent's devices.
-      colo-keeper tools SOCKET  Run mkfs, fsck and mount for the agent.
-      colo-keeper --help        Show this help.
+      colo-keeper SOCKET [PORT SECONDS]  Hold the descriptors of the agent's devices.
+      colo-keeper tools SOCKET           Run mkfs, fsck and mount for the agent.
+      colo-keeper --help                 Show this help.
 
     SOCKET is the path of the unix socket to listen on. Its directory must belong to this user or to root.
+    PORT is the kubelet's health port. If no agent runs, and that port is open but does not answer for SECONDS, the devices fail.
+    Both are numbers from 1 to 65535.
     """;
 
 if (args.Any(a => a is "--help" or "-h"))
@@ -38,7 +41,12 @@ try
     }
     else if (args is [var path and not "tools"])
     {
-        using DescriptorKeeper keeper = new(path);
+        using DescriptorKeeper keeper = new(path, kubelet: null);
+        keeper.Run();
+    }
+    else if (args is [not "tools", _, _] && Number(args[1]) is > 0 and var port && Number(args[2]) is > 0 and var seconds)
+    {
+        using DescriptorKeeper keeper = new(args[0], new KubeletWatch(port, TimeSpan.FromSeconds(seconds)));
         keeper.Run();
     }
 
@@ -50,3 +58,5 @@ catch (IOException e)
     Console.Error.WriteLine($"error: {e.Message}");
     return 1;
 }
+
+static int Number(string text) => ushort.TryParse(text, CultureInfo.InvariantCulture, out ushort number) ? number : 0;

@@ -37,7 +37,7 @@ spec:
       imagePullSecrets:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      # The keeper uses no network. With this setting, it does not wait for the pod network.
+      # The keeper connects only to the kubelet's health port, and must not wait for the pod network.
       hostNetwork: true
       securityContext:
         runAsUser: 0
@@ -48,6 +48,11 @@ spec:
           image: {{ include "colo-operator.image" (list . "agent") }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [dotnet, /app/colo-keeper.dll, {{ $sockets }}/devices.sock]
+          {{- with .Values.csi.keeper.hungKubelet }}
+          {{- if .timeoutSeconds }}
+          args: [{{ quote .healthzPort }}, {{ quote .timeoutSeconds }}]
+          {{- end }}
+          {{- end }}
           # Without privileges, SELinux and AppArmor may reject the descriptors that the privileged agent sends.
           securityContext: {privileged: true, readOnlyRootFilesystem: true}
           resources:

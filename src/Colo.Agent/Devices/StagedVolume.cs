@@ -45,7 +45,7 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
     public bool IsBroken => isLost || front.IsRevoked;
 
     public string? Obstacle => isLost
-        ? "The device was lost, because the agent and the keeper of this node ended at the same time. Delete the pod to get a new device."
+        ? "The device was lost, because the keeper ended or the kubelet hung while no agent ran. Delete the pod to get a new device."
         : front.Obstacle;
 
     private string File => Path.Combine(directory, state.Front.Uid + ".json");

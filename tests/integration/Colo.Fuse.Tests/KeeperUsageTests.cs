@@ -10,7 +10,8 @@ public sealed class KeeperUsageTests
     [InlineData(0, "tools", "-h")]
     [InlineData(2, "--socket")]
     [InlineData(2, "tools")]
-    public async Task An_option_or_a_missing_socket_prints_the_usage(int exitCode, params string[] arguments)
+    [InlineData(2, "socket", "10248", "6m")]
+    public async Task An_option_or_a_wrong_argument_prints_the_usage(int exitCode, params string[] arguments)
     {
         ToolResult result = await Tool.RunAsync(Built.Program("Colo.Keeper", "colo-keeper"), arguments);
 

@@ -34,9 +34,9 @@ internal sealed class ServedDisk(string directory) : IAsyncDisposable
         return disk;
     }
 
-    public async Task StartKeeperAsync()
+    public async Task StartKeeperAsync(params string[] arguments)
     {
-        keeper = RunningTool.Start(Built.Program("Colo.Keeper", "colo-keeper"), [KeeperSocket]);
+        keeper = RunningTool.Start(Built.Program("Colo.Keeper", "colo-keeper"), [KeeperSocket, .. arguments]);
         await SaysAsync(keeper, "listens on");
     }
 
