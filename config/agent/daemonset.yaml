@@ -64,6 +64,7 @@ spec:
             - --tls-directory=/etc/colo/tls
             - --csi-kubelet-directory=/var/lib/kubelet
             - --csi-run-directory=/run/colo/csi
+            - --csi-cgroup-directory=/node-cgroups
             - --csi-max-dirty-mib=32
             - --csi-lock-memory=true
             - --csi-io-flusher=true
@@ -111,6 +112,7 @@ spec:
             - {name: csi-registration, mountPath: /var/lib/kubelet/plugins_registry}
             - {name: dev, mountPath: /dev}
             - {name: sys, mountPath: /sys}
+            - {name: cgroups, mountPath: /node-cgroups, readOnly: true}
             - {name: service-account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
             - {name: tls, mountPath: /etc/colo/tls, readOnly: true}
       volumes:
@@ -130,6 +132,8 @@ spec:
           hostPath: {path: /dev, type: Directory}
         - name: sys
           hostPath: {path: /sys, type: Directory}
+        - name: cgroups
+          hostPath: {path: /sys/fs/cgroup, type: Directory}
         - name: service-account
           projected:
             sources:

@@ -75,13 +75,29 @@ internal sealed class ToolRunner(string path) : IDisposable
 
     private void Serve(Socket agent, ToolRequest request)
     {
-        ToolReply reply = Execute(request.Command);
+        ToolReply reply = request.Command is [ToolRequest.DetachUnused, var argument] && LoopDevice.FromPath(argument) is { } device
+            ? DetachUnused(device)
+            : Execute(request.Command);
         lock (running)
         {
             running.Remove(request);
         }
 
         Reply(agent, reply);
+    }
+
+    private static ToolReply DetachUnused(LoopDevice device)
+    {
+        try
+        {
+            return device.TryDetachUnused()
+                ? new(ToolOutcome.Exited, 0, "", "")
+                : new(ToolOutcome.Exited, 1, "", $"a process still has {device.Path} open");
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return new(ToolOutcome.Exited, 1, "", e.Message);
+        }
     }
 
     private static ToolReply Execute(IReadOnlyList<string> command)

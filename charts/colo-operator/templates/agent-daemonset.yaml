@@ -122,6 +122,7 @@ spec:
             {{- if .Values.csi.enabled }}
             - --csi-kubelet-directory={{ .Values.csi.kubeletDirectory }}
             - --csi-run-directory={{ .Values.agent.runDirectory }}/csi
+            - --csi-cgroup-directory=/node-cgroups
             - --csi-max-dirty-mib={{ int .Values.csi.maxDirtyMiB }}
             - --csi-lock-memory={{ .Values.csi.lockMemory }}
             - --csi-io-flusher={{ .Values.csi.ioFlusher }}
@@ -174,6 +175,7 @@ spec:
             - {name: csi-registration, mountPath: {{ .Values.csi.kubeletDirectory }}/plugins_registry}
             - {name: dev, mountPath: /dev}
             - {name: sys, mountPath: /sys}
+            - {name: cgroups, mountPath: /node-cgroups, readOnly: true}
             {{- end }}
             - {name: service-account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
             {{- if include "colo-operator.signsAgents" . }}
@@ -201,6 +203,8 @@ spec:
           hostPath: {path: /dev, type: Directory}
         - name: sys
           hostPath: {path: /sys, type: Directory}
+        - name: cgroups
+          hostPath: {path: /sys/fs/cgroup, type: Directory}
         {{- end }}
         - name: service-account
           projected:

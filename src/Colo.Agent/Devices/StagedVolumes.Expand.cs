@@ -32,11 +32,9 @@ internal sealed partial class StagedVolumes
 
         StageState state = volume.State;
         VolumeTools tools = ToolsOf(name);
-        if (device.LengthBytes < state.Front.LengthBytes)
-        {
-            await tools.GrowDeviceAsync(device, state.Front.LengthBytes);
-        }
 
+        // The device may have its new size already, although an interrupted call has not finished this step.
+        await tools.GrowDeviceAsync(device, state.Front.LengthBytes);
         if (state.Filesystem.Length == 0)
         {
             return state.Front.LengthBytes;

@@ -1,4 +1,5 @@
 using Colo.Csi;
+using Colo.Linux;
 using Grpc.Core;
 using static Colo.Agent.Devices.NodeErrors;
 
@@ -117,6 +118,7 @@ internal sealed partial class StagedVolumes
         await tools.RemoveAsync(target);
         if (volume is not null && volume.State.Targets.ContainsKey(target))
         {
+            await FileThread.RunAsync(() => formerPods.Add(volume.State.Device, target));
             await FlushRawDeviceAsync(volume.State);
             volume.LastWanted = time.GetTimestamp();
             await volume.StoreAsync(volume.State with { Targets = volume.State.Targets.Remove(target) });

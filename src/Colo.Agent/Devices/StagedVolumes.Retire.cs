@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Colo.Linux;
 using Colo.Linux.Devices;
 
 namespace Colo.Agent.Devices;
@@ -29,19 +30,37 @@ internal sealed partial class StagedVolumes
         await DetachRetiredAsync();
     }
 
-    /// <summary>A detach that fails is repeated by the next call.</summary>
-    private async Task DetachRetiredAsync()
+    /// <summary>A detach that fails is repeated by a later call.</summary>
+    private Task DetachRetiredAsync() => CleanUpAsync("the retired devices", async () =>
     {
-        foreach ((string name, long since) in retired.ToArray().OrderBy(device => device.Value))
+        // This list comes first, because a device's former pods are stored before it is retired.
+        List<KeyValuePair<string, long>> candidates = [.. retired.ToArray().OrderBy(device => device.Value)];
+        HashSet<string> reachable = await FileThread.RunAsync(formerPods.FindDevicesOfRunningPods);
+        candidates.RemoveAll(device => reachable.Contains(device.Key));
+        foreach ((int index, (string name, long since)) in candidates.Index())
         {
-            if (time.GetElapsedTime(since) >= options.DeviceReuseDelay || retired.Count > MaxRetiredDevices)
+            if (time.GetElapsedTime(since) >= options.DeviceReuseDelay || candidates.Count - index > MaxRetiredDevices)
             {
                 await CleanUpAsync($"device {name}", async () =>
                 {
+                    await DetachPinnedAsync(name);
                     await DetachAsync(name, ToolsOf(""));
                     retired.TryRemove(name, out _);
                 });
             }
+        }
+    });
+
+    /// <summary>A pod can pass its descriptor to a process that outlives it. The device stays retired until that is closed.</summary>
+    private async Task DetachPinnedAsync(string name)
+    {
+        if (devices.Find(name) is { } device && device.FindPins().Count > 0)
+        {
+            // A failure is retried after a whole delay, because each attempt replaces the pin.
+            retired[name] = time.GetTimestamp();
+            device.UnlimitDirtyPages();
+            await ToolsOf("").DetachUnusedAsync(device);
+            await FileThread.RunAsync(device.RestoreQueue);
         }
     }
 

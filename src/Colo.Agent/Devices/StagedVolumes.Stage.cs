@@ -3,6 +3,7 @@ using Colo.Agent.Volumes;
 using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Csi;
+using Colo.Linux;
 using Colo.Linux.Devices;
 using Grpc.Core;
 using static Colo.Agent.Devices.NodeErrors;
@@ -92,8 +93,7 @@ internal sealed partial class StagedVolumes
             throw Error(StatusCode.AlreadyExists, $"Volume {request.Name} is already staged as {kind} at {state.StagingPath}.");
         }
 
-        bool hasLostDevice = devices.Find(state.Device) is null ? state.IsComplete : !devices.IsServed(state.Device);
-        bool isUsable = isSame && !volume.IsBroken && !state.IsDetaching && !hasLostDevice;
+        bool isUsable = isSame && !volume.IsBroken && !state.IsDetaching && WhyDeviceIsUnusable(state) is null;
 
         // The check runs without the volume's key, so that it blocks no other call if it hangs.
         bool hasStopped = isUsable && state.IsComplete && request is { IsBlock: false, IsReadOnly: false }
@@ -176,7 +176,7 @@ internal sealed partial class StagedVolumes
         {
             await FormatAsync(mark, device, request);
         }
-        else if (await tools.ProbeAsync(device) is var found && found != filesystem)
+        else if (await tools.ProbeAsync(device, filesystem) is var found && found != filesystem)
         {
             throw Error(
                 StatusCode.FailedPrecondition,
@@ -239,6 +239,7 @@ internal sealed partial class StagedVolumes
         VolumeTools tools = ToolsOf(state.Front.Name);
         if (devices.Find(state.Device) is { } device)
         {
+            await RequireEndedPodsAsync(volume);
             foreach (string target in state.Targets.Keys)
             {
                 await tools.UnmountAsync(target, volume.IsBroken);
@@ -246,6 +247,7 @@ internal sealed partial class StagedVolumes
 
             if (await tools.MountedAtAsync(state.StagingPath) == device.Path)
             {
+                await tools.ThawAsync(state.StagingPath);
                 await tools.SyncAsync(state.StagingPath);
                 await tools.UnmountAsync(state.StagingPath, volume.IsBroken);
             }
@@ -269,4 +271,22 @@ internal sealed partial class StagedVolumes
         volumes.TryRemove(state.Front.Name, out _);
         log.Unstaged(state.Front.Name);
     }
+
+    /// <summary>
+    /// A running pod keeps its working device. Rejecting the unpublish instead could deadlock, because the kubelet kills a pod's last
+    /// processes only after that call.
+    /// </summary>
+    private Task RequireEndedPodsAsync(StagedVolume volume) => FileThread.RunAsync(() =>
+    {
+        StageState state = volume.State;
+        foreach (string target in state.Targets.Keys)
+        {
+            formerPods.Add(state.Device, target);
+        }
+
+        if (!volume.IsBroken && formerPods.FindDevicesOfRunningPods().Contains(state.Device))
+        {
+            throw Error(StatusCode.FailedPrecondition, $"Volume {state.Front.Name} stays staged, because one of its pods still runs.");
+        }
+    });
 }

@@ -24,6 +24,7 @@ internal sealed partial class StagedVolumes(
     /// <summary>The name of the call that holds each volume.</summary>
     private readonly ConcurrentDictionary<string, string> calls = new(StringComparer.Ordinal);
     private readonly TaskCompletionSource resumed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly FormerPods formerPods = new(options);
     private DeviceDirectory devices = null!;
     private volatile bool isStopping;
 
@@ -184,10 +185,16 @@ internal sealed partial class StagedVolumes(
         !resumed.Task.IsCompleted ? "The agent waits for colo-keeper to hand over the devices of the former agent."
         : volumes.GetValueOrDefault(name)?.Obstacle ?? $"The {calls.GetValueOrDefault(name, "call")} has not finished.";
 
-    private string? FaultOf(StagedVolume volume) => volume.Obstacle
-        ?? (resumed.Task.IsCompleted && volume.State is { IsComplete: true } state && !devices.IsServed(state.Device)
-            ? "Another program has aborted the device's FUSE connection, or detached the device. Delete the pod to get a new device."
-            : null);
+    private string? FaultOf(StagedVolume volume) =>
+        volume.Obstacle ?? (resumed.Task.IsCompleted ? WhyDeviceIsUnusable(volume.State) : null);
+
+    private string? WhyDeviceIsUnusable(StageState state) => devices.Find(state.Device) switch
+    {
+        null => state.IsComplete ? "Another program has detached the device. Delete the pod to get a new device." : null,
+        _ when !devices.IsServed(state.Device) => "The device's FUSE connection was aborted. Delete the pod to get a new device.",
+        { HasOffsetOrLimit: true } => "A pod has changed the device's offset or size. Delete the volume's pods to get a new device.",
+        _ => null,
+    };
 
     private VolumeTools ToolsOf(string name) => new(options.ToolsSocket, name);
 }

@@ -40,11 +40,17 @@ internal sealed class VolumeTools(string socketPath, string key)
     }
 
     /// <returns>The type of the filesystem or other content, or an empty string if it is unknown or cannot be read.</returns>
-    public async Task<string> ProbeAsync(LoopDevice device)
+    /// <remarks>Looks for the expected filesystem first, because its files can contain the signatures of other types.</remarks>
+    public async Task<string> ProbeAsync(LoopDevice device, string expected)
     {
-        const int NothingFound = 2;
-        ToolReply reply = await TryRunAsync("blkid", "--probe", "--match-tag", "TYPE", "--output", "value", device.Path);
-        return reply.ExitCode == NothingFound ? "" : Require("blkid", reply);
+        return await FindAsync("--match-types", expected) == expected ? expected : await FindAsync();
+
+        async Task<string> FindAsync(params string[] filter)
+        {
+            const int NothingFound = 2;
+            ToolReply reply = await TryRunAsync(["blkid", "--probe", .. filter, "--match-tag", "TYPE", "--output", "value", device.Path]);
+            return reply.ExitCode == NothingFound ? "" : Require("blkid", reply);
+        }
     }
 
     /// <summary>Does not discard, because that would erase the mark of <see cref="FormatMark"/>.</summary>
@@ -101,8 +107,13 @@ internal sealed class VolumeTools(string socketPath, string key)
         const int MaxQueries = 50;
         string[] readLastBlock =
             ["dd", $"if={device.Path}", "of=/dev/null", "bs=4k", "count=1", "iflag=direct,skip_bytes", $"skip={lengthBytes - 4096}"];
-        for (int query = 0; query < MaxQueries && (await TryRunAsync(readLastBlock)).ExitCode != 0; query++)
+        for (int query = 0; await TryRunAsync(readLastBlock) is { ExitCode: not 0 } failure; query++)
         {
+            if (query == MaxQueries)
+            {
+                throw Error(StatusCode.Internal, $"The new space of {device.Path} cannot be read yet: {Quote(failure)}");
+            }
+
             await RunAsync("losetup", "--list", "--output", "BACK-INO", device.Path);
         }
     }
@@ -159,6 +170,9 @@ internal sealed class VolumeTools(string socketPath, string key)
         await RunAsync("mount", "--bind", device.Path, target);
     }
 
+    /// <summary>A pod may have ended while it had the filesystem frozen. The filesystem would then never release its device.</summary>
+    public Task ThawAsync(string path) => TryRunAsync("fsfreeze", "--unfreeze", path);
+
     /// <summary>Writes the filesystem's dirty pages. An unmount does not, if another mount namespace has a copy of the mount.</summary>
     /// <remarks>Ignores errors of the device, because they must not prevent the unmount.</remarks>
     public Task SyncAsync(string path) => TryRunAsync("sync", "--file-system", path);
@@ -189,6 +203,19 @@ internal sealed class VolumeTools(string socketPath, string key)
     public Task RemoveAsync(string path) => RunAsync("rm", "--dir", "--force", path);
 
     public Task DetachAsync(LoopDevice device) => RunAsync("losetup", "--detach", device.Path);
+
+    /// <summary>Fails while a process has the device open. Does nothing if the keeper is too old to know the command.</summary>
+    public async Task DetachUnusedAsync(LoopDevice device)
+    {
+        try
+        {
+            await RunAsync(ToolRequest.DetachUnused, device.Path);
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.FailedPrecondition)
+        {
+            // The caller's ordinary detach follows.
+        }
+    }
 
     public async Task<VolumeUsage[]> UsageAsync(string path) =>
         (await RunAsync("stat", "--file-system", "--format=%S %b %f %a %c %d", path)).Split(' ')

@@ -17,6 +17,9 @@ public sealed class CsiOptions
     [Option("DIR", "directory of the staged volumes. colo-keeper listens on keeper/devices.sock and keeper/tools.sock in it")]
     public string RunDirectory { get; init; } = "/run/colo/csi";
 
+    [Option("DIR", "the node's cgroups. The agent checks there that a volume's pods have ended before it removes their device")]
+    public string CgroupDirectory { get; init; } = "/sys/fs/cgroup";
+
     [Option("MIB", "how much written data of one volume may wait in the page cache", Least = "1", Most = "4096")]
     public int MaxDirtyMib { get; init; } = DeviceDirectory.DefaultMaxDirtyBytes >> 20;
 

@@ -22,6 +22,9 @@ public readonly record struct LoopDevice(int Number)
     /// <summary>Other programs are unlikely to take this many free devices between our search and our open.</summary>
     private const int DevicesLeftToOthers = 16;
 
+    /// <summary>Another process may take a free device first.</summary>
+    private const int PinAttempts = 64;
+
     /// <summary>The default of nr_requests.</summary>
     private const int DefaultQueueRequests = 128;
 
@@ -49,6 +52,12 @@ public readonly record struct LoopDevice(int Number)
 
     /// <summary>False if the kernel has rejected the limits that <see cref="TryAttach"/> sets.</summary>
     public bool HasShortQueue => IsAtMost("queue/nr_requests", QueueRequests) && IsAtMost("queue/max_sectors_kb", QueueRequestKib);
+
+    /// <summary>True if the device shows only a part of its file. Any process that may write to it can cause that.</summary>
+    public bool HasOffsetOrLimit => ReadAttribute("loop/offset") is not (null or "0") || SizeLimitBytes != 0;
+
+    private ulong SizeLimitBytes =>
+        ulong.TryParse(ReadAttribute("loop/sizelimit"), CultureInfo.InvariantCulture, out ulong bytes) ? bytes : 0;
 
     private bool IsReadOnly => ReadAttribute("ro") == "1";
 
@@ -155,6 +164,37 @@ public readonly record struct LoopDevice(int Number)
         }
     }
 
+    /// <summary>
+    /// Detaches the pins and the file, unless another process has the device open. The device then stays pinned. Otherwise that process
+    /// could detach it as its last user. Older kernels, such as Linux 6.1, leave the descriptor valid for the device's next file.
+    /// </summary>
+    /// <remarks>Waits for the device, so the process that serves it must not call this.</remarks>
+    public unsafe bool TryDetachUnused()
+    {
+        // This descriptor does the pins' job meanwhile, and keeps other processes from attaching a file.
+        using SafeFileHandle? device = TryOpenExclusively();
+        if (device is null)
+        {
+            return false;
+        }
+
+        foreach (LoopDevice pin in FindPins())
+        {
+            using SafeFileHandle handle = Open(pin.Path);
+            _ = Libc.Ioctl(handle, Constants.LOOP_CLR_FD, null);
+        }
+
+        // The first call succeeds in any case, but detaches only for the last user. The second call fails if it did.
+        _ = Libc.Ioctl(device, Constants.LOOP_CLR_FD, null);
+        if (Libc.Ioctl(device, Constants.LOOP_CLR_FD, null) < 0 && Marshal.GetLastPInvokeError() == Errno.ENXIO)
+        {
+            return true;
+        }
+
+        Pin();
+        return false;
+    }
+
     /// <summary>Call it after the detach, or the device's next user gets the short queue. Skips a device that has a file.</summary>
     public void RestoreQueue()
     {
@@ -182,15 +222,31 @@ public readonly record struct LoopDevice(int Number)
     public IReadOnlyList<LoopDevice> FindPins()
     {
         // The kernel shows "/loop3" instead of "/dev/loop3" after the mount namespace that attached the pin has ended.
-        // A pod that has a read-only loop device can give it a file of that name, but cannot change its size.
+        // A pod that has a read-only loop device can give it a file of that name, but cannot change its size limit.
         string[] names = [Path, Path["/dev".Length..]];
         return
         [
             .. Directory.EnumerateFileSystemEntries("/sys/block", "loop*")
                 .Select(entry => FromPath("/dev/" + System.IO.Path.GetFileName(entry))).OfType<LoopDevice>()
-                .Where(pin => pin is { LengthBytes: PinBytes, IsReadOnly: true })
+                .Where(pin => pin is { SizeLimitBytes: PinBytes, IsReadOnly: true })
                 .Where(pin => names.Contains(pin.BackingFile, StringComparer.Ordinal)),
         ];
+    }
+
+    private unsafe void Pin()
+    {
+        using SafeFileHandle file = Open(Path, Constants.O_RDONLY);
+        LoopConfig config = new() { File = (uint)file.DangerousGetHandle(), SizeLimitBytes = PinBytes };
+        for (int attempt = 0; attempt < PinAttempts; attempt++)
+        {
+            using SafeFileHandle? pin = FindFree(skip: attempt).TryOpenExclusively();
+            if (pin is not null && Libc.Ioctl(pin, Constants.LOOP_CONFIGURE, &config) == 0)
+            {
+                return;
+            }
+        }
+
+        throw Errno.LastError($"{Path} cannot be pinned");
     }
 
     /// <summary>While the device is open exclusively, no other process can attach a file.</summary>
@@ -260,9 +316,9 @@ public readonly record struct LoopDevice(int Number)
     private void Write(string setting, long value) =>
         File.WriteAllText($"{WritebackSettings}/{setting}", value.ToString(CultureInfo.InvariantCulture));
 
-    private static SafeFileHandle Open(string path)
+    private static SafeFileHandle Open(string path, int access = Constants.O_RDWR)
     {
-        int fd = Libc.Open(path, Constants.O_RDWR | Constants.O_CLOEXEC, 0);
+        int fd = Libc.Open(path, access | Constants.O_CLOEXEC, 0);
         return fd >= 0 ? new SafeFileHandle(fd, ownsHandle: true) : throw Errno.LastError(path);
     }
 }

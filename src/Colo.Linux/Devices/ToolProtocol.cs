@@ -11,6 +11,9 @@ public sealed record ToolRequest(string Key, IReadOnlyList<string> Command)
     /// <summary>Limit of a request and of a reply. The longest request has two paths and a list of mount options.</summary>
     public const int MaxMessageBytes = 64 << 10;
 
+    /// <summary>A built-in command for <see cref="LoopDevice.TryDetachUnused"/>. Its argument is the device's path.</summary>
+    public const string DetachUnused = "colo-detach-unused";
+
     /// <exception cref="InvalidDataException">The message has no program.</exception>
     public static ToolRequest Parse(ReadOnlySpan<byte> message) =>
         Encoding.UTF8.GetString(message).Split('\0') is [var key, .. { Length: > 0 } command] && command[0].Length > 0

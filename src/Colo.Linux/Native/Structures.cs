@@ -145,6 +145,9 @@ internal struct LoopConfig
     [FieldOffset(4)]
     public uint BlockBytes;
 
+    [FieldOffset(40)]
+    public ulong SizeLimitBytes;
+
     [FieldOffset(60)]
     public uint Flags;
 }

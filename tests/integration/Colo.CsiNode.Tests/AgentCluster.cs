@@ -37,7 +37,7 @@ public sealed class AgentCluster : IAsyncLifetime
         Cluster.Launcher = Launcher;
         await Cluster.AddNodeAsync(
             "a", "--csi-kubelet-directory", Node.Options.KubeletDirectory, "--csi-run-directory", Node.Options.RunDirectory,
-            "--csi-device-reuse-delay", DeviceReuseDelay);
+            "--csi-device-reuse-delay", DeviceReuseDelay, "--csi-cgroup-directory", Node.Cgroups);
         @operator = Cluster.StartOperator("--csi");
     }
 

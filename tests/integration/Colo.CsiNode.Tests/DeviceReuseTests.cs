@@ -1,9 +1,64 @@
+using Colo.Linux.Devices;
 using Colo.Testing;
 
 namespace Colo.CsiNode.Tests;
 
 public sealed class DeviceReuseTests
 {
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_raw_device_stays_pinned_until_its_last_descriptor_is_closed(bool restartsAgent)
+    {
+        await using AgentCluster cluster = new() { DeviceReuseDelay = "1s" };
+        await cluster.InitializeAsync();
+        Claim claim = await cluster.CreateAsync("block");
+        await claim.StartPodAsync();
+        LoopDevice device = TestNode.LoopsOf(claim.Name).ShouldHaveSingleItem();
+        using (File.OpenHandle(device.Path))
+        {
+            await claim.StopPodAsync();
+            if (restartsAgent)
+            {
+                await cluster.RestartAgentAsync();
+            }
+
+            await Eventually.TrueAsync(
+                () => cluster.Agent.Log.Contains($"still has {device.Path} open", StringComparison.Ordinal) && device.FindPins().Count > 0,
+                "the device is pinned after an attempt to detach it");
+        }
+
+        await Eventually.TrueAsync(() => TestNode.LoopsOf(claim.Name).Length == 0, "the device is detached");
+    }
+
+    [Fact]
+    public async Task A_revoked_raw_device_keeps_its_number_until_its_pod_has_ended()
+    {
+        await using MemoryNode host = new() { AbandonTimeout = TimeSpan.FromSeconds(30), DeviceReuseDelay = TimeSpan.FromSeconds(1) };
+        await host.InitializeAsync();
+        string running = $"{Guid.NewGuid()}", cgroup = $"kubepods.slice/kubepods-pod{running.Replace('-', '_')}.slice";
+        host.Node.SetProcessCount(cgroup, 1);
+        Claim ofRunning = await RevokeAndUnstageAsync(running), ofEnded = await RevokeAndUnstageAsync($"{Guid.NewGuid()}");
+
+        // The agent detaches the oldest device first.
+        await Eventually.TrueAsync(() => TestNode.LoopsOf(ofEnded.Name) is [], "the device of an ended pod is detached");
+        TestNode.LoopsOf(ofRunning.Name).ShouldHaveSingleItem();
+
+        host.Node.SetProcessCount(cgroup, 0);
+        await Eventually.TrueAsync(() => TestNode.LoopsOf(ofRunning.Name) is [], "the other device is detached");
+
+        async Task<Claim> RevokeAndUnstageAsync(string pod)
+        {
+            (Claim claim, MemoryVolume volume) = host.Create("block");
+            string target = $"{host.Node.Options.KubeletDirectory}/plugins/{claim.Name}/{pod}";
+            await host.Node.Client.NodePublishVolumeAsync(new(claim.PublishRequest()) { TargetPath = target });
+            volume.Front!.IsRevoked = true;
+            await host.Node.Client.NodeUnpublishVolumeAsync(new() { VolumeId = claim.Name, TargetPath = target });
+            await claim.UnstageAsync();
+            return claim;
+        }
+    }
+
     [Fact]
     public async Task A_container_that_outlives_the_unstage_of_its_raw_volume_reaches_no_volume()
     {

@@ -29,7 +29,7 @@ public sealed class MemoryNode : IAsyncLifetime, IVolumeFronts, IVolumeLookup
         CsiOptions options = new()
         {
             KubeletDirectory = Node.Options.KubeletDirectory, RunDirectory = Node.Options.RunDirectory, AbandonTimeout = AbandonTimeout,
-            MaxDirtyMib = 8, DeviceReuseDelay = DeviceReuseDelay,
+            MaxDirtyMib = 8, DeviceReuseDelay = DeviceReuseDelay, CgroupDirectory = Node.Cgroups,
         };
         volumes = new(options, this, this, TimeProvider.System, NullLogger<StagedVolumes>.Instance);
         server = new(new() { NodeName = "node-a", Csi = options }, volumes, NullLoggerFactory.Instance);

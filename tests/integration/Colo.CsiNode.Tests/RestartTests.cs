@@ -101,6 +101,53 @@ public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentClus
     }
 
     [Fact]
+    public async Task An_expansion_succeeds_only_when_the_new_space_can_be_read()
+    {
+        const long GrownBytes = 128 << 20;
+        Claim claim = await cluster.CreateAsync("block");
+        await claim.StartPodAsync();
+        await cluster.RequestSizeAsync(claim, GrownBytes);
+        Node.Replace("dd", "exit 1");
+        try
+        {
+            // The second call finds a device that has its new size already.
+            (await claim.ExpandAsync(GrownBytes).ShouldFailAsync(StatusCode.Internal)).ShouldContain("cannot be read yet");
+            await claim.ExpandAsync(GrownBytes).ShouldFailAsync(StatusCode.Internal);
+        }
+        finally
+        {
+            Node.Restore("dd");
+        }
+
+        await claim.ExpandAsync(GrownBytes);
+        await claim.StopPodAsync();
+    }
+
+    [Fact]
+    public async Task A_pod_keeps_its_device_if_the_kubelet_unstages_the_volume_while_it_runs()
+    {
+        Claim claim = await cluster.CreateAsync("ext4");
+        string pod = $"{Guid.NewGuid()}", cgroup = $"pids/kubepods/burstable/pod{pod}", container = Node.File(pod);
+        await claim.StageAsync();
+        await claim.PublishAsync(pod);
+        Node.SetProcessCount(cgroup, 2);
+        await Node.RunAsync($"mkdir {container} && mount --bind {claim.Target(pod)} {container}");
+
+        await claim.UnpublishAsync(pod);
+        await cluster.RestartAgentAsync();
+        await claim.UnstageAsync().ShouldFailAsync(StatusCode.FailedPrecondition);
+        await claim.StageAsync();
+        await claim.PublishAsync(pod);
+
+        await Node.RunAsync($"echo works | dd of={container}/data conv=fsync && umount {container}");
+        (await claim.ReadAsync(pod)).ShouldBe("works");
+        Node.SetProcessCount(cgroup, 0);
+        await claim.UnpublishAsync(pod);
+        await claim.UnstageAsync();
+        await claim.ShouldBeGoneAsync();
+    }
+
+    [Fact]
     public async Task A_device_survives_the_death_of_the_keeper_and_then_that_of_the_agent()
     {
         Claim claim = await cluster.CreateAsync("block", primary: "b");

@@ -131,6 +131,40 @@ public sealed class StageTests(MemoryNode host) : IClassFixture<MemoryNode>
     }
 
     [Fact]
+    public async Task A_file_with_the_signature_of_a_RAID_member_does_not_prevent_the_next_mount()
+    {
+        Claim claim = host.Create("xfs").Claim;
+        await claim.StartPodAsync();
+        await claim.WriteAsync("kept");
+        await Node.RunAsync($"""perl -e 'print pack("V", 0xc001d00d) x (1 << 19)' >{claim.Target()}/upload && sync -f {claim.Target()}""");
+        (await Node.RunAsync($"/sbin/blkid --probe {TestNode.LoopsOf(claim.Name).Single().Path}")).ShouldContain("VMFS_volume_member");
+        await claim.StopPodAsync();
+
+        await claim.StartPodAsync();
+
+        (await claim.ReadAsync()).ShouldBe("kept");
+        await claim.StopPodAsync();
+    }
+
+    [Fact]
+    public async Task The_next_pod_does_not_inherit_an_offset_that_a_pod_has_set_on_its_raw_device()
+    {
+        const string LoopSetStatus64 = "0x4c04";
+        Claim claim = host.Create("block").Claim;
+        await claim.StartPodAsync();
+        await claim.WriteAsync("first");
+        await Node.RunAsync($"""perl -e 'ioctl(STDIN, {LoopSetStatus64}, $s = pack("x24 Q x200", 4096)) or die $!' <>{claim.Target()}""");
+        (await claim.StatsAsync()).VolumeCondition.Message.ShouldContain("offset");
+        await claim.PublishAsync("next").ShouldFailAsync(StatusCode.FailedPrecondition);
+
+        await claim.UnpublishAsync();
+        await claim.PublishAsync();
+
+        (await claim.ReadAsync()).ShouldBe("first");
+        await claim.StopPodAsync();
+    }
+
+    [Fact]
     public async Task A_read_only_pod_of_a_raw_volume_sees_each_write_of_another_pod()
     {
         Claim claim = host.Create("block").Claim;
@@ -382,6 +416,18 @@ public sealed class StageTests(MemoryNode host) : IClassFixture<MemoryNode>
 
         await claim.WriteAsync("works", "next");
         await claim.UnstageAsync();
+    }
+
+    [Fact]
+    public async Task A_filesystem_that_a_pod_has_left_frozen_releases_its_device()
+    {
+        Claim claim = host.Create("xfs").Claim;
+        await claim.StartPodAsync();
+        await Node.RunAsync($"fsfreeze --freeze {claim.Target()}");
+
+        await claim.StopPodAsync();
+
+        await claim.ShouldBeGoneAsync();
     }
 
     [Fact]

@@ -20,7 +20,7 @@ internal sealed class TestNode : IAsyncDisposable
 
     private static readonly string[] Programs =
         ["findmnt", "blkid", "mkfs.ext4", "mkfs.xfs", "e2fsck", "mount", "umount", "losetup", "mkdir", "rmdir", "mktemp", "rm", "touch",
-            "stat", "sync", "dd", "sh", "resize2fs", "xfs_growfs", "blockdev"];
+            "stat", "sync", "dd", "sh", "resize2fs", "xfs_growfs", "blockdev", "fsfreeze"];
 
     private readonly TempDirectory directory = new();
     private RunningTool? keeper;
@@ -41,6 +41,9 @@ internal sealed class TestNode : IAsyncDisposable
 
     public RunningTool Keeper => keeper!;
 
+    /// <summary>An ordinary directory in place of /sys/fs/cgroup.</summary>
+    public string Cgroups => Directory.CreateDirectory(File("cgroups")).FullName;
+
     public int ToolsPid => tools!.Pid;
 
     public static string KeeperProgram => Built.Program("Colo.Keeper", "colo-keeper");
@@ -48,6 +51,9 @@ internal sealed class TestNode : IAsyncDisposable
     private string Devices => Path.Combine(Options.RunDirectory, "devices");
 
     public string File(string name) => directory.File(name);
+
+    public void SetProcessCount(string cgroup, int count) => System.IO.File.WriteAllText(
+        Path.Combine(Directory.CreateDirectory(Path.Combine(Cgroups, cgroup)).FullName, "pids.current"), $"{count}\n");
 
     public async Task StartToolsAsync()
     {

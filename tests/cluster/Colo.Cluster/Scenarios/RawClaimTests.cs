@@ -57,6 +57,26 @@ public sealed class RawClaimTests(KubeCluster cluster) : Scenario(cluster)
         }
     }
 
+    /// <summary>A restarted kubelet unstages a claim that it cannot read. The agent must find the running pod by its cgroup.</summary>
+    [Fact]
+    public async Task Raw_claim_that_is_unstaged_while_its_pod_runs()
+    {
+        Claim claim = await ClaimAsync(Script, "Block");
+        await WaitForLogAsync(claim, "found []");
+        Node node = await claim.NodeAsync();
+        string rejection = $"{await claim.FieldAsync("metadata.name")} stays staged";
+        await Cluster.Kubectl.OutputAsync("delete", "pvc", claim.Name, "--wait=false");
+        await Cluster.Kubectl.OutputAsync("patch", "pvc", claim.Name, "--type=merge", "-p", """{"metadata": {"finalizers": null}}""");
+
+        await node.SignalAsync("TERM", "/colo/programs/kubelet");
+
+        string log = node.OnDisk("/var/log/node/kubelet.log");
+        await Poll.UntilAsync(
+            "the agent rejects the unstage",
+            async () => (await File.ReadAllTextAsync(log)).Contains(rejection, StringComparison.Ordinal) ? null : "not yet");
+        await Cluster.Kubectl.OutputAsync("exec", claim.Pod, "--", "dd", "if=/dev/zero", "of=/data", "count=1", "conv=fsync");
+    }
+
     /// <summary>The agent waits a minute before it releases a stage, and the next kubelet retries with growing pauses.</summary>
     private Task WaitForLogAsync(Claim claim, string line) => Poll.UntilAsync(
         $"{claim.Pod} prints '{line}'",

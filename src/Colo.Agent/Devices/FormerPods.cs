@@ -1,0 +1,78 @@
+using Colo.Agent.Options;
+using Colo.Linux;
+
+namespace Colo.Agent.Devices;
+
+/// <summary>
+/// The pods that still run, although the kubelet has unpublished their volume. A restarted kubelet does that if it cannot read a pod's
+/// claim. Each pair of a pod and a device is an empty file, so that the next agent knows it too.
+/// </summary>
+internal sealed class FormerPods(CsiOptions options)
+{
+    private const char Separator = '_';
+
+    /// <summary>The kubelet's cgroups have up to four levels, below an optional root. Pods can create any number of deeper ones.</summary>
+    private const int MaxCgroupDepth = 8;
+
+    private readonly string directory = Path.Combine(options.RunDirectory, "former-pods");
+
+    public void Add(string device, string target)
+    {
+        // A filesystem is published in the pod's directory. The path of a raw device ends with the pod's UID.
+        string[] parts = Path.GetRelativePath(options.KubeletDirectory, target).Split('/');
+        if (Guid.TryParse(parts is ["pods", var uid, ..] ? uid : parts[^1], out Guid pod))
+        {
+            PrivateDirectory.Create(directory);
+            File.WriteAllBytes(Path.Combine(directory, $"{pod}{Separator}{device}"), []);
+        }
+    }
+
+    /// <summary>Also forgets the pods that have ended.</summary>
+    public HashSet<string> FindDevicesOfRunningPods()
+    {
+        PrivateDirectory.Create(directory);
+        HashSet<string> devices = new(StringComparer.Ordinal);
+        HashSet<string>? running = null;
+        foreach (string file in Directory.GetFiles(directory))
+        {
+            running ??= FindRunningPods();
+            if (Path.GetFileName(file).Split(Separator, 2) is [var pod, var device] && running.Contains(pod))
+            {
+                devices.Add(device);
+            }
+            else
+            {
+                File.Delete(file);
+            }
+        }
+
+        return devices;
+    }
+
+    private HashSet<string> FindRunningPods()
+    {
+        EnumerationOptions search = new()
+        {
+            RecurseSubdirectories = true, MaxRecursionDepth = MaxCgroupDepth, AttributesToSkip = FileAttributes.ReparsePoint,
+        };
+
+        // The cgroupfs driver uses "podUID". The systemd driver uses "kubepods-podUID.slice", with underscores in the UID.
+        return Directory.EnumerateDirectories(options.CgroupDirectory, "*pod*", search).Where(HasProcesses)
+            .Select(cgroup => Path.GetFileNameWithoutExtension(cgroup).Split("pod")[^1].Replace('_', '-'))
+            .ToHashSet(StringComparer.Ordinal);
+    }
+
+    /// <summary>Unlike cgroup.procs, pids.current includes child cgroups and the processes of other PID namespaces.</summary>
+    private static bool HasProcesses(string cgroup)
+    {
+        string count = Path.Combine(cgroup, "pids.current");
+        try
+        {
+            return File.Exists(count) && File.ReadAllText(count).Trim() != "0";
+        }
+        catch (IOException) when (!File.Exists(count))
+        {
+            return false;
+        }
+    }
+}
