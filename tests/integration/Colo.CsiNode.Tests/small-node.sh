@@ -78,6 +78,7 @@ node() {
   agent=$!
   socat "TCP-LISTEN:$csi_port,bind=127.0.0.1,fork" "UNIX:$kubelet/plugins/csi.colo.dev/csi.sock" &
   until volume=$(grep -o "$kubelet/pods/[^ ]*" /proc/mounts); do sleep 2; done
+  device=/sys/dev/block/$(mountpoint --fs-devno "$volume")
   cd "$volume"
   case $volume in */starved/*) starve ;; *) restart_and_grow "$@" ;; esac
   wait
@@ -108,7 +109,7 @@ restart_and_grow() {
 await_pass() {
   goal=$(($(wc -l </run/passes) + 2))
   until [ "$(wc -l </run/passes)" -ge $goal ]; do sleep 0.5; done
-  until grep -qv '^ *0 *0$' /sys/block/loop0/inflight; do :; done
+  until grep -qv '^ *0 *0$' "$device/inflight"; do :; done
 }
 
 kernel_errors() { dmesg | grep -E 'I/O error|EXT4-fs error|Killed process' | grep -v '(dd)' || true; }
@@ -140,8 +141,8 @@ starve() {
     errors: [.jobs[].error] | add,
     longestSeconds: [.jobs[] | {(.jobname): (.write.clat_ns.max / 1e7 | round / 100)}] | add,
     writes: [.jobs[] | {(.jobname): .write.total_ios}] | add,
-    writtenMiB: $(awk '{ print int($7 / 2048) }' /sys/block/loop0/stat),
-    queueKiB: $(($(cat /sys/block/loop0/queue/nr_requests) * $(cat /sys/block/loop0/queue/max_sectors_kb))),
+    writtenMiB: $(awk '{ print int($7 / 2048) }' "$device/stat"),
+    queueKiB: $(($(cat "$device/queue/nr_requests") * $(cat "$device/queue/max_sectors_kb"))),
     memoryStalls: $(field allocstall /proc/vmstat), oomKills: $(field oom_kill /proc/vmstat),
     agent: {calmMiB: $((calm_kib / 1024)), starvedMiB: $((starved_kib / 1024)), majorFaults: $faults}}" /run/fio.json)"
 }
