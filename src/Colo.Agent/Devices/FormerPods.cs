@@ -18,27 +18,32 @@ internal sealed class FormerPods(CsiOptions options)
 
     public void Add(string device, string target)
     {
-        // A filesystem is published in the pod's directory. The path of a raw device ends with the pod's UID.
-        string[] parts = Path.GetRelativePath(options.KubeletDirectory, target).Split('/');
-        if (Guid.TryParse(parts is ["pods", var uid, ..] ? uid : parts[^1], out Guid pod))
+        if (PodOf(target) is { } pod)
         {
             PrivateDirectory.Create(directory);
             File.WriteAllBytes(Path.Combine(directory, $"{pod}{Separator}{device}"), []);
         }
     }
 
-    /// <summary>Also forgets the pods that have ended.</summary>
-    public HashSet<string> FindDevicesOfRunningPods()
+    /// <summary>A filesystem is published in the pod's directory. The path of a raw device ends with the pod's UID.</summary>
+    public string? PodOf(string target)
+    {
+        string[] parts = Path.GetRelativePath(options.KubeletDirectory, target).Split('/');
+        return Guid.TryParse(parts is ["pods", var uid, ..] ? uid : parts[^1], out Guid pod) ? $"{pod}" : null;
+    }
+
+    /// <summary>Returns the pods' UIDs for each device, and forgets the pods that have ended.</summary>
+    public ILookup<string, string> FindByDevice()
     {
         PrivateDirectory.Create(directory);
-        HashSet<string> devices = new(StringComparer.Ordinal);
+        List<(string Device, string Pod)> found = [];
         HashSet<string>? running = null;
         foreach (string file in Directory.GetFiles(directory))
         {
             running ??= FindRunningPods();
             if (Path.GetFileName(file).Split(Separator, 2) is [var pod, var device] && running.Contains(pod))
             {
-                devices.Add(device);
+                found.Add((device, pod));
             }
             else
             {
@@ -46,7 +51,7 @@ internal sealed class FormerPods(CsiOptions options)
             }
         }
 
-        return devices;
+        return found.ToLookup(pair => pair.Device, pair => pair.Pod, StringComparer.Ordinal);
     }
 
     private HashSet<string> FindRunningPods()

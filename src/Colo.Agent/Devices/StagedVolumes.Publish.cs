@@ -99,9 +99,9 @@ internal sealed partial class StagedVolumes
             return;
         }
 
-        if (request.IsForOnePod && await FindPublishedAsync(volume, except: target) is { } other)
+        if (request.IsForOnePod && await FindOtherUserAsync(volume, target) is { } other)
         {
-            throw Error(StatusCode.FailedPrecondition, $"Volume {request.Name} is ReadWriteOncePod, and another pod uses it at {other}.");
+            throw Error(StatusCode.FailedPrecondition, $"Volume {request.Name} is ReadWriteOncePod, and another pod uses it: {other}.");
         }
 
         await volume.StoreAsync(volume.State with { Targets = volume.State.Targets.SetItem(target, isReadOnly) });
@@ -165,6 +165,10 @@ internal sealed partial class StagedVolumes
             || (time.GetElapsedTime(volume.LastWanted) > UnusedTimeout
                 && await ToolsOf("").IsMissingAsync(Path.Combine(pod, "volumeDevices/kubernetes.io~csi", persistentVolume)));
     }
+
+    /// <returns>The path or the UID of another pod that has the volume's device.</returns>
+    private async Task<string?> FindOtherUserAsync(StagedVolume volume, string target) => await FindPublishedAsync(volume, except: target)
+        ?? (await FileThread.RunAsync(formerPods.FindByDevice))[volume.State.Device].FirstOrDefault(pod => pod != formerPods.PodOf(target));
 
     /// <summary>A stored target counts only if it is mounted, because its publish may have failed.</summary>
     private async Task<string?> FindPublishedAsync(StagedVolume volume, string? except)

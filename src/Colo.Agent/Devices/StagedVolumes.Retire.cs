@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Colo.Linux;
 using Colo.Linux.Devices;
+using Grpc.Core;
 
 namespace Colo.Agent.Devices;
 
@@ -12,6 +13,9 @@ internal sealed partial class StagedVolumes
 {
     /// <summary>A retired device keeps its threads and buffers. This is more than the kubelet's default limit of pods.</summary>
     private const int MaxRetiredDevices = 128;
+
+    /// <summary>Limits the retired devices, including those that pods hold, to about 1 GiB of buffers.</summary>
+    private const int MaxHeldDevices = 256;
 
     /// <summary>The time at which each device was retired, by its name.</summary>
     private readonly ConcurrentDictionary<string, long> retired = new(StringComparer.Ordinal);
@@ -35,7 +39,7 @@ internal sealed partial class StagedVolumes
     {
         // This list comes first, because a device's former pods are stored before it is retired.
         List<KeyValuePair<string, long>> candidates = [.. retired.ToArray().OrderBy(device => device.Value)];
-        HashSet<string> reachable = await FileThread.RunAsync(formerPods.FindDevicesOfRunningPods);
+        ILookup<string, string> reachable = await FileThread.RunAsync(formerPods.FindByDevice);
         candidates.RemoveAll(device => reachable.Contains(device.Key));
         foreach ((int index, (string name, long since)) in candidates.Index())
         {
@@ -43,7 +47,7 @@ internal sealed partial class StagedVolumes
             {
                 await CleanUpAsync($"device {name}", async () =>
                 {
-                    await DetachPinnedAsync(name);
+                    await DetachUnusedAsync(name);
                     await DetachAsync(name, ToolsOf(""));
                     retired.TryRemove(name, out _);
                 });
@@ -52,16 +56,26 @@ internal sealed partial class StagedVolumes
     });
 
     /// <summary>A pod can pass its descriptor to a process that outlives it. The device stays retired until that is closed.</summary>
-    private async Task DetachPinnedAsync(string name)
+    private async Task DetachUnusedAsync(string name)
     {
-        if (devices.Find(name) is { } device && device.FindPins().Count > 0)
+        if (!RetiresDevices || devices.Find(name) is not { } device)
         {
-            // A failure is retried after a whole delay, because each attempt replaces the pin.
-            retired[name] = time.GetTimestamp();
+            return;
+        }
+
+        try
+        {
             device.UnlimitDirtyPages();
             await ToolsOf("").DetachUnusedAsync(device);
-            await FileThread.RunAsync(device.RestoreQueue);
         }
+        catch (RpcException) when (device.FindPins().Count > 0)
+        {
+            // Each attempt replaces the pin, so the next one waits for a whole delay. It comes sooner if the pin is missing.
+            retired[name] = time.GetTimestamp();
+            throw;
+        }
+
+        await FileThread.RunAsync(device.RestoreQueue);
     }
 
     /// <returns>False if a program still uses the device. It then vanishes with its last user.</returns>

@@ -118,6 +118,13 @@ internal sealed partial class StagedVolumes
 
     private async Task<StagedVolume> OpenAsync(StageRequest request, CancellationToken token)
     {
+        if (request.IsBlock && retired.Count >= MaxHeldDevices)
+        {
+            throw Error(
+                StatusCode.ResourceExhausted,
+                $"This node has {MaxHeldDevices} devices of unstaged raw volumes. Delete the pods that still have them open.");
+        }
+
         FrontSpec front = await lookup.FindAsync(request.Name, request.IsShared ? ConsumerAccess.Shared : ConsumerAccess.Exclusive, token);
         front = front with { CacheFile = Path.Combine(CacheDirectory, front.Uid) };
         string prefix = request.Name[..Math.Min(request.Name.Length, MaxDevicePrefixLength)];
@@ -284,9 +291,9 @@ internal sealed partial class StagedVolumes
             formerPods.Add(state.Device, target);
         }
 
-        if (!volume.IsBroken && formerPods.FindDevicesOfRunningPods().Contains(state.Device))
+        if (!volume.IsBroken && formerPods.FindByDevice()[state.Device].FirstOrDefault() is { } pod)
         {
-            throw Error(StatusCode.FailedPrecondition, $"Volume {state.Front.Name} stays staged, because one of its pods still runs.");
+            throw Error(StatusCode.FailedPrecondition, $"Volume {state.Front.Name} stays staged, because the pod with UID {pod} still runs.");
         }
     });
 }

@@ -8,7 +8,7 @@ public sealed class DeviceReuseTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task A_raw_device_stays_pinned_until_its_last_descriptor_is_closed(bool restartsAgent)
+    public async Task A_raw_device_stays_pinned_until_its_last_descriptor_is_closed(bool crashes)
     {
         await using AgentCluster cluster = new() { DeviceReuseDelay = "1s" };
         await cluster.InitializeAsync();
@@ -17,11 +17,10 @@ public sealed class DeviceReuseTests
         LoopDevice device = TestNode.LoopsOf(claim.Name).ShouldHaveSingleItem();
         using (File.OpenHandle(device.Path))
         {
+            // A keeper that dies while it checks the device leaves it without a pin.
+            await (crashes ? cluster.Node.RunAsync($"/sbin/losetup --detach {device.FindPins().Single().Path}") : Task.CompletedTask);
             await claim.StopPodAsync();
-            if (restartsAgent)
-            {
-                await cluster.RestartAgentAsync();
-            }
+            await (crashes ? cluster.RestartAgentAsync() : Task.CompletedTask);
 
             await Eventually.TrueAsync(
                 () => cluster.Agent.Log.Contains($"still has {device.Path} open", StringComparison.Ordinal) && device.FindPins().Count > 0,

@@ -135,9 +135,11 @@ public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentClus
 
         await claim.UnpublishAsync(pod);
         await cluster.RestartAgentAsync();
-        await claim.UnstageAsync().ShouldFailAsync(StatusCode.FailedPrecondition);
-        await claim.StageAsync();
-        await claim.PublishAsync(pod);
+        (await claim.UnstageAsync().ShouldFailAsync(StatusCode.FailedPrecondition)).ShouldContain(pod);
+        Claim forOnePod = claim with { Mode = Csi.VolumeCapability.Types.AccessMode.Types.Mode.SingleNodeSingleWriter };
+        await forOnePod.StageAsync();
+        await forOnePod.PublishAsync("other").ShouldFailAsync(StatusCode.FailedPrecondition);
+        await forOnePod.PublishAsync(pod);
 
         await Node.RunAsync($"echo works | dd of={container}/data conv=fsync && umount {container}");
         (await claim.ReadAsync(pod)).ShouldBe("works");
