@@ -95,16 +95,21 @@ internal sealed class VolumeTools(string socketPath, string key)
     /// <summary>Makes a loop device as large as its file.</summary>
     public async Task GrowDeviceAsync(LoopDevice device, long lengthBytes)
     {
-        // Older kernels use the file size that they have cached. A query of the file's inode makes them read its attributes again.
-        await RunAsync("losetup", "--list", "--output", "BACK-INO", device.Path);
-        await RunAsync("losetup", "--set-capacity", device.Path);
-        if (device.LengthBytes < lengthBytes)
+        // FUSE does not store a new size if a write overlaps the query.
+        const int MaxQueries = 50;
+        for (int query = 0; device.LengthBytes < lengthBytes; query++)
         {
-            throw Error(StatusCode.Internal, $"{device.Path} has kept its size of {device.LengthBytes} bytes. Restart the pod.");
+            if (query == MaxQueries)
+            {
+                throw Error(StatusCode.Internal, $"{device.Path} has kept its size of {device.LengthBytes} bytes. Restart the pod.");
+            }
+
+            // Older kernels use the file size that they have cached. A query of the file's inode makes them read its attributes again.
+            await RunAsync("losetup", "--list", "--output", "BACK-INO", device.Path);
+            await RunAsync("losetup", "--set-capacity", device.Path);
         }
 
-        // FUSE does not store a new size if a write overlaps the query. Reads of the new space then fail.
-        const int MaxQueries = 50;
+        // Newer kernels grow the device even if FUSE has not stored the size. Reads of the new space then fail.
         string[] readLastBlock =
             ["dd", $"if={device.Path}", "of=/dev/null", "bs=4k", "count=1", "iflag=direct,skip_bytes", $"skip={lengthBytes - 4096}"];
         for (int query = 0; await TryRunAsync(readLastBlock) is { ExitCode: not 0 } failure; query++)
