@@ -11,11 +11,11 @@ namespace Colo.Agent.Devices;
 /// </summary>
 internal sealed partial class StagedVolumes
 {
-    /// <summary>A retired device keeps its threads and buffers. This is more than the kubelet's default limit of pods.</summary>
-    private const int MaxRetiredDevices = 128;
+    /// <summary>Above this number, the oldest devices skip their delay. It exceeds the kubelet's default limit of pods.</summary>
+    private const int MaxDelayedDevices = 128;
 
     /// <summary>Limits the retired devices, including those that pods hold, to about 1 GiB of buffers.</summary>
-    private const int MaxHeldDevices = 256;
+    private const int MaxRetiredDevices = 256;
 
     /// <summary>The time at which each device was retired, by its name.</summary>
     private readonly ConcurrentDictionary<string, long> retired = new(StringComparer.Ordinal);
@@ -43,7 +43,7 @@ internal sealed partial class StagedVolumes
         candidates.RemoveAll(device => reachable.Contains(device.Key));
         foreach ((int index, (string name, long since)) in candidates.Index())
         {
-            if (time.GetElapsedTime(since) >= options.DeviceReuseDelay || candidates.Count - index > MaxRetiredDevices)
+            if (time.GetElapsedTime(since) >= options.DeviceReuseDelay || candidates.Count - index > MaxDelayedDevices)
             {
                 await CleanUpAsync($"device {name}", async () =>
                 {

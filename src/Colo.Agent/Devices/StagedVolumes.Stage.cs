@@ -118,11 +118,11 @@ internal sealed partial class StagedVolumes
 
     private async Task<StagedVolume> OpenAsync(StageRequest request, CancellationToken token)
     {
-        if (request.IsBlock && retired.Count >= MaxHeldDevices)
+        if (request.IsBlock && retired.Count >= MaxRetiredDevices)
         {
             throw Error(
                 StatusCode.ResourceExhausted,
-                $"This node has {MaxHeldDevices} devices of unstaged raw volumes. Delete the pods that still have them open.");
+                $"This node has {MaxRetiredDevices} devices of unstaged raw volumes. Delete the pods that still have them open.");
         }
 
         FrontSpec front = await lookup.FindAsync(request.Name, request.IsShared ? ConsumerAccess.Shared : ConsumerAccess.Exclusive, token);
