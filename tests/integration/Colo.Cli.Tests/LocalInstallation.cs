@@ -72,7 +72,7 @@ internal sealed class LocalInstallation : IAsyncDisposable
     }
 
     private static async Task SignalAsync(string pidFile, string signal) =>
-        (await Tool.RunAsync("kill", "-" + signal, (await File.ReadAllTextAsync(pidFile)).Split(' ')[0])).EnsureSuccess();
+        await Tool.SignalAsync((await File.ReadAllTextAsync(pidFile)).Split(' ')[0], signal);
 
     public async ValueTask DisposeAsync()
     {

@@ -108,8 +108,7 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
         new AgentProcess(layout, state.Agents.Single(a => a.Node == node)).KillWithVms(state);
     }
 
-    public async Task SignalKeeperAsync(VmInstance instance, string signal) =>
-        (await Tool.RunAsync("/bin/kill", "-" + signal, $"{ProcessesOf(instance).Pids.Last()}")).EnsureSuccess();
+    public Task SignalKeeperAsync(VmInstance instance, string signal) => Tool.SignalAsync($"{ProcessesOf(instance).Pids.Last()}", signal);
 
     public string QemuPidOf(VmInstance instance) => File.ReadAllText(Path.Combine(ProcessesOf(instance).Files.Qemu, "pid")).Trim();
 

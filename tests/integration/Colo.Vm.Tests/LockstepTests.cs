@@ -93,7 +93,7 @@ public sealed class LockstepTests
         await vm.UntilProtectedAsync();
         VmInstance secondary = vm.Secondary;
 
-        (await Tool.RunAsync("/bin/kill", "-STOP", vm.QemuPidOf(vm.Primary))).EnsureSuccess();
+        await Tool.SignalAsync(vm.QemuPidOf(vm.Primary), "STOP");
         await vm.ApplyAsync(Lockstep, heartbeatTimeout: "5s");
 
         await vm.UntilAsync(status => status.Record.Secondary?.Token != secondary.Token, "the lockstep has ended");

@@ -211,16 +211,7 @@ public sealed class AgentUnderTest : IAsyncDisposable
 
     public async Task<int> WaitForExitAsync() => (await OwnProcess.WaitAsync()).ExitCode;
 
-    public async Task SignalAsync(string signal)
-    {
-        (await Tool.RunAsync("/bin/kill", "-" + signal, $"{Pid}")).EnsureSuccess();
-        if (signal == "STOP")
-        {
-            // The other threads keep answering requests until the main thread has been scheduled to handle the signal.
-            await Eventually.TrueAsync(
-                () => File.ReadAllText($"/proc/{Pid}/stat").Contains(") T", StringComparison.OrdinalIgnoreCase), "the agent has stopped");
-        }
-    }
+    public Task SignalAsync(string signal) => Tool.SignalAsync($"{Pid}", signal);
 
     public async Task<VolumeStatus> StatusAsync(string uid) => (await Client.StatusAsync(new StatusRequest { Uid = uid })).Volumes.Single();
 

@@ -44,7 +44,7 @@ public sealed class OperatorProcess : IAsyncDisposable
         await process.WaitAsync();
     }
 
-    public async Task SignalAsync(string signal) => (await Tool.RunAsync("/bin/kill", "-" + signal, $"{Pid}")).EnsureSuccess();
+    public Task SignalAsync(string signal) => Tool.SignalAsync($"{Pid}", signal);
 
     public async Task<string> GetAsync(string path)
     {

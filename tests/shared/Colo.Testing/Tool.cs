@@ -32,6 +32,17 @@ public static class Tool
 
     public static Task<ToolResult> RunAsync(string file, params string[] arguments) => RunAsync(file, (IEnumerable<string>)arguments);
 
+    /// <summary>After STOP, waits for the process to stop. Its other threads keep working until the main thread is scheduled.</summary>
+    public static async Task SignalAsync(string pid, string signal)
+    {
+        (await RunAsync("/bin/kill", "-" + signal, pid)).EnsureSuccess();
+        if (signal == "STOP")
+        {
+            await Eventually.TrueAsync(
+                () => File.ReadAllText($"/proc/{pid}/stat").Contains(") T", StringComparison.OrdinalIgnoreCase), $"{pid} has stopped");
+        }
+    }
+
     /// <summary>Runs a bash script.</summary>
     public static Task<ToolResult> BashAsync(string script, TimeSpan? timeout = null) =>
         RunAsync("/bin/bash", ["-euo", "pipefail", "-c", script], timeout);

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Globalization;
 
 namespace Colo.Testing.Kube;
 
@@ -80,8 +79,7 @@ internal sealed class KubeProcess : IAsyncDisposable
             string name = (await File.ReadAllTextAsync($"/proc/{pid}/comm")).Trim();
             if (program.StartsWith(name, StringComparison.Ordinal))
             {
-                (await Tool.RunAsync("kill", "-" + signal,
-                    int.Parse(pid, CultureInfo.InvariantCulture).ToString(CultureInfo.InvariantCulture))).EnsureSuccess();
+                await Tool.SignalAsync(pid, signal);
                 return;
             }
         }
