@@ -33,6 +33,15 @@ internal static partial class DeviceLog
     [LoggerMessage(1709, LogLevel.Warning, "volumes may stall if this node runs short of memory: {Reason}")]
     public static partial void MemoryNotProtected(this ILogger log, string reason);
 
+    [LoggerMessage(1710, LogLevel.Warning, "the keeper is too old to check whether {Device} is still open. Upgrade its pod on this node")]
+    public static partial void KeeperTooOld(this ILogger log, string device);
+
+    [LoggerMessage(
+        1711,
+        LogLevel.Warning,
+        "{Directory} shows no running pod, so volumes can be unstaged under their pods. Check the kubelet's cgroups")]
+    public static partial void NoPodCgroups(this ILogger log, string directory);
+
     [LoggerMessage(1715, LogLevel.Warning, "volume {Volume}: the filesystem keeps the size of its source until the next stage: {Reason}")]
     public static partial void CopyNotGrown(this ILogger log, string volume, string reason);
 }

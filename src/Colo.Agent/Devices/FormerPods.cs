@@ -54,6 +54,19 @@ internal sealed class FormerPods(CsiOptions options)
         return found.ToLookup(pair => pair.Device, pair => pair.Pod, StringComparer.Ordinal);
     }
 
+    /// <summary>The agent runs in a pod itself. So false means that it cannot tell which pods run.</summary>
+    public bool SeesAnyPod()
+    {
+        try
+        {
+            return FindRunningPods().Any(pod => Guid.TryParse(pod, out _));
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return false;
+        }
+    }
+
     private HashSet<string> FindRunningPods()
     {
         EnumerationOptions search = new()

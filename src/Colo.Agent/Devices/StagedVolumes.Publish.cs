@@ -104,6 +104,12 @@ internal sealed partial class StagedVolumes
             throw Error(StatusCode.FailedPrecondition, $"Volume {request.Name} is ReadWriteOncePod, and another pod uses it: {other}.");
         }
 
+        // losetup flushes a raw device while it holds the node's first free loop device. Every other losetup would wait with it.
+        if (request.IsBlock && volume.Obstacle is { } obstacle)
+        {
+            throw Error(StatusCode.Unavailable, $"Volume {request.Name} is not ready yet. {obstacle}");
+        }
+
         await volume.StoreAsync(volume.State with { Targets = volume.State.Targets.SetItem(target, isReadOnly) });
         await (request.IsBlock
             ? tools.BindDeviceAsync(devices.Find(volume.State.Device) ?? throw new IOException("its device is gone"), target)

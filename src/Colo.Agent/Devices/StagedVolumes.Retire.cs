@@ -66,7 +66,10 @@ internal sealed partial class StagedVolumes
         try
         {
             device.UnlimitDirtyPages();
-            await ToolsOf("").DetachUnusedAsync(device);
+            if (!await ToolsOf("").TryDetachUnusedAsync(device))
+            {
+                log.KeeperTooOld(device.Path);
+            }
         }
         catch (RpcException) when (device.FindPins().Count > 0)
         {

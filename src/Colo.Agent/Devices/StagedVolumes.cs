@@ -73,6 +73,11 @@ internal sealed partial class StagedVolumes(
         await Task.WhenAll(volumes.Values.Select(ResumeAsync));
         await RetireOrphansAsync();
         resumed.SetResult();
+        if (!await FileThread.RunAsync(formerPods.SeesAnyPod))
+        {
+            log.NoPodCgroups(options.CgroupDirectory);
+        }
+
         Task detaching = Task.CompletedTask, unpublishing = Task.CompletedTask;
         using PeriodicTimer timer = new(UnusedTimeout / 4, time);
         while (await timer.WaitForNextTickAsync(stoppingToken))

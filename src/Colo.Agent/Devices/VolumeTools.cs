@@ -209,16 +209,18 @@ internal sealed class VolumeTools(string socketPath, string key)
 
     public Task DetachAsync(LoopDevice device) => RunAsync("losetup", "--detach", device.Path);
 
-    /// <summary>Fails while a process has the device open. Does nothing if the keeper is too old to know the command.</summary>
-    public async Task DetachUnusedAsync(LoopDevice device)
+    /// <summary>Fails while a process has the device open.</summary>
+    /// <returns>False if the keeper is too old to know the command.</returns>
+    public async Task<bool> TryDetachUnusedAsync(LoopDevice device)
     {
         try
         {
             await RunAsync(ToolRequest.DetachUnused, device.Path);
+            return true;
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.FailedPrecondition)
         {
-            // The caller's ordinary detach follows.
+            return false;
         }
     }
 

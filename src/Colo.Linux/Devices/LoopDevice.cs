@@ -175,6 +175,12 @@ public readonly record struct LoopDevice(int Number)
         using SafeFileHandle? device = TryOpenExclusively();
         if (device is null)
         {
+            // An earlier call may have been killed before it restored the pin.
+            if (FindPins().Count == 0 && BackingFile is not null)
+            {
+                Pin();
+            }
+
             return false;
         }
 

@@ -1,3 +1,4 @@
+using Colo.Agent.Devices;
 using Colo.Linux.Devices;
 using Colo.Testing;
 
@@ -28,6 +29,39 @@ public sealed class DeviceReuseTests
         }
 
         await Eventually.TrueAsync(() => TestNode.LoopsOf(claim.Name).Length == 0, "the device is detached");
+    }
+
+    [Fact]
+    public async Task A_lost_pin_is_restored_while_a_process_has_the_device_open_exclusively()
+    {
+        await using MemoryNode host = new() { AbandonTimeout = TimeSpan.FromSeconds(30), DeviceReuseDelay = TimeSpan.FromSeconds(1) };
+        await host.InitializeAsync();
+        Claim claim = host.Create("block").Claim;
+        await claim.StartPodAsync();
+        LoopDevice device = TestNode.LoopsOf(claim.Name).ShouldHaveSingleItem();
+        string hold = $"import os; os.open('{device.Path}', os.O_EXCL); print('open', flush=True); input()";
+        await using (RunningTool holder = RunningTool.Start("/usr/bin/python3", ["-c", hold]))
+        {
+            await Eventually.TrueAsync(() => holder.Output.Length > 0, "the device is open");
+            device.FindPins().Single().Detach();
+            await Eventually.TrueAsync(() => device.FindPins().Count == 0, "the pin is gone");
+
+            await claim.StopPodAsync();
+
+            await Eventually.TrueAsync(() => device.FindPins().Count == 1, "the device is pinned again");
+        }
+
+        await Eventually.TrueAsync(() => TestNode.LoopsOf(claim.Name) is [], "the device is detached");
+    }
+
+    [Theory]
+    [InlineData("kubepods", false)]
+    [InlineData("kubepods/burstable/pod0b8e6a52-3c1d-4f7e-9a20-5d4c3b2a1f00", true)]
+    public async Task The_agent_notices_whether_pods_have_their_own_cgroups(string cgroup, bool expected)
+    {
+        await using TestNode node = new();
+        node.SetProcessCount(cgroup, 1);
+        new FormerPods(new() { KubeletDirectory = "/", CgroupDirectory = node.Cgroups }).SeesAnyPod().ShouldBe(expected);
     }
 
     [Fact]

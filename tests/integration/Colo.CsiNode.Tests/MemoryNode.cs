@@ -86,7 +86,9 @@ internal sealed class MemoryVolume(int lengthBytes)
 
         public bool IsRevoked { get; set; }
 
-        public string? Obstacle => IsRevoked ? "The grant was revoked." : Granted.IsCompleted ? null : "node-b uses the volume.";
+        public string? PrimaryFault { get; set; }
+
+        public string? Obstacle => IsRevoked ? "The grant was revoked." : Granted.IsCompleted ? PrimaryFault : "node-b uses the volume.";
 
         public long LengthBytes => volume.Disk.LengthBytes;
 

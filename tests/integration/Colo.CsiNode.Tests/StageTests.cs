@@ -37,6 +37,23 @@ public sealed class StageTests(MemoryNode host) : IClassFixture<MemoryNode>
     }
 
     [Fact]
+    public async Task A_raw_volume_gets_no_new_pod_while_its_primary_does_not_answer()
+    {
+        (Claim claim, MemoryVolume volume) = host.Create("block");
+        await claim.StartPodAsync();
+        volume.Front!.PrimaryFault = "Connecting to the primary.";
+
+        await claim.PublishAsync();
+        (await Node.Client.NodePublishVolumeAsync(claim.PublishRequest("next")).ShouldFailAsync(StatusCode.Unavailable))
+            .ShouldContain("Connecting to the primary.");
+
+        volume.Front.PrimaryFault = null;
+        await claim.PublishAsync("next");
+        await claim.UnpublishAsync("next");
+        await claim.StopPodAsync();
+    }
+
+    [Fact]
     public async Task A_filesystem_of_another_type_is_not_replaced()
     {
         Claim claim = host.Create("ext4").Claim;
