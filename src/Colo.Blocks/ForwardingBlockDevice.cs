@@ -8,16 +8,16 @@ public abstract class ForwardingBlockDevice(IBlockDevice inner) : IBlockDevice
 
     public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) => inner.ReadAsync(offsetBytes, destination);
 
-    public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
-        inner.WriteAsync(offsetBytes, source, flags);
+    public virtual ValueTask<BlockStatus> WriteAsync(
+        long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) => inner.WriteAsync(offsetBytes, source, flags);
 
-    public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+    public virtual ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
         inner.WriteZeroesAsync(range, flags);
 
     public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
         inner.DiscardAsync(range, flags);
 
-    public ValueTask<BlockStatus> FlushAsync() => inner.FlushAsync();
+    public virtual ValueTask<BlockStatus> FlushAsync() => inner.FlushAsync();
 
     public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue) =>
         inner.GetExtentsAsync(range, extents, maxExtents);

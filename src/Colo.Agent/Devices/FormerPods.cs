@@ -54,6 +54,9 @@ internal sealed class FormerPods(CsiOptions options)
         return found.ToLookup(pair => pair.Device, pair => pair.Pod, StringComparer.Ordinal);
     }
 
+    /// <summary>True only if the target's pod is known to have no process.</summary>
+    public bool HasNoProcesses(string target) => PodOf(target) is { } pod && SeesAnyPod() && !FindRunningPods().Contains(pod);
+
     /// <summary>The agent runs in a pod itself. So false means that it cannot tell which pods run.</summary>
     public bool SeesAnyPod()
     {

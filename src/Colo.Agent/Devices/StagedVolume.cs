@@ -18,13 +18,18 @@ internal sealed record StageState(FrontSpec Front, string Device, string Staging
     /// <summary>True once the device is being detached. It must not be used again, because it vanishes with its last user.</summary>
     public bool IsDetaching { get; init; }
 
+    /// <summary>The error of a write during the stage. The device accepts no further write, see <see cref="StagedDisk"/>.</summary>
+    public BlockStatus? WriteError { get; init; }
+
     /// <summary>The paths at which the volume is published, and whether each is read-only.</summary>
     public required ImmutableDictionary<string, bool> Targets { get; init; }
 }
 
-/// <summary>A volume that this node has staged or is staging. Only the call that holds the volume changes it.</summary>
+/// <summary>A volume that this node has staged or is staging.</summary>
+/// <remarks>Only the call that holds the volume changes it, except for <see cref="StopWritesAsync"/>.</remarks>
 internal sealed class StagedVolume(string directory, StageState state, IVolumeFront front)
 {
+    private readonly Lock storing = new();
     private volatile StageState state = state;
     private volatile bool isLost;
 
@@ -32,8 +37,7 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
 
     public IVolumeFront Front => front;
 
-    /// <summary>The front with the stored size. So the next agent never resumes a device with a smaller front.</summary>
-    public IBlockDevice Disk => new StoredSizeDisk(this);
+    public IBlockDevice Disk => new StagedDisk(this);
 
     /// <summary>When the kubelet last tried to stage, publish or unpublish the volume, as a timestamp of the TimeProvider.</summary>
     public long LastWanted { get; set; }
@@ -42,7 +46,7 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
     public bool HasNewGrant { get; set; }
 
     /// <summary>True if the device only gives errors, and always will.</summary>
-    public bool IsBroken => isLost || front.IsRevoked;
+    public bool IsBroken => isLost || front.IsRevoked || state.WriteError is not null;
 
     public string? Obstacle => isLost
         ? "The device was lost, because the keeper ended or the kubelet hung while no agent ran. Delete the pod to get a new device."
@@ -67,11 +71,35 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
         }
     }
 
-    public async Task StoreAsync(StageState next)
+    public Task StoreAsync(StageState next) => FileThread.RunAsync(() =>
     {
-        await FileThread.RunAsync(() => WholeFile.Replace(File, JsonSerializer.SerializeToUtf8Bytes(next, StageJson.Default.StageState)));
-        state = next;
-    }
+        lock (storing)
+        {
+            Store(next with { WriteError = state.WriteError });
+        }
+    });
+
+    /// <summary>Has no effect once the stage has ended.</summary>
+    public Task StopWritesAsync(BlockStatus error) => FileThread.RunAsync(() =>
+    {
+        lock (storing)
+        {
+            if (state is not { IsComplete: false, IsDetaching: false, WriteError: null })
+            {
+                return;
+            }
+
+            try
+            {
+                Store(state with { WriteError = error });
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+            {
+                // Only the next agent needs the file.
+                state = state with { WriteError = error };
+            }
+        }
+    });
 
     /// <summary>Gives up the front, so that another node can use the volume.</summary>
     public ValueTask MarkLostAsync()
@@ -95,6 +123,12 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
         }
     }
 
+    private void Store(StageState next)
+    {
+        WholeFile.Replace(File, JsonSerializer.SerializeToUtf8Bytes(next, StageJson.Default.StageState));
+        state = next;
+    }
+
     private static StageState? Read(string file, ILogger log)
     {
         try
@@ -106,11 +140,6 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
             log.DeviceLost(Path.GetFileNameWithoutExtension(file), $"{file} is damaged: {e.Message}");
             return null;
         }
-    }
-
-    private sealed class StoredSizeDisk(StagedVolume volume) : ForwardingBlockDevice(volume.Front)
-    {
-        public override long LengthBytes => volume.State.Front.LengthBytes;
     }
 }
 

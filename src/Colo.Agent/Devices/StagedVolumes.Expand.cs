@@ -46,6 +46,12 @@ internal sealed partial class StagedVolumes
             throw Error(StatusCode.FailedPrecondition, $"The filesystem is no longer mounted at {state.StagingPath}. Restart the pod.");
         }
 
+        // The kubelet starts a pod after this error, but not after others.
+        if (await tools.IsMountedReadOnlyAsync(state.StagingPath))
+        {
+            throw Error(StatusCode.FailedPrecondition, $"The filesystem of volume {name} is read-only, so it keeps its size.");
+        }
+
         await GrowFilesystemAsync(volume, device);
         return state.Front.LengthBytes;
     }

@@ -12,17 +12,27 @@ internal sealed partial class StagedVolumes
     /// Stages the volume again if its device or filesystem is broken. The kubelet does not, if a new pod follows the former one on the same
     /// node.
     /// </summary>
-    public Task PublishAsync(StageRequest request, string target, bool isReadOnly, CancellationToken token) => RunAsync(
-        request.Name,
-        "publish",
-        async () =>
+    public async Task PublishAsync(StageRequest request, string target, bool isReadOnly, CancellationToken token)
+    {
+        try
+        {
+            await RunAsync(request.Name, "publish", StageAndBindAsync, token);
+        }
+        catch (RpcException e) when (IsFinal(e) && e.StatusCode != StatusCode.AlreadyExists
+            && volumes.GetValueOrDefault(request.Name)?.State.Targets.ContainsKey(target) == true)
+        {
+            // After a final error the kubelet would never unpublish the target, and its pod could not be deleted.
+            throw Error(StatusCode.Unavailable, e.Status.Detail);
+        }
+
+        async Task StageAndBindAsync()
         {
             await ConfirmGrantAsync(request.Name, target, token);
-            StagedVolume volume = await EnsureStagedAsync(request, token);
+            StagedVolume volume = await EnsureStagedAsync(request, target, token);
             await BindAsync(volume, request, target, isReadOnly);
             volume.LastWanted = time.GetTimestamp();
-        },
-        token);
+        }
+    }
 
     public Task UnpublishAsync(string name, string target, CancellationToken token) =>
         RunAsync(name, "unpublish", () => UnbindAsync(name, target), token);

@@ -14,18 +14,21 @@ internal sealed partial class StagedVolumes
     /// <summary>Above this number, the oldest devices skip their delay. It exceeds the kubelet's default limit of pods.</summary>
     private const int MaxDelayedDevices = 128;
 
-    /// <summary>Limits the retired devices, including those that pods hold, to about 1 GiB of buffers.</summary>
-    private const int MaxRetiredDevices = 256;
+    /// <summary>Limits the retired devices, and those whose filesystem a process still uses, to about 1 GiB of buffers.</summary>
+    private const int MaxUnstagedDevices = 256;
 
     /// <summary>The time at which each device was retired, by its name.</summary>
     private readonly ConcurrentDictionary<string, long> retired = new(StringComparer.Ordinal);
 
     private bool RetiresDevices => options.DeviceReuseDelay > TimeSpan.Zero;
 
+    private IEnumerable<string> UnstagedDevices() =>
+        devices.Names().Except(volumes.Values.Select(volume => volume.State.Device), StringComparer.Ordinal);
+
     /// <summary>A device without a volume may be one that the former agent has retired.</summary>
     private async Task RetireOrphansAsync()
     {
-        foreach (string orphan in devices.Names().Except(volumes.Values.Select(volume => volume.State.Device), StringComparer.Ordinal))
+        foreach (string orphan in UnstagedDevices())
         {
             devices.Abandon(orphan);
             retired[orphan] = time.GetTimestamp();

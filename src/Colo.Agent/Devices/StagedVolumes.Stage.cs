@@ -28,7 +28,7 @@ internal sealed partial class StagedVolumes
         async () =>
         {
             StagedVolume? former = volumes.GetValueOrDefault(request.Name);
-            StagedVolume volume = await EnsureStagedAsync(request, token);
+            StagedVolume volume = await EnsureStagedAsync(request, target: null, token);
             volume.HasNewGrant = volume != former;
         },
         token);
@@ -41,11 +41,12 @@ internal sealed partial class StagedVolumes
             : Task.CompletedTask,
         token);
 
-    private async Task<StagedVolume> EnsureStagedAsync(StageRequest request, CancellationToken token)
+    /// <param name="target">The path that the caller is about to publish.</param>
+    private async Task<StagedVolume> EnsureStagedAsync(StageRequest request, string? target, CancellationToken token)
     {
         // This also fails while a program of the former agent, such as mkfs, still uses the device.
         await ToolsOf(request.Name).MountedAtAsync(request.StagingPath);
-        StagedVolume volume = await FindUsableAsync(request) ?? await OpenAsync(request, token);
+        StagedVolume volume = await FindUsableAsync(request, target) ?? await OpenAsync(request, token);
         try
         {
             LoopDevice device = await AttachAsync(volume, token);
@@ -61,14 +62,18 @@ internal sealed partial class StagedVolumes
             if (!volume.State.IsComplete)
             {
                 await volume.StoreAsync(volume.State with { IsComplete = true });
+                RequireNoWriteError(volume);
                 log.Staged(request.Name, device.Path);
             }
 
             return volume;
         }
-        catch (Exception e) when (IsFinal(e) && !volume.State.IsComplete)
+        catch (Exception e) when (IsFinal(e) && volume.State is { IsComplete: false } or { WriteError: not null })
         {
             await CleanUpAsync($"the failed stage of {request.Name}", () => ReleaseAsync(volume));
+
+            // The programs report such an error as a damaged filesystem.
+            RequireNoWriteError(volume);
             throw;
         }
         finally
@@ -77,8 +82,16 @@ internal sealed partial class StagedVolumes
         }
     }
 
+    private static void RequireNoWriteError(StagedVolume volume)
+    {
+        if (volume.State.WriteError is { } error)
+        {
+            throw new IOException(error == BlockStatus.NoSpace ? "its pools are full. Free some space there" : $"a write failed ({error})");
+        }
+    }
+
     /// <summary>Releases an earlier stage that cannot be continued.</summary>
-    private async Task<StagedVolume?> FindUsableAsync(StageRequest request)
+    private async Task<StagedVolume?> FindUsableAsync(StageRequest request, string? target)
     {
         if (!volumes.TryGetValue(request.Name, out StagedVolume? volume))
         {
@@ -103,13 +116,16 @@ internal sealed partial class StagedVolumes
             return volume;
         }
 
+        // The kubelet repeats a publish if the filesystem failed before the pod started, for example while it applied fsGroup.
+        bool isUnused = target is not null && !request.IsBlock && await FileThread.RunAsync(() => formerPods.HasNoProcesses(target));
+
         // A pod can open its device by number for as long as it runs. After a release, that number could belong to another volume.
-        if (await FindPublishedAsync(volume, except: null) is { } target)
+        if (await FindPublishedAsync(volume, except: isUnused ? target : null) is { } published)
         {
             string? reason = hasStopped ? "Its filesystem has stopped after an error." : FaultOf(volume);
             throw Error(
                 StatusCode.FailedPrecondition,
-                $"Volume {request.Name} needs a new device. First delete the pod that uses the former one at {target}. {reason}");
+                $"Volume {request.Name} needs a new device. First delete the pod that uses the former one at {published}. {reason}");
         }
 
         await ReleaseAsync(volume);
@@ -118,11 +134,11 @@ internal sealed partial class StagedVolumes
 
     private async Task<StagedVolume> OpenAsync(StageRequest request, CancellationToken token)
     {
-        if (request.IsBlock && retired.Count >= MaxRetiredDevices)
+        if (UnstagedDevices().Count() >= MaxUnstagedDevices)
         {
             throw Error(
                 StatusCode.ResourceExhausted,
-                $"This node has {MaxRetiredDevices} devices of unstaged raw volumes. Delete the pods that still have them open.");
+                $"This node has {MaxUnstagedDevices} devices of unstaged volumes. Delete the pods that still have them open.");
         }
 
         FrontSpec front = await lookup.FindAsync(request.Name, request.IsShared ? ConsumerAccess.Shared : ConsumerAccess.Exclusive, token);
@@ -192,11 +208,6 @@ internal sealed partial class StagedVolumes
                     : $"Volume {request.Name} contains data but no readable filesystem, so it is not formatted. "
                         + "Use it with volumeMode Block to examine or repair it.");
         }
-        else if (filesystem == VolumeCapabilities.Ext4 && !request.IsReadOnly)
-        {
-            // XFS checks itself when it is mounted.
-            await tools.CheckExt4Async(device);
-        }
 
         List<string> flags = [.. request.MountFlags];
         if (request.IsReadOnly)
@@ -210,7 +221,9 @@ internal sealed partial class StagedVolumes
             flags.Add("nouuid");
         }
 
-        await tools.MountAsync(device, request.StagingPath, filesystem, flags);
+        await (filesystem == VolumeCapabilities.Ext4 && !request.IsReadOnly
+            ? tools.RepairAndMountExt4Async(device, request.StagingPath, flags)
+            : tools.MountAsync(device, request.StagingPath, filesystem, flags));
     }
 
     /// <summary>The kubelet does not expand a clone that is larger than its source. A smaller filesystem is better than none.</summary>

@@ -29,6 +29,14 @@ internal sealed class VolumeTools(string socketPath, string key)
         exit $status
         """;
 
+    /// <summary>
+    /// Makes the repairs that need no decision. By default, that excludes freeing the files that were deleted but still open when the
+    /// filesystem stopped. The numbers are e2fsck's codes for those files.
+    /// </summary>
+    private const string RepairExt4 = """
+        { echo '[problems]'; printf '%s = {\npreen_ok = true\n}\n' 0x010036 0x010037; } | E2FSCK_CONFIG=/dev/stdin e2fsck -p "$1"
+        """;
+
     /// <summary>An Event holds about a thousand characters.</summary>
     private const int MaxQuotedCharacters = 600;
 
@@ -38,6 +46,9 @@ internal sealed class VolumeTools(string socketPath, string key)
         ToolReply reply = await TryRunAsync("findmnt", "--noheadings", "--raw", "--output", "SOURCE", "--mountpoint", path);
         return reply is { ExitCode: 1, Error: "" } ? null : Require("findmnt", reply).Split('\n')[^1];
     }
+
+    public async Task<bool> IsMountedReadOnlyAsync(string path) =>
+        (await TryRunAsync("findmnt", "--options", "ro", "--mountpoint", path)).ExitCode == 0;
 
     /// <returns>The type of the filesystem or other content, or an empty string if it is unknown or cannot be read.</returns>
     /// <remarks>Looks for the expected filesystem first, because its files can contain the signatures of other types.</remarks>
@@ -62,11 +73,39 @@ internal sealed class VolumeTools(string socketPath, string key)
             : RunAsync("mkfs.ext4", "-q", "-F", "-b", "4096", "-m", "0", "-E", "nodiscard", device.Path, size);
     }
 
-    /// <summary>Replays the journal of ext4 and makes the repairs that need no decision.</summary>
-    public async Task CheckExt4Async(LoopDevice device)
+    /// <summary>Runs e2fsck only if it is needed. Unlike the kernel's own recovery, its changes are not safe against a crash.</summary>
+    public async Task RepairAndMountExt4Async(LoopDevice device, string path, IReadOnlyList<string> options)
+    {
+        if (await IsCleanExt4Async(device))
+        {
+            try
+            {
+                await MountAsync(device, path, VolumeCapabilities.Ext4, options);
+                return;
+            }
+            catch (RpcException e) when (IsFinal(e))
+            {
+                // The kernel may have found damage that e2fsck can repair.
+            }
+        }
+
+        await RepairExt4Async(device);
+        await MountAsync(device, path, VolumeCapabilities.Ext4, options);
+    }
+
+    /// <summary>True if no error is recorded in the superblock or in the journal. The journal may still need a replay.</summary>
+    private async Task<bool> IsCleanExt4Async(LoopDevice device)
+    {
+        ToolReply reply = await TryRunAsync("dumpe2fs", "-h", device.Path);
+        string fields = reply.Output.Replace(" ", "", StringComparison.Ordinal);
+        return reply.ExitCode == 0 && fields.Contains("\nFilesystemstate:clean\n", StringComparison.Ordinal)
+            && !fields.Contains("\nJournalerrno:", StringComparison.Ordinal);
+    }
+
+    private async Task RepairExt4Async(LoopDevice device)
     {
         const int ErrorsRemain = 4;
-        ToolReply reply = await TryRunAsync("e2fsck", "-p", device.Path);
+        ToolReply reply = await TryRunAsync("sh", "-c", RepairExt4, "sh", device.Path);
         if (reply.ExitCode >= ErrorsRemain)
         {
             throw Error(StatusCode.Internal, $"The filesystem was not mounted, because e2fsck cannot repair it by itself: {Quote(reply)}");

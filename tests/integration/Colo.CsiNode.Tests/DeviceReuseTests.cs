@@ -1,6 +1,7 @@
 using Colo.Agent.Devices;
 using Colo.Linux.Devices;
 using Colo.Testing;
+using Grpc.Core;
 
 namespace Colo.CsiNode.Tests;
 
@@ -62,6 +63,23 @@ public sealed class DeviceReuseTests
         await using TestNode node = new();
         node.SetProcessCount(cgroup, 1);
         new FormerPods(new() { KubeletDirectory = "/", CgroupDirectory = node.Cgroups }).SeesAnyPod().ShouldBe(expected);
+    }
+
+    [Fact]
+    public async Task A_node_with_256_unstaged_devices_stages_no_volume()
+    {
+        await using MemoryNode host = new();
+        await host.InitializeAsync();
+        Claim claim = host.Create("ext4").Claim;
+        await claim.UnstageAsync(); // Waits until the agent has removed the former agent's devices.
+        string prefix = $"{host.Node.Options.RunDirectory}/devices/held";
+        await host.Node.RunAsync($"for n in $(seq 256); do touch {prefix}$n; done");
+
+        await claim.StageAsync().ShouldFailAsync(StatusCode.ResourceExhausted);
+
+        File.Delete(prefix + "1");
+        await claim.StageAsync();
+        await claim.UnstageAsync();
     }
 
     [Fact]

@@ -1,0 +1,122 @@
+using Colo.Blocks;
+using Colo.Testing;
+using Grpc.Core;
+
+namespace Colo.CsiNode.Tests;
+
+/// <summary>The next pod of a filesystem that was not unmounted cleanly.</summary>
+public sealed class FilesystemRecoveryTests(MemoryNode host) : IClassFixture<MemoryNode>
+{
+    private TestNode Node => host.Node;
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_stage_on_full_pools_keeps_the_journal(bool hasErrors)
+    {
+        (Claim claim, MemoryVolume volume) = host.Create("ext4");
+        await claim.StartPodAsync();
+        await Node.RunAsync($"cd {claim.Target()}; for d in $(seq 50); do mkdir $d; echo kept >$d/file; done; sync */file * .");
+        await (hasErrors ? Node.RunAsync(RecordError(claim)) : Task.CompletedTask);
+        volume.Front!.IsRevoked = true;
+        await claim.StopPodAsync();
+
+        // A full pool rejects only the writes into holes.
+        volume.Disk.Fault = (request, at) => request == "write" && IsHole(volume.Disk, at) ? BlockStatus.NoSpace : BlockStatus.Ok;
+        string error = await claim.StageAsync().ShouldFailAsync(StatusCode.Internal);
+        volume.Disk.Fault = null;
+
+        await claim.StartPodAsync();
+        (await Node.RunAsync($"cat {claim.Target()}/*/file | grep -c kept")).ShouldBe("50");
+        error.ShouldContain("pools are full");
+        await claim.StopPodAsync();
+    }
+
+    [Fact]
+    public async Task The_kernel_recovers_an_ext4_without_errors()
+    {
+        (Claim claim, MemoryVolume volume) = host.Create("ext4");
+        await claim.StartPodAsync();
+        await claim.WriteAsync("kept");
+        volume.Front!.IsRevoked = true;
+        await claim.StopPodAsync();
+
+        Node.Replace("e2fsck", "exit 8");
+        try
+        {
+            await claim.StartPodAsync();
+        }
+        finally
+        {
+            Node.Restore("e2fsck");
+        }
+
+        (await claim.ReadAsync()).ShouldBe("kept");
+        await claim.StopPodAsync();
+    }
+
+    [Theory]
+    [InlineData("orphan_file")]
+    [InlineData("^orphan_file")]
+    public async Task An_ext4_that_stopped_with_open_deleted_files_is_repaired(string feature)
+    {
+        Claim claim = host.Create("ext4").Claim;
+        Node.Replace("mkfs.ext4", $"""exec $real -O {feature} "$@" """);
+        await claim.StartPodAsync();
+        Node.Restore("mkfs.ext4");
+        await claim.WriteAsync("kept");
+
+        // The freeze empties the journal. Otherwise its copy of the superblock would erase the error.
+        await Node.RunAsync($"cd {claim.Target()}; exec 3>a 4>b 5>c; rm a b c; fsfreeze -f .; fsfreeze -u .; {RecordError(claim)}");
+        await claim.StopPodAsync();
+
+        await claim.StartPodAsync();
+        (await claim.ReadAsync()).ShouldBe("kept");
+        (await Node.RunAsync($"dumpe2fs -h {TestNode.LoopsOf(claim.Name).Single().Path}")).ShouldNotContain("with errors");
+        await claim.StopPodAsync();
+    }
+
+    [Theory]
+    [InlineData("ext4")]
+    [InlineData("xfs")]
+    public async Task A_repeated_publish_replaces_a_stopped_filesystem_unless_its_pod_runs(string kind)
+    {
+        (Claim claim, MemoryVolume volume) = host.Create(kind);
+        string pod = $"{Guid.NewGuid()}";
+        Node.SetProcessCount($"pod{Guid.NewGuid()}", 1);
+        await claim.PublishAsync(pod);
+        await claim.WriteAsync("kept", pod);
+        volume.Disk.Fault = (request, _) => request == "read" ? BlockStatus.Ok : BlockStatus.IoError;
+        (await Node.TryRunAsync($"mkdir {claim.Target(pod)}/lost && sync {claim.Target(pod)}/lost")).ExitCode.ShouldNotBe(0);
+        volume.Disk.Fault = null;
+
+        // After a final error, the kubelet would never unpublish the target.
+        Node.SetProcessCount("pod" + pod, 1);
+        await Node.Client.NodePublishVolumeAsync(claim.PublishRequest(pod)).ShouldFailAsync(StatusCode.Unavailable);
+
+        Node.SetProcessCount("pod" + pod, 0);
+        await claim.PublishAsync(pod);
+        (await claim.ReadAsync(pod)).ShouldBe("kept");
+        await claim.WriteAsync("works", pod);
+        await claim.UnstageAsync();
+    }
+
+    /// <summary>The kubelet starts a pod after this error, but not after others.</summary>
+    [Fact]
+    public async Task The_growth_of_a_read_only_filesystem_fails_as_a_precondition()
+    {
+        Claim claim = host.Create("ext4").Claim;
+        await claim.StageAsync();
+        await claim.UnstageAsync();
+        claim = claim with { MountFlags = ["ro"] };
+        await claim.StartPodAsync();
+
+        (await claim.ExpandAsync(0).ShouldFailAsync(StatusCode.FailedPrecondition)).ShouldContain("read-only");
+        await claim.StopPodAsync();
+    }
+
+    private static string RecordError(Claim claim) =>
+        $"echo test >/sys/fs/ext4/loop{TestNode.LoopsOf(claim.Name).Single().Number}/trigger_fs_error";
+
+    private static bool IsHole(MemoryDisk disk, long offset) => !disk.Content.Slice((int)offset, 4096).ContainsAnyExcept((byte)0);
+}
