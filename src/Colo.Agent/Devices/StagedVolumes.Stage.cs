@@ -222,8 +222,30 @@ internal sealed partial class StagedVolumes
         }
 
         await (filesystem == VolumeCapabilities.Ext4 && !request.IsReadOnly
-            ? tools.RepairAndMountExt4Async(device, request.StagingPath, flags)
+            ? MountWritableExt4Async(device, request, flags)
             : tools.MountAsync(device, request.StagingPath, filesystem, flags));
+    }
+
+    /// <summary>Runs e2fsck only if it is needed. Unlike the kernel's own recovery, its changes are not safe against a crash.</summary>
+    private async Task MountWritableExt4Async(LoopDevice device, StageRequest request, List<string> flags)
+    {
+        VolumeTools tools = ToolsOf(request.Name);
+        if (await tools.IsCleanExt4Async(device))
+        {
+            try
+            {
+                await tools.MountAsync(device, request.StagingPath, request.Filesystem, flags);
+                return;
+            }
+            catch (RpcException e) when (IsFinal(e))
+            {
+                // The kernel may have found damage that e2fsck can repair.
+            }
+        }
+
+        string report = await tools.RepairExt4Async(device);
+        log.FilesystemChecked(request.Name, report);
+        await tools.MountAsync(device, request.StagingPath, request.Filesystem, flags);
     }
 
     /// <summary>The kubelet does not expand a clone that is larger than its source. A smaller filesystem is better than none.</summary>

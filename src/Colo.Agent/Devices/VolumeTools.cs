@@ -73,28 +73,8 @@ internal sealed class VolumeTools(string socketPath, string key)
             : RunAsync("mkfs.ext4", "-q", "-F", "-b", "4096", "-m", "0", "-E", "nodiscard", device.Path, size);
     }
 
-    /// <summary>Runs e2fsck only if it is needed. Unlike the kernel's own recovery, its changes are not safe against a crash.</summary>
-    public async Task RepairAndMountExt4Async(LoopDevice device, string path, IReadOnlyList<string> options)
-    {
-        if (await IsCleanExt4Async(device))
-        {
-            try
-            {
-                await MountAsync(device, path, VolumeCapabilities.Ext4, options);
-                return;
-            }
-            catch (RpcException e) when (IsFinal(e))
-            {
-                // The kernel may have found damage that e2fsck can repair.
-            }
-        }
-
-        await RepairExt4Async(device);
-        await MountAsync(device, path, VolumeCapabilities.Ext4, options);
-    }
-
     /// <summary>True if no error is recorded in the superblock or in the journal. The journal may still need a replay.</summary>
-    private async Task<bool> IsCleanExt4Async(LoopDevice device)
+    public async Task<bool> IsCleanExt4Async(LoopDevice device)
     {
         ToolReply reply = await TryRunAsync("dumpe2fs", "-h", device.Path);
         string fields = reply.Output.Replace(" ", "", StringComparison.Ordinal);
@@ -102,7 +82,8 @@ internal sealed class VolumeTools(string socketPath, string key)
             && !fields.Contains("\nJournalerrno:", StringComparison.Ordinal);
     }
 
-    private async Task RepairExt4Async(LoopDevice device)
+    /// <returns>The start of e2fsck's report.</returns>
+    public async Task<string> RepairExt4Async(LoopDevice device)
     {
         const int ErrorsRemain = 4;
         ToolReply reply = await TryRunAsync("sh", "-c", RepairExt4, "sh", device.Path);
@@ -110,6 +91,8 @@ internal sealed class VolumeTools(string socketPath, string key)
         {
             throw Error(StatusCode.Internal, $"The filesystem was not mounted, because e2fsck cannot repair it by itself: {Quote(reply)}");
         }
+
+        return Quote(reply);
     }
 
     public async Task MountAsync(LoopDevice device, string path, string filesystem, IEnumerable<string> options)

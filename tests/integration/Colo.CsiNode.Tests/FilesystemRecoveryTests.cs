@@ -1,6 +1,11 @@
+using Colo.Agent.Devices;
+using Colo.Agent.Volumes;
 using Colo.Blocks;
+using Colo.Contracts;
+using Colo.Linux;
 using Colo.Testing;
 using Grpc.Core;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Colo.CsiNode.Tests;
 
@@ -30,6 +35,26 @@ public sealed class FilesystemRecoveryTests(MemoryNode host) : IClassFixture<Mem
         (await Node.RunAsync($"cat {claim.Target()}/*/file | grep -c kept")).ShouldBe("50");
         error.ShouldContain("pools are full");
         await claim.StopPodAsync();
+    }
+
+    [Theory]
+    [InlineData(false, BlockStatus.NoSpace)]
+    [InlineData(true, BlockStatus.Ok)]
+    public async Task The_next_agent_rejects_writes_only_if_one_failed_during_the_stage(bool isComplete, BlockStatus expected)
+    {
+        using TempDirectory directory = new();
+        MemoryVolume volume = new(4096);
+        FrontSpec spec = new("default", "name", "uid", 4096, ConsumerAccess.Exclusive, 1);
+        StageState state = new(spec, "device", "/stage", "ext4", BootId.Current) { Targets = [], IsComplete = isComplete };
+        StagedVolume first = new(directory.Path, state, volume.Open(spec));
+        await first.StoreAsync(state);
+        volume.Disk.Fault = (_, _) => BlockStatus.NoSpace;
+        await first.Disk.WriteAsync(0, new byte[512]);
+        volume.Disk.Fault = null;
+
+        StagedVolume next = new(directory.Path, StagedVolume.Load(directory.Path, NullLogger.Instance).Single(), first.Front);
+
+        (await next.Disk.WriteAsync(0, new byte[512])).ShouldBe(expected);
     }
 
     [Fact]
