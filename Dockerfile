@@ -48,7 +48,7 @@ LABEL org.opencontainers.image.title="colo-agent" \
 # Diagnostics would write into a file system that is read-only.
 ENV DOTNET_EnableDiagnostics=0 DOTNET_SYSTEM_GLOBALIZATION_INVARIANT=1
 USER 0:0
-RUN has_tools() { for tool in mkfs.ext4 e2fsck dumpe2fs resize2fs mkfs.xfs xfs_growfs blkid blockdev losetup mount findmnt fsfreeze; do \
+RUN has_tools() { for tool in mkfs.ext4 e2fsck resize2fs mkfs.xfs xfs_growfs blkid blockdev losetup mount findmnt fsfreeze; do \
       command -v "$tool" || return 1; done; } && \
     { has_tools || { apt-get update && apt-get install -y --no-install-recommends e2fsprogs xfsprogs mount util-linux && \
       rm -rf /var/lib/apt/lists/* && has_tools; }; }

@@ -42,8 +42,8 @@ internal static partial class DeviceLog
         "{Directory} shows no running pod, so volumes can be unstaged under their pods. Check the kubelet's cgroups")]
     public static partial void NoPodCgroups(this ILogger log, string directory);
 
-    [LoggerMessage(1712, LogLevel.Warning, "volume {Volume} had errors or did not mount, so e2fsck has run: {Report}")]
-    public static partial void FilesystemChecked(this ILogger log, string volume, string report);
+    [LoggerMessage(1712, LogLevel.Warning, "volume {Volume}: e2fsck has repaired the filesystem: {Report}")]
+    public static partial void FilesystemRepaired(this ILogger log, string volume, string report);
 
     [LoggerMessage(1715, LogLevel.Warning, "volume {Volume}: the filesystem keeps the size of its source until the next stage: {Reason}")]
     public static partial void CopyNotGrown(this ILogger log, string volume, string reason);

@@ -208,6 +208,10 @@ internal sealed partial class StagedVolumes
                     : $"Volume {request.Name} contains data but no readable filesystem, so it is not formatted. "
                         + "Use it with volumeMode Block to examine or repair it.");
         }
+        else if (filesystem == VolumeCapabilities.Ext4 && !request.IsReadOnly && await tools.RepairExt4Async(device) is { } report)
+        {
+            log.FilesystemRepaired(request.Name, report);
+        }
 
         List<string> flags = [.. request.MountFlags];
         if (request.IsReadOnly)
@@ -221,31 +225,7 @@ internal sealed partial class StagedVolumes
             flags.Add("nouuid");
         }
 
-        await (filesystem == VolumeCapabilities.Ext4 && !request.IsReadOnly
-            ? MountWritableExt4Async(device, request, flags)
-            : tools.MountAsync(device, request.StagingPath, filesystem, flags));
-    }
-
-    /// <summary>Runs e2fsck only if it is needed. Unlike the kernel's own recovery, its changes are not safe against a crash.</summary>
-    private async Task MountWritableExt4Async(LoopDevice device, StageRequest request, List<string> flags)
-    {
-        VolumeTools tools = ToolsOf(request.Name);
-        if (await tools.IsCleanExt4Async(device))
-        {
-            try
-            {
-                await tools.MountAsync(device, request.StagingPath, request.Filesystem, flags);
-                return;
-            }
-            catch (RpcException e) when (IsFinal(e))
-            {
-                // The kernel may have found damage that e2fsck can repair.
-            }
-        }
-
-        string report = await tools.RepairExt4Async(device);
-        log.FilesystemChecked(request.Name, report);
-        await tools.MountAsync(device, request.StagingPath, request.Filesystem, flags);
+        await tools.MountAsync(device, request.StagingPath, filesystem, flags);
     }
 
     /// <summary>The kubelet does not expand a clone that is larger than its source. A smaller filesystem is better than none.</summary>

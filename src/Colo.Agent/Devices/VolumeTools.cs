@@ -31,10 +31,12 @@ internal sealed class VolumeTools(string socketPath, string key)
 
     /// <summary>
     /// Makes the repairs that need no decision. By default, that excludes freeing the files that were deleted but still open when the
-    /// filesystem stopped. The numbers are e2fsck's codes for those files.
+    /// filesystem stopped. The numbers are e2fsck's codes for those files and for the attribute blocks that they share.
+    /// Not every node has /dev/stdin.
     /// </summary>
     private const string RepairExt4 = """
-        { echo '[problems]'; printf '%s = {\npreen_ok = true\n}\n' 0x010036 0x010037; } | E2FSCK_CONFIG=/dev/stdin e2fsck -p "$1"
+        { echo '[problems]'; printf '%s = {\npreen_ok = true\n}\n' 0x010036 0x010037 0x01003c; } |
+        E2FSCK_CONFIG=/proc/self/fd/0 e2fsck -p "$1"
         """;
 
     /// <summary>An Event holds about a thousand characters.</summary>
@@ -73,17 +75,12 @@ internal sealed class VolumeTools(string socketPath, string key)
             : RunAsync("mkfs.ext4", "-q", "-F", "-b", "4096", "-m", "0", "-E", "nodiscard", device.Path, size);
     }
 
-    /// <summary>True if no error is recorded in the superblock or in the journal. The journal may still need a replay.</summary>
-    public async Task<bool> IsCleanExt4Async(LoopDevice device)
-    {
-        ToolReply reply = await TryRunAsync("dumpe2fs", "-h", device.Path);
-        string fields = reply.Output.Replace(" ", "", StringComparison.Ordinal);
-        return reply.ExitCode == 0 && fields.Contains("\nFilesystemstate:clean\n", StringComparison.Ordinal)
-            && !fields.Contains("\nJournalerrno:", StringComparison.Ordinal);
-    }
-
-    /// <returns>The start of e2fsck's report.</returns>
-    public async Task<string> RepairExt4Async(LoopDevice device)
+    /// <summary>
+    /// Also replays the journal. The kernel must not do that: it reads the filesystem's size before the replay, and so uses a wrong size
+    /// after an interrupted growth. On Linux 6.1 the next growth then crashes the kernel.
+    /// </summary>
+    /// <returns>The start of e2fsck's report, or null if it has corrected no error.</returns>
+    public async Task<string?> RepairExt4Async(LoopDevice device)
     {
         const int ErrorsRemain = 4;
         ToolReply reply = await TryRunAsync("sh", "-c", RepairExt4, "sh", device.Path);
@@ -92,7 +89,7 @@ internal sealed class VolumeTools(string socketPath, string key)
             throw Error(StatusCode.Internal, $"The filesystem was not mounted, because e2fsck cannot repair it by itself: {Quote(reply)}");
         }
 
-        return Quote(reply);
+        return reply.ExitCode == 0 ? null : Quote(reply);
     }
 
     public async Task MountAsync(LoopDevice device, string path, string filesystem, IEnumerable<string> options)

@@ -57,8 +57,9 @@ public sealed class FilesystemRecoveryTests(MemoryNode host) : IClassFixture<Mem
         (await next.Disk.WriteAsync(0, new byte[512])).ShouldBe(expected);
     }
 
+    /// <summary>The kernel would use a wrong size if the journal contains a growth.</summary>
     [Fact]
-    public async Task The_kernel_recovers_an_ext4_without_errors()
+    public async Task The_journal_of_ext4_is_replayed_before_the_mount()
     {
         (Claim claim, MemoryVolume volume) = host.Create("ext4");
         await claim.StartPodAsync();
@@ -66,16 +67,13 @@ public sealed class FilesystemRecoveryTests(MemoryNode host) : IClassFixture<Mem
         volume.Front!.IsRevoked = true;
         await claim.StopPodAsync();
 
-        Node.Replace("e2fsck", "exit 8");
-        try
-        {
-            await claim.StartPodAsync();
-        }
-        finally
-        {
-            Node.Restore("e2fsck");
-        }
+        string superblock = Node.File("superblock");
+        Node.Replace("mount", $"""dumpe2fs -h $(echo "$@" | grep -o '/dev/loop[0-9]*') >{superblock} && exec $real "$@" """);
+        await claim.StageAsync();
+        Node.Restore("mount");
 
+        (await File.ReadAllTextAsync(superblock)).ShouldNotContain("needs_recovery");
+        await claim.PublishAsync();
         (await claim.ReadAsync()).ShouldBe("kept");
         await claim.StopPodAsync();
     }
@@ -90,6 +88,8 @@ public sealed class FilesystemRecoveryTests(MemoryNode host) : IClassFixture<Mem
         await claim.StartPodAsync();
         Node.Restore("mkfs.ext4");
         await claim.WriteAsync("kept");
+        const string ShareAttributeBlock = "import os; [os.setxattr(name, 'user.large', b'x' * 200) for name in ('a', 'data')]";
+        await Node.RunAsync($"""cd {claim.Target()}; touch a; /usr/bin/python3 -c "{ShareAttributeBlock}" """);
 
         // The freeze empties the journal. Otherwise its copy of the superblock would erase the error.
         await Node.RunAsync($"cd {claim.Target()}; exec 3>a 4>b 5>c; rm a b c; fsfreeze -f .; fsfreeze -u .; {RecordError(claim)}");

@@ -20,7 +20,7 @@ internal sealed class TestNode : IAsyncDisposable
 
     private static readonly string[] Programs =
         ["findmnt", "blkid", "mkfs.ext4", "mkfs.xfs", "e2fsck", "mount", "umount", "losetup", "mkdir", "rmdir", "mktemp", "rm", "touch",
-            "stat", "sync", "dd", "sh", "resize2fs", "xfs_growfs", "blockdev", "fsfreeze", "dumpe2fs"];
+            "stat", "sync", "dd", "sh", "resize2fs", "xfs_growfs", "blockdev", "fsfreeze"];
 
     private readonly TempDirectory directory = new();
     private RunningTool? keeper;
