@@ -6,7 +6,8 @@ public abstract class ForwardingBlockDevice(IBlockDevice inner) : IBlockDevice
 
     public DeviceCapabilities Capabilities => inner.Capabilities;
 
-    public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) => inner.ReadAsync(offsetBytes, destination);
+    public virtual ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
+        inner.ReadAsync(offsetBytes, destination);
 
     public virtual ValueTask<BlockStatus> WriteAsync(
         long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) => inner.WriteAsync(offsetBytes, source, flags);

@@ -11,14 +11,18 @@ internal sealed class StagedDisk(StagedVolume volume) : ForwardingBlockDevice(vo
     /// <summary>The stored size. So the next agent never resumes a device with a smaller front.</summary>
     public override long LengthBytes => volume.State.Front.LengthBytes;
 
+    /// <summary>After a read error, e2fsck writes a superblock with a wrong checksum. Other programs tolerate such an error.</summary>
+    public override ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
+        volume.IsBeingRepaired ? Watch(base.ReadAsync(offsetBytes, destination)) : base.ReadAsync(offsetBytes, destination);
+
     public override ValueTask<BlockStatus> WriteAsync(
         long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
-        volume.State.WriteError is { } error ? new(error) : Watch(base.WriteAsync(offsetBytes, source, flags));
+        volume.State.DiskError is { } error ? new(error) : Watch(base.WriteAsync(offsetBytes, source, flags));
 
     public override ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
-        volume.State.WriteError is { } error ? new(error) : Watch(base.WriteZeroesAsync(range, flags));
+        volume.State.DiskError is { } error ? new(error) : Watch(base.WriteZeroesAsync(range, flags));
 
-    public override ValueTask<BlockStatus> FlushAsync() => volume.State.WriteError is { } error ? new(error) : Watch(base.FlushAsync());
+    public override ValueTask<BlockStatus> FlushAsync() => volume.State.DiskError is { } error ? new(error) : Watch(base.FlushAsync());
 
     private ValueTask<BlockStatus> Watch(ValueTask<BlockStatus> request) => volume.State.IsComplete ? request : StopOnErrorAsync(request);
 

@@ -18,8 +18,8 @@ internal sealed record StageState(FrontSpec Front, string Device, string Staging
     /// <summary>True once the device is being detached. It must not be used again, because it vanishes with its last user.</summary>
     public bool IsDetaching { get; init; }
 
-    /// <summary>The error of a write during the stage. The device accepts no further write, see <see cref="StagedDisk"/>.</summary>
-    public BlockStatus? WriteError { get; init; }
+    /// <summary>The error of a request during the stage. The device accepts no further write, see <see cref="StagedDisk"/>.</summary>
+    public BlockStatus? DiskError { get; init; }
 
     /// <summary>The paths at which the volume is published, and whether each is read-only.</summary>
     public required ImmutableDictionary<string, bool> Targets { get; init; }
@@ -45,8 +45,11 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
     /// <summary>The last call was the stage that obtained the grant. So the operator has just checked the other consumer.</summary>
     public bool HasNewGrant { get; set; }
 
+    /// <summary>True while this agent waits for e2fsck.</summary>
+    public bool IsBeingRepaired { get; set; }
+
     /// <summary>True if the device only gives errors, and always will.</summary>
-    public bool IsBroken => isLost || front.IsRevoked || state.WriteError is not null;
+    public bool IsBroken => isLost || front.IsRevoked || state.DiskError is not null;
 
     public string? Obstacle => isLost
         ? "The device was lost, because the keeper ended or the kubelet hung while no agent ran. Delete the pod to get a new device."
@@ -75,7 +78,7 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
     {
         lock (storing)
         {
-            Store(next with { WriteError = state.WriteError });
+            Store(next with { DiskError = state.DiskError });
         }
     });
 
@@ -84,19 +87,19 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
     {
         lock (storing)
         {
-            if (state is not { IsComplete: false, IsDetaching: false, WriteError: null })
+            if (state is not { IsComplete: false, IsDetaching: false, DiskError: null })
             {
                 return;
             }
 
             try
             {
-                Store(state with { WriteError = error });
+                Store(state with { DiskError = error });
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
                 // Only the next agent needs the file.
-                state = state with { WriteError = error };
+                state = state with { DiskError = error };
             }
         }
     });

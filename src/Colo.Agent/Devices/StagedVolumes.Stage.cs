@@ -62,18 +62,18 @@ internal sealed partial class StagedVolumes
             if (!volume.State.IsComplete)
             {
                 await volume.StoreAsync(volume.State with { IsComplete = true });
-                RequireNoWriteError(volume);
+                RequireNoDiskError(volume);
                 log.Staged(request.Name, device.Path);
             }
 
             return volume;
         }
-        catch (Exception e) when (IsFinal(e) && volume.State is { IsComplete: false } or { WriteError: not null })
+        catch (Exception e) when (IsFinal(e) && volume.State is { IsComplete: false } or { DiskError: not null })
         {
             await CleanUpAsync($"the failed stage of {request.Name}", () => ReleaseAsync(volume));
 
             // The programs report such an error as a damaged filesystem.
-            RequireNoWriteError(volume);
+            RequireNoDiskError(volume);
             throw;
         }
         finally
@@ -82,11 +82,11 @@ internal sealed partial class StagedVolumes
         }
     }
 
-    private static void RequireNoWriteError(StagedVolume volume)
+    private static void RequireNoDiskError(StagedVolume volume)
     {
-        if (volume.State.WriteError is { } error)
+        if (volume.State.DiskError is { } error)
         {
-            throw new IOException(error == BlockStatus.NoSpace ? "its pools are full. Free some space there" : $"a write failed ({error})");
+            throw new IOException(error == BlockStatus.NoSpace ? "its pools are full. Free some space there" : $"its disk failed ({error})");
         }
     }
 
@@ -208,9 +208,9 @@ internal sealed partial class StagedVolumes
                     : $"Volume {request.Name} contains data but no readable filesystem, so it is not formatted. "
                         + "Use it with volumeMode Block to examine or repair it.");
         }
-        else if (filesystem == VolumeCapabilities.Ext4 && !request.IsReadOnly && await tools.RepairExt4Async(device) is { } report)
+        else if (filesystem == VolumeCapabilities.Ext4 && !request.IsReadOnly)
         {
-            log.FilesystemRepaired(request.Name, report);
+            await RepairExt4Async(volume, device);
         }
 
         List<string> flags = [.. request.MountFlags];
@@ -226,6 +226,23 @@ internal sealed partial class StagedVolumes
         }
 
         await tools.MountAsync(device, request.StagingPath, filesystem, flags);
+    }
+
+    private async Task RepairExt4Async(StagedVolume volume, LoopDevice device)
+    {
+        string name = volume.State.Front.Name;
+        volume.IsBeingRepaired = true;
+        try
+        {
+            if (await ToolsOf(name).RepairExt4Async(device) is { } report)
+            {
+                log.FilesystemRepaired(name, report);
+            }
+        }
+        finally
+        {
+            volume.IsBeingRepaired = false;
+        }
     }
 
     /// <summary>The kubelet does not expand a clone that is larger than its source. A smaller filesystem is better than none.</summary>

@@ -57,6 +57,30 @@ public sealed class FilesystemRecoveryTests(MemoryNode host) : IClassFixture<Mem
         (await next.Disk.WriteAsync(0, new byte[512])).ShouldBe(expected);
     }
 
+    [Fact]
+    public async Task E2fsck_writes_nothing_after_a_read_error()
+    {
+        (Claim claim, MemoryVolume volume) = host.Create("ext4");
+        await claim.StartPodAsync();
+        await claim.WriteAsync("kept");
+        volume.Front!.IsRevoked = true;
+        await claim.StopPodAsync();
+        byte[] before = volume.Disk.Content.ToArray();
+
+        // dd makes the failing read, because the offsets of e2fsck's own reads depend on the kernel's read-ahead.
+        const int BadSector = 20001;
+        volume.Disk.Fault = (request, at) => request == "read" && at == BadSector * 512 ? BlockStatus.IoError : BlockStatus.Ok;
+        Node.Replace("e2fsck", $"""dd if="$2" of=/dev/null skip={BadSector} count=1 iflag=direct; exec $real "$@" """);
+        string error = await claim.StageAsync().ShouldFailAsync(StatusCode.Internal);
+        Node.Restore("e2fsck");
+
+        volume.Disk.Content.SequenceEqual(before).ShouldBeTrue();
+        error.ShouldContain("its disk failed");
+        await claim.StartPodAsync();
+        (await claim.ReadAsync()).ShouldBe("kept");
+        await claim.StopPodAsync();
+    }
+
     /// <summary>The kernel would use a wrong size if the journal contains a growth.</summary>
     [Fact]
     public async Task The_journal_of_ext4_is_replayed_before_the_mount()
