@@ -4,7 +4,8 @@ namespace Colo.Agent.Devices;
 
 /// <summary>
 /// The front as its loop device sees it. If a write fails during the stage, all later writes fail too, as after a power loss. Otherwise
-/// e2fsck would empty a journal that it could not replay: a full pool rejects writes into holes, but still accepts overwrites.
+/// e2fsck would empty a journal that it could not replay: a full pool rejects writes into holes, but still accepts overwrites. The same
+/// applies while ext4 grows.
 /// </summary>
 internal sealed class StagedDisk(StagedVolume volume) : ForwardingBlockDevice(volume.Front)
 {
@@ -24,7 +25,7 @@ internal sealed class StagedDisk(StagedVolume volume) : ForwardingBlockDevice(vo
 
     public override ValueTask<BlockStatus> FlushAsync() => volume.State.DiskError is { } error ? new(error) : Watch(base.FlushAsync());
 
-    private ValueTask<BlockStatus> Watch(ValueTask<BlockStatus> request) => volume.State.IsComplete ? request : StopOnErrorAsync(request);
+    private ValueTask<BlockStatus> Watch(ValueTask<BlockStatus> request) => volume.StopsOnError ? StopOnErrorAsync(request) : request;
 
     private async ValueTask<BlockStatus> StopOnErrorAsync(ValueTask<BlockStatus> request)
     {

@@ -18,7 +18,7 @@ internal sealed record StageState(FrontSpec Front, string Device, string Staging
     /// <summary>True once the device is being detached. It must not be used again, because it vanishes with its last user.</summary>
     public bool IsDetaching { get; init; }
 
-    /// <summary>The error of a request during the stage. The device accepts no further write, see <see cref="StagedDisk"/>.</summary>
+    /// <summary>The error of a request during a stage or a growth. <see cref="StagedDisk"/> then rejects all writes.</summary>
     public BlockStatus? DiskError { get; init; }
 
     /// <summary>The paths at which the volume is published, and whether each is read-only.</summary>
@@ -48,12 +48,19 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
     /// <summary>True while this agent waits for e2fsck.</summary>
     public bool IsBeingRepaired { get; set; }
 
+    /// <summary>True while this agent waits for resize2fs.</summary>
+    public bool IsExt4Growing { get; set; }
+
+    public bool StopsOnError => IsExt4Growing || state is { IsComplete: false, IsDetaching: false };
+
     /// <summary>True if the device only gives errors, and always will.</summary>
     public bool IsBroken => isLost || front.IsRevoked || state.DiskError is not null;
 
     public string? Obstacle => isLost
         ? "The device was lost, because the keeper ended or the kubelet hung while no agent ran. Delete the pod to get a new device."
-        : front.Obstacle;
+        : state is { IsComplete: true, DiskError: { } error }
+            ? $"A write failed while the filesystem grew ({error}). Remove the cause, and delete the pod to get a new device."
+            : front.Obstacle;
 
     private string File => Path.Combine(directory, state.Front.Uid + ".json");
 
@@ -82,12 +89,12 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
         }
     });
 
-    /// <summary>Has no effect once the stage has ended.</summary>
+    /// <summary>Has an effect only while <see cref="StopsOnError"/> is true.</summary>
     public Task StopWritesAsync(BlockStatus error) => FileThread.RunAsync(() =>
     {
         lock (storing)
         {
-            if (state is not { IsComplete: false, IsDetaching: false, DiskError: null })
+            if (!StopsOnError || state.DiskError is not null)
             {
                 return;
             }

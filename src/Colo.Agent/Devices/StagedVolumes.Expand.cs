@@ -65,7 +65,30 @@ internal sealed partial class StagedVolumes
         long filesystemBytes = new FormatMark(volume.Disk, state.Front.Uid).FilesystemBytes;
         return state.Filesystem == VolumeCapabilities.Xfs
             ? tools.GrowXfsAsync(state.StagingPath, filesystemBytes)
-            : tools.GrowExt4Async(device, filesystemBytes);
+            : GrowExt4Async(volume, device, filesystemBytes);
+    }
+
+    /// <summary>
+    /// After a failed write, ext4 stores its superblock with the new size, even if the journal lacks the growth. e2fsck cannot repair that
+    /// by itself. So the device rejects all writes after an error.
+    /// </summary>
+    private async Task GrowExt4Async(StagedVolume volume, LoopDevice device, long lengthBytes)
+    {
+        VolumeTools tools = ToolsOf(volume.State.Front.Name);
+        volume.IsExt4Growing = true;
+        try
+        {
+            // Writes that began earlier are not watched, so they must end first.
+            await tools.SyncAsync(volume.State.StagingPath);
+            await tools.GrowExt4Async(device, lengthBytes);
+        }
+        finally
+        {
+            volume.IsExt4Growing = false;
+        }
+
+        // resize2fs can succeed although the journal has failed.
+        RequireNoDiskError(volume);
     }
 
     private async Task WaitForSizeAsync(StagedVolume volume, long requiredBytes, CancellationToken token)

@@ -81,6 +81,36 @@ public sealed class FilesystemRecoveryTests(MemoryNode host) : IClassFixture<Mem
         await claim.StopPodAsync();
     }
 
+    [Fact]
+    public async Task Ext4_does_not_store_its_superblock_after_its_journal_failed_during_a_growth()
+    {
+        (Claim claim, MemoryVolume volume) = host.Create("ext4");
+        await claim.StartPodAsync();
+        await claim.WriteAsync("kept");
+        string full = Node.File("full");
+        int superblockWrites = 0;
+        volume.Disk.Fault = (request, at) =>
+        {
+            bool isAffected = request == "write" && File.Exists(full);
+            Interlocked.Add(ref superblockWrites, isAffected && at == 0 ? 1 : 0);
+            return isAffected && at > 0 ? BlockStatus.NoSpace : BlockStatus.Ok;
+        };
+
+        // A real growth needs CAP_SYS_RESOURCE. Other changes make the journal fail in the same way.
+        Node.Replace("resize2fs", $"touch {full}; cd {claim.Target()}; mkdir a; sync a; mkdir b; true");
+        string error = await claim.ExpandAsync(0).ShouldFailAsync(StatusCode.Internal);
+        Node.Restore("resize2fs");
+
+        superblockWrites.ShouldBe(0);
+        error.ShouldContain("pools are full");
+        (await claim.StatsAsync()).VolumeCondition.Message.ShouldContain("delete the pod");
+        volume.Disk.Fault = null;
+        await claim.UnpublishAsync();
+        await claim.PublishAsync();
+        (await claim.ReadAsync()).ShouldBe("kept");
+        await claim.StopPodAsync();
+    }
+
     /// <summary>The kernel would use a wrong size if the journal contains a growth.</summary>
     [Fact]
     public async Task The_journal_of_ext4_is_replayed_before_the_mount()
