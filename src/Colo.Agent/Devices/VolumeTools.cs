@@ -79,7 +79,7 @@ internal sealed class VolumeTools(string socketPath, string key)
     /// Also replays the journal. The kernel must not do that: it reads the filesystem's size before the replay, and so uses a wrong size
     /// after an interrupted growth. On Linux 6.1 the next growth then crashes the kernel.
     /// </summary>
-    /// <returns>The start of e2fsck's report, or null if it has corrected no error.</returns>
+    /// <returns>An excerpt of e2fsck's report, or null if it has corrected no error.</returns>
     public async Task<string?> RepairExt4Async(LoopDevice device)
     {
         const int ErrorsRemain = 4;
@@ -267,7 +267,10 @@ internal sealed class VolumeTools(string socketPath, string key)
     private static string Quote(ToolReply reply)
     {
         string text = string.Join(' ', $"{reply.Error} {reply.Output}".Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries));
-        return text[..Math.Min(text.Length, MaxQuotedCharacters)];
+
+        // e2fsck names the reason of a failure last.
+        const int Half = MaxQuotedCharacters / 2;
+        return text.Length <= MaxQuotedCharacters ? text : $"{text[..Half]} ... {text[^Half..]}";
     }
 
     /// <summary>Has no timeout, because the program cannot be stopped while it waits for the device.</summary>
