@@ -53,7 +53,7 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
 
     public bool StopsOnError => IsExt4Growing || state is { IsComplete: false, IsDetaching: false };
 
-    /// <summary>True if the device only gives errors, and always will.</summary>
+    /// <summary>True if the device rejects all writes, and always will.</summary>
     public bool IsBroken => isLost || front.IsRevoked || state.DiskError is not null;
 
     public string? Obstacle => isLost

@@ -72,7 +72,7 @@ internal sealed partial class StagedVolumes
         {
             await CleanUpAsync($"the failed stage of {request.Name}", () => ReleaseAsync(volume));
 
-            // The programs report such an error as a damaged filesystem.
+            // Report a disk error instead, because e2fsck and mount describe it as a damaged filesystem.
             RequireNoDiskError(volume);
             throw;
         }
@@ -245,7 +245,7 @@ internal sealed partial class StagedVolumes
         }
     }
 
-    /// <summary>The kubelet does not expand a clone that is larger than its source. A smaller filesystem is better than none.</summary>
+    /// <summary>The kubelet does not expand a clone that is larger than its source. A tool that fails is only logged.</summary>
     private async Task GrowCopyAsync(StagedVolume volume, LoopDevice device, StageRequest request)
     {
         try
