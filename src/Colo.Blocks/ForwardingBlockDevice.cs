@@ -15,7 +15,7 @@ public abstract class ForwardingBlockDevice(IBlockDevice inner) : IBlockDevice
     public virtual ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
         inner.WriteZeroesAsync(range, flags);
 
-    public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+    public virtual ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
         inner.DiscardAsync(range, flags);
 
     public virtual ValueTask<BlockStatus> FlushAsync() => inner.FlushAsync();

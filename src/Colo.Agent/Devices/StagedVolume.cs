@@ -7,6 +7,14 @@ using Colo.Linux;
 
 namespace Colo.Agent.Devices;
 
+/// <summary>A change of ext4 that would damage it if it continued after a disk error.</summary>
+internal enum Ext4Change
+{
+    None,
+    Repair,
+    Growth,
+}
+
 /// <summary>The state from which the next agent resumes a volume. It is stored before its device or a mount is created.</summary>
 /// <param name="Device">The device's name. Each stage has a new one, because a program may still use the device of a former stage.</param>
 /// <param name="Filesystem">Empty for a raw block device.</param>
@@ -17,6 +25,9 @@ internal sealed record StageState(FrontSpec Front, string Device, string Staging
 
     /// <summary>True once the device is being detached. It must not be used again, because it vanishes with its last user.</summary>
     public bool IsDetaching { get; init; }
+
+    /// <summary>Stored because e2fsck and resize2fs outlive the agent that started them. The repeated call resets it.</summary>
+    public Ext4Change Change { get; init; }
 
     /// <summary>The error of a request during a stage or a growth. <see cref="StagedDisk"/> then rejects all writes.</summary>
     public BlockStatus? DiskError { get; init; }
@@ -45,13 +56,7 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
     /// <summary>The last call was the stage that obtained the grant. So the operator has just checked the other consumer.</summary>
     public bool HasNewGrant { get; set; }
 
-    /// <summary>True while this agent waits for e2fsck.</summary>
-    public bool IsBeingRepaired { get; set; }
-
-    /// <summary>True while this agent waits for resize2fs.</summary>
-    public bool IsExt4Growing { get; set; }
-
-    public bool StopsOnError => IsExt4Growing || state is { IsComplete: false, IsDetaching: false };
+    public bool StopsOnError => state is { Change: not Ext4Change.None } or { IsComplete: false, IsDetaching: false };
 
     /// <summary>True if the device rejects all writes, and always will.</summary>
     public bool IsBroken => isLost || front.IsRevoked || state.DiskError is not null;
@@ -88,6 +93,20 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
             Store(next with { DiskError = state.DiskError });
         }
     });
+
+    /// <summary>Runs programs whose requests <see cref="StagedDisk"/> must watch.</summary>
+    public async Task ChangeExt4Async(Ext4Change change, Func<Task> programs)
+    {
+        await StoreAsync(state with { Change = change });
+        try
+        {
+            await programs();
+        }
+        finally
+        {
+            await StoreAsync(state with { Change = Ext4Change.None });
+        }
+    }
 
     /// <summary>Has an effect only while <see cref="StopsOnError"/> is true.</summary>
     public Task StopWritesAsync(BlockStatus error) => FileThread.RunAsync(() =>

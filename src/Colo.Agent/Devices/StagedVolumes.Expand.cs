@@ -75,17 +75,12 @@ internal sealed partial class StagedVolumes
     private async Task GrowExt4Async(StagedVolume volume, LoopDevice device, long lengthBytes)
     {
         VolumeTools tools = ToolsOf(volume.State.Front.Name);
-        volume.IsExt4Growing = true;
-        try
+        await volume.ChangeExt4Async(Ext4Change.Growth, async () =>
         {
             // Writes that began earlier are not watched, so they must end first.
             await tools.SyncAsync(volume.State.StagingPath);
             await tools.GrowExt4Async(device, lengthBytes);
-        }
-        finally
-        {
-            volume.IsExt4Growing = false;
-        }
+        });
 
         // resize2fs can succeed although the journal has failed.
         RequireNoDiskError(volume);

@@ -228,22 +228,14 @@ internal sealed partial class StagedVolumes
         await tools.MountAsync(device, request.StagingPath, filesystem, flags);
     }
 
-    private async Task RepairExt4Async(StagedVolume volume, LoopDevice device)
+    private Task RepairExt4Async(StagedVolume volume, LoopDevice device) => volume.ChangeExt4Async(Ext4Change.Repair, async () =>
     {
         string name = volume.State.Front.Name;
-        volume.IsBeingRepaired = true;
-        try
+        if (await ToolsOf(name).RepairExt4Async(device) is { } report)
         {
-            if (await ToolsOf(name).RepairExt4Async(device) is { } report)
-            {
-                log.FilesystemRepaired(name, report);
-            }
+            log.FilesystemRepaired(name, report);
         }
-        finally
-        {
-            volume.IsBeingRepaired = false;
-        }
-    }
+    });
 
     /// <summary>The kubelet does not expand a clone that is larger than its source. A tool that fails is only logged.</summary>
     private async Task GrowCopyAsync(StagedVolume volume, LoopDevice device, StageRequest request)

@@ -44,17 +44,31 @@ public sealed class FilesystemRecoveryTests(MemoryNode host) : IClassFixture<Mem
     {
         using TempDirectory directory = new();
         MemoryVolume volume = new(4096);
-        FrontSpec spec = new("default", "name", "uid", 4096, ConsumerAccess.Exclusive, 1);
-        StageState state = new(spec, "device", "/stage", "ext4", BootId.Current) { Targets = [], IsComplete = isComplete };
-        StagedVolume first = new(directory.Path, state, volume.Open(spec));
-        await first.StoreAsync(state);
+        StagedVolume first = await StoreStageAsync(directory, volume, isComplete);
         volume.Disk.Fault = (_, _) => BlockStatus.NoSpace;
         await first.Disk.WriteAsync(0, new byte[512]);
         volume.Disk.Fault = null;
 
-        StagedVolume next = new(directory.Path, StagedVolume.Load(directory.Path, NullLogger.Instance).Single(), first.Front);
+        (await Resume(directory, first).Disk.WriteAsync(0, new byte[512])).ShouldBe(expected);
+    }
 
-        (await next.Disk.WriteAsync(0, new byte[512])).ShouldBe(expected);
+    [Theory]
+    [InlineData(nameof(Ext4Change.Repair), "read")]
+    [InlineData(nameof(Ext4Change.Growth), "write")]
+    public async Task The_next_agent_watches_a_change_of_ext4_that_the_former_one_started(string change, string failingRequest)
+    {
+        using TempDirectory directory = new();
+        MemoryVolume volume = new(4096);
+        StagedVolume first = await StoreStageAsync(directory, volume, isComplete: change == nameof(Ext4Change.Growth));
+        IBlockDevice resumed = null!;
+        await first.ChangeExt4Async(Enum.Parse<Ext4Change>(change), () => Task.FromResult(resumed = Resume(directory, first).Disk));
+
+        volume.Disk.Fault = (request, _) => request == failingRequest ? BlockStatus.IoError : BlockStatus.Ok;
+        await resumed.ReadAsync(0, new byte[512]);
+        await resumed.WriteAsync(0, new byte[512]);
+        volume.Disk.Fault = null;
+
+        (await resumed.WriteAsync(0, new byte[512])).ShouldBe(BlockStatus.IoError);
     }
 
     [Fact]
@@ -193,6 +207,19 @@ public sealed class FilesystemRecoveryTests(MemoryNode host) : IClassFixture<Mem
         (await claim.ExpandAsync(0).ShouldFailAsync(StatusCode.FailedPrecondition)).ShouldContain("read-only");
         await claim.StopPodAsync();
     }
+
+    private static async Task<StagedVolume> StoreStageAsync(TempDirectory directory, MemoryVolume volume, bool isComplete)
+    {
+        FrontSpec spec = new("default", "name", "uid", 4096, ConsumerAccess.Exclusive, 1);
+        StageState state = new(spec, "device", "/stage", "ext4", BootId.Current) { Targets = [], IsComplete = isComplete };
+        StagedVolume staged = new(directory.Path, state, volume.Open(spec));
+        await staged.StoreAsync(state);
+        return staged;
+    }
+
+    /// <summary>The volume as the next agent finds it.</summary>
+    private static StagedVolume Resume(TempDirectory directory, StagedVolume former) =>
+        new(directory.Path, StagedVolume.Load(directory.Path, NullLogger.Instance).Single(), former.Front);
 
     private static string RecordError(Claim claim) =>
         $"echo test >/sys/fs/ext4/loop{TestNode.LoopsOf(claim.Name).Single().Number}/trigger_fs_error";
