@@ -22,7 +22,7 @@ public sealed partial class Replica
 
     /// <summary>
     /// Rewrites every file that a promotion writes, which also repairs a damaged one. A failure becomes the fault in the status. A
-    /// primary only checks that its disk is still in the pool. An incomplete secondary checks nothing.
+    /// primary or an incomplete secondary only checks that its disk is still in the pool.
     /// </summary>
     public async Task SelfCheckAsync()
     {
@@ -78,7 +78,7 @@ public sealed partial class Replica
     /// <summary>Skipped while another call is running.</summary>
     private async Task RewriteFilesAsync()
     {
-        if (secondary is not { IsComplete: true } || !await gate.WaitAsync(TimeSpan.Zero))
+        if (secondary is null || !await gate.WaitAsync(TimeSpan.Zero))
         {
             return;
         }
@@ -86,16 +86,22 @@ public sealed partial class Replica
         Volatile.Write(ref checkingSince, environment.Time.GetTimestamp());
         try
         {
-            if (secondary is { IsComplete: true } role)
+            if (secondary is not { } role)
             {
-                // This comes first, so that nothing is written to another file system.
-                await files.RequireInPlaceAsync(metadata.Current);
+                return;
+            }
+
+            // This comes first, so that nothing is written to another file system.
+            await files.RequireInPlaceAsync(metadata.Current);
+            if (role.IsComplete)
+            {
                 role.ObservePrimary();
                 await metadata.UpdateAsync(known => known with { CheckpointAge = role.CheckpointAge }, always: true);
                 await lineage!.RewriteAsync();
                 await role.Replica.RewriteEpochAsync();
-                NoteSelfCheck(LostFlush);
             }
+
+            NoteSelfCheck(role.IsComplete ? LostFlush : null);
         }
         catch (Exception e) when (FaultMapping.IsExpected(e))
         {

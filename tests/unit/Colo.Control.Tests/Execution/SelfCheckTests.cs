@@ -40,6 +40,28 @@ public sealed class SelfCheckTests
     }
 
     [Fact]
+    public async Task A_secondary_whose_path_leads_to_another_copy_during_its_resync_is_rebuilt()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(arguments: ["--self-check-interval", "100ms"]);
+        await volume.UntilProtectedAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x5a, lengthMebibytes: 12);
+        LimitResync(bytesPerSecond: 1);
+        await volume.UntilAsync(r => r.Seen.StatusOf(volume.Record.Primary)?.ResyncMaxBytesPerSecond == 1, "the limit is in force");
+        volume.Intent = VolumeIntent.None with { Resync = volume.Record.Secondary };
+        await volume.UntilAsync(r => r.Status.Resync is { Percent: > 0 and < 100 }, "a slow copy");
+
+        await ReplaceWithCopyAsync(volume[volume.Record.Secondary]);
+
+        await volume[volume.Record.Secondary].LoggedAsync("could not take over");
+        LimitResync(bytesPerSecond: 0);
+        await volume.UntilProtectedAsync();
+        await FailOverAsync(volume);
+
+        void LimitResync(long bytesPerSecond) =>
+            volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Resync = new() { MaxBytesPerSecond = bytesPerSecond } } };
+    }
+
+    [Fact]
     public async Task A_write_that_the_checkpoint_lacks_ages_while_the_guest_is_idle_and_keeps_its_age_through_a_crash()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync(arguments: ["--self-check-interval", "100ms"]);
