@@ -7,4 +7,7 @@ public interface ILocalDisk : IBlockDevice
     /// opened again.
     /// </summary>
     BlockStatus FlushFailure { get; }
+
+    /// <summary>Makes the next read of the range reach the medium, except for data that is not written there yet.</summary>
+    ValueTask<BlockStatus> DropCacheAsync(BlockRange range);
 }

@@ -155,6 +155,7 @@ internal enum IoKind
     Discard,
     Flush,
     Extents,
+    DropCache,
 
     /// <summary>An internal request that runs the waiting flushes. It is not awaited.</summary>
     FlushGroup,

@@ -174,6 +174,11 @@ public sealed class RawFile : ILocalDisk
         return Submit(request);
     }
 
+    /// <summary>Does nothing after a failed flush, because the cache may then have data that the medium lacks.</summary>
+    public ValueTask<BlockStatus> DropCacheAsync(BlockRange range) => closed ? new(BlockStatus.Shutdown)
+        : range.IsEmpty || facts.ReadPath == ReadPath.InMemory || FlushFailure != BlockStatus.Ok ? new(BlockStatus.Ok)
+        : Submit(Rent(IoKind.DropCache, range));
+
     /// <summary>Durable after the next flush. Do not call it while the disk is served.</summary>
     public BlockStatus SetLength(long newLengthBytes)
     {
@@ -249,6 +254,7 @@ public sealed class RawFile : ILocalDisk
             IoKind.WriteZeroes => Synced(request, Zero(request, bounce)),
             IoKind.Discard => Synced(request, space.Discard(request.Range)),
             IoKind.Extents => space.Map(request.Range, request.Extents!, request.MaxExtents),
+            IoKind.DropCache => DropCache(request.Range),
             _ => throw new UnreachableException(),
         });
     }
@@ -373,6 +379,12 @@ public sealed class RawFile : ILocalDisk
         }
 
         return Synced(request, WriteBytes(request.Range.Offset, request.Memory.Span, bounce));
+    }
+
+    private BlockStatus DropCache(BlockRange range)
+    {
+        descriptor.DropCache(range.Offset, range.Length);
+        return BlockStatus.Ok;
     }
 
     private BlockStatus Zero(IoRequest request, BounceBuffer bounce)

@@ -8,6 +8,9 @@ public sealed partial class SecondaryReplica
 {
     private LatchedError? forwardFailure;
 
+    /// <summary>Opens the device from which the primary of this term reads checksums during a verify.</summary>
+    public ChecksumDevice OpenChecksums(Term term) => new(OpenTarget(term, isForRepairs: true), disk as ILocalDisk);
+
     /// <summary>Opens the device that the primary of this term writes to. Open one per connection or export.</summary>
     /// <exception cref="StaleTermException">This node has seen a higher term.</exception>
     public ReplicationTarget OpenTarget(Term term, bool isForRepairs = false)

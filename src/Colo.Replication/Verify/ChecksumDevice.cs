@@ -9,7 +9,8 @@ namespace Colo.Replication;
 /// </summary>
 /// <remarks>Agents of two versions may use it together. Another block size or another checksum needs an export with another name.</remarks>
 /// <param name="disk">Not owned.</param>
-public sealed class ChecksumDevice(IBlockDevice disk) : IBlockDevice
+/// <param name="file">The file under the disk. Its cache is dropped, because it would hide damage on the medium.</param>
+public sealed class ChecksumDevice(IBlockDevice disk, ILocalDisk? file = null) : IBlockDevice
 {
     public const int BlockBytes = 64 << 10;
 
@@ -17,6 +18,9 @@ public sealed class ChecksumDevice(IBlockDevice disk) : IBlockDevice
 
     /// <summary>One request reads at most 1 MiB of the disk, even if the peer requests more.</summary>
     public const int MaxReadBytes = 16 * ChecksumBytes;
+
+    /// <summary>Linux drops only whole folios, which can be larger than one request.</summary>
+    private const int DropCacheBytes = 16 << 20;
 
     private static readonly byte[] ChecksumOfZeroes = SHA256.HashData(new byte[BlockBytes]);
 
@@ -38,10 +42,16 @@ public sealed class ChecksumDevice(IBlockDevice disk) : IBlockDevice
             return BlockStatus.InvalidArgument;
         }
 
+        long first = offsetBytes / ChecksumBytes * BlockBytes;
+        if (file is not null && first % DropCacheBytes == 0)
+        {
+            await file.DropCacheAsync(BlockRange.FromTo(first, Math.Min(first + DropCacheBytes, disk.LengthBytes)));
+        }
+
         using PooledBuffer buffer = await BufferPool.Shared.RentAsync(BlockBytes);
         for (int at = 0; at < destination.Length && status == BlockStatus.Ok; at += ChecksumBytes)
         {
-            long start = (offsetBytes + at) / ChecksumBytes * BlockBytes;
+            long start = first + (at / ChecksumBytes * BlockBytes);
             BlockRange block = BlockRange.FromTo(start, Math.Min(start + BlockBytes, disk.LengthBytes));
             status = await ComputeAsync(block, buffer.Memory[..(int)block.Length], destination.Slice(at, ChecksumBytes));
         }

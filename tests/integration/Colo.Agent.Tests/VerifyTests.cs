@@ -44,6 +44,18 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
+    public async Task Damage_on_the_secondarys_medium_is_repaired_although_its_page_cache_has_the_right_data()
+    {
+        await using AgentPair pair = await StartOnForgetfulPoolsAsync();
+        string uid = await pair.CreateAsync("cached");
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x61, "8M", "64k");
+        pair.PoolOfB!.DamageMedium(0x61);
+
+        (await VerifyAsync(uid, "first", pair.A)).DifferentBytes.ShouldBe(BlockBytes);
+        (await VerifyAsync(uid, "second", pair.A)).DifferentBytes.ShouldBe(0);
+    }
+
+    [Fact]
     public async Task A_failover_to_the_last_checkpoint_keeps_a_repair_and_discards_later_writes()
     {
         string uid = await Pair.CreateAsync("reverted", RecoveryPoint.LastCheckpoint);
@@ -127,19 +139,19 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
         });
     }
 
-    private async Task<VerifyReport> VerifyAsync(string uid, string id)
+    private async Task<VerifyReport> VerifyAsync(string uid, string id, AgentUnderTest? primary = null)
     {
-        await A.Client.VerifyAsync(new VerifyRequest { Volume = Ref(uid, 1), Id = id });
-        VerifyReport done = await EndAsync(uid);
+        await (primary ?? A).Client.VerifyAsync(new VerifyRequest { Volume = Ref(uid, 1), Id = id });
+        VerifyReport done = await EndAsync(uid, primary);
         done.Id.ShouldBe(id);
         return done;
     }
 
-    private async Task<VerifyReport> EndAsync(string uid)
+    private async Task<VerifyReport> EndAsync(string uid, AgentUnderTest? primary = null)
     {
         VerifyReport latest = new();
         await Eventually.TrueAsync(
-            async () => (latest = (await A.StatusAsync(uid)).Verify).State != VerifyState.Running, "the verify ends");
+            async () => (latest = (await (primary ?? A).StatusAsync(uid)).Verify).State != VerifyState.Running, "the verify ends");
         return latest;
     }
 

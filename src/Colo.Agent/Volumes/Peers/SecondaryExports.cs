@@ -35,20 +35,19 @@ public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExp
                 TakesOver = false,
             })
         {
-            Checksums = new NbdExport(ReplicationExports.ChecksumsOf(name), new ChecksumDevice(ForVerify()))
+            Checksums = new NbdExport(ReplicationExports.ChecksumsOf(name), secondary.Replica.OpenChecksums(new(spec.Term)))
             {
                 Access = access,
                 TakesOver = false,
             },
-            Repairs = new NbdExport(ReplicationExports.RepairsOf(name), ForVerify())
+
+            // After a restart it rejects requests until the next attach. The primary may not have noticed the restart yet.
+            Repairs = new NbdExport(ReplicationExports.RepairsOf(name), secondary.Replica.OpenTarget(new(spec.Term), isForRepairs: true))
             {
                 Access = access,
                 TakesOver = false,
             },
         };
-
-        // After a restart it rejects requests until the next attach. The primary may not have noticed the restart yet.
-        ReplicationTarget ForVerify() => secondary.Replica.OpenTarget(new(spec.Term), isForRepairs: true);
 
         NbdExport Target(string name)
         {

@@ -46,6 +46,14 @@ public sealed partial class ForgetfulPool : IAsyncDisposable
         }
     }
 
+    /// <summary>Changes one byte of the first block that is filled with the pattern. The pool's page cache keeps the former content.</summary>
+    public void DamageMedium(byte pattern)
+    {
+        int offset = File.ReadAllBytes(image).AsSpan().IndexOf([.. Enumerable.Repeat(pattern, 4096)]);
+        using SafeFileHandle medium = File.OpenHandle(image, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+        RandomAccess.Write(medium, [(byte)~pattern], offset >= 0 ? offset : throw new IOException($"{image} has no such block"));
+    }
+
     /// <summary>Every write waits until <see cref="GoOnAsync"/>.</summary>
     public async Task HangAsync() => (await Tool.RunAsync("fsfreeze", "--freeze", Directory)).EnsureSuccess();
 

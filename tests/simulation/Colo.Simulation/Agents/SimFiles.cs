@@ -160,6 +160,9 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
     private sealed class OpenedDisk(IBlockDevice wrapped, SimDisk disk, Mutant mutant) : WrappedDevice(wrapped), ILocalDisk
     {
         public BlockStatus FlushFailure => disk.HasFailedFlush && mutant.SeesFailedFlush ? BlockStatus.IoError : BlockStatus.Ok;
+
+        /// <summary>The simulated cache holds only unflushed writes.</summary>
+        public ValueTask<BlockStatus> DropCacheAsync(BlockRange range) => new(BlockStatus.Ok);
     }
 
     private sealed class OpenedLineage(ILineageStore wrapped, AgentParts parts) : WrappedLineage(wrapped), IReplicaLineageFiles
