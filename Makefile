@@ -36,7 +36,7 @@ export CONFIGURATION TESTS FILTER JOBS SCENARIO FROM
 export DOTNET_CLI_TELEMETRY_OPTOUT := 1
 export DOTNET_NOLOGO := 1
 
-.PHONY: help deps build run run-vm vm test verify faults bench format fuzz simulate powercut chaos memory upgrade kubevirt scale images manifests crds e2e clean
+.PHONY: help deps build run run-vm vm test verify faults bench format fuzz simulate powercut stages chaos memory upgrade kubevirt scale images manifests crds e2e clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-9s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -56,7 +56,7 @@ deps: ## Install the Debian packages that tests need (root or sudo)
 test: deps build ## Run the unit, integration and simulation tests
 	@eng/test.sh
 
-verify: faults vm e2e upgrade kubevirt memory simulate powercut fuzz chaos ## All long runs except scale and bench (root)
+verify: faults vm e2e upgrade kubevirt memory simulate powercut stages fuzz chaos ## All long runs except scale and bench (root)
 
 faults: deps build ## Short runs of the simulator, power cuts, fuzzing and chaos
 	@TESTS=faults JOBS=3 eng/test.sh
@@ -114,6 +114,10 @@ scale: deps build ## Run the operator with 2,000 volumes on 200 simulated nodes
 powercut: deps build ## Replay power cuts of two agents and check the disks
 	@COLO_POWERCUT_EVERY=1 COLO_POWERCUT_POINTS=$(POINTS) tests/faults/Colo.PowerCut.Tests/bin/$(CONFIGURATION)/net10.0/Colo.PowerCut.Tests -noColor -noLogo \
 		-showLiveOutput -class '*PowerCutTests'
+
+stages: deps build ## Interrupt the mount of a claim at each of its requests (root)
+	@COLO_EVERY_REQUEST=1 tests/integration/Colo.CsiNode.Tests/bin/$(CONFIGURATION)/net10.0/Colo.CsiNode.Tests \
+		-noColor -noLogo -class '*FaultAtEachRequestTests'
 
 images: ## Build the release images from base images pinned by digest
 	@eng/images.sh

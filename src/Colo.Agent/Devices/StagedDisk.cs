@@ -14,7 +14,9 @@ internal sealed class StagedDisk(StagedVolume volume) : ForwardingBlockDevice(vo
 
     /// <summary>After a read error, e2fsck writes a superblock with a wrong checksum. Other programs tolerate such an error.</summary>
     public override ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
-        volume.State.Change == Ext4Change.Repair ? Watch(base.ReadAsync(offsetBytes, destination)) : base.ReadAsync(offsetBytes, destination);
+        volume.State.Change == Ext4Change.Repair
+            ? Watch(base.ReadAsync(offsetBytes, destination))
+            : base.ReadAsync(offsetBytes, destination);
 
     public override ValueTask<BlockStatus> WriteAsync(
         long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>

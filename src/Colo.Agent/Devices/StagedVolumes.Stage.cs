@@ -231,7 +231,8 @@ internal sealed partial class StagedVolumes
     private Task RepairExt4Async(StagedVolume volume, LoopDevice device) => volume.ChangeExt4Async(Ext4Change.Repair, async () =>
     {
         string name = volume.State.Front.Name;
-        if (await ToolsOf(name).RepairExt4Async(device) is { } report)
+        bool checksEverything = await Ext4Superblock.ShowsInterruptedRepairAsync(volume.Disk);
+        if (await ToolsOf(name).RepairExt4Async(device, checksEverything) is { } report)
         {
             log.FilesystemRepaired(name, report);
         }

@@ -36,7 +36,7 @@ internal sealed class VolumeTools(string socketPath, string key)
     /// </summary>
     private const string RepairExt4 = """
         { echo '[problems]'; printf '%s = {\npreen_ok = true\n}\n' 0x010036 0x010037 0x01003c; } |
-        E2FSCK_CONFIG=/proc/self/fd/0 e2fsck -p "$1"
+        E2FSCK_CONFIG=/proc/self/fd/0 e2fsck "$@"
         """;
 
     /// <summary>An Event holds about a thousand characters.</summary>
@@ -80,10 +80,15 @@ internal sealed class VolumeTools(string socketPath, string key)
     /// after an interrupted growth. On Linux 6.1 the next growth then crashes the kernel.
     /// </summary>
     /// <returns>An excerpt of e2fsck's report, or null if it has corrected no error.</returns>
-    public async Task<string?> RepairExt4Async(LoopDevice device)
+    public async Task<string?> RepairExt4Async(LoopDevice device, bool checksEverything)
     {
-        const int ErrorsRemain = 4;
-        ToolReply reply = await TryRunAsync("sh", "-c", RepairExt4, "sh", device.Path);
+        const int ErrorsRemain = 4, NotFound = 127;
+        ToolReply reply = await TryRunAsync("sh", "-c", RepairExt4, "sh", checksEverything ? "-pf" : "-p", device.Path);
+        if (reply.ExitCode == NotFound)
+        {
+            throw CannotStart("e2fsck", reply.Error.Trim());
+        }
+
         if (reply.ExitCode >= ErrorsRemain)
         {
             throw Error(StatusCode.Internal, $"The filesystem was not mounted, because e2fsck cannot repair it by itself: {Quote(reply)}");
@@ -297,10 +302,12 @@ internal sealed class VolumeTools(string socketPath, string key)
         {
             ToolOutcome.Exited => reply,
             ToolOutcome.Busy => throw Error(StatusCode.Aborted, $"An earlier call for this volume has not ended: {reply.Error}."),
-            _ => throw Error(
-                StatusCode.FailedPrecondition,
-                $"{command[0]} cannot be started in the keeper's pod on this node ({reply.Error}). Use an agent image that contains it, "
-                + "and delete the keeper's pod so that it gets this image."),
+            _ => throw CannotStart(command[0], reply.Error),
         };
     }
+
+    private static RpcException CannotStart(string program, string reason) => Error(
+        StatusCode.FailedPrecondition,
+        $"{program} cannot be started in the keeper's pod on this node ({reason}). Use an agent image that contains it, "
+        + "and delete the keeper's pod so that it gets this image.");
 }

@@ -22,12 +22,12 @@ public sealed class FilesystemRecoveryTests(MemoryNode host) : IClassFixture<Mem
         (Claim claim, MemoryVolume volume) = host.Create("ext4");
         await claim.StartPodAsync();
         await Node.RunAsync($"cd {claim.Target()}; for d in $(seq 50); do mkdir $d; echo kept >$d/file; done; sync */file * .");
-        await (hasErrors ? Node.RunAsync(RecordError(claim)) : Task.CompletedTask);
+        await (hasErrors ? Node.RunAsync(claim.RecordErrorCommand) : Task.CompletedTask);
         volume.Front!.IsRevoked = true;
         await claim.StopPodAsync();
 
         // A full pool rejects only the writes into holes.
-        volume.Disk.Fault = (request, at) => request == "write" && IsHole(volume.Disk, at) ? BlockStatus.NoSpace : BlockStatus.Ok;
+        volume.Disk.Fault = (request, at) => request == "write" && volume.IsHole(at) ? BlockStatus.NoSpace : BlockStatus.Ok;
         string error = await claim.StageAsync().ShouldFailAsync(StatusCode.Internal);
         volume.Disk.Fault = null;
 
@@ -160,7 +160,7 @@ public sealed class FilesystemRecoveryTests(MemoryNode host) : IClassFixture<Mem
         await Node.RunAsync($"""cd {claim.Target()}; touch a; /usr/bin/python3 -c "{ShareAttributeBlock}" """);
 
         // The freeze empties the journal. Otherwise its copy of the superblock would erase the error.
-        await Node.RunAsync($"cd {claim.Target()}; exec 3>a 4>b 5>c; rm a b c; fsfreeze -f .; fsfreeze -u .; {RecordError(claim)}");
+        await Node.RunAsync($"cd {claim.Target()}; exec 3>a 4>b 5>c; rm a b c; fsfreeze -f .; fsfreeze -u .; {claim.RecordErrorCommand}");
         await claim.StopPodAsync();
 
         await claim.StartPodAsync();
@@ -220,9 +220,4 @@ public sealed class FilesystemRecoveryTests(MemoryNode host) : IClassFixture<Mem
     /// <summary>The volume as the next agent finds it.</summary>
     private static StagedVolume Resume(TempDirectory directory, StagedVolume former) =>
         new(directory.Path, StagedVolume.Load(directory.Path, NullLogger.Instance).Single(), former.Front);
-
-    private static string RecordError(Claim claim) =>
-        $"echo test >/sys/fs/ext4/loop{TestNode.LoopsOf(claim.Name).Single().Number}/trigger_fs_error";
-
-    private static bool IsHole(MemoryDisk disk, long offset) => !disk.Content.Slice((int)offset, 4096).ContainsAnyExcept((byte)0);
 }

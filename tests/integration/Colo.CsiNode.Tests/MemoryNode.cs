@@ -74,6 +74,9 @@ internal sealed class MemoryVolume(int lengthBytes)
     /// <summary>The open front.</summary>
     public MemoryFront? Front { get; private set; }
 
+    /// <summary>A block of zeroes counts as a hole.</summary>
+    public bool IsHole(long offsetBytes) => !Disk.Content.Slice((int)offsetBytes & ~4095, 4096).ContainsAnyExcept((byte)0);
+
     public MemoryFront Open(FrontSpec spec) => IsNodeFull
         ? throw new TooManyFrontsException("The node is full.")
         : Front = Front is null ? new(this, spec) : throw new InvalidOperationException("the volume has an open front");

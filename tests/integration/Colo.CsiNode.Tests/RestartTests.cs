@@ -379,10 +379,7 @@ public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentClus
         await ConsumersAreAsync(claim, 0);
         if (claim.Kind != "block")
         {
-            Claim raw = claim with { Kind = "block" };
-            await raw.StartPodAsync();
-            await Node.RunAsync($"{(claim.Kind == "xfs" ? "xfs_repair -n" : "e2fsck -f -n")} {raw.Target()}");
-            await raw.StopPodAsync();
+            await claim.CheckFilesystemAsync();
         }
     }
 

@@ -153,6 +153,9 @@ internal sealed record Claim(TestNode Node, string Name, string Kind)
 
     public NodeStageVolumeRequest StageRequest => new() { VolumeId = Name, StagingTargetPath = StagingPath, VolumeCapability = Capability };
 
+    /// <summary>A shell command that makes the mounted ext4 record an error and stop.</summary>
+    public string RecordErrorCommand => $"echo test >/sys/fs/ext4/loop{TestNode.LoopsOf(Name).Single().Number}/trigger_fs_error";
+
     public static string NewName() => "pvc-" + Guid.NewGuid().ToString("N")[..12];
 
     public string Target(string pod = "pod") => $"{Node.Options.KubeletDirectory}/pods/{pod}/{Name}";
@@ -200,6 +203,16 @@ internal sealed record Claim(TestNode Node, string Name, string Kind)
     public async Task WriteAsync(string text, string pod = "pod") => (await TryWriteAsync(text, pod)).EnsureSuccess();
 
     public Task<string> ReadAsync(string pod = "pod") => Node.RunAsync($"head -n 1 {Data(pod)}");
+
+    /// <summary>Fails if the filesystem is inconsistent. The volume must be unstaged.</summary>
+    public async Task CheckFilesystemAsync()
+    {
+        Claim raw = this with { Kind = "block" };
+        await raw.StartPodAsync();
+        ToolResult check = await Node.TryRunAsync($"{(Kind == "xfs" ? "xfs_repair -n" : "e2fsck -f -n")} {raw.Target()} >&2");
+        await raw.StopPodAsync();
+        check.EnsureSuccess();
+    }
 
     public async Task ShouldBeGoneAsync()
     {
