@@ -16,7 +16,8 @@ internal static class ReportDiff
         || before.Opening != now.Opening || before.Verify?.Id != now.Verify?.Id || before.Verify?.State != now.Verify?.State
         || before.DroppedOlder != now.DroppedOlder || before.FillState != now.FillState || before.Fill?.Step != now.Fill?.Step
         || (before.Verify?.DifferentBytes > 0) != (now.Verify?.DifferentBytes > 0) || before.FollowerToken != now.FollowerToken
-        || before.PrimarySilent != now.PrimarySilent;
+        || before.PrimarySilent != now.PrimarySilent || before.RecoversWrites != now.RecoversWrites
+        || before.GaveUpWrites != now.GaveUpWrites;
 
     public static bool Differs(NodeStatus before, NodeStatus now) =>
         before.Instance != now.Instance || before.BootId != now.BootId || before.ReplicationAddress != now.ReplicationAddress ||

@@ -4,8 +4,8 @@ namespace Colo.Control;
 
 public static class VolumeStatusBuilder
 {
-    /// <summary>The name of an entry in status.errors.</summary>
-    public const string OlderContentDropped = "OlderContentDropped";
+    /// <summary>Names of entries in status.errors.</summary>
+    public const string OlderContentDropped = "OlderContentDropped", UnflushedWritesLost = "UnflushedWritesLost";
 
     public static ReplicatedVolumeStatus Build(VolumePlan plan, VolumeInput input, VolumeObservation seen, string? guestSocket)
     {
@@ -102,7 +102,7 @@ public static class VolumeStatusBuilder
                 view.Role != Role.None ? view.Role : isPrimary ? Role.Primary : record?.Secondary == view.Node ? Role.Secondary : Role.None,
             State = view.Answers ? view.State.ToString() : "Unreachable",
             Online = view.Answers,
-            InSync = isPrimary || (record?.Secondary == view.Node && record.SecondaryState == SecondaryState.InSync),
+            InSync = isPrimary ? !view.RecoversWrites : record?.Secondary == view.Node && record.SecondaryState == SecondaryState.InSync,
             Term = view.Term,
             GenerationID = status?.Generation is { Length: > 0 } generation ? generation : null,
             LastSeen = seen.Agents.GetValueOrDefault(view.Node)?.LastSeen,
@@ -171,6 +171,17 @@ public static class VolumeStatusBuilder
                 Node = node,
                 Name = OlderContentDropped,
                 Message = $"{node} could not keep its content from before the resync. It cannot take over until the resync has ended",
+            };
+        }
+
+        if (status.GaveUpWrites)
+        {
+            yield return new VolumeError
+            {
+                Node = node,
+                Name = UnflushedWritesLost,
+                Message = $"{node} lost its write cache, and could not copy it back from the secondary. "
+                    + "Writes that the guest had not flushed may be lost",
             };
         }
 

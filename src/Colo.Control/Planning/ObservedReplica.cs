@@ -114,6 +114,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: the running fill.</summary>
     public FillReport? FillReport { get; init; }
 
+    /// <summary>Primary: it has lost acknowledged writes, and is copying them back from the secondary.</summary>
+    public bool RecoversWrites { get; init; }
+
     public bool CannotRepair { get; init; }
 
     public bool RejectsSecondary { get; init; }
@@ -246,6 +249,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         IsDiskHung = status.DiskHung,
         Fill = status.FillState,
         FillReport = status.Fill,
+        RecoversWrites = status.RecoversWrites,
         CannotRepair = status.CannotRepair,
         RejectsSecondary = status.RejectsSecondary,
         AwaitsSecondary = status.AwaitsSecondary,

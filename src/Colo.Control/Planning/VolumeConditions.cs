@@ -19,8 +19,8 @@ public static class VolumeConditions
             VolumeState.PrimaryUnprepared or VolumeState.PrimaryWaiting => notYet,
             VolumeState.SecondaryUnprepared or VolumeState.SecondaryStopped or VolumeState.Unattached => notYet,
             VolumeState.Replacing or VolumeState.Rebuilding => notYet,
-            VolumeState.SecondaryLost or VolumeState.Committing or VolumeState.LinkBroken or VolumeState.CheckpointMissing =>
-                VolumePhase.Degraded,
+            VolumeState.SecondaryLost or VolumeState.Committing or VolumeState.LinkBroken or VolumeState.CheckpointMissing
+                or VolumeState.Recopying => VolumePhase.Degraded,
             VolumeState.Syncing => VolumePhase.Syncing,
             VolumeState.Protected => primary is { Suspended: true } ? VolumePhase.Degraded : VolumePhase.Protected,
             _ => throw new InvalidOperationException($"state {state} has no phase"),
@@ -35,7 +35,7 @@ public static class VolumeConditions
         bool ready = plan.Fill is null && serves && !primary!.Suspended;
         bool protectedNow = plan.Phase == VolumePhase.Protected;
         bool degraded = plan.Phase is VolumePhase.Degraded or VolumePhase.Faulted;
-        bool resyncing = plan.State == VolumeState.Syncing;
+        bool resyncing = plan.State is VolumeState.Syncing or VolumeState.Recopying;
         bool failingOver = plan.Phase == VolumePhase.FailingOver;
         ObservedReplica? full =
             input.Nodes.FirstOrDefault(n => n.BufferLimitBytes > 0 && n.BufferedBytes >= n.BufferLimitBytes * CheckpointSchedule.HighWater);

@@ -158,6 +158,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
             ReplicaState.Syncing => VolumeState.Syncing,
             ReplicaState.Running when !primary.Connected => VolumeState.LinkBroken,
             ReplicaState.Running when record.SecondaryState != SecondaryState.InSync => VolumeState.Syncing,
+            ReplicaState.Running when primary.RecoversWrites => VolumeState.Recopying,
             ReplicaState.Running => secondary.LacksCheckpoint && spec.EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint
                 ? VolumeState.CheckpointMissing
                 : VolumeState.Protected,

@@ -151,7 +151,8 @@ public static class VolumePlanner
             VolumeState.Syncing =>
                 Wait(state, $"{secondary!.Node} is being resynced{Percent(primary)}{Older(secondary)}{Obstacle(primary)}", IdleRecheck),
             VolumeState.LinkBroken => Wait(state, $"{primary.Node} has lost its connection to {secondary!.Node}", BusyRecheck),
-            VolumeState.Protected or VolumeState.CheckpointMissing => Protect(state, input, record, primary, secondary!),
+            VolumeState.Protected or VolumeState.Recopying or VolumeState.CheckpointMissing =>
+                Protect(state, input, record, primary, secondary!),
             _ => throw new InvalidOperationException($"state {state} cannot arise here"),
         };
         if (state is VolumeState.SecondaryLost or VolumeState.SecondaryUnprepared or VolumeState.SecondaryStopped or VolumeState.Unattached)
@@ -499,6 +500,8 @@ public static class VolumePlanner
     {
         string? due = CheckpointSchedule.Due(input.Spec, input.Intent.Checkpoint, primary, secondary);
         string message = state == VolumeState.Protected ? $"{secondary.Node} is in sync"
+            : state == VolumeState.Recopying
+                ? $"{primary.Node} copies lost writes back from {secondary.Node}{Percent(primary)}. Do not stop {secondary.Node} yet"
             : $"{secondary.Node} is in sync and waits for a checkpoint. A failover needs one, because the recovery point is LastCheckpoint";
         bool takesCheckpoints = input.Spec.EffectiveCheckpointInterval is not null;
         VolumeAction[] actions =

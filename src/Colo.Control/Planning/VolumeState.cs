@@ -28,6 +28,7 @@ public enum VolumeState
     Syncing,
     LinkBroken,
 
+    Recopying,
     CheckpointMissing,
     Protected,
 }
@@ -53,8 +54,8 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
             ? replace.Next.MinSizeBytes
             : null;
 
-    /// <summary>Both copies are equal and attached: they can be checkpointed and compared.</summary>
-    public bool IsInSync => State is VolumeState.Protected or VolumeState.CheckpointMissing;
+    /// <summary>The secondary is attached and has every write, so the copies can be checkpointed and compared.</summary>
+    public bool IsInSync => State is VolumeState.Protected or VolumeState.Recopying or VolumeState.CheckpointMissing;
 
     /// <summary>Reopens copies if the one that should serve refuses. Each action runs, even if another fails.</summary>
     public IReadOnlyList<VolumeAction> IfRefused { get; init; } = [];

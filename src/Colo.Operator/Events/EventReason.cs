@@ -16,6 +16,7 @@ public static class EventReason
     public const string ResyncStarted = "ResyncStarted";
     public const string ResyncFinished = "ResyncFinished";
     public const string OlderContentDropped = "OlderContentDropped";
+    public const string UnflushedWritesLost = "UnflushedWritesLost";
     public const string StaleReplicaRefused = "StaleReplicaRefused";
 
     /// <summary>The former primary returned after a failover with data loss, and its divergent writes were discarded.</summary>

@@ -95,6 +95,11 @@ public static class StatusEvents
         {
             yield return new(EventReason.OlderContentDropped, dropped.Message, IsWarning: true);
         }
+
+        foreach (VolumeError lost in now.Errors.Where(e => e.Name == VolumeStatusBuilder.UnflushedWritesLost).Except(before.Errors))
+        {
+            yield return new(EventReason.UnflushedWritesLost, lost.Message, IsWarning: true);
+        }
     }
 
     private static IEnumerable<VolumeEvent> Protection(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now)

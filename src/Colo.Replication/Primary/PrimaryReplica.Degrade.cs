@@ -146,6 +146,7 @@ public sealed partial class PrimaryReplica
 
         if (lineage is not null)
         {
+            HasGivenUpWrites |= lineage.Record.MayMissWrites;
             List<BlockRange> doubtful = [.. Doubtful(), .. unverified];
             await StoreUntilDoneAsync(() => lineage.DegradeAsync(doubtful, mayHaveLostWrites));
         }

@@ -13,11 +13,16 @@ public sealed partial class PrimaryReplica
     /// <summary>Makes 10 minutes of the default takeover timeout. A disk that needs longer for a flush counts as failed.</summary>
     private const int SlowSecondaryFactor = 20;
 
+    /// <summary>
+    /// Each reopen follows a takeover timeout, so a connection that breaks in every recopy holds the guest for about 10 minutes too.
+    /// </summary>
+    private const int MaxReopens = 20;
+
     private static readonly TimeSpan TakeoverPollInterval = TimeSpan.FromSeconds(1);
 
     private readonly TaskCompletionSource reopenRequested = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool awaitsTakeover;
-    private volatile bool mayReopen;
+    private volatile int reopens;
 
     private volatile bool hasEarlierLoss;
 
@@ -27,8 +32,17 @@ public sealed partial class PrimaryReplica
     /// <summary>The disk has failed a flush, but the guest has not seen an error for its latest writes.</summary>
     public bool HasUnreportedLoss => hasEarlierLoss || (HasFailedFlush && !guestKnowsOfLoss);
 
+    /// <summary>A recopy is running, and only the secondary is known to have every acknowledged write.</summary>
+    public bool RecoversWrites => lineage is { Record.MayMissWrites: true } && Attached is { Mode: AttachMode.Recopy };
+
+    /// <summary>The disk lost its cache, and this primary gave up the secondary before the recopy. Reset after a resync.</summary>
+    public bool HasGivenUpWrites { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
+
     /// <summary>Completes if the owner must reopen the replica. Only then can it reconnect and copy lost writes back.</summary>
     internal Task ReopenRequested => reopenRequested.Task;
+
+    /// <summary>Reopens since this disk last had every write. The next open continues the count.</summary>
+    internal int Reopens => reopens;
 
     /// <summary>The secondary was late on an open connection, and has not been unreachable since.</summary>
     internal bool IsSecondarySlow { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
@@ -37,7 +51,9 @@ public sealed partial class PrimaryReplica
     /// A slow secondary still has the writes that this disk has lost, so it gets more time. A wait that ends in a reopen stays short.
     /// </summary>
     private bool WaitsForSlowSecondary =>
-        IsSecondarySlow && HasLostCache && IsRecordedInSync && (serve.State == ServeState.Waiting || !mayReopen);
+        IsSecondarySlow && HasLostCache && IsRecordedInSync && (serve.State == ServeState.Waiting || !MayReopen);
+
+    private bool MayReopen => reopens < MaxReopens;
 
     private bool HasFailedFlush => options.Disk is { FlushFailure: not BlockStatus.Ok };
 
@@ -121,12 +137,15 @@ public sealed partial class PrimaryReplica
 
     private void Recovered()
     {
-        mayReopen = true;
+        reopens = 0;
         if (lineage is { Record.MayMissWrites: true })
         {
             ForgetEarlierLoss();
         }
     }
+
+    /// <summary>A recopy has fetched all but the secondary's unreadable sectors. One more attempt is enough for those.</summary>
+    private void NoteUnreadableSecondary() => reopens = Math.Max(reopens, MaxReopens - 1);
 
     private void ForgetEarlierLoss()
     {
@@ -152,7 +171,7 @@ public sealed partial class PrimaryReplica
             await WaitForTakeoverAsync(serve.State);
         }
 
-        if (MayMissWrites && mayRecover && mayReopen && !serve.IsOver)
+        if (MayMissWrites && mayRecover && MayReopen && !serve.IsOver)
         {
             reopenRequested.TrySetResult();
             await Task.Delay(Timeout.InfiniteTimeSpan, time, tasks.Closing);

@@ -236,6 +236,7 @@ public sealed partial class PrimaryReplica
 
             await RecordInSyncAsync(secondary, secondary.Stopped);
             secondary.IsReadable = true;
+            HasGivenUpWrites = false;
             failedResync.Forget();
             return serve.State == ServeState.Replicating;
         }

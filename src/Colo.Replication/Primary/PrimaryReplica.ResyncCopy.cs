@@ -105,6 +105,11 @@ public sealed partial class PrimaryReplica
             await Task.WhenAll(workers);
             if (unrecovered is { } lost)
             {
+                if (failure is null && !attachment.Link.Lost.IsCompleted && !attachment.Stopped.IsCancellationRequested)
+                {
+                    primary.NoteUnreadableSecondary();
+                }
+
                 Fail(BlockStatus.IoError, $"reading {lost} of the secondary disk: {BlockStatus.IoError}");
             }
 

@@ -69,7 +69,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         lineageCalls = new PendingCalls(time);
         lineage?.TrackCallsIn(lineageCalls);
         records = new ArbiterClient(options, arbiter, time, observer, lineage);
-        (hasEarlierLoss, mayReopen) = (options.HasUnreportedLoss, options.MayReopen);
+        (hasEarlierLoss, reopens) = (options.HasUnreportedLoss, options.Reopens ?? MaxReopens);
         resyncSettings = options.ResyncSettings;
         resyncLimit = new ResyncLimit(resyncSettings.MaxBytesPerSecond);
         failedResync = new FailedResync(time);

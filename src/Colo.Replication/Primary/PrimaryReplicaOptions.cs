@@ -33,8 +33,8 @@ public sealed record PrimaryReplicaOptions
     /// <summary>Called when that loss was reported or repaired.</summary>
     public Func<Task> ForgetLossAsync { get; init; } = () => Task.CompletedTask;
 
-    /// <summary>False after a requested reopen, until it has recovered the writes. So a failing secondary cannot cause a loop.</summary>
-    public bool MayReopen { get; init; }
+    /// <summary>How often the replica was reopened in a row to recover lost writes. Null if its owner cannot reopen it.</summary>
+    public int? Reopens { get; init; }
 
     /// <summary>The primary degrades if a forward takes longer. The timeout never decides who may write.</summary>
     public TimeSpan PeerTimeout { get; init; } = TimeSpan.FromSeconds(10);

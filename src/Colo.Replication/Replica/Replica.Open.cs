@@ -4,7 +4,7 @@ namespace Colo.Replication;
 
 public sealed partial class Replica
 {
-    private async Task OpenAsync(string how, bool takesOver = false, bool isRetry = false)
+    private async Task OpenAsync(string how, bool takesOver = false, int reopens = 0)
     {
         replaced = null;
         await CreateDiskIfNewAsync();
@@ -68,7 +68,7 @@ public sealed partial class Replica
             }
 
             primary = await OpenPrimaryAsync(
-                storage, opened, new(MayHaveInFlight: !before.Clean, WaitForSecondary: !before.Promoting, isRetry));
+                storage, opened, new(MayHaveInFlight: !before.Clean, WaitForSecondary: !before.Promoting, reopens));
         }
 
         log.Opened(uid, before.Spec.Term, before.Spec.Role, how);
@@ -94,8 +94,9 @@ public sealed partial class Replica
     {
         try
         {
+            int reopens = primary!.Replica.Reopens + 1;
             await CloseLockedAsync("it may lack writes that the secondary has", TimeSpan.Zero);
-            await OpenAsync("to recover writes from the secondary", isRetry: true);
+            await OpenAsync("to recover writes from the secondary", reopens: reopens);
         }
         catch (Exception e) when (FaultMapping.IsExpected(e))
         {

@@ -46,6 +46,29 @@ public sealed class PowerLossTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task A_primary_that_lost_power_keeps_its_secondary_although_the_connection_breaks_in_several_recopies()
+    {
+        string uid = await LosePowerAfterAnUnflushedWriteAsync(resyncBytesPerSecond: 1, "--takeover-timeout", "10s");
+        await pair!.A.StartAsync();
+
+        for (int recopy = 1; recopy <= 2; recopy++)
+        {
+            await UntilRecopyAsync(recopy);
+            await pair.B.KillAsync();
+            await pair.B.StartAsync();
+        }
+
+        await UntilRecopyAsync(3);
+        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
+        await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
+
+        Task UntilRecopyAsync(int number) => Eventually.TrueAsync(
+            async () => pair.Record(uid).SecondaryState != SecondaryState.InSync
+                || (pair.A.Log.AsSpan().Count("resync Recopy") >= number && (await pair.A.StatusAsync(uid)).RecoversWrites),
+            $"recopy {number} runs");
+    }
+
+    [Fact]
     public async Task An_orderly_reboot_of_a_primary_that_holds_IO_does_not_count_as_a_power_loss()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync();
@@ -96,6 +119,7 @@ public sealed class PowerLossTests : IAsyncDisposable
 
         await pair.B.KillAsync();
         await Eventually.TrueAsync(() => pair.Record(uid).SecondaryState == SecondaryState.Stale, "a serves alone");
+        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).GaveUpWrites, "a reports the loss");
     }
 
     [Fact]
@@ -162,7 +186,10 @@ public sealed class PowerLossTests : IAsyncDisposable
     }
 
     /// <summary>Afterwards the disk holds 0x11, although a write of 0x22 was acknowledged.</summary>
-    private async Task<string> LosePowerAfterAnUnflushedWriteAsync(params string[] arguments)
+    private Task<string> LosePowerAfterAnUnflushedWriteAsync(params string[] arguments) =>
+        LosePowerAfterAnUnflushedWriteAsync(resyncBytesPerSecond: 0, arguments);
+
+    private async Task<string> LosePowerAfterAnUnflushedWriteAsync(long resyncBytesPerSecond, params string[] arguments)
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
         pair = await StartAsync(arguments);
@@ -171,16 +198,19 @@ public sealed class PowerLossTests : IAsyncDisposable
             "mount --bind $0/boot_id /proc/sys/kernel/random/boot_id; mount --bind $0/stat /proc/stat; exec \"$@\"",
             directory.Path];
         string uid = await pair.CreateAsync("power");
-        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "1M");
+        PrepareRequest limited = Request(uid, 1, Role.Primary);
+        limited.Resync = new() { MaxBytesPerSecond = resyncBytesPerSecond };
+        await pair.A.Client.PrepareAsync(limited);
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "12M");
 
         // qemu-io flushes when it ends. Without stdbuf it prints nothing before.
         await using RunningTool guest = RunningTool.Start(
-            "stdbuf", ["-oL", "qemu-io", "-f", "raw", "-c", "write -P 0x22 0 1M", "-c", "sleep 600000", pair.A.GuestUri(uid)]);
-        await Eventually.TrueAsync(() => guest.Output.Contains("wrote 1048576", StringComparison.Ordinal), "the write is acknowledged");
+            "stdbuf", ["-oL", "qemu-io", "-f", "raw", "-c", "write -P 0x22 0 12M", "-c", "sleep 600000", pair.A.GuestUri(uid)]);
+        await Eventually.TrueAsync(() => guest.Output.Contains("wrote 12582912", StringComparison.Ordinal), "the write is acknowledged");
         await pair.A.KillAsync();
         await using (FileStream disk = new(pair.A.DiskPath(uid), FileMode.Open, FileAccess.Write, FileShare.ReadWrite))
         {
-            disk.Write(Enumerable.Repeat((byte)0x11, 1 << 20).ToArray());
+            disk.Write(Enumerable.Repeat((byte)0x11, 12 << 20).ToArray());
         }
 
         await BootAsync("11111111-2222-4333-8444-555555555555");

@@ -13,14 +13,15 @@ public sealed class StatusEventsTests
         Reasons(Unapplied("NoPlacement"), Unapplied("NoPlacement")).ShouldBeEmpty();
     }
 
-    [Fact]
-    public void Dropped_older_content_is_reported_once()
+    [Theory]
+    [InlineData(Control.VolumeStatusBuilder.OlderContentDropped)]
+    [InlineData(Control.VolumeStatusBuilder.UnflushedWritesLost)]
+    public void Dropped_content_is_reported_once(string name)
     {
-        Reasons(null, Dropped()).ShouldBe(["OlderContentDropped"]);
+        Reasons(null, Dropped()).ShouldBe([name]);
         Reasons(Dropped(), Dropped()).ShouldBeEmpty();
 
-        static ReplicatedVolumeStatus Dropped() =>
-            new() { Errors = [new() { Node = "b", Name = Control.VolumeStatusBuilder.OlderContentDropped, Message = "dropped" }] };
+        ReplicatedVolumeStatus Dropped() => new() { Errors = [new() { Node = "b", Name = name, Message = "dropped" }] };
     }
 
     private static string[] Reasons(ReplicatedVolumeStatus? before, ReplicatedVolumeStatus now) =>

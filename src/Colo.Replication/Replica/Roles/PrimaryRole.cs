@@ -96,7 +96,7 @@ public sealed class PrimaryRole
                 Disk = storage.File,
                 HasUnreportedLoss = metadata.Current.HasUnreportedLoss,
                 ForgetLossAsync = () => metadata.TryUpdateAsync(known => known with { HasUnreportedLoss = false }),
-                MayReopen = !start.IsRetry,
+                Reopens = start.Reopens,
                 ArbiterRetryLast = limits.RetryInterval,
                 ResyncSettings = spec.Settings.Resync,
                 ResyncChunkBytes = limits.ResyncChunkBytes,
@@ -234,6 +234,8 @@ public sealed class PrimaryRole
             status.Fault = replica.ServeReason;
         }
 
+        status.RecoversWrites = replica.RecoversWrites;
+        status.GaveUpWrites = replica.HasGivenUpWrites;
         status.CannotRepair = replica.CannotRepair;
         status.RejectsSecondary = rejectedNode is not null && rejectedNode == metadata.Current.Spec.Peer?.Node;
         status.RolledBackBytes = replica.RolledBackBytes;
@@ -503,5 +505,6 @@ public sealed class PrimaryRole
     }
 }
 
-/// <summary>MayHaveInFlight: after a crash, the last writes may be on one copy only. IsRetry: the primary requested the reopen.</summary>
-public sealed record PrimaryStart(bool MayHaveInFlight, bool WaitForSecondary, bool IsRetry = false);
+/// <param name="MayHaveInFlight">After a crash, the last writes may be on one copy only.</param>
+/// <param name="Reopens">See <see cref="PrimaryReplicaOptions.Reopens"/>.</param>
+public sealed record PrimaryStart(bool MayHaveInFlight, bool WaitForSecondary, int Reopens = 0);

@@ -46,7 +46,7 @@ public sealed partial class ForgetfulPool : IAsyncDisposable
         }
     }
 
-    /// <summary>Changes one byte of the first block that is filled with the pattern. The pool's page cache keeps the former content.</summary>
+    /// <summary>Changes one byte of the first block that is filled with the pattern. The page cache keeps the former content.</summary>
     public void DamageMedium(byte pattern)
     {
         int offset = File.ReadAllBytes(image).AsSpan().IndexOf([.. Enumerable.Repeat(pattern, 4096)]);

@@ -257,6 +257,9 @@ internal enum FaultKind
     /// <summary>The node shuts down in order, and boots again.</summary>
     Rebooted,
 
+    /// <summary>As <see cref="RecopyInterrupted"/>, but the connection breaks in three recopies in a row.</summary>
+    RecopyKeepsBreaking,
+
     /// <summary>The primary's pool has no space for a hole that the guest writes to.</summary>
     PoolStaysFull,
 }

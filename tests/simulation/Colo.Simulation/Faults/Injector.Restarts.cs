@@ -28,7 +28,8 @@ internal sealed partial class Injector
             FaultKind.FormerPrimaryRestarted => RestartFormerPrimary(primary, secondary, guest),
             FaultKind.WritebackFailsOnSecondary => RecopyFromFailedDisk(primary, secondary, guest),
             FaultKind.DiskFailsDuringResync => FailDiskDuringResync(primary, secondary),
-            FaultKind.RecopyInterrupted => InterruptRecopy(primary, secondary, guest),
+            FaultKind.RecopyInterrupted => InterruptRecopy(primary, secondary, guest, times: 1),
+            FaultKind.RecopyKeepsBreaking => InterruptRecopy(primary, secondary, guest, times: 3),
             FaultKind.ResyncOutlastsLog => StallResync(primary, secondary, guest),
             FaultKind.LineageFails => FailLineage(primary, secondary),
             FaultKind.MapWritebackFails => FailMapWriteback(primary, secondary),
@@ -129,7 +130,7 @@ internal sealed partial class Injector
         return () => (primary.AnnouncementDelay, primary.Disk.ReadFails, guest.IsPaused) = (TimeSpan.Zero, 0, false);
     }
 
-    private Action InterruptRecopy(Machine primary, Machine secondary, Guest guest)
+    private Action InterruptRecopy(Machine primary, Machine secondary, Guest guest, int times)
     {
         guest.WriteBurst();
         Later(TimeSpan.FromMilliseconds(50), () =>
@@ -139,9 +140,16 @@ internal sealed partial class Injector
 
             // The guest is connected by the time the recopy starts.
             primary.AnnouncementDelay = TimeSpan.FromMilliseconds(700);
+            long brokenAttach = -1;
             primary.BeforeRemoteFlush = () =>
             {
-                primary.BeforeRemoteFlush = null;
+                if (brokenAttach == primary.Attaches)
+                {
+                    return;
+                }
+
+                brokenAttach = primary.Attaches;
+                primary.BeforeRemoteFlush = --times > 0 ? primary.BeforeRemoteFlush : null;
                 world.Network.Break(primary.Node, secondary.Node);
                 Later(TimeSpan.FromMilliseconds(5), guest.ReadBack);
             };

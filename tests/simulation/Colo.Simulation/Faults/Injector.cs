@@ -214,7 +214,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 power.Kill(machine);
                 machine.Remount(dice);
                 return () => power.StartAgent(machine);
-            case var kind when SingleLoss.OwnKinds.Contains(kind) && machine is { IsRunning: true, Medium: { } cached }:
+            case var kind when SingleLoss.CacheKinds.Contains(kind) && machine is { IsRunning: true, Medium: { } cached }:
                 return BeginCacheFault(fault, machine, cached);
             case FaultKind.PowerLostOnBoth when machine.IsUp && other.IsUp:
                 power.Off(machine);
@@ -292,7 +292,8 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
             case FaultKind.WritebackFails when world.Arbiter.Record is { } written:
                 return FailWriteback(fault, world.Machine(written.Primary));
             case FaultKind.WritebackFailsOnSecondary or FaultKind.RejoinSlow or FaultKind.FormerPrimaryRestarted or FaultKind.MapFailsAtStop
-                or FaultKind.DiskFailsDuringResync or FaultKind.RecopyInterrupted or FaultKind.ResyncOutlastsLog or FaultKind.LineageFails
+                or FaultKind.DiskFailsDuringResync or FaultKind.RecopyInterrupted or FaultKind.RecopyKeepsBreaking
+                or FaultKind.ResyncOutlastsLog or FaultKind.LineageFails
                 or FaultKind.MapWritebackFails or FaultKind.ClosedDuringAttach or FaultKind.RebuiltDuringAttach
                 when world.Arbiter.Record is { } restarted:
                 return BeginRestart(fault, world.Machine(restarted.Primary));

@@ -9,9 +9,11 @@ namespace Colo.Simulation.Faults;
 /// </summary>
 internal static class SingleLoss
 {
-    /// <summary>The faults that no other schedule has.</summary>
-    public static readonly FaultKind[] OwnKinds =
+    public static readonly FaultKind[] CacheKinds =
         [FaultKind.CacheDiscarded, FaultKind.CacheDiscardedAtKill, FaultKind.KilledInFlush, FaultKind.Rebooted];
+
+    /// <summary>The faults that no other schedule has.</summary>
+    public static readonly FaultKind[] OwnKinds = [.. CacheKinds, FaultKind.RecopyKeepsBreaking];
 
     public static readonly FaultKind[] Losses =
         [FaultKind.PowerLost, FaultKind.PoolRemounted, FaultKind.CacheDiscarded, FaultKind.CacheDiscardedAtKill];
@@ -49,6 +51,9 @@ internal static class SingleLoss
 
     private static readonly TimeSpan MaxOutage = TimeSpan.FromSeconds(45);
 
+    /// <summary>Longer than three takeover timeouts.</summary>
+    private static readonly TimeSpan LongOutage = TimeSpan.FromSeconds(120);
+
     /// <summary>Time from the start of the run until a recovery has passed its steps.</summary>
     private static readonly TimeSpan LatestTrigger = TimeSpan.FromSeconds(12);
 
@@ -60,6 +65,16 @@ internal static class SingleLoss
     {
         Dice dice = Dice.For(seed, "single loss");
         IReadOnlyList<string> nodes = Profile.Of(seed).Nodes;
+        if (seed % 50 == 49)
+        {
+            // Without an operator no failover follows, so the primary must recover the writes by itself.
+            return
+            [
+                new(1, FaultKind.OperatorKilled, nodes[0], Start, LongOutage, 1.0),
+                new(2, FaultKind.RecopyKeepsBreaking, nodes[0], Start + UpTo(Start), LongOutage, 1.0),
+            ];
+        }
+
         List<Fault> faults = [];
         Add(dice.Pick(Losses), dice.Chance(0.8) ? TimeSpan.FromSeconds(5) : MaxOutage);
         for (int left = dice.Below(3); left > 0; left--)

@@ -51,6 +51,15 @@ public sealed class CheckpointScheduleTests
     }
 
     [Fact]
+    public void A_volume_is_not_protected_while_its_primary_copies_lost_writes_back()
+    {
+        VolumePlan plan = Given.Plan(Given.Record(), Given.Primary() with { RecoversWrites = true }, Given.Secondary());
+
+        plan.Phase.ShouldBe(VolumePhase.Degraded);
+        plan.Message.ShouldContain("Do not stop node-b");
+    }
+
+    [Fact]
     public void A_secondary_without_a_checkpoint_gets_one_at_once_and_the_volume_is_not_protected_before_if_a_failover_gives_it()
     {
         ObservedReplica primary = Given.Primary() with { SinceCheckpoint = TimeSpan.FromSeconds(1) };
