@@ -26,7 +26,7 @@ public static class VerifySchedule
         }
 
         return input.Intent.Verify is { } requested ? new VolumeAction.Verify(primary.Node, record.Term, requested, IsRequested: true)
-            : IsDue(input) || IsWanted(input, primary) ? new VolumeAction.Verify(primary.Node, record.Term)
+            : !primary.RecoversWrites && (IsDue(input) || IsWanted(input, primary)) ? new VolumeAction.Verify(primary.Node, record.Term)
             : null;
     }
 

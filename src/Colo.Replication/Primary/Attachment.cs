@@ -79,7 +79,7 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     /// <summary>Completes when the resync of this attachment has ended, with or without success.</summary>
     public TaskCompletionSource ResyncEnded { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Ends every pause of the resync, because a flush of the guest waits for it or it has stopped.</summary>
+    /// <summary>Ends every pause of the resync, because a request of the guest waits for it or it has stopped.</summary>
     public CancellationToken Unthrottled => unthrottle.Token;
 
     /// <summary>A recopy cannot end, because the local disk rejects its writes.</summary>

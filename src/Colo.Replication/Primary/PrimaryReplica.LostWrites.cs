@@ -55,6 +55,13 @@ public sealed partial class PrimaryReplica
 
     private bool MayReopen => reopens < MaxReopens;
 
+    /// <summary>
+    /// After a reopen, the guest's writes wait for the recopy. Otherwise a write that the secondary rejects, for example because its pool
+    /// is full, would end every attempt.
+    /// </summary>
+    private Attachment? RepeatedRecopy =>
+        reopens > 0 && Attached is { Mode: AttachMode.Recopy, ResyncEnded.Task.IsCompleted: false } secondary ? secondary : null;
+
     private bool HasFailedFlush => options.Disk is { FlushFailure: not BlockStatus.Ok };
 
     /// <summary>The disk may have lost writes before it was opened, and the secondary has them.</summary>

@@ -30,7 +30,8 @@ public sealed partial class PrimaryReplica
 
         switch (serve.State)
         {
-            case ServeState.Replicating when inFlight.TryAcquire(new(offsetBytes, source.Length), out RangeLock.Held held):
+            case ServeState.Replicating
+                when RepeatedRecopy is null && inFlight.TryAcquire(new(offsetBytes, source.Length), out RangeLock.Held held):
                 if (lineage is null
                     || (lineage.Activity.TryTouch(new(offsetBytes, source.Length)) && serve.State == ServeState.Replicating))
                 {
@@ -136,6 +137,11 @@ public sealed partial class PrimaryReplica
                     });
                 case ServeState.Replicating when kind == RequestKind.Flush:
                     return await quorum.Flush(guest);
+                case ServeState.Replicating when RepeatedRecopy is { } recopy:
+                    gate.Exit();
+                    recopy.Unthrottle();
+                    await guest.WaitAsync(Task.WhenAny(changed, recopy.ResyncEnded.Task));
+                    continue;
                 case ServeState.Replicating:
                     RangeLock.Held held = await inFlight.AcquireAsync(range);
                     bool isHot = TryTouch(range);

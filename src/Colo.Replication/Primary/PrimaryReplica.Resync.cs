@@ -236,7 +236,7 @@ public sealed partial class PrimaryReplica
 
             await RecordInSyncAsync(secondary, secondary.Stopped);
             secondary.IsReadable = true;
-            HasGivenUpWrites = false;
+            (HasGivenUpWrites, reopens) = (false, 0);
             failedResync.Forget();
             return serve.State == ServeState.Replicating;
         }

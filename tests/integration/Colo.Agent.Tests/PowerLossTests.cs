@@ -48,8 +48,9 @@ public sealed class PowerLossTests : IAsyncDisposable
     [Fact]
     public async Task A_primary_that_lost_power_keeps_its_secondary_although_the_connection_breaks_in_several_recopies()
     {
-        string uid = await LosePowerAfterAnUnflushedWriteAsync(resyncBytesPerSecond: 1, "--takeover-timeout", "10s");
-        await pair!.A.StartAsync();
+        pair = await StartAsync("--takeover-timeout", "10s");
+        string uid = await LosePowerAsync(resyncBytesPerSecond: 1);
+        await pair.A.StartAsync();
 
         for (int recopy = 1; recopy <= 2; recopy++)
         {
@@ -66,6 +67,22 @@ public sealed class PowerLossTests : IAsyncDisposable
             async () => pair.Record(uid).SecondaryState != SecondaryState.InSync
                 || (pair.A.Log.AsSpan().Count("resync Recopy") >= number && (await pair.A.StatusAsync(uid)).RecoversWrites),
             $"recopy {number} runs");
+    }
+
+    [Fact]
+    public async Task A_primary_that_lost_power_gets_its_writes_back_from_a_secondary_whose_pool_is_full()
+    {
+        pair = await StartOnFaultyDisksAsync("--takeover-timeout", "5s");
+        string uid = await LosePowerAsync(resyncBytesPerSecond: 1);
+        await pair.DiskOfB!.FillAsync();
+        await pair.A.StartAsync();
+
+        // The secondary has no space for this write. The reopen disconnects the first attempt.
+        await Eventually.TrueAsync(
+            async () => (await Guest.IoAsync(pair.A.GuestUri(uid), "write 14M 1M")).Output.Contains("wrote"), "the write succeeds");
+
+        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);
+        await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
     }
 
     [Fact]
@@ -185,15 +202,17 @@ public sealed class PowerLossTests : IAsyncDisposable
         await File.WriteAllTextAsync(directory.File("boot_id"), id + "\n");
     }
 
-    /// <summary>Afterwards the disk holds 0x11, although a write of 0x22 was acknowledged.</summary>
-    private Task<string> LosePowerAfterAnUnflushedWriteAsync(params string[] arguments) =>
-        LosePowerAfterAnUnflushedWriteAsync(resyncBytesPerSecond: 0, arguments);
+    private async Task<string> LosePowerAfterAnUnflushedWriteAsync(params string[] arguments)
+    {
+        pair = await StartAsync(arguments);
+        return await LosePowerAsync(resyncBytesPerSecond: 0);
+    }
 
-    private async Task<string> LosePowerAfterAnUnflushedWriteAsync(long resyncBytesPerSecond, params string[] arguments)
+    /// <summary>Afterwards the disk holds 0x11, although a write of 0x22 was acknowledged.</summary>
+    private async Task<string> LosePowerAsync(long resyncBytesPerSecond)
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
-        pair = await StartAsync(arguments);
-        pair.A.Launcher = [
+        pair!.A.Launcher = [
             "unshare", "--mount", "bash", "-euc",
             "mount --bind $0/boot_id /proc/sys/kernel/random/boot_id; mount --bind $0/stat /proc/stat; exec \"$@\"",
             directory.Path];

@@ -53,10 +53,13 @@ public sealed class CheckpointScheduleTests
     [Fact]
     public void A_volume_is_not_protected_while_its_primary_copies_lost_writes_back()
     {
-        VolumePlan plan = Given.Plan(Given.Record(), Given.Primary() with { RecoversWrites = true }, Given.Secondary());
+        ObservedReplica primary = Given.Primary() with { RecoversWrites = true, VerifyWanted = true, VerifyBytesPerSecond = 0 };
+
+        VolumePlan plan = Given.Plan(Given.Record(), primary, Given.Secondary());
 
         plan.Phase.ShouldBe(VolumePhase.Degraded);
         plan.Message.ShouldContain("Do not stop node-b");
+        plan.Actions.OfType<VolumeAction.Verify>().ShouldBeEmpty("a verify would be rejected, and would delay changes of the spec");
     }
 
     [Fact]
