@@ -242,6 +242,7 @@ internal sealed partial class Keeper
     private async Task EndProtectionAsync(Lockstep lockstep, CancellationToken token)
     {
         Enter(VmState.Separating);
+        await Disks.DropSecondaryAsync(own.SecondaryToken, token);
 
         // The packets that were held leave in a moment. If this fails, the next step reports it.
         await Task.WhenAny(isConnected ? Task.CompletedTask : Networks.ConnectAsync(token));

@@ -39,6 +39,9 @@ public readonly record struct GuestHistory(WritingGuest? Newest, WritingGuest? O
     /// </summary>
     public long RevokedBelow { get; init; }
 
+    /// <summary>The primary VM continues without the secondary VM of this token. No secondary VM up to it may take over.</summary>
+    public long DroppedFollower { get; init; }
+
     public bool Supersedes(string node, GuestTicket ticket) =>
         (ticket.Token > 0 && ticket.Token < Token) || Replaces(Newest, node, ticket) || Replaces(OfOtherNode, node, ticket);
 
@@ -52,6 +55,7 @@ public readonly record struct GuestHistory(WritingGuest? Newest, WritingGuest? O
         return new(newest.ElementAtOrDefault(0), newest.ElementAtOrDefault(1), Math.Max(Token, other.Token))
         {
             RevokedBelow = Math.Max(RevokedBelow, other.RevokedBelow),
+            DroppedFollower = Math.Max(DroppedFollower, other.DroppedFollower),
         };
     }
 

@@ -54,6 +54,12 @@ public sealed partial class SecondaryReplica
             older.End($"a guest with fencing token {guests.Token} uses the volume");
         }
 
+        if (Follower is { } dropped && dropped.Token <= guests.DroppedFollower)
+        {
+            // A restored record of the VM may still name it. Its takeover would discard all writes from now on.
+            dropped.Leave("the primary VM continues without it");
+        }
+
         if (guests.RevokedBelow > (lineage?.Record.Guests.RevokedBelow ?? 0))
         {
             // The pod may be gone again before the next check of the record.

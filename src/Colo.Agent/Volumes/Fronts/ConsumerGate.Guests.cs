@@ -153,7 +153,7 @@ internal sealed partial class ConsumerGate
         Task<bool> stored;
         lock (guard)
         {
-            stored = StoreRevocationsLocked();
+            stored = target.Purpose == GuestPurpose.DropFollower ? DropFollowerLocked(target.Ticket.Token) : StoreRevocationsLocked();
         }
 
         if (!await stored.WaitAsync(token))
@@ -174,6 +174,12 @@ internal sealed partial class ConsumerGate
         }
 
         return await cache.WaitAsync(token) ?? throw new IOException("it no longer serves the volume");
+    }
+
+    private Task<bool> DropFollowerLocked(long fencingToken)
+    {
+        GuestHistory next = history = history.With(new() { DroppedFollower = fencingToken });
+        return Task.Run(() => primary.Replica.AddGuestsAsync(next));
     }
 
     private void BeginHistory()

@@ -14,6 +14,7 @@ internal sealed class GuestEndpoint
     private readonly FrontRecord records;
     private readonly DiskShape shape = new();
     private readonly NbdExport trigger;
+    private readonly NbdExport drop;
     private readonly Lock guard = new();
     private readonly List<(PrimaryLink Link, long Term)> links = [];
     private (Task<RecordAnswer> Answer, long StartedAt)? reading;
@@ -36,6 +37,7 @@ internal sealed class GuestEndpoint
             Disconnected = _ => disconnected?.Invoke(),
         };
         trigger = new($"{volume.Uid}/trigger", new DiskShape { LengthBytes = TriggerImage.Bytes }) { Open = OpenTriggerAsync };
+        drop = new($"{volume.Uid}/drop", new DiskShape());
     }
 
     public GuestVolume Volume { get; }
@@ -63,7 +65,7 @@ internal sealed class GuestEndpoint
     {
         try
         {
-            if (name.Kind != GuestKind.Ordinary && await FindForFollowerAsync(name, token) is { } answer)
+            if (name.Kind is not (GuestKind.Ordinary or GuestKind.Drop) && await FindForFollowerAsync(name, token) is { } answer)
             {
                 return answer;
             }
@@ -72,11 +74,11 @@ internal sealed class GuestEndpoint
             await using PrimaryLink link =
                 await ConnectAsync(await FindPrimaryAsync(token), Node.NewId(), purpose, name.AsNewConnection, token);
             (shape.LengthBytes, shape.Capabilities) = (Math.Max(shape.LengthBytes, link.LengthBytes), link.Capabilities);
-            return NbdExportAnswer.Serve(Export);
+            return NbdExportAnswer.Serve(name.Kind == GuestKind.Drop ? drop : Export);
         }
         catch (IOException e)
         {
-            return Refusal(e.Message, mayRetry: name.Kind == GuestKind.Takeover);
+            return Refusal(e.Message, mayRetry: name.Kind is GuestKind.Takeover or GuestKind.Drop);
         }
         catch (VolumeFaultException e)
         {

@@ -32,7 +32,12 @@ internal readonly record struct GuestExportName(string Disk, long Token, GuestKi
     public static GuestExportName Parse(string name) =>
         name.Split('@') is [var disk, var text] && GuestTarget.Number(text) is > 0 and { } token ? Of(disk, token) : new(name, 0);
 
-    public GuestPurpose Purpose => Kind == GuestKind.Ordinary ? GuestPurpose.Open : GuestPurpose.OpenAfterTakeover;
+    public GuestPurpose Purpose => Kind switch
+    {
+        GuestKind.Ordinary => GuestPurpose.Open,
+        GuestKind.Drop => GuestPurpose.DropFollower,
+        _ => GuestPurpose.OpenAfterTakeover,
+    };
 
     public (GuestTicket Ticket, bool HasChanged) AsNewConnection => (new(0, 0, Token), false);
 
@@ -41,6 +46,7 @@ internal readonly record struct GuestExportName(string Disk, long Token, GuestKi
         [var uid, "trigger"] => new(uid, token, GuestKind.Trigger),
         [var uid, "secondary"] => new(uid, token, GuestKind.Secondary),
         [var uid, "takeover"] => new(uid, token, GuestKind.Takeover),
+        [var uid, "drop"] => new(uid, token, GuestKind.Drop),
         _ => new(disk, token),
     };
 }
@@ -55,6 +61,8 @@ internal enum GuestKind
     Secondary,
 
     Takeover,
+
+    Drop,
 }
 
 internal readonly record struct PrimaryTerm(string Node, long Term);
@@ -71,6 +79,9 @@ internal enum GuestPurpose
 
     /// <summary>Like Open, but the guest's token must be the highest one already.</summary>
     OpenAfterTakeover,
+
+    /// <summary>Only ends the secondary VM with the given token. The link carries no request.</summary>
+    DropFollower,
 }
 
 /// <summary>The primary that one connection of a guest wants to use.</summary>

@@ -76,13 +76,17 @@ internal static class LineageJson
         JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredLineage) ?? throw new JsonException("null");
 
     private static StoredGuests ToStored(GuestHistory guests) =>
-        new(ToStored(guests.Newest), ToStored(guests.OfOtherNode), guests.Token, guests.RevokedBelow);
+        new(ToStored(guests.Newest), ToStored(guests.OfOtherNode), guests.Token, guests.RevokedBelow, guests.DroppedFollower);
 
     private static StoredWriter? ToStored(WritingGuest? writer) => writer is null ? null : new(writer.Node, writer.Ticket.ToString());
 
     private static GuestHistory FromStored(StoredGuests? guests) => guests is null
         ? default
-        : new(FromStored(guests.Newest), FromStored(guests.OfOtherNode), guests.Token) { RevokedBelow = guests.RevokedBelow };
+        : new(FromStored(guests.Newest), FromStored(guests.OfOtherNode), guests.Token)
+        {
+            RevokedBelow = guests.RevokedBelow,
+            DroppedFollower = guests.DroppedFollower,
+        };
 
     private static WritingGuest? FromStored(StoredWriter? writer) =>
         writer is null ? null
@@ -267,7 +271,8 @@ internal sealed record StoredAnnouncement(
     long CacheLosses = 0, long LastUnrecoveredLoss = 0, StoredGuests? Guests = null, long ForcedTerm = 0,
     string? ReportedLife = null, long ReportedWrites = 0, Guid AcceptedDisk = default);
 
-internal sealed record StoredGuests(StoredWriter? Newest, StoredWriter? OfOtherNode, long Token, long RevokedBelow = 0);
+internal sealed record StoredGuests(
+    StoredWriter? Newest, StoredWriter? OfOtherNode, long Token, long RevokedBelow = 0, long DroppedFollower = 0);
 
 internal sealed record StoredWriter(string Node, string Ticket);
 

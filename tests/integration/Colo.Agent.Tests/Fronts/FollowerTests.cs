@@ -39,6 +39,32 @@ public sealed class FollowerTests(FrontNodes nodes) : IClassFixture<FrontNodes>
         await Guest.ExpectDiskAsync((await StatusAsync(vms.Uid, "a")).DiskPath, 0xdd, "0", "4k");
     }
 
+    [Theory]
+    [InlineData("a")]
+    [InlineData("b")]
+    public async Task A_secondary_VM_that_was_dropped_cannot_take_over_and_the_failover_keeps_every_write(string keeperNode)
+    {
+        await using Vms vms = await StartAsync();
+
+        await (await ConnectAsync(vms.Uid, "/drop@2", keeperNode)).DisposeAsync();
+
+        (await StatusAsync(vms.Uid)).FollowerToken.ShouldBe(0);
+        (await vms.Primary.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        await ShouldFailOverWithoutVmAsync(vms);
+        await vms.Primary.ShouldHoldAsync(0xaa);
+    }
+
+    [Fact]
+    public async Task A_late_drop_of_a_former_secondary_VM_does_not_end_the_next_one()
+    {
+        await using Vms vms = await StartAsync();
+        await using NbdClientDevice next = await ConnectAsync(vms.Uid, "/trigger@3");
+
+        await (await ConnectAsync(vms.Uid, "/drop@2", "a")).DisposeAsync();
+
+        (await StatusAsync(vms.Uid)).FollowerToken.ShouldBe(3);
+    }
+
     [Fact]
     public async Task A_takeover_also_fails_an_older_connection_without_a_token()
     {
