@@ -28,7 +28,8 @@ public static class VmPlanner
     private static readonly TimeSpan LongestBackoff = TimeSpan.FromMinutes(5);
 
     public static VmPlan Plan(VmInput input) =>
-        RepairRestoredRecord(input)
+        KeepSecondaryThatMayBeNewer(input)
+        ?? RepairRestoredRecord(input)
         ?? NoteProgress(input)
         ?? TakeOver(input)
         ?? DropSecondary(input)
@@ -53,6 +54,33 @@ public static class VmPlanner
         { ShutdownTime: not null } => VmGoal.ShutDown,
         _ => VmGoal.Run,
     };
+
+    /// <summary>
+    /// The record may be a restored one, whose secondary has taken over since. Dropping it would kill the current VM, and connect the former
+    /// one to the network. A keeper's report alone must not make it the primary, so the VM waits until the volumes name its node.
+    /// </summary>
+    private static VmPlan? KeepSecondaryThatMayBeNewer(VmInput input)
+    {
+        if (input.Record.Secondary is not { Stage: not InstanceStage.Launching } secondary || !input.WantsSecondary)
+        {
+            return null;
+        }
+
+        // A new operator has not called the keeper yet.
+        if (input.Secondary is { Report: null, SilentFor.Ticks: 0, Hosted: not null })
+        {
+            return NotProtected("SecondarySilent", $"the secondary VM on {secondary.Node} has not reported yet");
+        }
+
+        bool hasTakenOver = input.Secondary.Answers && input.Secondary.Report!.Revision > input.Record.Revision
+            && input.Secondary.State is VmState.Separating or VmState.Running or VmState.Copying or VmState.Protected;
+        return !hasTakenOver ? null
+            : input.Disks.All(disk => disk.Primary == secondary.Node) ? TakeOver(input)
+            : NotProtected(
+                "RecordRestored",
+                $"the record is an old copy, and the VM on {secondary.Node} reports that it has taken over. Follow the status of its volumes. "
+                + "To discard that VM instead, set spec.protection.suspended");
+    }
 
     /// <summary>A keeper ignores the orders of an older record. Its secondary may be another one than that record names.</summary>
     private static VmPlan? RepairRestoredRecord(VmInput input) =>

@@ -227,6 +227,23 @@ public sealed class VmPlannerTests
     }
 
     [Fact]
+    public void A_restored_record_does_not_drop_a_secondary_that_has_taken_over_since()
+    {
+        ObservedInstance current = Reports(VmState.Running);
+        current.Report!.Revision = 9;
+        ObservedDisk[] stale = [.. Pair.Disks.Select(disk => disk with { IsInSync = false, IsProtected = false })];
+        VmInput restored = Pair with { Primary = Reports(VmState.Isolated), Secondary = current, Disks = stale };
+
+        VmPlanner.Plan(restored with { Secondary = current with { Report = null } }).Next.ShouldBeNull("a new operator has no report yet");
+        VmPlanner.Plan(restored).Next.ShouldBeNull();
+        VmPlanner.PrimaryGoal(restored).ShouldBe(VmGoal.Protect);
+
+        VmRecord repaired = Settle(restored with { Disks = Moved(2) }).Record;
+        repaired.Primary!.Node.ShouldBe("b");
+        repaired.Revision.ShouldBeGreaterThan(9);
+    }
+
+    [Fact]
     public void A_restored_record_of_a_volume_causes_no_takeover()
     {
         VmMachine machine = new() { Disks = [.. New.Disks.Select(disk => new VmDisk { Name = "", Volume = "", Uid = disk.Uid, Term = 2 })] };
