@@ -56,8 +56,8 @@ public static class VmPlanner
     };
 
     /// <summary>
-    /// The record may be a restored one, whose secondary has taken over since. Dropping it would kill the current VM, and connect the former
-    /// one to the network. A keeper's report alone must not make it the primary, so the VM waits until the volumes name its node.
+    /// The record may be a restored one, whose secondary has taken over since. Dropping it would kill the current VM, and connect the
+    /// former one to the network. A keeper's report alone must not make it the primary, so the VM waits until the volumes name its node.
     /// </summary>
     private static VmPlan? KeepSecondaryThatMayBeNewer(VmInput input)
     {
@@ -78,8 +78,8 @@ public static class VmPlanner
             : input.Disks.All(disk => disk.Primary == secondary.Node) ? TakeOver(input)
             : NotProtected(
                 "RecordRestored",
-                $"the record is an old copy, and the VM on {secondary.Node} reports that it has taken over. Follow the status of its volumes. "
-                + "To discard that VM instead, set spec.protection.suspended");
+                $"the record is an old copy, and the VM on {secondary.Node} reports that it has taken over. "
+                + "Follow the status of its volumes. To discard that VM instead, set spec.protection.suspended");
     }
 
     /// <summary>A keeper ignores the orders of an older record. Its secondary may be another one than that record names.</summary>
