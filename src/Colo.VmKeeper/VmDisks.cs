@@ -87,10 +87,10 @@ internal sealed class VmDisks(VmMachine machine, VmDirectory directory, long ins
 
     /// <summary>
     /// Call this before the primary VM continues alone. The disks then reject a takeover by that secondary VM, even if a restored record
-    /// orders it. After <see cref="DropWait"/>, the attempts continue in the background.
+    /// orders it. After <see cref="DropWait"/>, the attempts continue in the background. Their failure never stops the VM.
     /// </summary>
     public Task DropSecondaryAsync(long secondaryToken, CancellationToken token) =>
-        Task.WhenAny(Task.WhenAll(machine.Disks.Select(disk => DropAsync(disk, secondaryToken))), Task.Delay(DropWait, token)).Unwrap();
+        Task.WhenAny(Task.WhenAll(machine.Disks.Select(disk => DropAsync(disk, secondaryToken))), Task.Delay(DropWait, token));
 
     private async Task DropAsync(VmDisk disk, long secondaryToken)
     {
