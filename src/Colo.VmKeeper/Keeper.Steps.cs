@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using Colo.Contracts;
 using Google.Protobuf;
+using Microsoft.Extensions.Logging;
 
 namespace Colo.VmKeeper;
 
@@ -10,6 +11,9 @@ internal sealed partial class Keeper
     /// <summary>The copy of the memory may pause while the secondary allocates its second copy.</summary>
     private static readonly TimeSpan CopyStallTimeout = TimeSpan.FromSeconds(30);
 
+    /// <summary>A secondary that answers needs milliseconds. One that does not gets no further write, and becomes Stale.</summary>
+    private static readonly TimeSpan DropWait = TimeSpan.FromSeconds(1);
+
     private long progressAt = Stopwatch.GetTimestamp();
     private long copiedBytes;
     private long seenCheckpoints;
@@ -17,6 +21,9 @@ internal sealed partial class Keeper
 
     /// <summary>False after a lockstep or a restart of the keeper, which then connects the networks again.</summary>
     private bool isConnected;
+
+    /// <summary>The last attempt to drop a secondary VM on the disks. A restarted keeper makes a new one.</summary>
+    private (long Token, Task<bool> Attempt) drop = (0, Task.FromResult(true));
 
     private VmMachine Machine => field ??= VolumeDocument.FromJson<VmMachine>(options.Machine);
 
@@ -95,6 +102,7 @@ internal sealed partial class Keeper
 
     private async Task SuperviseAsync(QmpClient monitor, CancellationToken token)
     {
+        _ = DropSecondaryAsync();
         string problem = "";
         isConnected &= !Networks.HasLostBridge;
         try
@@ -242,7 +250,7 @@ internal sealed partial class Keeper
     private async Task EndProtectionAsync(Lockstep lockstep, CancellationToken token)
     {
         Enter(VmState.Separating);
-        await Disks.DropSecondaryAsync(own.SecondaryToken, token);
+        await Task.WhenAny(DropSecondaryAsync(), Task.Delay(DropWait, token));
 
         // The packets that were held leave in a moment. If this fails, the next step reports it.
         await Task.WhenAny(isConnected ? Task.CompletedTask : Networks.ConnectAsync(token));
@@ -251,6 +259,33 @@ internal sealed partial class Keeper
         // The next step removes the filters of the taps, and retries if that fails.
         isConnected = false;
         Enter(VmState.Running);
+    }
+
+    /// <summary>Starts an attempt, unless one is running or has succeeded. A failure never stops the VM.</summary>
+    private Task<bool> DropSecondaryAsync()
+    {
+        bool isFirst = drop.Token != own.SecondaryToken;
+        if (isFirst || drop.Attempt is { IsCompleted: true, Result: false })
+        {
+            drop = (own.SecondaryToken, TryAsync(own.SecondaryToken));
+        }
+
+        return drop.Attempt;
+
+        async Task<bool> TryAsync(long secondaryToken)
+        {
+            try
+            {
+                await Disks.DropSecondaryAsync(secondaryToken);
+                log.Dropped(secondaryToken);
+                return true;
+            }
+            catch (Exception e)
+            {
+                log.DropFailed(isFirst ? LogLevel.Warning : LogLevel.Debug, secondaryToken, e.Message);
+                return false;
+            }
+        }
     }
 
     /// <summary>

@@ -16,4 +16,10 @@ internal static partial class KeeperLog
 
     [LoggerMessage(9004, LogLevel.Warning, "{Step} failed: {Reason}")]
     public static partial void StepFailed(this ILogger log, KeeperStep step, string reason);
+
+    [LoggerMessage(9005, LogLevel.Information, "The disks reject a takeover by the former secondary VM {Token}")]
+    public static partial void Dropped(this ILogger log, long token);
+
+    [LoggerMessage(EventId = 9006, Message = "A disk may still accept the former secondary VM {Token}. The keeper retries: {Reason}")]
+    public static partial void DropFailed(this ILogger log, LogLevel level, long token, string reason);
 }

@@ -15,10 +15,6 @@ internal sealed class VmDisks(VmMachine machine, VmDirectory directory, long ins
     private static readonly TimeSpan PromotionTimeout = TimeSpan.FromMinutes(2);
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>A secondary that answers needs milliseconds. One that does not gets no further write, and becomes Stale.</summary>
-    private static readonly TimeSpan DropWait = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan DropRetryPause = TimeSpan.FromMilliseconds(250);
-
     private readonly List<NbdClientDevice> watched = [];
 
     public static string ScratchImageOf(int index) => $"scratch{index}.qcow";
@@ -85,28 +81,10 @@ internal sealed class VmDisks(VmMachine machine, VmDirectory directory, long ins
         await Task.WhenAll(machine.Disks.Select(disk => FlushAsync(disk, "takeover", token)));
     }
 
-    /// <summary>
-    /// Call this before the primary VM continues alone. The disks then reject a takeover by that secondary VM, even if a restored record
-    /// orders it. After <see cref="DropWait"/>, the attempts continue in the background. Their failure never stops the VM.
-    /// </summary>
-    public Task DropSecondaryAsync(long secondaryToken, CancellationToken token) =>
-        Task.WhenAny(Task.WhenAll(machine.Disks.Select(disk => DropAsync(disk, secondaryToken))), Task.Delay(DropWait, token));
-
-    private async Task DropAsync(VmDisk disk, long secondaryToken)
-    {
-        for (long start = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(start) < PromotionTimeout; await Task.Delay(DropRetryPause))
-        {
-            try
-            {
-                await using NbdClientDevice empty = await ConnectAsync(disk, "drop", CancellationToken.None, secondaryToken);
-                return;
-            }
-            catch (NbdClientException)
-            {
-                // The agent restarts, has no primary yet, or is too old to know this export.
-            }
-        }
-    }
+    /// <summary>The disks then reject a takeover by that secondary VM, even if a restored record orders it. May be repeated.</summary>
+    /// <exception cref="NbdClientException">An agent restarts, has no primary yet, or is too old to know this export.</exception>
+    public Task DropSecondaryAsync(long secondaryToken) => Task.WhenAll(machine.Disks.Select(
+        async disk => await (await ConnectAsync(disk, "drop", CancellationToken.None, secondaryToken)).DisposeAsync()));
 
     private async Task FlushAsync(VmDisk disk, string export, CancellationToken token)
     {

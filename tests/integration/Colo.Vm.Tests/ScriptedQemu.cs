@@ -1,6 +1,7 @@
 using System.Net.Sockets;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
+using Colo.Nbd.Server;
 using Colo.Testing;
 using Colo.VmKeeper;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -14,13 +15,19 @@ internal static class ScriptedQemu
 
     /// <summary>Orders the keeper to run its VM, and returns the report of its failure.</summary>
     /// <param name="answer">Gets each command. Returns the members of the reply, and an event that precedes the reply, or null.</param>
-    public static async Task<VmReport> RunUntilFailedAsync(KeeperState state, Func<string, (string Reply, string? Event)> answer)
+    /// <param name="agent">Serves the socket of the VM's disk.</param>
+    public static async Task<VmReport> RunUntilFailedAsync(
+        KeeperState state, Func<string, (string Reply, string? Event)> answer, INbdExportProvider? agent = null)
     {
         using TempDirectory root = new(onTmpfs: true);
         KeeperOptions options = new() { SocketDirectory = root.File("s"), VmUid = "vm", Token = 1, Machine = Machine };
         VmDirectory directory = new(options.SocketDirectory, options.VmUid, options.Token);
         Directory.CreateDirectory(directory.Qemu);
         await File.WriteAllTextAsync(directory.KeeperState, VolumeDocument.ToJson(state));
+        await using NbdServer disk = new(
+            new() { Listeners = [new NbdListener.Unix(Path.Combine(directory.Root, VmDirectory.DiskSocketName(0)))] },
+            agent ?? new NbdExportTable());
+        await disk.StartAsync();
         using Socket monitor = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         monitor.Bind(new UnixDomainSocketEndPoint(Path.Combine(directory.Qemu, VmDirectory.MonitorSocketName)));
         monitor.Listen();
