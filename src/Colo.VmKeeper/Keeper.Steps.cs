@@ -41,6 +41,9 @@ internal sealed partial class Keeper
             case KeeperStep.Abandon:
                 Enter(VmState.Failed, "it was ended before it had started");
                 return;
+            case KeeperStep.GiveUp:
+                await DisconnectAndEnterAsync(VmState.Failed, "its node cannot reach the primary of a disk");
+                return;
             case KeeperStep.Wait when own.State is VmState.Idle or VmState.Failed or VmState.PoweredOff:
                 return;
         }

@@ -45,6 +45,7 @@ internal enum KeeperStep
     EndProtection,
     TakeOver,
     Abandon,
+    GiveUp,
 }
 
 /// <summary>The keeper's state machine. README.md has a diagram.</summary>
@@ -58,6 +59,7 @@ internal static class KeeperPolicy
         return own switch
         {
             { State: VmState.Failed or VmState.PoweredOff } => KeeperStep.Wait,
+            _ when goal == VmGoal.GiveUp => KeeperStep.GiveUp,
             { State: VmState.Idle } => goal switch
             {
                 VmGoal.Run => KeeperStep.StartPrimary,

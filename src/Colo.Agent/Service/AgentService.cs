@@ -101,8 +101,13 @@ public sealed class AgentService(
         return Task.FromResult(new StatusReply { Volumes = { replicas.Status(uid) }, Node = node.Now() });
     });
 
-    public override Task<VmReport> SyncVm(VmOrder request, ServerCallContext context) =>
-        VmKeeperCall.SendAsync(options.SocketDirectory, vms, request, context.CancellationToken);
+    public override async Task<VmReport> SyncVm(VmOrder request, ServerCallContext context)
+    {
+        VmReport report = await VmKeeperCall.SendAsync(options.SocketDirectory, vms, request, context.CancellationToken);
+        report.StalledDisks.Clear();
+        report.StalledDisks.Add(request.Disks.Select(uid => replicas.FindStall(uid, request.Token)).OfType<StalledDisk>());
+        return report;
+    }
 
     public override Task Watch(WatchRequest request, IServerStreamWriter<WatchEvent> responseStream, ServerCallContext context) =>
         HandleAsync(context, async () =>

@@ -42,6 +42,9 @@ public interface IReplicaRegistry
     /// <inheritdoc cref="GuestEndpoints.VolumesThatMustStay"/>
     IReadOnlyList<string> VolumesThatMustStay();
 
+    /// <inheritdoc cref="GuestEndpoints.FindStall"/>
+    StalledDisk? FindStall(string uid, long fencingToken);
+
     /// <summary>The pool space that the disks and buffers may grow to.</summary>
     long ProvisionedBytes(string pool);
 

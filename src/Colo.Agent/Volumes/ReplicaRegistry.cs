@@ -147,6 +147,8 @@ public sealed class ReplicaRegistry(
 
     public IReadOnlyList<string> VolumesThatMustStay() => guests.VolumesThatMustStay();
 
+    public StalledDisk? FindStall(string uid, long fencingToken) => guests.FindStall(uid, fencingToken);
+
     public long ProvisionedBytes(string pool) => Replicas().Where(r => r.Pool == pool).Sum(r => r.SizeBytes + BufferOnDisk(r));
 
     /// <summary>Does no I/O, so that a hung pool cannot block the agent's reports.</summary>

@@ -21,6 +21,12 @@ public sealed record VmInput(string Uid, VmSpec Spec, VmRecord Record, IReadOnly
 
     public Func<string, bool> AcceptsVms { get; init; } = _ => true;
 
+    /// <summary>How long <see cref="VmPlanner.IsCutOffFromDisks"/> has been true without a break.</summary>
+    public TimeSpan CutOffFor { get; init; }
+
+    /// <summary>A disk that has not answered a request of the primary VM for some seconds, or null.</summary>
+    public ObservedDisk? StalledDisk => Disks.FirstOrDefault(disk => Primary.StallOf(disk) is not null);
+
     public bool WantsToRun => Spec.Running && !IsDeleted;
 
     public bool WantsSecondary => WantsToRun && Spec.Protection is { Mode: ProtectionMode.Lockstep, Suspended: false };
@@ -102,6 +108,8 @@ public sealed record ObservedInstance
     public bool Answers => Report is not null && SilentFor == TimeSpan.Zero;
 
     public VmState State => Report?.State ?? VmState.Idle;
+
+    public StalledDisk? StallOf(ObservedDisk disk) => Answers ? Report!.StalledDisks.FirstOrDefault(stall => stall.Uid == disk.Uid) : null;
 }
 
 /// <param name="Name">In CamelCase, for the status.</param>

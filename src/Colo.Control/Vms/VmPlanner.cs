@@ -21,6 +21,9 @@ public static class VmPlanner
 
     public static readonly TimeSpan ShutdownTimeout = TimeSpan.FromMinutes(1);
 
+    /// <summary>A node that can reach a new primary connects to it within seconds. This leaves time for a slow API server.</summary>
+    public static readonly TimeSpan CutOffTimeout = TimeSpan.FromSeconds(30);
+
     /// <summary>A primary that ends sooner counts as crashing, so its next boot waits.</summary>
     private static readonly TimeSpan StableAfter = TimeSpan.FromMinutes(1);
 
@@ -52,8 +55,17 @@ public static class VmPlanner
         // The lockstep may have begun, and the reports may not show it yet.
         { Secondary: not null } => VmGoal.Unspecified,
         { ShutdownTime: not null } => VmGoal.ShutDown,
+
+        // The keeper must leave the networks itself, because a node without the API server does not stop a deleted pod.
+        _ when input.CutOffFor >= CutOffTimeout && IsCutOffFromDisks(input) => VmGoal.GiveUp,
         _ => VmGoal.Run,
     };
+
+    /// <summary>The VM waits for a disk whose current primary it has not reached, and it could boot on another node.</summary>
+    public static bool IsCutOffFromDisks(VmInput input) =>
+        input.Record.Primary is { } primary
+        && input.Disks.Any(disk => input.Primary.StallOf(disk)?.LinkedTerm < disk.Term)
+        && input.Disks.All(disk => disk.Primary != primary.Node) && CouldBootAgain(input);
 
     /// <summary>
     /// The record may be a restored one, whose secondary has taken over since. Dropping it would kill the current VM, and connect the
@@ -320,8 +332,7 @@ public static class VmPlanner
 
         // The agent of a node without a replica does not offer the disk again after its link breaks.
         bool followsDisks = input.Primary.Answers
-            && input.Disks.All(disk => disk.IsProtected) && DiskWithoutCopyOn(input, primary.Node) is not null
-            && Boot(input with { Record = record with { Primary = null } })?.Next is not null;
+            && input.Disks.All(disk => disk.IsProtected) && DiskWithoutCopyOn(input, primary.Node) is not null && CouldBootAgain(input);
         return input.WantsToRun && !isEvicted && !followsDisks ? null
             : primary.Stage == InstanceStage.Launching ? Change(record with { Primary = null, Secondary = null })
             : Change(
@@ -393,6 +404,9 @@ public static class VmPlanner
             new("Booting", $"The VM boots on {node}"));
     }
 
+    private static bool CouldBootAgain(VmInput input) =>
+        Boot(input with { Record = input.Record with { Primary = null } })?.Next is not null;
+
     private static VmPlan? WaitForPrimary(VmInput input)
     {
         (VmRecord record, ObservedInstance seen) = (input.Record, input.Primary);
@@ -401,6 +415,8 @@ public static class VmPlanner
             : record.Primary.Stage == InstanceStage.Launching || (seen.Answers && seen.State is VmState.Idle or VmState.Starting)
                 ? new(VmPhase.Starting, new("Starting", $"Starting on {node}{Detail(seen.Hosted?.Message)}"))
             : !seen.Answers ? NotProtected("PrimarySilent", $"the keeper of the VM on {node} does not answer")
+            : input.StalledDisk is { } disk
+                ? NotProtected("DiskStalled", $"the VM on {node} waits for the volume {disk.Volume}, whose primary is on {disk.Primary}")
             : null;
     }
 

@@ -23,6 +23,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
 
     /// <summary>The token of the primary if <see cref="ObservedInstance.HadRemoteDisks"/> is true for it.</summary>
     private long withRemoteDisks;
+    private long? cutOffSince;
 
     /// <returns>The status to publish. Its record is already stored.</returns>
     /// <exception cref="IOException">The record could not be stored.</exception>
@@ -36,6 +37,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             withRemoteDisks = input.Disks.Any(disk => disk.Primary == primary.Node) ? 0 : primary.Token;
         }
 
+        cutOffSince = VmPlanner.IsCutOffFromDisks(input) ? cutOffSince ?? time.GetTimestamp() : null;
         List<VolumeEvent> events = [];
         for (int i = 0; i < MaxChanges && plan.Next is { } next; i++)
         {
@@ -93,6 +95,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             Image = host.Image,
             Obstacle = host.ObstacleTo(vm.Spec),
             AcceptsVms = host.AcceptsVms,
+            CutOffFor = cutOffSince is { } since ? time.GetElapsedTime(since) : TimeSpan.Zero,
         };
 
         ObservedInstance Seen(VmInstance? instance) => instance is null ? new()
@@ -183,7 +186,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
 
     private static VmStatus StatusOf(ProtectedVirtualMachine vm, VmInput input, VmPlan plan)
     {
-        bool isReady = input.Primary is
+        bool isReady = input.StalledDisk is null && input.Primary is
             { Answers: true, State: VmState.Running or VmState.Copying or VmState.Protected, Report.Message.Length: 0 };
         return new()
         {

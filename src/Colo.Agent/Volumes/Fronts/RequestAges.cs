@@ -4,7 +4,9 @@ namespace Colo.Agent.Volumes;
 internal sealed class RequestAges
 {
     private readonly int[] pendingByAge = new int[2];
+    private readonly Lock guard = new();
     private volatile int currentAge;
+    private long? oldSince;
 
     /// <summary>Returns the argument for <see cref="End"/>.</summary>
     public int Begin()
@@ -19,13 +21,25 @@ internal sealed class RequestAges
     /// <summary>True if a request has been pending since before the previous call.</summary>
     public bool HasOldRequest()
     {
-        int older = 1 - currentAge;
-        if (Volatile.Read(ref pendingByAge[older]) > 0)
+        lock (guard)
         {
-            return true;
-        }
+            int older = 1 - currentAge;
+            if (Volatile.Read(ref pendingByAge[older]) > 0)
+            {
+                return true;
+            }
 
-        currentAge = older;
-        return false;
+            (currentAge, oldSince) = (older, null);
+            return false;
+        }
+    }
+
+    /// <summary>A request has been pending for at least this long. Counts from the first call that has found it.</summary>
+    public TimeSpan StalledFor(TimeProvider time)
+    {
+        lock (guard)
+        {
+            return HasOldRequest() ? time.GetElapsedTime(oldSince ??= time.GetTimestamp()) : TimeSpan.Zero;
+        }
     }
 }

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Nbd.Server;
@@ -47,6 +48,9 @@ internal sealed class GuestEndpoint
     public bool Follows { get; }
 
     public NbdExport Export { get; }
+
+    /// <summary>The connections that have neither ended nor failed, by their ID.</summary>
+    public ConcurrentDictionary<long, GuestFront> Fronts { get; } = new();
 
     /// <summary>The changes of all connections, because a flush on one connection covers those of the others.</summary>
     public UnflushedChanges Unflushed { get; } = new();

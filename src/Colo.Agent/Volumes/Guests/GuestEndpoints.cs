@@ -206,6 +206,10 @@ public sealed partial class GuestEndpoints(
         }
     }
 
+    /// <summary>Null unless a request of the VM with this fencing token has stalled. Call it regularly.</summary>
+    internal StalledDisk? FindStall(string uid, long fencingToken) =>
+        Find(own: null, uid)?.Fronts.Values.Select(front => front.FindStall(fencingToken)).FirstOrDefault(stall => stall is not null);
+
     /// <summary>The primary is about to be closed. Drains its guests on this node if they cannot follow the next one.</summary>
     internal Task DrainIfLastAsync(string uid, TimeSpan drain)
     {

@@ -7,6 +7,9 @@ namespace Colo.Agent.Volumes;
 // Keeps a link to the primary that the record names, and fails or ends the guest's connection if the guest must not continue.
 internal sealed partial class GuestFront
 {
+    /// <summary>A failover takes less time, so it does not count as a stall.</summary>
+    private static readonly TimeSpan StallTimeout = TimeSpan.FromSeconds(10);
+
     private readonly long id;
     private readonly GuestTicket ticket;
     private readonly RestoreWatch restores;
@@ -48,9 +51,15 @@ internal sealed partial class GuestFront
 
         LinkUse first = new(link, primary) { IsProven = isInHandshake, Noted = mayLackWrites ? former : null };
         GuestFront front = new(endpoint, client, id, first);
+        endpoint.Fronts[id] = front;
         _ = Task.Run(() => front.FollowAsync(front.ending.Token), CancellationToken.None);
         return front;
     }
+
+    /// <summary>Null unless this connection has that fencing token, and a request has stalled. Call it regularly.</summary>
+    public StalledDisk? FindStall(long fencingToken) => ticket.Token == fencingToken && ages.StalledFor(Node.Time) >= StallTimeout
+        ? new() { Uid = endpoint.Volume.Uid, LinkedTerm = current is { Link.HasEnded: false } use ? use.Primary.Term : 0 }
+        : null;
 
     public void End()
     {
@@ -70,6 +79,7 @@ internal sealed partial class GuestFront
             ended.SetResult();
         }
 
+        endpoint.Fronts.TryRemove(id, out _);
         current.Link.End("the guest has disconnected");
         _ = ending.CancelAsync();
     }

@@ -31,6 +31,10 @@ internal sealed record Node(string Name)
 
     public Task HealFromAsync(Node other) => FilterAsync("-D", other);
 
+    public Task CutFromApiServerAsync() => FilterApiServerAsync("-I");
+
+    public Task HealFromApiServerAsync() => FilterApiServerAsync("-D");
+
     /// <summary>Signals the node's processes whose command line contains the word. Fails if there are none.</summary>
     public async Task SignalAsync(string signal, string word)
     {
@@ -66,6 +70,10 @@ internal sealed record Node(string Name)
 
     /// <summary>A file on the node's disk, whether it is on or not.</summary>
     public string OnDisk(string path) => Path.Combine(ClusterSettings.State, "nodes", Name, "disk") + path;
+
+    /// <summary>Drops the answers before they are routed, so that the node's pods get none either.</summary>
+    private Task<string> FilterApiServerAsync(string verb) => ClusterSettings.ScriptAsync(
+        "node.sh", "sh", Name, "iptables", "-w", "-t", "mangle", verb, "PREROUTING", "-p", "tcp", "--sport", "6443", "-j", "DROP");
 
     private async Task FilterAsync(string verb, Node other)
     {

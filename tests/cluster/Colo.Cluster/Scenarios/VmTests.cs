@@ -65,6 +65,34 @@ public sealed class VmTests(KubeCluster cluster) : Scenario(cluster)
         await HealAsync(vm, client);
     }
 
+    /// <summary>The operator still reaches the node, so the VM's keeper keeps answering.</summary>
+    [Fact]
+    public async Task Vm_whose_node_loses_the_api_server_and_its_peer()
+    {
+        Vm vm = await ProtectedAsync(ProtectionMode.Restart);
+        string firstBoot = await vm.BootIdAsync();
+        await using RecordClient client = new();
+        await client.WaitForRecordsAsync();
+
+        await vm.First.CutFromApiServerAsync();
+        await vm.First.CutFromAsync(vm.Second);
+        long cut = Stopwatch.GetTimestamp();
+        try
+        {
+            (await vm.WaitAsync("DiskStalled", s => s.Reason == "DiskStalled")).Conditions.ShouldAllBe(c => c.Status == "False");
+            await vm.WaitRunsOnAsync(vm.Second);
+            Measurements.Add("cut to the boot on the other node", Stopwatch.GetElapsedTime(cut));
+            (await vm.BootIdAsync()).ShouldNotBe(firstBoot);
+        }
+        finally
+        {
+            await vm.First.HealFromAsync(vm.Second);
+            await vm.First.HealFromApiServerAsync();
+        }
+
+        await vm.VerifyAsync(client);
+    }
+
     [Fact]
     public async Task Vm_whose_secondary_loses_its_node()
     {

@@ -107,6 +107,8 @@ internal sealed class TrustingVolumes(AgentOptions options) : IReplicaRegistry
 
     public IReadOnlyList<string> VolumesThatMustStay() => [];
 
+    public StalledDisk? FindStall(string uid, long fencingToken) => null;
+
     public long ProvisionedBytes(string pool) => 0;
 
     public VolumeCounters? Counters(string uid) => null;

@@ -207,6 +207,28 @@ public sealed class VmPlannerTests
         Settle(Alone with { Primary = Silent(Alone.Primary) with { HadRemoteDisks = true }, Disks = Moved(2) })
             .Record.Primary.ShouldBe(OnA);
 
+    [Theory]
+    [InlineData(0), InlineData(1)]
+    public void A_vm_gives_up_if_it_cannot_reach_the_disks_that_serve_on_another_node(long linkedTerm)
+    {
+        VmInput cut = Stalled(linkedTerm);
+
+        VmPlanner.Plan(cut).Reason.Name.ShouldBe("DiskStalled");
+        VmPlanner.PrimaryGoal(cut with { CutOffFor = TimeSpan.Zero }).ShouldBe(VmGoal.Run);
+        VmPlanner.PrimaryGoal(cut).ShouldBe(VmGoal.GiveUp);
+    }
+
+    [Fact]
+    public void A_vm_keeps_waiting_for_its_disk_if_a_boot_would_not_help()
+    {
+        VmInput cut = Stalled(linkedTerm: 0);
+        ObservedDisk down = cut.Disks[1] with { Obstacle = new("VolumeNotReady", "") };
+
+        VmPlanner.PrimaryGoal(Stalled(linkedTerm: 2)).ShouldBe(VmGoal.Run, "the disk is only slow");
+        VmPlanner.PrimaryGoal(cut with { Disks = [cut.Disks[0], down] }).ShouldBe(VmGoal.Run, "the disk does not serve");
+        VmPlanner.PrimaryGoal(cut with { Disks = [Alone.Disks[0], cut.Disks[1]] }).ShouldBe(VmGoal.Run, "one disk has stayed");
+    }
+
     [Fact]
     public void The_disks_move_after_a_slow_shutdown()
     {
@@ -335,6 +357,17 @@ public sealed class VmPlannerTests
             : instance.Token == input.Record.Primary?.Token ? input.Primary
             : instance.Token == input.Record.Secondary?.Token ? input.Secondary
             : new();
+    }
+
+    /// <summary>Both disks have moved in term 2, and the VM waits for the second one.</summary>
+    private static VmInput Stalled(long linkedTerm)
+    {
+        ObservedInstance waiting = Reports(VmState.Running);
+        waiting.Report!.StalledDisks.Add(new StalledDisk { Uid = "data", LinkedTerm = linkedTerm });
+        return Alone with
+        {
+            Primary = waiting, Disks = [.. Moved(2).Select(disk => disk with { Term = 2 })], CutOffFor = VmPlanner.CutOffTimeout,
+        };
     }
 
     private static ObservedDisk Disk(string name, string primary, string secondary) =>
