@@ -10,8 +10,9 @@ public sealed partial class SecondaryReplica
 
     private volatile Follower? follower;
 
-    /// <summary>Includes a token that the lineage is still storing.</summary>
+    /// <summary>Both include a token that the lineage is still storing.</summary>
     private long highestGuestToken;
+    private long highestDroppedToken;
 
     /// <summary>Null if there is none, or if it has ended.</summary>
     public Follower? Follower => follower is { State: not FollowerState.Ended } current ? current : null;
@@ -25,6 +26,8 @@ public sealed partial class SecondaryReplica
             ? $"the VM with fencing token {other.Token} follows this volume"
         : Math.Max(highestGuestToken, lineage?.Record.Guests.Token ?? 0) is var used && used >= token
             ? $"the fencing token {token} is outdated: a guest has used {used}"
+        : Math.Max(highestDroppedToken, lineage?.Record.Guests.DroppedFollower ?? 0) >= token
+            ? $"the primary VM continues without the VM with fencing token {token}"
         : null;
 
     /// <summary>Ends a follower with a lower token, and takes the first checkpoint.</summary>

@@ -48,6 +48,7 @@ public sealed partial class SecondaryReplica
     public ValueTask AddGuestsAsync(GuestHistory guests)
     {
         highestGuestToken = Math.Max(highestGuestToken, guests.Token);
+        highestDroppedToken = Math.Max(highestDroppedToken, guests.DroppedFollower);
         if (Follower is { } older && older.Token <= guests.Token)
         {
             // A takeover would discard the writes of that guest, and could not fence it.

@@ -55,6 +55,16 @@ public sealed class FollowerTests(FrontNodes nodes) : IClassFixture<FrontNodes>
     }
 
     [Fact]
+    public async Task A_secondary_VM_that_was_dropped_cannot_follow_again()
+    {
+        await using Vms vms = await StartAsync();
+
+        await (await ConnectAsync(vms.Uid, "/drop@2", "a")).DisposeAsync();
+
+        (await Should.ThrowAsync<NbdClientException>(() => ConnectAsync(vms.Uid, "/trigger@2"))).Message.ShouldContain("continues without");
+    }
+
+    [Fact]
     public async Task A_late_drop_of_a_former_secondary_VM_does_not_end_the_next_one()
     {
         await using Vms vms = await StartAsync();
