@@ -38,8 +38,14 @@ public sealed partial class PrimaryReplica
         for (long at = range.Offset; at < range.End && status == BlockStatus.Ok; at += MaxTrackedBytes)
         {
             BlockRange part = BlockRange.FromTo(at, Math.Min(at + MaxTrackedBytes, range.End));
-            status = serve.State == ServeState.Degraded || serve.IsOver
-                || (part.Length > ZeroPieceBytes && await IsHoleOnBothAsync(guest, part))
+            bool isHole = part.Length > ZeroPieceBytes && await IsHoleAsync(guest, part);
+            if (isHole && flags == RequestFlags.MayUnmap && serve.State == ServeState.Degraded)
+            {
+                // The other copy has zeroes there too, or the range is marked already. So fstrim does not lengthen the resync.
+                continue;
+            }
+
+            status = serve.State == ServeState.Degraded || serve.IsOver || (isHole && IsRecordedInSync)
                 ? await WriteInSlotAsync(uncachedWriteSlots, guest, RequestKind.Zero, part, default, flags)
                 : await ZeroPiecesAsync(guest, part, flags);
         }
@@ -47,10 +53,10 @@ public sealed partial class PrimaryReplica
         return status;
     }
 
-    private async ValueTask<bool> IsHoleOnBothAsync(GuestConnection guest, BlockRange range)
+    private async ValueTask<bool> IsHoleAsync(GuestConnection guest, BlockRange range)
     {
         List<BlockExtent> extents = [];
-        return IsRecordedInSync && await GetExtentsAsync(guest, range, extents, maxExtents: 1) == BlockStatus.Ok
+        return await GetExtentsAsync(guest, range, extents, maxExtents: 1) == BlockStatus.Ok
             && extents is [var first] && first.Range == range && (first.Kind & ExtentKind.Zero) != 0;
     }
 

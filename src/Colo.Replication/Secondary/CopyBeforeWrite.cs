@@ -17,8 +17,8 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
 
     private readonly BufferShare memory = new(BufferPool.Shared);
 
-    /// <param name="isZeroing">Such a request can cover gigabytes of holes, which are not read.</param>
-    /// <returns>Ok if the hidden disk has all grains of the range. Overflow if the buffer is at its limit. NoSpace if its medium is full.
+    /// <param name="isZeroing">Such a request can cover gigabytes of holes. It does not change them, so they are not saved.</param>
+    /// <returns>Ok if the range may be overwritten. Overflow if the buffer is at its limit. NoSpace if its medium is full.
     /// Any other status is latched as <see cref="ReplicationError.Backup"/>.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<BlockStatus> CopyAsync(CheckpointBuffers buffers, BlockRange range, bool isZeroing)
@@ -35,9 +35,13 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
             long from = grains.Offset;
             while (from < grains.End && NextRun(copied, from, grains.End, out BlockRange run))
             {
-                long end = isZeroing && run.Length > SmallBytes && await IsHoleAsync(run)
-                    ? EndOf(run, await buffers.Hidden.WriteZeroesAsync(run, RequestFlags.MayUnmap))
-                    : await CopyRunAsync(buffers, run);
+                if (isZeroing && run.Length > SmallBytes && await IsHoleAsync(run))
+                {
+                    from = run.End;
+                    continue;
+                }
+
+                long end = await CopyRunAsync(buffers, run);
                 if (end < 0)
                 {
                     return (BlockStatus)(-end);
@@ -113,13 +117,10 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
             buffers.EndReservation(run.Length);
         }
 
-        return EndOf(run, status);
+        return status == BlockStatus.Ok ? run.End
+            : status == BlockStatus.NoSpace ? -(long)status
+            : Failed(status, $"saving the old content of {run} in the hidden disk: {status}");
     }
-
-    private long EndOf(BlockRange run, BlockStatus saved) =>
-        saved == BlockStatus.Ok ? run.End
-        : saved == BlockStatus.NoSpace ? -(long)saved
-        : Failed(saved, $"saving the old content of {run} in the hidden disk: {saved}");
 
     private long Failed(BlockStatus status, string message)
     {

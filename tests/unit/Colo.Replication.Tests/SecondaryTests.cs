@@ -56,6 +56,19 @@ public sealed class SecondaryTests
     }
 
     [Fact]
+    public async Task Zeroing_a_hole_writes_nothing_to_the_buffer()
+    {
+        await using Pair pair = await RunningAsync(lengthBytes: 4 << 20);
+        pair.SecondaryDisk.ReportsHoles = true;
+
+        (await pair.Primary.WriteZeroesAsync(new(0, 4 << 20))).ShouldBe(BlockStatus.Ok);
+
+        List<BlockExtent> saved = [];
+        await pair.Epochs.Hidden.GetExtentsAsync(new(0, 4 << 20), saved);
+        saved.ShouldAllBe(extent => (extent.Kind & ExtentKind.Hole) != 0);
+    }
+
+    [Fact]
     public async Task Copies_that_wait_for_a_hung_disk_hold_a_bounded_number_of_buffers()
     {
         const int Writes = 100;

@@ -49,6 +49,25 @@ public sealed class ServedAloneTests
     }
 
     [Fact]
+    public async Task A_degraded_discard_lengthens_the_resync_only_if_it_covers_data()
+    {
+        const long Length = 8 << 20;
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        pair.A.Disk.ReportsHoles = true;
+        await pair.A.Primary.WriteAsync(0, 4096, 0x41);
+        pair.LoseLink();
+        await pair.DegradedAsync(pair.A);
+        long? before = pair.A.Primary.BytesOutOfSync;
+
+        (await pair.A.Primary.DiscardAsync(new(Length, Length))).ShouldBeOk();
+        pair.A.Primary.BytesOutOfSync.ShouldBe(before);
+
+        (await pair.A.Primary.DiscardAsync(new(0, Length))).ShouldBeOk();
+        pair.A.Primary.BytesOutOfSync.ShouldBe(Length);
+        pair.A.Disk.Content.ShouldHold(0, 4096, 0);
+    }
+
+    [Fact]
     public async Task Writes_that_a_resync_had_copied_are_reported_too_if_a_forced_failover_discards_them()
     {
         const long Written = 44 << 20;
