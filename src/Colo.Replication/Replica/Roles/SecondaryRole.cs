@@ -12,6 +12,9 @@ public sealed class SecondaryRole
     /// <summary>Shorter than the 5 seconds that the control plane allows for the deletion of a leftover.</summary>
     private static readonly TimeSpan RestoreWait = TimeSpan.FromSeconds(3);
 
+    /// <summary>Well below the peer timeout, so that a frozen client of the VM's view cannot make this copy Stale.</summary>
+    private static readonly TimeSpan VmDiskDrain = TimeSpan.FromMilliseconds(500);
+
     private readonly IReplicaEnvironment environment;
     private readonly ReplicaMetadata metadata;
     private readonly IReplicaFiles files;
@@ -283,7 +286,7 @@ public sealed class SecondaryRole
         status.Io = secondaryVmDisk.Counters();
     }
 
-    /// <summary>Returns true if all requests were drained and the disk was flushed.</summary>
+    /// <summary>Waits for all running requests. Returns true if the disk was flushed.</summary>
     public async Task<bool> CloseAsync(TimeSpan drain)
     {
         // The requests below may hang in the disk. The VM must not wait for them.
@@ -291,12 +294,12 @@ public sealed class SecondaryRole
         await closing.CancelAsync();
         await watching;
         await StopServingAsync();
-        bool drained = await secondaryVmDisk.CloseAsync(drain);
+        await secondaryVmDisk.CloseAsync(drain < VmDiskDrain ? drain : VmDiskDrain);
         await replica.DisposeAsync();
         bool flushed = await disk.FlushAsync() == BlockStatus.Ok;
         await disk.DisposeAsync();
         closing.Dispose();
-        return drained && flushed;
+        return flushed;
     }
 
     /// <summary>
