@@ -55,6 +55,9 @@ public sealed record LineageRecord
     /// </summary>
     public bool MayMissWrites { get; init; }
 
+    /// <summary>The life whose cache this primary lost last, or empty. Its recopy may need several opens.</summary>
+    public string LostLife { get; init; } = "";
+
     public CacheLosses Losses { get; init; }
 
     public GuestHistory Guests { get; init; }

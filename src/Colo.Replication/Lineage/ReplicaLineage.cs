@@ -192,7 +192,7 @@ public sealed class ReplicaLineage
         {
             // Only with a secondary in sync does the activity log name all unflushed writes, so that they can be copied back.
             CacheLosses losses = record.Losses with { Count = record.Losses.Count + 1 };
-            next = next with { Losses = record.Attached && !IsTracking ? losses : losses.GivenUp() };
+            next = next with { LostLife = record.Life, Losses = record.Attached && !IsTracking ? losses : losses.GivenUp() };
         }
 
         if (leftover.Count + record.Suspects.Count > 0 && record.Attached)

@@ -259,14 +259,20 @@ internal sealed partial class ConsumerGate
     /// A primary that has lost its cache copies the lost writes back, if its secondary is still in sync. A flush waits until that is done
     /// or given up. Returns null if the primary ends first, because a failover may then save the writes.
     /// </summary>
-    private async Task<PrimaryCache?> DescribeCacheAsync() =>
-        primary.Before.Life.Length == 0 || primary.Before.Life == primary.Life ? CurrentCache() : await ownClient.FlushAsync() switch
+    private async Task<PrimaryCache?> DescribeCacheAsync()
+    {
+        LineageRecord before = primary.Before;
+        string lostLife = before.Life != primary.Life ? before.Life
+            : before is { MayMissWrites: true, Attached: true } ? before.LostLife
+            : "";
+        return lostLife.Length == 0 ? CurrentCache() : await ownClient.FlushAsync() switch
         {
             BlockStatus.Shutdown => null,
             BlockStatus.Ok when primary.Replica.AttachedMode is AttachMode.Recopy or AttachMode.None =>
-                CurrentCache() with { RecoveredLife = primary.Before.Life },
+                CurrentCache() with { RecoveredLife = lostLife },
             _ => CurrentCache(),
         };
+    }
 
     /// <summary>Writes that are not copied back yet count as lost, because a link never gets a second description.</summary>
     private PrimaryCache CurrentCache() => new(node, primary.Life, RecoveredLife: "", primary.Before.MayMissWrites)

@@ -125,6 +125,7 @@ internal static class LineageJson
         NeedsVerify = lineage.NeedsVerify,
         HasNewLife = lineage.HasNewLife,
         HasRebooted = lineage.HasRebooted,
+        LostLife = lineage.LostLife,
         HasInterruptedFlush = lineage.HasInterruptedFlush,
         Suspects = lineage.Suspects,
         AtRisk = lineage.AtRisk,
@@ -162,6 +163,7 @@ internal static class LineageJson
             NeedsVerify = lineage.NeedsVerify,
             HasNewLife = lineage.HasNewLife,
             HasRebooted = lineage.HasRebooted,
+            LostLife = lineage.LostLife ?? "",
             HasInterruptedFlush = lineage.HasInterruptedFlush,
             Suspects = lineage.Suspects,
             AtRisk = lineage.AtRisk,
@@ -241,6 +243,8 @@ internal sealed record StoredLineage
     public IReadOnlyList<int> AtRisk { get; init; } = [];
 
     public string Life { get; init; } = "";
+
+    public string? LostLife { get; init; }
 
     public string PeerNode { get; init; } = "";
 

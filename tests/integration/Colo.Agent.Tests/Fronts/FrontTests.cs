@@ -314,6 +314,24 @@ public sealed class FrontTests(FrontNodes nodes) : IClassFixture<FrontNodes>
         (await nodes.A.StatusAsync(uid)).Generation.ShouldNotBe(life);
     }
 
+    [Fact]
+    public async Task A_front_continues_if_the_primary_recovers_its_lost_cache_only_after_a_second_open()
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        await using IVolumeFront front = await nodes.OpenGrantedAsync("x", uid);
+        (await front.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        await nodes.A.KillAsync();
+        await nodes.B.KillAsync();
+        await nodes.LoseCacheOfAAsync(uid);
+
+        await nodes.A.KillAsync();
+        await nodes.B.StartAsync();
+        await nodes.A.StartAsync();
+
+        (await front.FlushAsync().BoundedAsync()).ShouldBe(BlockStatus.Ok);
+        await front.ShouldHoldAsync(0xaa);
+    }
+
     [Theory]
     [InlineData(false, false, BlockStatus.IoError)]
     [InlineData(false, true, BlockStatus.Ok)]
