@@ -38,10 +38,15 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private async ValueTask DetachAsync(Term term, CancellationToken token)
+    private async ValueTask DetachAsync(Term term, bool isRequested, CancellationToken token)
     {
         await CheckTermAsync(term);
         await Confirmed.WaitAsync(token);
+        if (isRequested)
+        {
+            RequireEveryWrite();
+        }
+
         const string Reason = "the secondary was detached";
         await StopWaitingAsync(Reason, BlockStatus.Ok, token);
         if (isRolledBack)

@@ -50,6 +50,7 @@ public sealed partial class PrimaryReplica
                 await CloseEpochAsync(token);
             }
 
+            RequireEveryWrite();
             await DegradeAndWaitAsync(failover ? "failover: continuing without the secondary" : "replication was stopped", token);
             Enter(next);
         }

@@ -124,6 +124,28 @@ public sealed partial class PrimaryReplica
         return status == BlockStatus.Ok && IsRecovering ? BlockStatus.IoError : status;
     }
 
+    /// <summary>
+    /// Every call that would give up the secondary's content must pass this, after the term is confirmed. The caller may have planned that
+    /// call before this disk lost its writes.
+    /// </summary>
+    private void RequireEveryWrite()
+    {
+        // In the other states the secondary is gone already, or is being given up for another reason.
+        string? refusal = serve.State is not (ServeState.Replicating or ServeState.Waiting) ? null
+            : isRolledBack ? OlderCopy
+            : outOfSync.ToRepair is { CountSet: > 0 } failed
+                ? $"the primary's disk failed, and only the secondary has the content of {failed.SetBytes} bytes. "
+                    + "It is copied back as soon as the disk accepts writes. If that does not happen, switch over to the secondary"
+            : OnlySecondaryIsComplete ? "the primary's disk failed a flush, so only the secondary has every write. Fail over to it"
+            : IsRecovering ? "the primary has crashed and is still recovering writes from the secondary. Try again after that"
+            : MayBeReverted ? $"{Unconfirmed}. Try again after that"
+            : null;
+        if (refusal is not null)
+        {
+            throw Refused(refusal);
+        }
+    }
+
     /// <summary>The owner cannot reopen the replica while one of its calls waits here.</summary>
     private async Task WaitUnlessReopeningAsync(Task changed, CancellationToken token)
     {

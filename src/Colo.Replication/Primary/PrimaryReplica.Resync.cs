@@ -20,6 +20,12 @@ public sealed partial class PrimaryReplica
         bool waits = serve.State == ServeState.Waiting;
         VolumeRecord record = records.Current!;
         bool isItsSecondary = record.SecondaryState == SecondaryState.InSync && record.Secondary == link.PeerNode;
+        if (requested is AttachMode.None or AttachMode.Full && peer is { Record.Current.IsNone: false })
+        {
+            // These modes compare no lineages, and copy nothing back.
+            RequireEveryWrite();
+        }
+
         switch (requested)
         {
             case AttachMode.None when waits && !isItsSecondary:

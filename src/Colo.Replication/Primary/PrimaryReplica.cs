@@ -173,32 +173,10 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         AttachAsync(term, link, mode, token);
 
     /// <summary>Returns when the record says Stale. No further write is acknowledged before that.</summary>
-    public ValueTask DetachSecondaryAsync(Term term, CancellationToken token = default)
-    {
-        if (serve.State == ServeState.Replicating && outOfSync.ToRepair is { CountSet: > 0 } failed)
-        {
-            throw Refused(
-                $"the primary's disk failed, and only the secondary has the content of {failed.SetBytes} bytes. "
-                + "It is copied back as soon as the disk accepts writes. If that does not happen, switch over to the secondary");
-        }
+    public ValueTask DetachSecondaryAsync(Term term, CancellationToken token = default) => DetachAsync(term, isRequested: true, token);
 
-        if (serve.State == ServeState.Replicating && OnlySecondaryIsComplete)
-        {
-            throw Refused("the primary's disk failed a flush, so only the secondary has every write. Fail over to the secondary");
-        }
-
-        if (serve.State is ServeState.Replicating or ServeState.Waiting && IsRecovering)
-        {
-            throw Refused("the primary has crashed and is still recovering writes from the secondary. Detach the secondary after that");
-        }
-
-        return MayBeReverted ? throw Refused($"{Unconfirmed}. Detach the secondary after that") : DetachAsync(term, token);
-    }
-
-    /// <summary>
-    /// Skips the checks above. A secondary that rejected the attach has nothing that this primary lacks, or is unrelated.
-    /// </summary>
-    internal ValueTask GiveUpSecondaryAsync(Term term, CancellationToken token) => DetachAsync(term, token);
+    /// <summary>For a secondary that the attach has rejected. It has nothing that this primary lacks, or is unrelated.</summary>
+    internal ValueTask GiveUpSecondaryAsync(Term term, CancellationToken token) => DetachAsync(term, isRequested: false, token);
 
     /// <summary>Set for a while after that node's disk has failed a resync. The owner should not attach it meanwhile.</summary>
     public string? ReasonToDelayResyncOf(string node) => failedResync.ReasonToWait(node);

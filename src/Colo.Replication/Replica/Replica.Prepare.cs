@@ -50,6 +50,7 @@ public sealed partial class Replica
             RequireTerm(spec.Term, mayRaise: true);
             GuardedRecordStore records = RecordsOf(spec);
             VolumeRecord? record = await RecordCheck.RequireAsync(records, spec, environment.NodeName, token);
+            RecordCheck.RequireSecondary(record, spec.Role == Role.Primary ? spec.Peer : null);
             bool mustExist = spec.Role == Role.Primary && record is { RecordId.Length: > 0, Initialized: true };
 
             // The caller may not know the size of an existing replica. Only the record changes it.

@@ -102,6 +102,11 @@ public sealed partial class Replica
         PrimaryRole source = RequirePrimary();
         PeerSpec target = peer ?? metadata.Current.Spec.Peer
             ?? throw new VolumeFaultException(VolumeFaultKind.InvalidArgument, "peer: neither this call nor Prepare names one");
+        if (metadata.Current.Spec is { Peer: { } stored } spec && stored.Node != target.Node)
+        {
+            RecordCheck.RequireSecondary(await RecordCheck.ReadAsync(RecordsOf(spec), token), target);
+        }
+
         await metadata.UpdateAsync(s => s with { Spec = s.Spec with { Peer = target }, Started = true, Stopped = false });
         await source.AttachAsync(target, resync, token);
         if (resync == ResyncMode.None)

@@ -31,6 +31,48 @@ public sealed class PowerLossTests : IAsyncDisposable
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
     }
 
+    [Theory, InlineData(null), InlineData(ResyncMode.Full), InlineData(ResyncMode.None)]
+    public async Task A_late_detach_or_attach_does_not_give_up_the_only_copy_of_a_write(ResyncMode? attach)
+    {
+        string uid = await LosePowerAfterAnUnflushedWriteAsync();
+        string record = new VolumeRecordFile(pair!.ArbiterDirectory, uid).Location;
+        File.Move(record, record + ".away");
+        await pair.A.StartAsync();
+
+        Task call = attach is { } mode
+            ? pair.A.Client.AttachSecondaryAsync(new() { Volume = Ref(uid, 1), Resync = mode }).ResponseAsync
+            : pair.A.Client.DetachSecondaryAsync(new() { Volume = Ref(uid, 1) }).ResponseAsync;
+
+        // The call must be waiting for the record. It holds the replica's gate then, so another call times out.
+        await Eventually.TrueAsync(
+            async () => await Record.ExceptionAsync(async () =>
+                await pair.A.Client.DetachSecondaryAsync(new() { Volume = Ref(uid, 2) }, deadline: DateTime.UtcNow.AddSeconds(2)))
+                is RpcException { StatusCode: StatusCode.DeadlineExceeded },
+            "the call has arrived");
+        File.Move(record + ".away", record);
+
+        await Task.WhenAny(call);
+        await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
+    }
+
+    [Fact]
+    public async Task A_late_call_with_a_former_secondary_does_not_change_the_peer_of_the_next_restart()
+    {
+        pair = await StartAsync();
+        string uid = await pair.CreateAsync("late");
+        PrepareRequest prepare = Request(uid, 1, Role.Primary);
+        prepare.Peer = new() { Node = "former", ReplicationAddress = "127.0.0.1:1" };
+
+        await Should.ThrowAsync<RpcException>(pair.A.Client.PrepareAsync(prepare).ResponseAsync);
+        await Should.ThrowAsync<RpcException>(
+            pair.A.Client.AttachSecondaryAsync(new() { Volume = Ref(uid, 1), Peer = prepare.Peer }).ResponseAsync);
+        await pair.A.KillAsync();
+        await pair.A.StartAsync();
+
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x22, "0", "4k");
+        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
+    }
+
     [Fact]
     public async Task A_primary_gets_its_lost_writes_back_from_a_rebooted_secondary_without_a_control_plane()
     {

@@ -50,6 +50,16 @@ public static class RecordCheck
         return record;
     }
 
+    /// <summary>A primary reconnects to its stored peer after a restart. A late call must not replace it with a former one.</summary>
+    public static void RequireSecondary(VolumeRecord? record, PeerSpec? peer)
+    {
+        if (record is { Secondary.Length: > 0 } && peer is not null && peer.Node != record.Secondary)
+        {
+            throw new VolumeFaultException(
+                VolumeFaultKind.Precondition, $"the record names {record.Secondary} as the secondary, not {peer.Node}");
+        }
+    }
+
     public static async Task<VolumeRecord?> ReadAsync(IVolumeRecordStore records, CancellationToken token)
     {
         try

@@ -260,6 +260,9 @@ internal enum FaultKind
     /// <summary>As <see cref="RecopyInterrupted"/>, but the connection breaks in three recopies in a row.</summary>
     RecopyKeepsBreaking,
 
+    /// <summary>The primary loses its cache. While it restarts, it receives a call that a former leader had planned before.</summary>
+    LateCallAtRestart,
+
     /// <summary>The primary's pool has no space for a hole that the guest writes to.</summary>
     PoolStaysFull,
 }

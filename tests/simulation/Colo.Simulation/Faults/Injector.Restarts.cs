@@ -1,3 +1,4 @@
+using Colo.Contracts;
 using Colo.Simulation.Agents;
 using Colo.Simulation.Control;
 using Colo.Simulation.Engine;
@@ -30,6 +31,7 @@ internal sealed partial class Injector
             FaultKind.DiskFailsDuringResync => FailDiskDuringResync(primary, secondary),
             FaultKind.RecopyInterrupted => InterruptRecopy(primary, secondary, guest, times: 1),
             FaultKind.RecopyKeepsBreaking => InterruptRecopy(primary, secondary, guest, times: 3),
+            FaultKind.LateCallAtRestart => CallLateAtRestart(primary, guest),
             FaultKind.ResyncOutlastsLog => StallResync(primary, secondary, guest),
             FaultKind.LineageFails => FailLineage(primary, secondary),
             FaultKind.MapWritebackFails => FailMapWriteback(primary, secondary),
@@ -156,6 +158,28 @@ internal sealed partial class Injector
             power.StartAgent(primary);
         });
         return () => (primary.AnnouncementDelay, primary.BeforeRemoteFlush) = (TimeSpan.Zero, null);
+    }
+
+    private Action CallLateAtRestart(Machine primary, Guest guest)
+    {
+        VolumeRef volume = new() { Uid = SimWorld.Uid, Term = world.Arbiter.Record!.Term };
+        object call = dice.Pick<object>(
+        [
+            new DetachSecondaryRequest { Volume = volume },
+            new AttachSecondaryRequest { Volume = volume, Resync = ResyncMode.Full },
+            new AttachSecondaryRequest { Volume = volume, Peer = new() { Node = "former", ReplicationAddress = "former:1" } },
+        ]);
+        guest.WriteBurst();
+        Later(TimeSpan.FromMilliseconds(50), () =>
+        {
+            power.Kill(primary);
+            primary.Remount(dice);
+            world.Arbiter.IsDown = true;
+            power.StartAgent(primary);
+            Later(TimeSpan.FromSeconds(1), () => world.Own(primary.Agent!.Process, Task.WhenAny(primary.Agent.HandleAsync(call, default))));
+            Later(TimeSpan.FromSeconds(2), () => world.Arbiter.IsDown = false);
+        });
+        return () => world.Arbiter.IsDown = false;
     }
 
     private Action FailLineage(Machine primary, Machine secondary)

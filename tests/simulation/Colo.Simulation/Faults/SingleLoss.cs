@@ -13,7 +13,7 @@ internal static class SingleLoss
         [FaultKind.CacheDiscarded, FaultKind.CacheDiscardedAtKill, FaultKind.KilledInFlush, FaultKind.Rebooted];
 
     /// <summary>The faults that no other schedule has.</summary>
-    public static readonly FaultKind[] OwnKinds = [.. CacheKinds, FaultKind.RecopyKeepsBreaking];
+    public static readonly FaultKind[] OwnKinds = [.. CacheKinds, FaultKind.RecopyKeepsBreaking, FaultKind.LateCallAtRestart];
 
     public static readonly FaultKind[] Losses =
         [FaultKind.PowerLost, FaultKind.PoolRemounted, FaultKind.CacheDiscarded, FaultKind.CacheDiscardedAtKill];
@@ -65,13 +65,14 @@ internal static class SingleLoss
     {
         Dice dice = Dice.For(seed, "single loss");
         IReadOnlyList<string> nodes = Profile.Of(seed).Nodes;
-        if (seed % 50 == 49)
+        if (seed % 50 >= 48)
         {
             // Without an operator no failover follows, so the primary must recover the writes by itself.
+            FaultKind second = seed % 50 == 49 ? FaultKind.RecopyKeepsBreaking : FaultKind.LateCallAtRestart;
             return
             [
                 new(1, FaultKind.OperatorKilled, nodes[0], Start, LongOutage, 1.0),
-                new(2, FaultKind.RecopyKeepsBreaking, nodes[0], Start + UpTo(Start), LongOutage, 1.0),
+                new(2, second, nodes[0], Start + UpTo(Start), LongOutage, 1.0),
             ];
         }
 
