@@ -87,9 +87,14 @@ public static class VolumePlanner
         // A request covers them only while it is recent.
         bool isRequested = input.Intent.WithoutExpired(input.Now).Failover?.OfTerm == record.Term - 1;
         bool hasOldCheckpoint = FailoverPolicy.HasOldCheckpoint(input.Spec, input.Stalls.WithoutDiskWait(primary)) && !isRequested;
-        bool hasLostCheckpoint = state == VolumeState.Promoting
-            && (primary.State == ReplicaState.Prepared || primary.LacksCheckpoint || hasOldCheckpoint)
-            && PromotionPoint(input, primary) == RecoveryPoint.LastCheckpoint;
+        bool hasLostCheckpoint = state switch
+        {
+            VolumeState.Promoting => primary.State == ReplicaState.Prepared || primary.LacksCheckpoint || hasOldCheckpoint,
+
+            // The promotion had begun, but has not changed the disk.
+            VolumeState.PrimaryLost => primary.IsPrimaryOf(record.Term) && primary.HoldsCheckpoint == false,
+            _ => false,
+        } && PromotionPoint(input, primary) == RecoveryPoint.LastCheckpoint;
 
         // The former primary is recorded as Stale only because it is newer than the checkpoint. It has every acknowledged write.
         bool hasBetterCopy = hasLostCheckpoint && primary.RiskOfLoss > secondary?.RiskOfLoss && primary.IsSecondaryOf(record.Term - 1)
@@ -104,14 +109,14 @@ public static class VolumePlanner
             VolumeState.SwitchingOver => SwitchOver(record, primary, secondary!, diagnosis.Switchover!, diagnosis.PlannedSwitchover!),
             VolumeState.TakingOver => TakeOver(input, secondary, diagnosis),
             VolumeState.PrimaryLost when WasNeverServed(input, record, secondary) => PlaceAgain(input, record, diagnosis),
-            VolumeState.PrimaryLost => PrimaryLost(input, diagnosis),
+            VolumeState.PrimaryLost when !hasLostCheckpoint => PrimaryLost(input, diagnosis),
             VolumeState.PrimarySuspect => Wait(
                 state, diagnosis.Verdict.Reason, diagnosis.Verdict.Remaining < IdleRecheck ? diagnosis.Verdict.Remaining : IdleRecheck),
-            VolumeState.Promoting when givesUpCheckpoint && hasBetterCopy => Act(state, $"{secondary!.Node} takes over again, as requested",
+            _ when givesUpCheckpoint && hasBetterCopy => Act(state, $"{secondary!.Node} takes over again, as requested",
                 new VolumeAction.ReplaceRecord(record, record with { SecondaryState = SecondaryState.InSync }, "it has the latest write")),
-            VolumeState.Promoting when givesUpCheckpoint => Act(state, $"{primary.Node} is promoted to its latest write, as requested",
+            _ when givesUpCheckpoint => Act(state, $"{primary.Node} is promoted to its latest write, as requested",
                 new VolumeAction.ReplaceRecord(record, record with { Term = record.Term + 1 }, "failover to the latest write")),
-            VolumeState.Promoting when hasLostCheckpoint => Wait(
+            _ when hasLostCheckpoint => Wait(
                 state,
                 $"{primary.Node} {(hasOldCheckpoint ? "has received writes long after" : "no longer holds")} its last checkpoint. "
                 + $"`{input.FailoverCommand} --recovery-point LatestWrite` "

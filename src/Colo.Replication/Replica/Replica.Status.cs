@@ -41,6 +41,10 @@ public sealed partial class Replica
             long since = Volatile.Read(ref openingSince);
             status.Opening = since != NotOpening && environment.Time.GetElapsedTime(since) < OpenTimeout;
             status.DiskHung = fault == PromotionTimedOut || (since != NotOpening && !status.Opening && status.Role == Role.Primary);
+            if (fault == SecondaryReplica.NoCheckpoint)
+            {
+                status.HoldsCheckpoint = false;
+            }
         }
         else if (primary is not null && status.Fault.Length == 0 && LostFlush is { } lost)
         {

@@ -5,6 +5,8 @@ namespace Colo.Replication;
 
 public sealed partial class SecondaryReplica
 {
+    internal const string NoCheckpoint = "it holds no last checkpoint. Only LatestWrite is available";
+
     /// <summary>
     /// The first pause between commit attempts. It doubles, because each attempt copies the whole buffer, and a full or disconnected disk
     /// rarely recovers sooner.
@@ -201,8 +203,7 @@ public sealed partial class SecondaryReplica
         return (isResyncTarget || IsPartlyResynced) && !isUntouched && !(fromBuffers && HoldsCheckpoint)
             ? "the secondary cannot be promoted while it is being resynced"
                 + (HoldsCheckpoint ? "; LastCheckpoint restores its content from before the resync" : string.Empty)
-            : fromBuffers && !HoldsCheckpoint
-                ? "it holds no last checkpoint. Only LatestWrite is available"
+            : fromBuffers && !HoldsCheckpoint ? NoCheckpoint
             : null;
     }
 

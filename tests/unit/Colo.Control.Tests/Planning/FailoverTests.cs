@@ -421,6 +421,22 @@ public sealed class FailoverTests
     }
 
     [Fact]
+    public void A_promotion_that_has_begun_and_then_lost_its_checkpoint_continues_by_the_request_that_the_status_names()
+    {
+        ReplicatedVolumeSpec spec = Given.Spec() with { Mode = VolumeMode.Colo };
+        VolumeRecord record = Given.Record(SecondaryState.Stale);
+        ObservedReplica failed = Given.Primary() with { State = ReplicaState.Faulted, Connected = false, HoldsCheckpoint = false };
+        ObservedReplica dead = Given.Silent("node-b", 60);
+        VolumeIntent asked = new() { Failover = new FailoverRequest(7, RecoveryPoint.LatestWrite) };
+
+        Given.Plan(record, failed, dead, spec).Message.ShouldContain("--recovery-point LatestWrite");
+        Given.Plan(record, failed, dead, spec, asked).Actions
+            .ShouldBe([new VolumeAction.ReplaceRecord(record, record with { Term = 8 }, "failover to the latest write")]);
+        Given.Plan(record with { Term = 8 }, failed, dead, spec, asked).Actions
+            .ShouldBe([new VolumeAction.PreparePrimary("node-a", 8, MustExist: true) { RecoveryPoint = RecoveryPoint.LatestWrite }]);
+    }
+
+    [Fact]
     public void The_latest_write_comes_from_the_former_primary_if_the_recorded_one_lost_power_before_its_promotion()
     {
         ReplicatedVolumeSpec spec = Given.Spec() with { Failover = new FailoverSpec { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
