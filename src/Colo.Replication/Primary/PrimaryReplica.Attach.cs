@@ -83,6 +83,7 @@ public sealed partial class PrimaryReplica
             await NoteRolledBackAsync();
         }
 
+        NoteInterruptedGrowth(link);
         RequireCompatible(link);
         await WaitUntilAttachableAsync(token);
         await RequireNamedAsync(link.PeerNode, token);

@@ -41,10 +41,13 @@ public sealed partial class PrimaryReplica
     /// <summary>Completes if the owner must reopen the replica. Only then can it reconnect and copy lost writes back.</summary>
     internal Task ReopenRequested => reopenRequested.Task;
 
+    /// <summary>The size to which the disk must grow in that reopen, or 0.</summary>
+    internal long ReopenSizeBytes { get; private set; }
+
     /// <summary>Reopens since this disk last had every write. The next open continues the count.</summary>
     internal int Reopens => reopens;
 
-    /// <summary>The secondary was late on an open connection, and has not been unreachable since.</summary>
+    /// <summary>The secondary was late on an open connection or has yet to grow, and has not been unreachable since.</summary>
     internal bool IsSecondarySlow { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>
@@ -143,6 +146,26 @@ public sealed partial class PrimaryReplica
         if (refusal is not null)
         {
             throw Refused(refusal);
+        }
+    }
+
+    /// <summary>A secondary of another size cannot be attached, but it may have writes that this disk has lost.</summary>
+    private void NoteInterruptedGrowth(IReplicationLink link)
+    {
+        if (serve.State != ServeState.Waiting || records.Current is not { } record || record.Secondary != link.PeerNode)
+        {
+            return;
+        }
+
+        if (link.LengthBytes < LengthBytes)
+        {
+            // Only the control plane grows a secondary.
+            IsSecondarySlow = true;
+        }
+        else if (link.LengthBytes > LengthBytes && link.LengthBytes <= record.MinSizeBytes)
+        {
+            ReopenSizeBytes = link.LengthBytes;
+            reopenRequested.TrySetResult();
         }
     }
 

@@ -89,13 +89,14 @@ public sealed partial class Replica
         }
     }
 
-    /// <summary>Reopens a primary that has lost writes and then its secondary. It reconnects as after a crash.</summary>
+    /// <summary>Reopens a primary that has lost writes and then its secondary, or has missed a growth. It reconnects as after a crash.</summary>
     private async Task ReopenAsync()
     {
         try
         {
-            int reopens = primary!.Replica.Reopens + 1;
+            (int reopens, long sizeBytes) = (primary!.Replica.Reopens + 1, primary.Replica.ReopenSizeBytes);
             await CloseLockedAsync("it may lack writes that the secondary has", TimeSpan.Zero);
+            await StoreSizeAsync(sizeBytes);
             await OpenAsync("to recover writes from the secondary", reopens: reopens);
         }
         catch (Exception e) when (FaultMapping.IsExpected(e))

@@ -56,6 +56,21 @@ public sealed class PowerLossTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task A_primary_gets_its_lost_writes_back_from_a_secondary_that_has_grown_meanwhile()
+    {
+        string uid = await LosePowerAfterAnUnflushedWriteAsync();
+        VolumeRecord record = pair!.Record(uid);
+        new VolumeRecordFile(pair.ArbiterDirectory, uid).TryReplace(record, record with { MinSizeBytes = 2 * SizeBytes });
+        (await pair.B.Client.PrepareAsync(Request(uid, 1, Role.Secondary))).Status.SizeBytes.ShouldBe(2 * SizeBytes);
+
+        await pair.A.StartAsync();
+
+        await Eventually.TrueAsync(
+            async () => (await pair.A.StatusAsync(uid)).Connected || pair.Record(uid).SecondaryState != SecondaryState.InSync, "a serves");
+        await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
+    }
+
+    [Fact]
     public async Task A_late_call_with_a_former_secondary_does_not_change_the_peer_of_the_next_restart()
     {
         pair = await StartAsync();
