@@ -6,6 +6,9 @@ namespace Colo.Control;
 public sealed record VolumeObservation(
     VolumeRecord? Record, string? RecordFault, IReadOnlyList<ObservedReplica> Replicas, IReadOnlyDictionary<string, ObservedAgent> Agents)
 {
+    /// <summary>A timestamp from before the first report was fetched.</summary>
+    public long StartedAt { get; init; }
+
     /// <inheritdoc cref="VolumeInput.Fronts"/>
     public IReadOnlyList<ObservedFront> Fronts { get; init; } = [];
 

@@ -54,6 +54,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     /// </remarks>
     public async Task<VolumeObservation> ObserveAsync(string pool, IEnumerable<string> more, bool poll, CancellationToken token)
     {
+        long startedAt = time.GetTimestamp();
         IReadOnlyCollection<string> claimed = agents.NodesOf(uid);
         List<string> nodes = [.. (agents.NodesAreClaims ? [] : claimed).Union(more, StringComparer.Ordinal)];
         List<ObservedAgent> observed = [.. await LookAsync(nodes, poll, token)];
@@ -101,6 +102,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         return new(current, fault, replicas, observed.ToDictionary(s => s.Node, StringComparer.Ordinal))
         {
             Fronts = await LookAtFrontsAsync(token),
+            StartedAt = startedAt,
         };
     }
 

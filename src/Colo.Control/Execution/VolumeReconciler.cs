@@ -28,6 +28,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     private string? lastFailure;
     private bool consumersWentFirst;
     private long polledAt = time.GetTimestamp();
+    private bool hasDiscardedRollback;
 
     /// <summary>Adds a record that this process has seen before it became the leader.</summary>
     public void Remember(VolumeRecord record) => observer.Remember(record);
@@ -57,6 +58,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             observer.ResetMissingTimers();
         }
 
+        hasDiscardedRollback &= plan.State is VolumeState.TakingOver or VolumeState.Promoting;
         if (plan is { State: VolumeState.Protected, Actions.Count: 0 })
         {
             // Any failure belonged to a request that has been answered since.
@@ -189,7 +191,6 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         List<SettledRequest> settled = [.. decision.Settled];
         List<string> deleted = [];
         string? failure = null;
-        long begun = time.GetTimestamp();
         if (plan.FollowsConsumer)
         {
             observer.Timers.NoteFollowAttempt(decision.Input.Record!.Consumers[0]);
@@ -204,10 +205,8 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
                 break;
             }
 
-            if (action is VolumeAction.Promote { RecoveryPoint: RecoveryPoint.LastCheckpoint } && plan.State == VolumeState.TakingOver
-                && time.GetElapsedTime(begun) > RollbackPlanLifetime)
+            if (DiscardsOldRollback(plan, action, decision.Seen))
             {
-                // The next plan checks the checkpoint's age again.
                 break;
             }
 
@@ -252,6 +251,22 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         Failed(plan, failure, WaitsForFollower(plan, decision.Input));
         ReplicatedVolumeStatus status = decision.Status with { Message = Message(plan) };
         return new(plan, status, decision.Seen, events, settled, Worked: false, Remaining(plan) ?? FirstBackoff) { Deleted = deleted };
+    }
+
+    /// <summary>
+    /// The primary may have recovered since the observation, and its checkpoint has aged. The next plan checks both again. So that a slow
+    /// control plane still fails over, the plan after a discarded one may take one of the two steps.
+    /// </summary>
+    private bool DiscardsOldRollback(VolumePlan plan, VolumeAction next, VolumeObservation seen)
+    {
+        if (next is not (VolumeAction.ReplaceRecord or VolumeAction.Promote) || plan.State == VolumeState.RecordLost
+            || plan.Actions is not [.., VolumeAction.Promote { RecoveryPoint: RecoveryPoint.LastCheckpoint }])
+        {
+            return false;
+        }
+
+        hasDiscardedRollback = !hasDiscardedRollback && time.GetElapsedTime(seen.StartedAt) > RollbackPlanLifetime;
+        return hasDiscardedRollback;
     }
 
     private static IEnumerable<VolumeAction> AfterFailure(VolumePlan plan, VolumeAction failed)

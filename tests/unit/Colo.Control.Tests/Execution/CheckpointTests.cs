@@ -46,6 +46,33 @@ public sealed class CheckpointTests
     }
 
     [Fact]
+    public async Task A_control_plane_that_has_paused_does_not_roll_back_a_primary_that_has_recovered_meanwhile()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        ChangeToColo(volume);
+        await volume.UntilProtectedAsync();
+        (AgentUnderTest primary, string uri) = (volume[volume.Record.Primary], volume.GuestUri());
+        volume.BeforeExecute = async decision =>
+        {
+            if (decision.Plan!.State != VolumeState.TakingOver)
+            {
+                return decision;
+            }
+
+            await primary.SignalAsync("CONT");
+            await Guest.WriteAsync(uri, 0x5a);
+            long minuteAgo = decision.Seen.StartedAt - (60 * TimeProvider.System.TimestampFrequency);
+            return decision with { Seen = decision.Seen with { StartedAt = minuteAgo } };
+        };
+
+        await primary.SignalAsync("STOP");
+        await volume.UntilAsync(r => r.Plan!.State == VolumeState.TakingOver, "the old plan has run");
+
+        volume.Record.Term.ShouldBe(1);
+        await Guest.ExpectAsync(uri, 0x5a);
+    }
+
+    [Fact]
     public async Task A_volume_without_checkpoints_has_no_checkpoint_age()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();

@@ -61,6 +61,9 @@ internal sealed class VolumeFixture : IAsyncDisposable
     /// <summary>Fronts that are added to the reports of these nodes. Each of them has a pod.</summary>
     public Dictionary<string, FrontStatus> Fronts { get; } = new(StringComparer.Ordinal);
 
+    /// <summary>Runs between a plan and its actions, and may change the decision.</summary>
+    public Func<ReconcileDecision, Task<ReconcileDecision>>? BeforeExecute { get; set; }
+
     public List<VolumeEvent> Events { get; } = [];
 
     public List<SettledRequest> Settled { get; } = [];
@@ -128,6 +131,7 @@ internal sealed class VolumeFixture : IAsyncDisposable
         };
         VolumeObservation seen = await reconciler.ObserveAsync(request, CancellationToken.None);
         ReconcileDecision decision = await reconciler.PlanAsync(request, seen, CancellationToken.None);
+        decision = await (BeforeExecute?.Invoke(decision) ?? Task.FromResult(decision));
         Holders.UnionWith(decision.Nodes);
         VolumeOutcome result = await reconciler.ExecuteAsync(request, decision, CancellationToken.None);
         Volume = Volume with { Status = result.Status };
