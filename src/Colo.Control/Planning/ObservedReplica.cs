@@ -157,6 +157,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Secondary: it has a checkpoint that a failover can go back to. Null if the agent is too old to report it.</summary>
     public bool? HoldsCheckpoint { get; init; }
 
+    /// <summary>The term of the last check before a failover, if that failover goes to the last checkpoint. Otherwise 0.</summary>
+    public long CheckpointFailoverTerm { get; init; }
+
     /// <summary>Secondary: it is complete, but a failover can recover only its latest write.</summary>
     public bool LacksCheckpoint => State == ReplicaState.Running && HoldsCheckpoint == false;
 
@@ -249,6 +252,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         IsDiskHung = status.DiskHung,
         Fill = status.FillState,
         FillReport = status.Fill,
+        CheckpointFailoverTerm = status.CheckpointFailoverTerm,
         RecoversWrites = status.RecoversWrites,
         CannotRepair = status.CannotRepair,
         RejectsSecondary = status.RejectsSecondary,

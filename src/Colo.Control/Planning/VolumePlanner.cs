@@ -529,6 +529,10 @@ public static class VolumePlanner
         // A takeover to a checkpoint records the former primary's copy as Stale.
         input.Record!.SecondaryState == SecondaryState.InSync ? RecoveryPoint.LatestWrite
         : input.Intent.Failover is { RecoveryPoint: { } point } request && request.OfTerm == input.Record.Term - 1 ? point
+
+        // The request may have been replaced or removed since the record changed.
+        : primary.IsSecondaryOf(input.Record.Term - 1) && primary.CheckpointFailoverTerm == input.Record.Term
+            && primary.HoldsCheckpoint == true && !FailoverPolicy.HasOldCheckpoint(input.Spec, primary) ? RecoveryPoint.LastCheckpoint
         : input.Spec.EffectiveRecoveryPoint);
 
     private static string SecondaryLostReason(VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary) => secondary switch

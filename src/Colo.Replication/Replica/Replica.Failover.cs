@@ -48,7 +48,11 @@ public sealed partial class Replica
         // is always written, because the promotion will have to write it. If that fails, the record must not name this node, so that the
         // former primary can serve again.
         await metadata.UpdateAsync(
-            s => term > s.Spec.Term && acceptDataLoss != (s.ForcedTerm == term) ? s with { ForcedTerm = acceptDataLoss ? term : 0 } : s,
+            s => term <= s.Spec.Term ? s : s with
+            {
+                ForcedTerm = acceptDataLoss ? term : s.ForcedTerm == term ? 0 : s.ForcedTerm,
+                CheckpointFailoverTerm = recoveryPoint == RecoveryPoint.LastCheckpoint ? term : 0,
+            },
             always: true);
         Volatile.Write(ref checkedTerm, term);
         if (acceptDataLoss)

@@ -28,6 +28,7 @@ public sealed partial class Replica
             secondary?.Fill(status);
             status.FillState = known.Fill;
             status.RecordId = known.RecordId;
+            status.CheckpointFailoverTerm = known.CheckpointFailoverTerm;
 
             // A token is a revision. A secondary in sync does not read the record, so it may know only that one.
             status.RevokedBelow = lineage?.Record.Guests.RevokedBelow ?? 0;

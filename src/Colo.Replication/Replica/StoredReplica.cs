@@ -22,6 +22,9 @@ public sealed record StoredReplica
     /// </summary>
     public long ForcedTerm { get; init; }
 
+    /// <summary>The term of the last check before a failover, if that failover goes to the last checkpoint. Otherwise 0.</summary>
+    public long CheckpointFailoverTerm { get; init; }
+
     /// <summary>ID of the record that this replica belongs to. Empty until the replica has seen a record with an ID.</summary>
     /// <remarks>The file of an older agent lacks it. The JSON reader then sets null, not the initial value.</remarks>
     public string RecordId { get; init => field = value ?? ""; } = "";

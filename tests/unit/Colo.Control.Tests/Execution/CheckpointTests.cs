@@ -73,6 +73,25 @@ public sealed class CheckpointTests
     }
 
     [Fact]
+    public async Task A_failover_to_the_last_checkpoint_keeps_that_point_if_its_request_is_gone_before_the_promotion()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Checkpoint = new() { Interval = Duration.FromSeconds(0) } } };
+        await volume.UntilProtectedAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x5a);
+        AgentUnderTest candidate = volume[volume.Record.Secondary];
+        volume.RecordChanged = _ => candidate.KillAsync();
+        volume.Intent = new() { Failover = new FailoverRequest(1, RecoveryPoint.LastCheckpoint) };
+        await volume.UntilAsync(_ => volume.Record.Term == 2, "the record names the candidate");
+
+        (volume.Intent, volume.RecordChanged) = (VolumeIntent.None, null);
+        await candidate.StartAsync();
+
+        await volume.UntilAsync(IsReady, "the candidate serves");
+        await Guest.ExpectAsync(volume.GuestUri(), 0);
+    }
+
+    [Fact]
     public async Task A_volume_without_checkpoints_has_no_checkpoint_age()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
