@@ -15,8 +15,6 @@ public sealed class FaultAtEachRequestTests(MemoryNode host) : IClassFixture<Mem
 
     public static MatrixTheoryData<string, DiskFault> Cases => new(["ext4", "xfs"], Enum.GetValues<DiskFault>());
 
-    public static TheoryData<DiskFault> Faults => [.. Enum.GetValues<DiskFault>()];
-
     private TestNode Node => host.Node;
 
     [Theory, MemberData(nameof(Cases))]
@@ -26,7 +24,8 @@ public sealed class FaultAtEachRequestTests(MemoryNode host) : IClassFixture<Mem
     public async Task A_stage_after_a_crash_can_be_repeated(string kind, DiskFault fault) =>
         await SweepAsync(await CrashAsync(kind), fault, triesEveryRequest: (kind, fault) is ("ext4", DiskFault.Cut));
 
-    [Theory, MemberData(nameof(Faults))]
+    /// <summary>This repair writes into no hole, so full pools cannot disturb it.</summary>
+    [Theory, InlineData(DiskFault.Cut), InlineData(DiskFault.LostWrite), InlineData(DiskFault.OneError)]
     public async Task A_stage_of_an_ext4_with_errors_can_be_repeated(DiskFault fault) =>
         await SweepAsync(await CrashAsync("ext4", hasErrors: true), fault);
 
@@ -69,7 +68,7 @@ public sealed class FaultAtEachRequestTests(MemoryNode host) : IClassFixture<Mem
 
         // A sample has a few requests. XFS makes more of them.
         int step = TriesEveryRequest || triesEveryRequest ? 1 : claim.Kind == "xfs" ? 70 : 14;
-        for (int number = step; ; number += step)
+        for (int number = 1; ; number += step)
         {
             image.CopyTo(volume.Disk.Content);
             using (InjectedFault injected = new(volume, fault, number))
@@ -79,6 +78,7 @@ public sealed class FaultAtEachRequestTests(MemoryNode host) : IClassFixture<Mem
                 await claim.UnstageAsync();
                 if (!injected.HasFired)
                 {
+                    number.ShouldBeGreaterThan(1, "the stage made no request at which this fault can begin");
                     return;
                 }
             }
