@@ -100,6 +100,13 @@ public sealed partial class Replica
             throw new VolumeFaultException(VolumeFaultKind.Precondition, refusal);
         }
 
+        // A former leader may have planned this call from an old report. The guests would not learn of that rollback.
+        if (requested == RecoveryPoint.LastCheckpoint && !isForced && !secondary!.Replica.IsResyncing
+            && record!.SecondaryState == SecondaryState.InSync && record.RollbackTerm < term)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.Precondition, $"the record says that term {term} discards no write");
+        }
+
         // This sets no fault, because the former primary may be the worse copy. The control plane compares the two.
         if (!isForced && record!.SecondaryState == SecondaryState.InSync && LossSinceCheck(term) is { } loss)
         {

@@ -16,6 +16,23 @@ public class ReplicationTests(PairFixture fixture) : IClassFixture<PairFixture>
     private AgentUnderTest B => fixture.Pair.B;
 
     [Fact]
+    public async Task A_promotion_to_the_checkpoint_is_rejected_if_the_record_keeps_every_write()
+    {
+        await using AgentPair own = await AgentPair.HostAsync();
+        string uid = await own.CreateAsync("late");
+        await Guest.WriteAsync(own.A.GuestUri(uid), 0x22, "0", "4k");
+        VolumeRef next = Ref(uid, own.RecordTakeover(uid, SecondaryState.InSync));
+
+        (await Should.ThrowAsync<RpcException>(PromoteAsync(RecoveryPoint.LastCheckpoint))).Message.ShouldContain("discards no write");
+
+        await PromoteAsync(RecoveryPoint.LatestWrite);
+        await Guest.ExpectAsync(own.B.GuestUri(uid), 0x22, "0", "4k");
+
+        Task PromoteAsync(RecoveryPoint point) =>
+            own.B.Client.StopAsync(new() { Volume = next, Failover = true, RecoveryPoint = point }).ResponseAsync;
+    }
+
+    [Fact]
     public async Task The_VM_view_keeps_the_old_content_until_the_checkpoint()
     {
         string uid = await Pair.CreateAsync("view");
