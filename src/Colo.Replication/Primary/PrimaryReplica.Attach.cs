@@ -83,7 +83,7 @@ public sealed partial class PrimaryReplica
             await NoteRolledBackAsync();
         }
 
-        NoteInterruptedGrowth(link);
+        RequestGrowthIfMissed(link);
         RequireCompatible(link);
         await WaitUntilAttachableAsync(token);
         await RequireNamedAsync(link.PeerNode, token);

@@ -164,8 +164,18 @@ public sealed partial class PrimaryReplica
         // open has just stored it.
         if (lineage is not null && IsRecordedInSync && serve.State == ServeState.Suspended)
         {
-            Task prepared = StoreUntilDoneAsync(() => IsRecordedInSync ? lineage.PrepareDegradeAsync(Doubtful()) : default);
+            int attempts = 0;
+            Task prepared = StoreUntilDoneAsync(() =>
+            {
+                attempts++;
+                return IsRecordedInSync ? lineage.PrepareDegradeAsync(Doubtful()) : default;
+            });
             await Task.WhenAll(prepared, PollRecordUntilAsync(prepared));
+            if (attempts > 1 && IsRecordedInSync)
+            {
+                // The same fault may have prevented the attach. The secondary gets another chance.
+                await ReopenIfWritesAreMissingAsync();
+            }
         }
 
         long lost = time.GetTimestamp();

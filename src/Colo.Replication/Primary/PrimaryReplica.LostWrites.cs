@@ -47,7 +47,7 @@ public sealed partial class PrimaryReplica
     /// <summary>Reopens since this disk last had every write. The next open continues the count.</summary>
     internal int Reopens => reopens;
 
-    /// <summary>The secondary was late on an open connection or has yet to grow, and has not been unreachable since.</summary>
+    /// <summary>The secondary was late or could not be attached on an open connection, and has not been unreachable since.</summary>
     internal bool IsSecondarySlow { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>
@@ -149,20 +149,11 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>A secondary of another size cannot be attached, but it may have writes that this disk has lost.</summary>
-    private void NoteInterruptedGrowth(IReplicationLink link)
+    /// <summary>A larger secondary cannot be attached, but it may have writes that this disk has lost.</summary>
+    private void RequestGrowthIfMissed(IReplicationLink link)
     {
-        if (serve.State != ServeState.Waiting || records.Current is not { } record || record.Secondary != link.PeerNode)
-        {
-            return;
-        }
-
-        if (link.LengthBytes < LengthBytes)
-        {
-            // Only the control plane grows a secondary.
-            IsSecondarySlow = true;
-        }
-        else if (link.LengthBytes > LengthBytes && link.LengthBytes <= record.MinSizeBytes)
+        if (serve.State == ServeState.Waiting && records.Current is { } record && record.Secondary == link.PeerNode
+            && link.LengthBytes > LengthBytes && link.LengthBytes <= record.MinSizeBytes)
         {
             ReopenSizeBytes = link.LengthBytes;
             reopenRequested.TrySetResult();
@@ -223,7 +214,16 @@ public sealed partial class PrimaryReplica
             await WaitForTakeoverAsync(serve.State);
         }
 
-        if (MayMissWrites && mayRecover && MayReopen && !serve.IsOver)
+        if (mayRecover)
+        {
+            await ReopenIfWritesAreMissingAsync();
+        }
+    }
+
+    /// <summary>Does not return if it requests a reopen.</summary>
+    private async Task ReopenIfWritesAreMissingAsync()
+    {
+        if (MayMissWrites && MayReopen && !serve.IsOver)
         {
             reopenRequested.TrySetResult();
             await Task.Delay(Timeout.InfiniteTimeSpan, time, tasks.Closing);

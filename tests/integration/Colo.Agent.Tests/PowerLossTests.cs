@@ -71,6 +71,27 @@ public sealed class PowerLossTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task A_primary_gets_its_lost_writes_back_after_its_own_lineage_was_unwritable_for_the_whole_wait()
+    {
+        pair = await StartOnFaultyDisksAsync("--takeover-timeout", "1s");
+        string uid = await LosePowerAsync(resyncBytesPerSecond: 0);
+        string record = new VolumeRecordFile(pair.ArbiterDirectory, uid).Location;
+        File.Move(record, record + ".away");
+        await pair.A.StartAsync();
+        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).State == ReplicaState.WaitingArbiter, "a is open");
+        Action repair = pair.DiskOfA!.BreakFilesNamed("lineage.state");
+        File.Move(record + ".away", record);
+
+        await Eventually.TrueAsync(
+            async () => (await pair.A.StatusAsync(uid)).SuspendedReason.Contains("cannot be written"), "a tries to continue alone");
+        repair();
+
+        await Eventually.TrueAsync(
+            async () => (await pair.A.StatusAsync(uid)).Connected || pair.Record(uid).SecondaryState != SecondaryState.InSync, "a serves");
+        await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
+    }
+
+    [Fact]
     public async Task A_late_call_with_a_former_secondary_does_not_change_the_peer_of_the_next_restart()
     {
         pair = await StartAsync();

@@ -331,7 +331,16 @@ public sealed class PrimaryRole
             ISecondaryConnection connected = await environment.ConnectAsync(peer, uid, term.Value, token);
             using ITimer overdue = environment.Time.CreateTimer(
                 _ => replica.IsSecondarySlow = true, null, environment.Limits.PeerTimeout, Timeout.InfiniteTimeSpan);
-            await AttachAsync(connected, requested, isRejoin, token);
+            try
+            {
+                await AttachAsync(connected, requested, isRejoin, token);
+            }
+            catch
+            {
+                // Whatever has failed, the secondary is there. It must not be given up like one that is away.
+                replica.IsSecondarySlow |= replica.ServeState == ServeState.Waiting;
+                throw;
+            }
         }
         catch (SecondaryConnectionException e) when (e.Error is SecondaryConnectionError.Stalled or SecondaryConnectionError.Unreachable)
         {
