@@ -57,8 +57,10 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
         await Eventually.TrueAsync(
             () => Task.FromResult(agent.Log.Contains(words, StringComparison.Ordinal)), "the agent says why it has no certificate");
         File.Exists(Path.Combine(TlsOf("b"), "tls.crt")).ShouldBeFalse();
-        JsonNode denied = (await RequestsAsync(Cluster.Node("b")))[0]!;
-        denied["status"]!["conditions"]![0]!["type"]!.GetValue<string>().ShouldBe("Denied");
+
+        // The agent may have sent another request, which has no answer yet.
+        (await RequestsAsync(Cluster.Node("b"))).Select(request => (string?)request!["status"]?["conditions"]?[0]?["type"])
+            .OfType<string>().Distinct().ShouldBe(["Denied"]);
     }
 
     [Fact]

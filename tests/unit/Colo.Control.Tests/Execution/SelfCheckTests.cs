@@ -167,8 +167,14 @@ public sealed class SelfCheckTests
         return moved;
     }
 
-    private static async Task ReplaceWithCopyAsync(AgentUnderTest agent) =>
-        (await Tool.RunAsync("cp", "-a", Unmount(agent), Path.Combine(agent.PoolDirectory, VolumeFixture.Uid))).EnsureSuccess();
+    /// <summary>All files appear at once, as with a mount.</summary>
+    private static async Task ReplaceWithCopyAsync(AgentUnderTest agent)
+    {
+        string pool = Path.Combine(agent.PoolDirectory, VolumeFixture.Uid), copy = Path.Combine(agent.Root, $"copy-{Guid.NewGuid():N}");
+        await Eventually.TrueAsync(async () => (await Tool.RunAsync("cp", "-aT", pool, copy)).ExitCode == 0, "the replica is copied");
+        Unmount(agent);
+        Directory.Move(copy, pool);
+    }
 
     private static string[] DamageStateFiles(AgentUnderTest agent)
     {
