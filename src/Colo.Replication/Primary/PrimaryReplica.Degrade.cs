@@ -146,7 +146,12 @@ public sealed partial class PrimaryReplica
 
         if (lineage is not null)
         {
-            HasGivenUpWrites |= lineage.Record.MayMissWrites;
+            if (lineage.Record.MayMissWrites)
+            {
+                HasGivenUpWrites = true;
+                errors.Report(ReplicationError.PrimaryDisk, BlockStatus.IoError, $"{MissesWrites}. The primary continues without them");
+            }
+
             List<BlockRange> doubtful = [.. Doubtful(), .. unverified];
             await StoreUntilDoneAsync(() => lineage.DegradeAsync(doubtful, mayHaveLostWrites));
         }
