@@ -89,7 +89,7 @@ public sealed partial class Replica
         }
     }
 
-    /// <summary>Reopens a primary that has lost writes and then its secondary, or has missed a growth. It reconnects as after a crash.</summary>
+    /// <summary>Reopens a primary that has lost writes and then its secondary, or has missed a growth.</summary>
     private async Task ReopenAsync()
     {
         try
