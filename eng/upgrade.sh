@@ -36,7 +36,9 @@ adopt() {
   "$old" local down --keep-data --dir "$state" >/dev/null
   find "$state" -name '*.log' -delete
 
-  "$new" local up --timeout 1m --dir "$state" -f "$work/volume.yaml" >/dev/null
+  # An automatic verify would block the one below, or repair a difference before it.
+  sed 's/^spec: {/&verify: {interval: 0s}, /' "$work/volume.yaml" >"$work/upgraded.yaml"
+  "$new" local up --timeout 1m --dir "$state" -f "$work/upgraded.yaml" >/dev/null
   cat "$state"/node-?/agent.log >"$work/log"
   grep 'attached, resync' "$work/log"
   if grep -q 'resync Full' "$work/log"; then return 1; fi
