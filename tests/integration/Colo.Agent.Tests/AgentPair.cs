@@ -133,7 +133,7 @@ public sealed class AgentPair : IAsyncDisposable
 public static class Guest
 {
     /// <summary>The output of qemu-io for a write to a former primary. It depends on when the primary is fenced.</summary>
-    public const string NotServed = "[Ff]ailed|is not the primary|no longer serves|is closed";
+    public const string NotServed = "[Ff]ailed|is not the primary|no longer serves|is closed|no export named";
 
     public static Task<ToolResult> IoAsync(string uri, params string[] commands) =>
         Tool.RunAsync("qemu-io", ["-f", "raw", .. commands.SelectMany(c => new[] { "-c", c }), uri]);
