@@ -47,7 +47,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
                 VolumeAction.CheckCandidate check => await CheckAsync(check, seen, token),
                 VolumeAction.Promote promote => await PromoteAsync(promote, token),
                 VolumeAction.HoldWrites hold => await HoldAsync(hold, token),
-                VolumeAction.DeleteReplica delete => await DeleteAsync(delete, token),
+                VolumeAction.DeleteReplica delete => await DeleteAsync(delete, seen, token),
                 VolumeAction.DeleteRecord => await DeleteRecordAsync(token),
                 _ => throw new InvalidOperationException($"unknown action {action}"),
             };
@@ -298,7 +298,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         return ActionOutcome.Success($"{action.Node} has stopped serving");
     }
 
-    private async Task<ActionOutcome> DeleteAsync(VolumeAction.DeleteReplica action, CancellationToken token)
+    private async Task<ActionOutcome> DeleteAsync(VolumeAction.DeleteReplica action, VolumeObservation seen, CancellationToken token)
     {
         DeleteRequest request = new()
         {
@@ -307,6 +307,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             RecordRevision = action.Record?.Revision ?? 0,
             VolumeDeleted = action.Record is null,
             SetAside = action.MayHaveOwnWrites,
+            Unreported = seen.StatusOf(action.Node) is null or { State: ReplicaState.Absent },
         };
         TimeSpan timeout = action.Record?.Names(action.Node) == false ? options.CleanupTimeout : options.CallTimeout;
         await Client(action.Node).DeleteAsync(request, Options(token).WithDeadline(DateTime.UtcNow + timeout));

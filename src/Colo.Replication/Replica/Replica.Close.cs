@@ -39,6 +39,11 @@ public sealed partial class Replica
             {
                 VolumeRecord? record = await DeletionCheck.RequireAsync(
                     request, RecordsOf(known.Spec), metadata, primary, environment.NodeName, token);
+                if (record is not null && request.Unreported && IsOpen)
+                {
+                    throw new VolumeFaultException(
+                        VolumeFaultKind.Precondition, "not deleted: the replica has opened since its last report, and was not compared");
+                }
 
                 // The volume still exists. If the record names this node, the old copy may be needed until the rebuild is complete.
                 // Without its lineage, nothing shows that a former primary has no writes of its own.

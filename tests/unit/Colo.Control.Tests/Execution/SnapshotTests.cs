@@ -186,7 +186,13 @@ public sealed class SnapshotTests
         volume.Excluded.Add(newer);
         await volume.UntilAsync(r => volume.Record.Secondary != newer && r.Status.Phase == VolumePhase.Protected, "it is replaced");
 
+        VolumeObservation withoutCopy = (await volume.ReconcileAsync()).Seen;
         await volume[newer].StartAsync();
+        await Eventually.TrueAsync(
+            async () => volume.Watcher.Describe(newer).Answers && await volume[newer].FindStatusAsync(VolumeFixture.Uid) is not null,
+            "the copy is back");
+        VolumeAction early = new VolumeAction.DeleteReplica(newer, volume.Record.Term, volume.Record);
+        (await volume.Executor().DoAsync(early, withoutCopy, CancellationToken.None)).Done.ShouldBeFalse("it was not compared");
         await volume.UntilAsync(r => r.Deleted.Contains(newer), "the leftover is removed");
 
         volume.Events.ShouldContain(e => e.Reason == VolumeEvent.ReplicaSetAside);
