@@ -16,6 +16,9 @@ internal sealed class RequestPipeline : IBatchSink
     /// <summary>A caller sends at most this many batches. Then the background thread continues, so that the caller can return.</summary>
     private const int MaxSendRounds = 8;
 
+    /// <summary>A batch of this size is sent at once, so that the server works on it while the caller prepares the next one.</summary>
+    private const int FullBatchBytes = 32 << 10;
+
     private readonly NbdClientOptions options;
     private readonly RequestPool pool = new();
     private readonly object gate = new();
@@ -50,23 +53,29 @@ internal sealed class RequestPipeline : IBatchSink
     public PendingRequest Rent(NbdCommand command, NbdCommandFlags flags, long offset, long length) =>
         pool.Rent(command, flags, offset, length);
 
-    /// <summary>Queues the request. It is sent at the end of the caller's <see cref="IoBatch"/>.</summary>
+    /// <summary>Queues the request. It is sent at the end of the caller's <see cref="IoBatch"/> at the latest.</summary>
     public ValueTask<BlockStatus> Submit(PendingRequest request)
     {
         ValueTask<BlockStatus> answer = new(request, request.Version);
         BlockStatus refusal;
+        bool isFull;
         lock (gate)
         {
             refusal = TryEnqueue(request);
+            isFull = filling.CopiedBytes >= FullBatchBytes;
         }
 
-        if (refusal == BlockStatus.Ok)
+        if (refusal != BlockStatus.Ok)
         {
-            IoBatch.Defer(this);
+            request.Answer(refusal);
+        }
+        else if (isFull)
+        {
+            FlushBatch();
         }
         else
         {
-            request.Answer(refusal);
+            IoBatch.Defer(this);
         }
 
         return answer;
@@ -370,6 +379,8 @@ internal sealed class SendBatch(int coalesceBytes)
     private int sentOfSegment;
 
     public bool IsEmpty => segmentCount == 0;
+
+    public int CopiedBytes => used;
 
     public void Add(PendingRequest request, bool extended)
     {
