@@ -49,9 +49,11 @@ public sealed class PolledAgents : IAgents
         }
 
         // A pause of this process can make a poll fail. So silence starts with the first failed poll, and a later one must confirm it.
-        // If that first poll took much longer than its timeout, it starts at its end.
-        long since = silentSince.GetOrAdd(node, time.GetElapsedTime(start) < 2 * ReplyTimeout ? start : time.GetTimestamp());
-        TimeSpan silent = TimeSpan.FromTicks(1) + (since < start ? time.GetElapsedTime(since) : TimeSpan.Zero);
+        // A poll that took much longer than its timeout proves nothing about its own duration.
+        long end = time.GetTimestamp();
+        bool wasPaused = time.GetElapsedTime(start, end) >= 2 * ReplyTimeout;
+        long since = silentSince.GetOrAdd(node, wasPaused ? end : start);
+        TimeSpan silent = TimeSpan.FromTicks(1) + (since < start ? time.GetElapsedTime(since, wasPaused ? start : end) : TimeSpan.Zero);
         return new(node, silent, lastSeen.TryGetValue(node, out DateTimeOffset seen) ? seen : null, null, null);
     }
 }
