@@ -9,6 +9,9 @@ public sealed record VolumeObservation(
     /// <summary>A timestamp from before the first report was fetched.</summary>
     public long StartedAt { get; init; }
 
+    /// <summary>The record has changed since it was last read or written. The reports may be from before that change.</summary>
+    public bool HasNewRecord { get; init; }
+
     /// <inheritdoc cref="VolumeInput.Fronts"/>
     public IReadOnlyList<ObservedFront> Fronts { get; init; } = [];
 

@@ -19,6 +19,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     private readonly Dictionary<string, long> implausibleSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> reportedRevisions = new(StringComparer.Ordinal);
     private (long Sequence, long Term, long At) checkpoint = (-1, -1, time.GetTimestamp());
+    private VolumeRecord? lastRecord;
 
     /// <summary>The highest revision that was read, written or reported. For a confirmed record, only its own nodes count.</summary>
     public long HighestRevision => reportedRevisions.Where(r => !IsRecordConfirmed || NewestRecord!.Names(r.Key))
@@ -36,7 +37,11 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
 
     public Stalls Stalls { get; private set; }
 
-    public void Remember(VolumeRecord found) => NewestRecord = RecordRecovery.Overrules(NewestRecord, found) ? NewestRecord : found;
+    public void Remember(VolumeRecord found)
+    {
+        lastRecord = found;
+        NewestRecord = RecordRecovery.Overrules(NewestRecord, found) ? NewestRecord : found;
+    }
 
     /// <summary>A primary that a switchover released is not missing. If the switchover is abandoned, it gets time to reopen.</summary>
     public void ResetMissingTimers() => missingSince.Clear();
@@ -61,6 +66,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
 
         // Read the record last, so that it is not older than the agents' reports.
         (VolumeRecord? current, string? fault) = await ReadRecordAsync(token);
+        bool hasNewRecord = current is not null && current != lastRecord;
         if (current is not null)
         {
             List<string> named =
@@ -103,6 +109,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         {
             Fronts = await LookAtFrontsAsync(token),
             StartedAt = startedAt,
+            HasNewRecord = hasNewRecord,
         };
     }
 

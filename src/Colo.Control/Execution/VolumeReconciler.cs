@@ -11,6 +11,9 @@ namespace Colo.Control;
 /// </remarks>
 public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordStore store, ReconcilerOptions options, TimeProvider time)
 {
+    /// <summary>A primary changes the record a few times for each attach. So one of these polls usually sees no change.</summary>
+    private const int MaxPolls = 5;
+
     private static readonly TimeSpan FirstBackoff = TimeSpan.FromMilliseconds(200);
 
     /// <summary>How often the record is read during a call that needs it. Most calls end sooner, and cost no read.</summary>
@@ -40,8 +43,14 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     {
         VolumeInput input = ToInput(request, seen);
         VolumePlan? plan = seen.RecordFault is null ? VolumePlanner.Plan(input) : null;
-        if (plan is not null && NeedsFreshReports(plan))
+        for (int polls = 0; plan is not null && ((polls == 0 && NeedsFreshReports(plan)) || MayRestOnOlderReports(plan, seen)); polls++)
         {
+            if (polls == MaxPolls)
+            {
+                (plan, seen) = (null, seen with { RecordFault = "it changes faster than the agents can be polled" });
+                break;
+            }
+
             polledAt = time.GetTimestamp();
             seen = await observer.ObserveAsync(request.Volume.Spec.StoragePool, KnownNodes(request), poll: true, token);
             input = ToInput(request, seen);
@@ -161,6 +170,14 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         // A missed notification must not make the volume wait forever.
         return plan.State != VolumeState.Protected && time.GetElapsedTime(polledAt) >= PollInterval;
     }
+
+    /// <summary>
+    /// The compare-and-swap and the agents check a step against the record only. That protects nothing if the step was chosen from reports
+    /// that are older than this record. So a step that cannot be undone needs the same record before and after the reports.
+    /// </summary>
+    private static bool MayRestOnOlderReports(VolumePlan plan, VolumeObservation seen) =>
+        seen.HasNewRecord && plan.Deletion is null
+        && plan.Actions.Any(a => a is VolumeAction.ReplaceRecord or VolumeAction.Promote or VolumeAction.DeleteReplica);
 
     private string Message(VolumePlan plan) =>
         lastFailure is null ? plan.Message : $"{plan.Message}. The last attempt failed: {lastFailure}";

@@ -51,6 +51,9 @@ internal sealed class VolumeFixture : IAsyncDisposable
     /// </summary>
     public Func<VolumeRecord, Task>? RecordChanged { get; set; }
 
+    /// <summary>Runs after the reconciler has polled the agents, and before it reads the record.</summary>
+    public Func<Task>? AfterPoll { get; set; }
+
     /// <summary>Nodes that the simulated node list reports as cordoned.</summary>
     public HashSet<string> Cordoned { get; } = new(StringComparer.Ordinal);
 
@@ -198,7 +201,7 @@ internal sealed class VolumeFixture : IAsyncDisposable
         new() { Arbiter = ArbiterLocation.InDirectory(group.ArbiterDirectory), DeadNodeGrace = DeadNodeGrace };
 
     public VolumeReconciler NewReconciler() =>
-        new(Uid, new WithFronts(Watcher, Fronts), new WatchedRecord(Records, () => RecordChanged), Options, TimeProvider.System);
+        new(Uid, new WatchedAgents(Watcher, this), new WatchedRecord(Records, () => RecordChanged), Options, TimeProvider.System);
 
     private NodeFacts Facts(string node)
     {
@@ -214,8 +217,10 @@ internal sealed class VolumeFixture : IAsyncDisposable
     }
 }
 
-internal sealed class WithFronts(AgentWatcher inner, Dictionary<string, FrontStatus> fronts) : IAgents
+internal sealed class WatchedAgents(AgentWatcher inner, VolumeFixture fixture) : IAgents
 {
+    private readonly Dictionary<string, FrontStatus> fronts = fixture.Fronts;
+
     public bool AnnouncesChanges => inner.AnnouncesChanges;
 
     public bool NodesAreClaims => inner.NodesAreClaims;
@@ -227,8 +232,12 @@ internal sealed class WithFronts(AgentWatcher inner, Dictionary<string, FrontSta
     public async Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
         [.. (await inner.LookAsync(uid, nodes, token)).Select(a => a.Answers ? a with { Front = fronts.GetValueOrDefault(a.Node) } : a)];
 
-    public Task<IReadOnlyList<ObservedAgent>> PollAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
-        inner.PollAsync(uid, nodes, token);
+    public async Task<IReadOnlyList<ObservedAgent>> PollAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token)
+    {
+        IReadOnlyList<ObservedAgent> reports = await inner.PollAsync(uid, nodes, token);
+        await (fixture.AfterPoll?.Invoke() ?? Task.CompletedTask);
+        return reports;
+    }
 
     public Contracts.Agent.AgentClient Client(string node) => inner.Client(node);
 }
