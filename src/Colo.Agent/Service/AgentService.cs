@@ -47,7 +47,7 @@ public sealed class AgentService(
         replicas.StopAsync(
             PrepareParser.ParseRef(request.Volume),
             request.Failover,
-            PrepareParser.Or(request.RecoveryPoint, RecoveryPoint.Unspecified, "recovery_point"),
+            new(PrepareParser.Or(request.RecoveryPoint, RecoveryPoint.Unspecified, "recovery_point"), request.MaxUncheckpointedSeconds),
             request.WaitForSecondary,
             context.CancellationToken));
 
@@ -55,7 +55,7 @@ public sealed class AgentService(
         CheckPromotionRequest request, ServerCallContext context) => HandleAsync(context, () =>
         replicas.CheckPromotionAsync(
             PrepareParser.ParseRef(request.Volume),
-            PrepareParser.Or(request.RecoveryPoint, RecoveryPoint.LatestWrite, "recovery_point"),
+            new(PrepareParser.Or(request.RecoveryPoint, RecoveryPoint.LatestWrite, "recovery_point"), request.MaxUncheckpointedSeconds),
             request.AcceptDataLoss,
             context.CancellationToken));
 

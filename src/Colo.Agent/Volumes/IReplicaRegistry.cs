@@ -21,10 +21,10 @@ public interface IReplicaRegistry
     ReplicaError? GetError(VolumeRef volume);
 
     Task<VolumeStatus> StopAsync(
-        VolumeRef volume, bool failover, RecoveryPoint recoveryPoint, bool waitForSecondary, CancellationToken token);
+        VolumeRef volume, bool failover, RecoveryTarget recovery, bool waitForSecondary, CancellationToken token);
 
     Task<CheckPromotionReply> CheckPromotionAsync(
-        VolumeRef volume, RecoveryPoint recoveryPoint, bool acceptDataLoss, CancellationToken token);
+        VolumeRef volume, RecoveryTarget recovery, bool acceptDataLoss, CancellationToken token);
 
     Task<VolumeStatus> AttachSecondaryAsync(VolumeRef volume, PeerSpec? peer, ResyncMode resync, bool wait, CancellationToken token);
 

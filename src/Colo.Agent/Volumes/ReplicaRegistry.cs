@@ -97,15 +97,15 @@ public sealed class ReplicaRegistry(
     public ReplicaError? GetError(VolumeRef volume) => (Find(volume.Uid) ?? throw NotFound(volume.Uid)).GetError(volume.Term);
 
     public Task<VolumeStatus> StopAsync(
-        VolumeRef volume, bool failover, RecoveryPoint recoveryPoint, bool waitForSecondary, CancellationToken token) =>
-        ChangeAsync(volume, replica => replica.StopAsync(volume.Term, failover, recoveryPoint, waitForSecondary, token));
+        VolumeRef volume, bool failover, RecoveryTarget recovery, bool waitForSecondary, CancellationToken token) =>
+        ChangeAsync(volume, replica => replica.StopAsync(volume.Term, failover, recovery, waitForSecondary, token));
 
     public Task<CheckPromotionReply> CheckPromotionAsync(
-        VolumeRef volume, RecoveryPoint recoveryPoint, bool acceptDataLoss, CancellationToken token) =>
+        VolumeRef volume, RecoveryTarget recovery, bool acceptDataLoss, CancellationToken token) =>
         CallAsync(
             volume.Uid,
             RequirePoolOf(volume.Uid) ?? throw NotFound(volume.Uid),
-            replica => replica.CheckPromotionAsync(volume.Term, recoveryPoint, acceptDataLoss, token));
+            replica => replica.CheckPromotionAsync(volume.Term, recovery, acceptDataLoss, token));
 
     public Task<VolumeStatus> AttachSecondaryAsync(
         VolumeRef volume, PeerSpec? peer, ResyncMode resync, bool wait, CancellationToken token) =>

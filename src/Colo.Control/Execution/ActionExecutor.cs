@@ -15,6 +15,9 @@ public readonly record struct ActionOutcome(bool Done, string Message)
 
 public sealed class ActionExecutor(string uid, ReplicatedVolume volume, ReconcilerOptions options, IAgents agents, IVolumeRecordStore store)
 {
+    /// <summary>How much a checkpoint may age after the plan has judged it. An idle secondary measures the age in steps of 10 s.</summary>
+    private const uint CheckpointAgeMarginSeconds = 15;
+
     private ReplicatedVolumeSpec Spec => volume.Spec;
 
     public async Task<ActionOutcome> DoAsync(VolumeAction action, VolumeObservation seen, CancellationToken token)
@@ -45,7 +48,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
                 VolumeAction.Verify verify => await VerifyAsync(verify, token),
                 VolumeAction.Fill fill => await FillAsync(fill, token),
                 VolumeAction.CheckCandidate check => await CheckAsync(check, seen, token),
-                VolumeAction.Promote promote => await PromoteAsync(promote, token),
+                VolumeAction.Promote promote => await PromoteAsync(promote, seen, token),
                 VolumeAction.HoldWrites hold => await HoldAsync(hold, token),
                 VolumeAction.DeleteReplica delete => await DeleteAsync(delete, seen, token),
                 VolumeAction.DeleteRecord => await DeleteRecordAsync(token),
@@ -261,6 +264,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             RecoveryPoint = action.RecoveryPoint,
             Pool = Spec.StoragePool,
             AcceptDataLoss = action.AcceptDataLoss,
+            MaxUncheckpointedSeconds = MaxUncheckpointedSeconds(seen.StatusOf(action.Node)),
         };
         try
         {
@@ -279,7 +283,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         }
     }
 
-    private async Task<ActionOutcome> PromoteAsync(VolumeAction.Promote action, CancellationToken token)
+    private async Task<ActionOutcome> PromoteAsync(VolumeAction.Promote action, VolumeObservation seen, CancellationToken token)
     {
         StopRequest request = new()
         {
@@ -287,10 +291,14 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             Failover = true,
             RecoveryPoint = action.RecoveryPoint,
             WaitForSecondary = action.WaitForSecondary,
+            MaxUncheckpointedSeconds = MaxUncheckpointedSeconds(seen.StatusOf(action.Node)),
         };
         await Client(action.Node).StopAsync(request, Options(token));
         return ActionOutcome.Success($"{action.Node} serves as primary of term {action.Term} ({action.RecoveryPoint})");
     }
+
+    private static uint MaxUncheckpointedSeconds(VolumeStatus? planned) =>
+        (uint)Math.Max(planned?.UncheckpointedSeconds ?? 0, 0) + CheckpointAgeMarginSeconds;
 
     private async Task<ActionOutcome> HoldAsync(VolumeAction.HoldWrites action, CancellationToken token)
     {

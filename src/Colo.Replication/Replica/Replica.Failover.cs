@@ -19,7 +19,7 @@ public sealed partial class Replica
     /// gate, so that a call that waits for a peer cannot delay a failover.
     /// </summary>
     public async Task<CheckPromotionReply> CheckPromotionAsync(
-        long term, RecoveryPoint recoveryPoint, bool acceptDataLoss, CancellationToken token)
+        long term, RecoveryTarget recovery, bool acceptDataLoss, CancellationToken token)
     {
         if ((await metadata.GetOrLoadAsync()) is null)
         {
@@ -27,8 +27,8 @@ public sealed partial class Replica
         }
 
         RequireTerm(term, mayRaise: true);
-        await CheckBuffersAsync(recoveryPoint);
-        string? refusal = PromotionRefusal(recoveryPoint, acceptDataLoss)
+        await CheckBuffersAsync(recovery.Point);
+        string? refusal = PromotionRefusal(recovery.Point, acceptDataLoss)
             ?? (acceptDataLoss ? EmptyCopyRefusal ?? await HalfFilledRefusalAsync(token) : await OlderCopyRefusalAsync(token));
         if (refusal is not null)
         {
@@ -43,6 +43,7 @@ public sealed partial class Replica
         await files.RequireWritableAsync(token);
         await files.RequireInPlaceAsync(metadata.Current).WaitAsync(token);
         await RequireFlushedAsync(token);
+        RequireRecentCheckpoint(recovery);
 
         // The last check before the record changes wins, because an earlier forced failover to this term may have been abandoned. The state
         // is always written, because the promotion will have to write it. If that fails, the record must not name this node, so that the
@@ -51,7 +52,7 @@ public sealed partial class Replica
             s => term <= s.Spec.Term ? s : s with
             {
                 ForcedTerm = acceptDataLoss ? term : s.ForcedTerm == term ? 0 : s.ForcedTerm,
-                CheckpointFailoverTerm = recoveryPoint == RecoveryPoint.LastCheckpoint ? term : 0,
+                CheckpointFailoverTerm = recovery.Point == RecoveryPoint.LastCheckpoint ? term : 0,
             },
             always: true);
         Volatile.Write(ref checkedTerm, term);
@@ -66,9 +67,9 @@ public sealed partial class Replica
 
     /// <summary>Makes the open secondary the primary. The record must already name this node.</summary>
     /// <param name="term">The new term.</param>
-    /// <param name="requested">The recovery point. Unspecified selects the one from Prepare.</param>
+    /// <param name="requested">An unspecified recovery point selects the one from Prepare.</param>
     /// <param name="waitForSecondary">True in a switchover: the former primary will be attached in a moment.</param>
-    private async Task PromoteAsync(long term, RecoveryPoint requested, bool waitForSecondary)
+    private async Task PromoteAsync(long term, RecoveryTarget requested, bool waitForSecondary)
     {
         StoredReplica before = metadata.Current;
         if (term == before.Spec.Term)
@@ -83,7 +84,7 @@ public sealed partial class Replica
             Role = Role.Primary,
             Peer = null,
             PlainExportName = "",
-            RecoveryPoint = requested == RecoveryPoint.Unspecified ? before.Spec.RecoveryPoint : requested,
+            RecoveryPoint = requested.Point == RecoveryPoint.Unspecified ? before.Spec.RecoveryPoint : requested.Point,
         };
         EndFollowerIfLate();
         VolumeRecord? record = await RecordCheck.RequireAsync(RecordsOf(spec), spec, environment.NodeName, CancellationToken.None);
@@ -101,7 +102,7 @@ public sealed partial class Replica
         }
 
         // A former leader may have planned this call from an old report. The guests would not learn of that rollback.
-        if (requested == RecoveryPoint.LastCheckpoint && !isForced && !secondary!.Replica.IsResyncing
+        if (requested.Point == RecoveryPoint.LastCheckpoint && !isForced && !secondary!.Replica.IsResyncing
             && record!.SecondaryState == SecondaryState.InSync && record.RollbackTerm < term)
         {
             throw new VolumeFaultException(VolumeFaultKind.Precondition, $"the record says that term {term} discards no write");
@@ -122,6 +123,7 @@ public sealed partial class Replica
         else
         {
             follower = null;
+            RequireRecentCheckpoint(requested);
         }
 
         long start = environment.Time.GetTimestamp();
@@ -185,6 +187,17 @@ public sealed partial class Replica
         : lineage!.Record.HasInterruptedFlush && Volatile.Read(ref checkedTerm) != term && IsWithinTakeoverTimeout
             ? "the agent died in a flush that may have failed"
         : null;
+
+    /// <summary>The call may have been delayed for any time, while the primary went on writing.</summary>
+    private void RequireRecentCheckpoint(RecoveryTarget target)
+    {
+        if (target is { Point: RecoveryPoint.LastCheckpoint, MaxUncheckpointedSeconds: > 0 and var limit }
+            && secondary?.CheckpointAge is { Seconds: var age } && age > limit)
+        {
+            throw new VolumeFaultException(
+                VolumeFaultKind.Precondition, $"the last checkpoint now lacks the writes of {age} s. This call allows {limit} s");
+        }
+    }
 
     private Task CheckBuffersAsync(RecoveryPoint point) =>
         point == RecoveryPoint.LastCheckpoint && secondary is { } role ? role.Replica.CheckBuffersAsync() : Task.CompletedTask;

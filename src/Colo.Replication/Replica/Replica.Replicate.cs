@@ -60,7 +60,7 @@ public sealed partial class Replica
         token);
 
     public Task StopAsync(
-        long term, bool failover, RecoveryPoint recoveryPoint, bool waitForSecondary, CancellationToken token) => SerialAsync(
+        long term, bool failover, RecoveryTarget recovery, bool waitForSecondary, CancellationToken token) => SerialAsync(
         async () =>
         {
             if (secondary is not null && failover)
@@ -69,7 +69,7 @@ public sealed partial class Replica
                 Volatile.Write(ref promotingTerm, term);
                 try
                 {
-                    await PromoteAsync(term, recoveryPoint, waitForSecondary);
+                    await PromoteAsync(term, recovery, waitForSecondary);
                 }
                 finally
                 {
@@ -82,7 +82,7 @@ public sealed partial class Replica
                 await target.StopAsync();
                 await metadata.UpdateAsync(known => known with { Stopped = true });
             }
-            else if (failover && recoveryPoint != RecoveryPoint.Unspecified)
+            else if (failover && recovery.Point != RecoveryPoint.Unspecified)
             {
                 // The caller retries a promotion whose reply was lost. A secondary that was attached since then stays attached.
                 RequireTerm(term);

@@ -69,16 +69,16 @@ internal sealed class TrustingVolumes(AgentOptions options) : IReplicaRegistry
     }
 
     public Task<VolumeStatus> StopAsync(
-        VolumeRef volume, bool failover, RecoveryPoint recoveryPoint, bool waitForSecondary, CancellationToken token)
+        VolumeRef volume, bool failover, RecoveryTarget recovery, bool waitForSecondary, CancellationToken token)
     {
-        Require(Enum.IsDefined(recoveryPoint), $"recovery point {recoveryPoint}");
+        Require(Enum.IsDefined(recovery.Point), $"recovery point {recovery.Point}");
         return Answer(volume);
     }
 
     public async Task<CheckPromotionReply> CheckPromotionAsync(
-        VolumeRef volume, RecoveryPoint recoveryPoint, bool acceptDataLoss, CancellationToken token)
+        VolumeRef volume, RecoveryTarget recovery, bool acceptDataLoss, CancellationToken token)
     {
-        Require(Enum.IsDefined(recoveryPoint), $"recovery point {recoveryPoint}");
+        Require(Enum.IsDefined(recovery.Point), $"recovery point {recovery.Point}");
         await Answer(volume);
         return new();
     }

@@ -138,7 +138,8 @@ internal sealed class SimAgent
                 bool created = await Volume.PrepareAsync(parser.Parse(prepare), prepare.Create, token);
                 return new PrepareReply { Status = Volume.Status(), Created = created };
             case CheckPromotionRequest check:
-                return await Volume.CheckPromotionAsync(check.Volume.Term, check.RecoveryPoint, check.AcceptDataLoss, token);
+                return await Volume.CheckPromotionAsync(
+                    check.Volume.Term, new(check.RecoveryPoint, check.MaxUncheckpointedSeconds), check.AcceptDataLoss, token);
             case DeleteRequest delete:
                 parts.Machine.LastDelete = delete;
                 if (Volume.HasReplica)
@@ -167,7 +168,8 @@ internal sealed class SimAgent
                 return Volume.Status();
             case StopRequest stop:
                 parts.Mutant.BeforeStop(Volume);
-                await Volume.StopAsync(stop.Volume.Term, stop.Failover, stop.RecoveryPoint, stop.WaitForSecondary, token);
+                await Volume.StopAsync(
+                    stop.Volume.Term, stop.Failover, new(stop.RecoveryPoint, stop.MaxUncheckpointedSeconds), stop.WaitForSecondary, token);
                 return Volume.Status();
             case AttachSecondaryRequest attach:
                 await Volume.AttachAsync(attach.Volume.Term, PrepareParser.ParsePeer(attach.Peer), attach.Resync, attach.Wait, token);

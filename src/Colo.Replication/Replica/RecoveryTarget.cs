@@ -1,0 +1,7 @@
+using Colo.Contracts;
+
+namespace Colo.Replication;
+
+/// <summary>The state that a promotion is to serve.</summary>
+/// <param name="MaxUncheckpointedSeconds">The age of the oldest write that a return to the checkpoint may discard. 0: no limit.</param>
+public readonly record struct RecoveryTarget(RecoveryPoint Point, uint MaxUncheckpointedSeconds);
