@@ -79,6 +79,11 @@ internal sealed class Promotions(SimWorld world, Registers registers, Checkpoint
         else if (spec.RecoveryPoint == RecoveryPoint.LastCheckpoint && spec.Term > Term
             && (beforeResync is null || (beforeResync.Length == 0 && checkpoints.Has(machine) && !world.Forced.IsLatestAsked(spec.Term))))
         {
+            if (world.Arbiter.Record.RollbackTerm < spec.Term)
+            {
+                world.Violated(new("3 a rollback is recorded", $"{machine.Node} returns to its checkpoint under {world.Arbiter.Record}"));
+            }
+
             HasRolledBack = true;
             registers.Reset(checkpoints.Promoted(machine, values), spec.Term);
             machine.HasLostWrites = false;

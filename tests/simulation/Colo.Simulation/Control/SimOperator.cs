@@ -41,6 +41,29 @@ internal sealed class SimOperator
         return started;
     }
 
+    /// <summary>Starts a former leader that only completes its last plan.</summary>
+    public static SimProcess RunOldPlan(SimWorld world, params VolumeAction[] actions)
+    {
+        SimProcess process = world.NewProcess("former operator");
+        ActionExecutor executor = new(
+            SimWorld.Uid,
+            world.Volume,
+            new() { Arbiter = ArbiterLocation.InDirectory("") },
+            new SimAgents(process, Node, world),
+            new SimRecordStore(process, Node, world.Network, world.Arbiter));
+        VolumeObservation seen = new(world.Arbiter.Record, null, [], new Dictionary<string, ObservedAgent>());
+        world.Own(process, RunActionsAsync());
+        return process;
+
+        async Task RunActionsAsync()
+        {
+            foreach (VolumeAction action in actions)
+            {
+                world.Trace.Log($"{process.Name}: {(await executor.DoAsync(action, seen, CancellationToken.None)).Message}");
+            }
+        }
+    }
+
     private async Task RunAsync()
     {
         ReplicatedVolume volume = world.Volume;

@@ -263,6 +263,12 @@ internal enum FaultKind
     /// <summary>The primary loses its cache. While it restarts, it receives a call that a former leader had planned before.</summary>
     LateCallAtRestart,
 
+    /// <summary>The primary loses its cache. After its restart, it cannot write its lineage for longer than the takeover timeout.</summary>
+    LineageFailsAtRestart,
+
+    /// <summary>The primary loses its cache. Its secondary grows before it restarts.</summary>
+    GrowthMissed,
+
     /// <summary>The primary's pool has no space for a hole that the guest writes to.</summary>
     PoolStaysFull,
 }

@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Simulation.Agents;
 using Colo.Simulation.Control;
 using Colo.Simulation.Engine;
@@ -32,6 +33,8 @@ internal sealed partial class Injector
             FaultKind.RecopyInterrupted => InterruptRecopy(primary, secondary, guest, times: 1),
             FaultKind.RecopyKeepsBreaking => InterruptRecopy(primary, secondary, guest, times: 3),
             FaultKind.LateCallAtRestart => CallLateAtRestart(primary, guest),
+            FaultKind.LineageFailsAtRestart => FailLineageAtRestart(primary, guest),
+            FaultKind.GrowthMissed => MissGrowth(fault, primary, guest),
             FaultKind.ResyncOutlastsLog => StallResync(primary, secondary, guest),
             FaultKind.LineageFails => FailLineage(primary, secondary),
             FaultKind.MapWritebackFails => FailMapWriteback(primary, secondary),
@@ -169,6 +172,36 @@ internal sealed partial class Injector
             new AttachSecondaryRequest { Volume = volume, Resync = ResyncMode.Full },
             new AttachSecondaryRequest { Volume = volume, Peer = new() { Node = "former", ReplicationAddress = "former:1" } },
         ]);
+        return RestartWithoutCache(
+            primary, guest, () => world.Own(primary.Agent!.Process, Task.WhenAny(primary.Agent.HandleAsync(call, default))));
+    }
+
+    private Action FailLineageAtRestart(Machine primary, Guest guest) => RestartWithoutCache(primary, guest, () =>
+    {
+        primary.Disk.LineageFails = true;
+        world.Engine.After(StepTime * 8, () => primary.Disk.LineageFails = false);
+    });
+
+    private Action MissGrowth(Fault fault, Machine primary, Guest guest)
+    {
+        guest.WriteBurst();
+        Later(TimeSpan.FromMilliseconds(50), () =>
+        {
+            power.Kill(primary);
+            primary.Remount(dice);
+            Grow(fault);
+            VolumeRecord record = world.Arbiter.Record!;
+            formerLeaders.Add(SimOperator.RunOldPlan(
+                world,
+                new VolumeAction.ReplaceRecord(record, record with { MinSizeBytes = requestedBytes }, "growing"),
+                new VolumeAction.Grow(record.Secondary, record.Term, Role.Secondary)));
+            Later(StepTime, () => power.StartAgent(primary));
+        });
+        return Nothing;
+    }
+
+    private Action RestartWithoutCache(Machine primary, Guest guest, Action beforeAttach)
+    {
         guest.WriteBurst();
         Later(TimeSpan.FromMilliseconds(50), () =>
         {
@@ -176,7 +209,7 @@ internal sealed partial class Injector
             primary.Remount(dice);
             world.Arbiter.IsDown = true;
             power.StartAgent(primary);
-            Later(TimeSpan.FromSeconds(1), () => world.Own(primary.Agent!.Process, Task.WhenAny(primary.Agent.HandleAsync(call, default))));
+            Later(TimeSpan.FromSeconds(1), beforeAttach);
             Later(TimeSpan.FromSeconds(2), () => world.Arbiter.IsDown = false);
         });
         return () => world.Arbiter.IsDown = false;

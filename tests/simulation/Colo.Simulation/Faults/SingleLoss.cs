@@ -12,8 +12,12 @@ internal static class SingleLoss
     public static readonly FaultKind[] CacheKinds =
         [FaultKind.CacheDiscarded, FaultKind.CacheDiscardedAtKill, FaultKind.KilledInFlush, FaultKind.Rebooted];
 
+    /// <summary>Without an operator no failover follows, so the primary must recover the writes by itself.</summary>
+    private static readonly FaultKind[] WithoutOperator =
+        [FaultKind.RecopyKeepsBreaking, FaultKind.LateCallAtRestart, FaultKind.LineageFailsAtRestart, FaultKind.GrowthMissed];
+
     /// <summary>The faults that no other schedule has.</summary>
-    public static readonly FaultKind[] OwnKinds = [.. CacheKinds, FaultKind.RecopyKeepsBreaking, FaultKind.LateCallAtRestart];
+    public static readonly FaultKind[] OwnKinds = [.. CacheKinds, .. WithoutOperator];
 
     public static readonly FaultKind[] Losses =
         [FaultKind.PowerLost, FaultKind.PoolRemounted, FaultKind.CacheDiscarded, FaultKind.CacheDiscardedAtKill];
@@ -61,14 +65,16 @@ internal static class SingleLoss
     public static TimeSpan PeriodOf(IEnumerable<Fault> faults) =>
         faults.Max(f => f.At + f.Lasts + (f.After is null ? default : LatestTrigger));
 
+    /// <summary>The last of every fifty seeds have one of these faults each.</summary>
+    public static FaultKind? FaultWithoutOperator(long seed) =>
+        49 - (seed % 50) is var index && index < WithoutOperator.Length ? WithoutOperator[index] : null;
+
     public static IReadOnlyList<Fault> Of(long seed)
     {
         Dice dice = Dice.For(seed, "single loss");
         IReadOnlyList<string> nodes = Profile.Of(seed).Nodes;
-        if (seed % 50 >= 48)
+        if (FaultWithoutOperator(seed) is { } second)
         {
-            // Without an operator no failover follows, so the primary must recover the writes by itself.
-            FaultKind second = seed % 50 == 49 ? FaultKind.RecopyKeepsBreaking : FaultKind.LateCallAtRestart;
             return
             [
                 new(1, FaultKind.OperatorKilled, nodes[0], Start, LongOutage, 1.0),

@@ -145,6 +145,7 @@ internal sealed record Profile
         {
             HasSingleLoss = true, Users = UserKind.LocalGuests, KeepsLineage = true, CarriesCheckpoints = true, HasThirdNode = false,
             DiskBytes = 512 << 10, GuestPause = TimeSpan.FromSeconds(1),
+            Grows = drawn.Grows || Faults.SingleLoss.FaultWithoutOperator(seed) == Faults.FaultKind.GrowthMissed,
         };
         drawn = drawn.Users == UserKind.LocalGuests ? drawn : drawn with { KeepsLineage = true, Grows = false };
         drawn = drawn.Users == UserKind.Lockstep
