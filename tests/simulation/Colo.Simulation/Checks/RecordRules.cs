@@ -49,6 +49,13 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
             violated(new("8 only an InSync secondary is promoted", $"{before} became {now}"));
         }
 
+        // The guest often overwrites the lost sectors before it reads them.
+        if (world.Profile.HasSingleLoss && now.Term == before.Term && world.Machine(now.Primary).Lineage is { Record.MayMissWrites: true }
+            && before.SecondaryState == SecondaryState.InSync && now.SecondaryState != SecondaryState.InSync)
+        {
+            violated(new("14 the only complete copy is kept", $"{now.Primary} may lack writes, but {before} became {now}"));
+        }
+
         // A primary that never got the answer to its Stale still holds I/O. A rebuild only returns to the record from before that.
         bool undoesUnseenStale = replaced is null && world.Machine(now.Primary).SuspendedAt is not null;
         if (now.SecondaryState == SecondaryState.InSync && before.SecondaryState != SecondaryState.InSync && now.Term == before.Term
