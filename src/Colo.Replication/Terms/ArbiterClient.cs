@@ -96,16 +96,12 @@ internal sealed class ArbiterClient(
 
     /// <summary>
     /// Raises the revision. An update that a former process of this primary has sent may still be on its way. It
-    /// then fails its compare-and-swap. If this copy has served degraded, an InSync is an edit, and is reverted. After a reboot it may
-    /// instead be a snapshot from before the end of the resync. The attach then decides.
+    /// then fails its compare-and-swap. Also reverts an InSync that was edited into the record.
     /// </summary>
     public Task<RecordOutcome> FenceFormerUpdatesAsync(CancellationToken token) => ChangeAsync(
         null,
         record => record.Secondary.Length > 0,
-        record => record.SecondaryState == SecondaryState.InSync
-            && lineage is { Record: { ServedAlone: true, HasNewLife: false, MayBeReverted: false } }
-            ? MakeStale(record)
-            : record,
+        record => IsEditedToInSync(record) ? MakeStale(record) : record,
         token);
 
     /// <summary>Reads the record once, and reverts an InSync that this primary did not write. No answer counts as Recorded.</summary>
@@ -190,6 +186,15 @@ internal sealed class ArbiterClient(
             Remember(corrected);
         }
     }
+
+    /// <summary>
+    /// A copy that has served degraded has no secondary in sync. After a reboot it may instead be a snapshot from before the end of the
+    /// resync, and the attach decides. But then the record cannot name one of its former generations.
+    /// </summary>
+    private bool IsEditedToInSync(VolumeRecord record) =>
+        record.SecondaryState == SecondaryState.InSync && lineage?.Record is { ServedAlone: true } own
+        && (own is { HasNewLife: false, MayBeReverted: false }
+            || (own.UnchangedSince.IsNone && own.History.Any(id => id.ToString() == record.Content)));
 
     private static VolumeRecord MakeStale(VolumeRecord record) =>
         record.Secondary.Length == 0 ? record : record with { SecondaryState = SecondaryState.Stale };

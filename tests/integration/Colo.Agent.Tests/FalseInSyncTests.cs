@@ -31,6 +31,23 @@ public class FalseInSyncTests
         await Eventually.TrueAsync(() => pair.Record(uid).SecondaryState == SecondaryState.Stale, "the record says Stale again");
     }
 
+    [Fact]
+    public async Task A_degraded_primary_corrects_an_edit_to_InSync_after_it_has_lost_its_cache()
+    {
+        await using AgentPair pair = await AgentPair.StartAsync();
+        string uid = await CreateDegradedAsync(pair);
+        await pair.A.KillAsync();
+        string memory = Directory.CreateDirectory(Path.Combine(pair.A.BufferDirectory, pair.A.Node, uid)).FullName;
+        await File.WriteAllTextAsync(Path.Combine(memory, "flush.slow"), "");
+        TryRecordInSync(pair, pair.Record(uid)).ShouldBeTrue();
+        long edited = pair.Record(uid).Revision;
+
+        await pair.A.StartAsync();
+
+        await Eventually.TrueAsync(() => pair.Record(uid).SecondaryState == SecondaryState.Stale, "the record says Stale again");
+        pair.Record(uid).Revision.ShouldBe(edited + 1, "the primary must never write InSync itself");
+    }
+
     private static async Task<string> CreateDegradedAsync(AgentPair pair)
     {
         string uid = await pair.CreateAsync("v");
