@@ -262,7 +262,7 @@ public sealed partial class PrimaryReplica
 
     private void NotePeerTimeout()
     {
-        IsSecondarySlow = true;
+        IsSecondaryReachable = true;
         if (Attached is { IsReadable: false } secondary && !IsRecordedInSync)
         {
             failedResync.Note(secondary, status: null);

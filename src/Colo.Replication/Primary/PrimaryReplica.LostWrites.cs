@@ -11,7 +11,7 @@ namespace Colo.Replication;
 public sealed partial class PrimaryReplica
 {
     /// <summary>Makes 10 minutes of the default takeover timeout. A disk that needs longer for a flush counts as failed.</summary>
-    private const int SlowSecondaryFactor = 20;
+    private const int ReachableSecondaryFactor = 20;
 
     /// <summary>
     /// Each reopen follows a takeover timeout, so a connection that breaks in every recopy holds the guest for about 10 minutes too.
@@ -38,6 +38,9 @@ public sealed partial class PrimaryReplica
     /// <summary>The disk lost its cache, and this primary gave up the secondary before the recopy. Reset after a resync.</summary>
     public bool HasGivenUpWrites { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
 
+    /// <summary>A recopy has been completed since the open. The secondary may be gone again.</summary>
+    public bool HasRecopied { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
+
     /// <summary>Completes if the owner must reopen the replica. Only then can it reconnect and copy lost writes back.</summary>
     internal Task ReopenRequested => reopenRequested.Task;
 
@@ -47,14 +50,14 @@ public sealed partial class PrimaryReplica
     /// <summary>Reopens since this disk last had every write. The next open continues the count.</summary>
     internal int Reopens => reopens;
 
-    /// <summary>The secondary was late or could not be attached on an open connection, and has not been unreachable since.</summary>
-    internal bool IsSecondarySlow { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+    /// <summary>The secondary's agent was late, or answered an attach that then failed. It has not been unreachable since.</summary>
+    internal bool IsSecondaryReachable { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>
-    /// A slow secondary still has the writes that this disk has lost, so it gets more time. A wait that ends in a reopen stays short.
+    /// That agent may still have the writes that this disk has lost, so it gets more time. A wait that ends in a reopen stays short.
     /// </summary>
-    private bool WaitsForSlowSecondary =>
-        IsSecondarySlow && HasLostCache && IsRecordedInSync && (serve.State == ServeState.Waiting || !MayReopen);
+    internal bool WaitsForReachableSecondary =>
+        IsSecondaryReachable && HasLostCache && IsRecordedInSync && (serve.State == ServeState.Waiting || !MayReopen);
 
     private bool MayReopen => reopens < MaxReopens;
 
@@ -181,6 +184,7 @@ public sealed partial class PrimaryReplica
     private void Recovered()
     {
         reopens = 0;
+        HasRecopied = true;
         if (lineage is { Record.MayMissWrites: true })
         {
             ForgetEarlierLoss();
@@ -250,15 +254,27 @@ public sealed partial class PrimaryReplica
 
         // A secondary that is not recorded as InSync cannot take over. The control plane must start it, so that it can be attached.
         awaitsTakeover = IsRecordedInSync;
-        long began = time.GetTimestamp(), awaySince = began;
-        while (serve.State == from && !serve.IsOver && time.GetElapsedTime(awaySince) < options.TakeoverTimeout
-            && time.GetElapsedTime(began) < options.TakeoverTimeout * SlowSecondaryFactor)
+        Task timeout = CountTakeoverTimeoutAsync(from);
+        do
         {
             await PollRecordAsync();
-            await Task.Delay(TakeoverPollInterval, time, tasks.Closing);
-            awaySince = WaitsForSlowSecondary ? time.GetTimestamp() : awaySince;
         }
+        while (await Task.WhenAny(timeout, Task.Delay(TakeoverPollInterval, time, tasks.Closing)) != timeout);
 
+        await timeout;
         awaitsTakeover = false;
+    }
+
+    /// <summary>Counts steps instead of reading the clock, so that a pause of this process is not the secondary's absence.</summary>
+    private async Task CountTakeoverTimeoutAsync(ServeState from)
+    {
+        TimeSpan total = TimeSpan.Zero, away = TimeSpan.Zero;
+        while (serve.State == from && !serve.IsOver && away < options.TakeoverTimeout
+            && total < options.TakeoverTimeout * ReachableSecondaryFactor)
+        {
+            await Task.Delay(TakeoverPollInterval, time, tasks.Closing);
+            total += TakeoverPollInterval;
+            away = WaitsForReachableSecondary ? TimeSpan.Zero : away + TakeoverPollInterval;
+        }
     }
 }

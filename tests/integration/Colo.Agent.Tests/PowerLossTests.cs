@@ -92,6 +92,37 @@ public sealed class PowerLossTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task A_primary_that_lost_writes_waits_longer_for_an_agent_whose_replica_is_not_open_yet()
+    {
+        string uid = await LosePowerAfterAnUnflushedWriteAsync("--takeover-timeout", "3s");
+        await pair!.B.Client.ReleaseAsync(new() { Volume = Ref(uid, 1) });
+        await pair.A.StartAsync();
+        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Fault.Contains("may lack"), "a has begun its wait");
+
+        // The length of this outage is the fault.
+        await Task.Delay(TimeSpan.FromSeconds(6));
+        await pair.B.Client.PrepareAsync(Request(uid, 1, Role.Secondary));
+
+        await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
+    }
+
+    [Fact]
+    public async Task A_primary_that_lost_writes_does_not_count_its_own_pause_as_the_absence_of_its_secondary()
+    {
+        string uid = await LosePowerAfterAnUnflushedWriteAsync("--takeover-timeout", "15s");
+        await pair!.B.KillAsync();
+        await pair.A.StartAsync();
+        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Fault.Contains("may lack"), "a has begun its wait");
+
+        // The length of this pause is the fault.
+        await pair.A.SignalAsync("STOP");
+        await Task.WhenAll(pair.B.StartAsync(), Task.Delay(TimeSpan.FromSeconds(16)));
+        await pair.A.SignalAsync("CONT");
+
+        await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
+    }
+
+    [Fact]
     public async Task A_late_call_with_a_former_secondary_does_not_change_the_peer_of_the_next_restart()
     {
         pair = await StartAsync();

@@ -25,6 +25,9 @@ internal sealed class Run
     /// <summary>Time limit from the last fault to Protected. It allows for the longest retries and timeouts.</summary>
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(180);
 
+    /// <summary>A primary that has lost writes waits this long for a secondary whose agent answers.</summary>
+    private static readonly TimeSpan LongWait = TimeSpan.FromMinutes(10);
+
     private readonly SimWorld world;
     private readonly Injector injector;
     private readonly List<Revert> reverts;
@@ -122,6 +125,7 @@ internal sealed class Run
         await watcher.Time.DelayAsync(2 * SimNetwork.PeerSilence);
         TimeSpan limit = world.Engine.Elapsed + Recovery;
         Person person = new(world);
+        bool hasWaitedLong = false;
         while (!IsProtected())
         {
             await watcher.Time.DelayAsync(TimeSpan.FromMilliseconds(250));
@@ -135,7 +139,8 @@ internal sealed class Run
 
             await person.HelpAsync(watcher);
 
-            if (world.Engine.Elapsed > limit)
+            hasWaitedLong |= WaitsForUnusableSecondary();
+            if (world.Engine.Elapsed > limit + (hasWaitedLong ? LongWait : default))
             {
                 world.Violated(new(
                     "14 recovery",
@@ -147,6 +152,11 @@ internal sealed class Run
 
         return true;
     }
+
+    private bool WaitsForUnusableSecondary() =>
+        world.Arbiter.Record is { SecondaryState: SecondaryState.InSync } record
+        && world.Machine(record.Primary).Agent?.Volume.Primary is { Replica.WaitsForReachableSecondary: true }
+        && world.Machine(record.Secondary).Agent?.Volume is { HasReplica: false } or { Fault: not null };
 
     private bool IsProtected() =>
         world.Operator!.Situation == VolumeState.Protected && world.Arbiter.Record is { SecondaryState: SecondaryState.InSync }

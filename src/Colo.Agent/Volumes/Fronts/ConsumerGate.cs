@@ -268,7 +268,7 @@ internal sealed partial class ConsumerGate
         return lostLife.Length == 0 ? CurrentCache() : await ownClient.FlushAsync() switch
         {
             BlockStatus.Shutdown => null,
-            BlockStatus.Ok when primary.Replica.AttachedMode is AttachMode.Recopy or AttachMode.None =>
+            BlockStatus.Ok when primary.Replica is { HasRecopied: true } or { AttachedMode: AttachMode.Recopy or AttachMode.None } =>
                 CurrentCache() with { RecoveredLife = lostLife },
             _ => CurrentCache(),
         };

@@ -330,7 +330,7 @@ public sealed class PrimaryRole
             await MapFaultsAsync(() => replica.Confirmed.WaitAsync(token));
             ISecondaryConnection connected = await environment.ConnectAsync(peer, uid, term.Value, token);
             using ITimer overdue = environment.Time.CreateTimer(
-                _ => replica.IsSecondarySlow = true, null, environment.Limits.PeerTimeout, Timeout.InfiniteTimeSpan);
+                _ => replica.IsSecondaryReachable = true, null, environment.Limits.PeerTimeout, Timeout.InfiniteTimeSpan);
             try
             {
                 await AttachAsync(connected, requested, isRejoin, token);
@@ -338,13 +338,14 @@ public sealed class PrimaryRole
             catch
             {
                 // Whatever has failed, the secondary is there. It must not be given up like one that is away.
-                replica.IsSecondarySlow |= replica.ServeState == ServeState.Waiting;
+                replica.IsSecondaryReachable |= replica.ServeState == ServeState.Waiting;
                 throw;
             }
         }
-        catch (SecondaryConnectionException e) when (e.Error is SecondaryConnectionError.Stalled or SecondaryConnectionError.Unreachable)
+        catch (SecondaryConnectionException e)
         {
-            replica.IsSecondarySlow = e.Error == SecondaryConnectionError.Stalled;
+            // An agent also rejects the connection while it opens or closes its replica on a slow disk.
+            replica.IsSecondaryReachable = e.Error != SecondaryConnectionError.Unreachable;
             throw;
         }
         finally
