@@ -47,7 +47,10 @@ public sealed class AgentService(
         replicas.StopAsync(
             PrepareParser.ParseRef(request.Volume),
             request.Failover,
-            new(PrepareParser.Or(request.RecoveryPoint, RecoveryPoint.Unspecified, "recovery_point"), request.MaxUncheckpointedSeconds),
+            new(
+                PrepareParser.Or(request.RecoveryPoint, RecoveryPoint.Unspecified, "recovery_point"),
+                request.MaxUncheckpointedSeconds,
+                request.ExpectsEveryWrite),
             request.WaitForSecondary,
             context.CancellationToken));
 

@@ -291,6 +291,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             Failover = true,
             RecoveryPoint = action.RecoveryPoint,
             WaitForSecondary = action.WaitForSecondary,
+            ExpectsEveryWrite = seen.StatusOf(action.Node) is { MayMissWrites: false },
             MaxUncheckpointedSeconds = MaxUncheckpointedSeconds(seen.StatusOf(action.Node)),
         };
         await Client(action.Node).StopAsync(request, Options(token));

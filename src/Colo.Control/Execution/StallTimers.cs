@@ -97,6 +97,9 @@ internal sealed class StallTimers(TimeProvider time)
         }
     }
 
+    /// <summary>The primary could not have written the record either. It gets the full time again before writes are discarded.</summary>
+    public void NoteFailedRollback() => held.Since = time.GetTimestamp();
+
     private static bool IsImpaired(ObservedReplica? primary) =>
         primary is { State: ReplicaState.Faulted } or { PoolFailingFor: not null } or { Suspended: true };
 

@@ -15,7 +15,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     private readonly Dictionary<string, long> poolFailingSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> poolSlowAt = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> guestSeenAt = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, long> missingSince = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, (long First, long Latest)> openAttempts = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> implausibleSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> reportedRevisions = new(StringComparer.Ordinal);
     private (long Sequence, long Term, long At) checkpoint = (-1, -1, time.GetTimestamp());
@@ -44,7 +44,14 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     }
 
     /// <summary>A primary that a switchover released is not missing. If the switchover is abandoned, it gets time to reopen.</summary>
-    public void ResetMissingTimers() => missingSince.Clear();
+    public void ResetMissingTimers() => openAttempts.Clear();
+
+    /// <summary>A released primary looks like a missing one. Only attempts to open it show the difference. Time alone does not.</summary>
+    public void OpenTried(string node)
+    {
+        long now = time.GetTimestamp();
+        openAttempts[node] = (openAttempts.GetValueOrDefault(node, (First: now, Latest: now)).First, now);
+    }
 
     /// <summary>An attempt counts for the schedule, so that a failed checkpoint is not repeated in every reconcile.</summary>
     public void CheckpointTried() => checkpoint.At = time.GetTimestamp();
@@ -187,7 +194,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     {
         if (!agent.Answers || agent.Volume is not null)
         {
-            missingSince.Remove(agent.Node);
+            openAttempts.Remove(agent.Node);
         }
 
         if (!agent.Answers)
@@ -237,11 +244,8 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         pool.MaxFileBytes,
         sizeBytes + Math.Clamp(Math.Min(pool.FreeBytes, pool.TotalBytes - pool.ProvisionedBytes), 0, VolumeRules.MaxSizeBytes));
 
-    private TimeSpan MissingFor(string node)
-    {
-        missingSince.TryAdd(node, time.GetTimestamp());
-        return time.GetElapsedTime(missingSince[node]);
-    }
+    private TimeSpan MissingFor(string node) =>
+        openAttempts.TryGetValue(node, out (long First, long Latest) tried) ? time.GetElapsedTime(tried.First, tried.Latest) : default;
 
     private TimeSpan SinceCheckpoint(VolumeStatus status)
     {

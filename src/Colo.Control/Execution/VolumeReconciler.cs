@@ -57,14 +57,14 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             plan = seen.RecordFault is null ? VolumePlanner.Plan(input) : null;
         }
 
+        if (plan is null or { State: VolumeState.SwitchingOver or VolumeState.RecordLost })
+        {
+            observer.ResetMissingTimers();
+        }
+
         if (plan is null)
         {
             return new(null, input, seen, VolumeStatusBuilder.RecordUnreadable(request.Volume.Status, seen.RecordFault!), []);
-        }
-
-        if (plan.State == VolumeState.SwitchingOver)
-        {
-            observer.ResetMissingTimers();
         }
 
         hasDiscardedRollback &= plan.State is VolumeState.TakingOver or VolumeState.Promoting;
@@ -246,6 +246,11 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
                 continue;
             }
 
+            if (action is VolumeAction.ReplaceRecord change && change.Next.RollbackTerm > change.Expected.RollbackTerm)
+            {
+                observer.Timers.NoteFailedRollback();
+            }
+
             failure ??= outcome.Message;
             foreach (VolumeAction back in AfterFailure(plan, action))
             {
@@ -307,6 +312,10 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         if (action is VolumeAction.Checkpoint)
         {
             observer.CheckpointTried();
+        }
+        else if (action is VolumeAction.PreparePrimary open)
+        {
+            observer.OpenTried(open.Node);
         }
 
         using CancellationTokenSource call = CancellationTokenSource.CreateLinkedTokenSource(token);

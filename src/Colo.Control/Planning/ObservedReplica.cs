@@ -188,7 +188,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public string? Pool { get; init; }
 
-    /// <summary>How long the agent has been reachable without this replica, by the observer's clock.</summary>
+    /// <summary>The agent is reachable without this replica. This is the time from the first attempt to open it to the latest.</summary>
     public TimeSpan MissingFor { get; init; }
 
     /// <summary>Time that the volume's pool has been failing its probe, by the observer's clock. Null if it is not failing.</summary>

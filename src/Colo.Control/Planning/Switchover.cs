@@ -65,6 +65,13 @@ public static class Switchover
                 with { IsReportLate = secondary.State == ReplicaState.Syncing && primary.Connected };
         }
 
+        // This also abandons a switchover that has begun. The released primary is then reopened.
+        if (secondary.RiskOfLoss > primary.RiskOfLoss)
+        {
+            return NotReady($"{target} lost power or did not complete a flush, and may lack writes that {primary.Node} has")
+                with { IsReportLate = primary.Connected };
+        }
+
         if (primary.State == ReplicaState.Absent)
         {
             return new(SwitchoverStep.RecordSwap, $"{primary.Node} has stopped serving");

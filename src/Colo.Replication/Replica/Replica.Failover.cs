@@ -114,6 +114,11 @@ public sealed partial class Replica
             throw new VolumeFaultException(VolumeFaultKind.Precondition, $"{loss}. This copy can be promoted after the takeover timeout");
         }
 
+        if (!isForced && requested.ExpectsEveryWrite && lineage!.Record.MayBeIncomplete)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.Precondition, "this copy has lost its write cache since the call was planned");
+        }
+
         Follower? follower = await AwaitFollowerAsync(record!);
         if (follower?.TryBeginPromotion() == true)
         {

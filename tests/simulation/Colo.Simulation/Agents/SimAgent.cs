@@ -168,8 +168,8 @@ internal sealed class SimAgent
                 return Volume.Status();
             case StopRequest stop:
                 parts.Mutant.BeforeStop(Volume);
-                await Volume.StopAsync(
-                    stop.Volume.Term, stop.Failover, new(stop.RecoveryPoint, stop.MaxUncheckpointedSeconds), stop.WaitForSecondary, token);
+                RecoveryTarget recovery = new(stop.RecoveryPoint, stop.MaxUncheckpointedSeconds, stop.ExpectsEveryWrite);
+                await Volume.StopAsync(stop.Volume.Term, stop.Failover, recovery, stop.WaitForSecondary, token);
                 return Volume.Status();
             case AttachSecondaryRequest attach:
                 await Volume.AttachAsync(attach.Volume.Term, PrepareParser.ParsePeer(attach.Peer), attach.Resync, attach.Wait, token);

@@ -1,4 +1,6 @@
+using Colo.Blocks;
 using Colo.Contracts;
+using Colo.Nbd.Client;
 using Colo.Testing;
 
 namespace Colo.Control.Tests.Execution;
@@ -56,5 +58,60 @@ public sealed class OldPlanTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
 
         async Task<string> DoAsync(VolumeAction action) => (await volume.Executor().DoAsync(action, seen, CancellationToken.None)).Message;
+    }
+
+    [Theory, InlineData(true), InlineData(false)]
+    public async Task A_target_that_has_lost_power_is_not_promoted_by_a_resumed_switchover_or_a_late_call(bool isSwitchover)
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(canLosePower: true, arguments: ["--takeover-timeout", "1s"]);
+        VolumeObservation seen = (await volume.UntilProtectedAsync()).Seen;
+        VolumeRecord before = volume.Record;
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(volume.GuestUri());
+        (await guest.WriteAsync(0, Enumerable.Repeat<byte>(0x5a, 1 << 20).ToArray())).ShouldBe(BlockStatus.Ok);
+
+        // Without the record, the primary cannot record Stale.
+        File.Move(volume.Records.Location, volume.Records.Location + ".away");
+        await volume.LosePowerAsync(before.Secondary);
+        await Eventually.TrueAsync(() => TryAsync(new VolumeAction.HoldWrites(before.Primary, 1)), "the primary is released");
+        File.Move(volume.Records.Location + ".away", volume.Records.Location);
+        await Eventually.TrueAsync(
+            async () => await TryAsync(new VolumeAction.StartSecondary(before.Secondary, 1, WithoutResync: true))
+                && (await DoAsync(new VolumeAction.CheckCandidate(before.Secondary, 2, RecoveryPoint.LatestWrite)))
+                    .Message.Contains("has restarted since", StringComparison.Ordinal),
+            "the takeover timeout has passed");
+
+        if (isSwitchover)
+        {
+            volume.Intent = VolumeIntent.None with { SwitchOverTo = before.Secondary };
+        }
+        else
+        {
+            await DoAsync(new VolumeAction.ReplaceRecord(before, before.TakenOver(before.Secondary, SecondaryState.InSync), "an old plan"));
+            await DoAsync(new VolumeAction.Promote(before.Secondary, 2, RecoveryPoint.LatestWrite));
+        }
+
+        await volume.UntilAsync(r => r.Status.Phase == VolumePhase.Protected, "the volume is protected");
+        await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
+
+        Task<ActionOutcome> DoAsync(VolumeAction action) => volume.Executor().DoAsync(action, seen, CancellationToken.None);
+        async Task<bool> TryAsync(VolumeAction action) => (await DoAsync(action)).Done;
+    }
+
+    [Fact]
+    public async Task A_released_primary_is_reopened_however_long_the_control_plane_has_not_acted()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        VolumeObservation seen = (await volume.UntilProtectedAsync()).Seen;
+        await volume.Executor().DoAsync(new VolumeAction.HoldWrites(volume.Record.Primary, 1), seen, CancellationToken.None);
+        volume.BeforeExecute = decision => Task.FromResult(decision with { Plan = decision.Plan! with { Actions = [] } });
+        await volume.UntilAsync(r => r.Plan!.State == VolumeState.PrimaryUnprepared, "the replica seems to be missing");
+
+        // The length of this pause is the fault.
+        await Task.Delay(FailureDetector.MissingReplicaTimeout + TimeSpan.FromSeconds(1));
+        volume.BeforeExecute = null;
+
+        await volume.UntilAsync(r => r.Status.Phase == VolumePhase.Protected, "the volume is protected");
+        volume.Record.Term.ShouldBe(1);
     }
 }

@@ -108,6 +108,23 @@ public sealed class FailoverTests
         FailureDetector.Evaluate(Given.Silent("node-a", 1.5), Given.Secondary(), heartbeatTimeout: TimeSpan.FromMilliseconds(500))
             .Health.ShouldBe(PrimaryHealth.Suspect);
 
+    [Fact]
+    public void A_held_primary_gets_its_time_again_if_the_control_plane_cannot_write_the_record_either()
+    {
+        FakeTimeProvider time = new();
+        StallTimers timers = new(time);
+        ObservedReplica primary = Given.Primary() with { Suspended = true, Connected = false };
+        VolumeInput input = Given.Input(Given.Record(), primary, Given.Secondary(), CheckpointEverySecond);
+        VolumeState State() => VolumePlanner.Plan(input with { Stalls = timers.Update(input.Record, isLost: false, input.Nodes) }).State;
+        State();
+        time.Advance(FailureDetector.SilentDiskTimeout + FailureDetector.HeldTimeout);
+        State().ShouldBe(VolumeState.TakingOver);
+
+        timers.NoteFailedRollback();
+
+        State().ShouldNotBe(VolumeState.TakingOver);
+    }
+
     [Theory]
     [InlineData("hung")]
     [InlineData("held")]
