@@ -269,6 +269,15 @@ internal enum FaultKind
     /// <summary>The primary loses its cache. Its secondary grows before it restarts.</summary>
     GrowthMissed,
 
+    /// <summary>The primary loses its cache. Its secondary rejects connections for longer than the takeover timeout.</summary>
+    SecondaryClosesSlowly,
+
+    /// <summary>The primary loses its cache, and is paused while it waits. Its secondary returns meanwhile.</summary>
+    PausedWhileWaiting,
+
+    /// <summary>The target of a switchover loses its cache while the primary is released.</summary>
+    TargetLosesCache,
+
     /// <summary>The primary's pool has no space for a hole that the guest writes to.</summary>
     PoolStaysFull,
 }

@@ -35,6 +35,9 @@ internal sealed partial class Injector
             FaultKind.LateCallAtRestart => CallLateAtRestart(primary, guest),
             FaultKind.LineageFailsAtRestart => FailLineageAtRestart(primary, guest),
             FaultKind.GrowthMissed => MissGrowth(fault, primary, guest),
+            FaultKind.SecondaryClosesSlowly => CloseSecondarySlowly(primary, secondary, guest),
+            FaultKind.PausedWhileWaiting => PauseWhileWaiting(primary, secondary, guest),
+            FaultKind.TargetLosesCache => LoseCacheOfTarget(primary, secondary, guest),
             FaultKind.ResyncOutlastsLog => StallResync(primary, secondary, guest),
             FaultKind.LineageFails => FailLineage(primary, secondary),
             FaultKind.MapWritebackFails => FailMapWriteback(primary, secondary),
@@ -196,6 +199,36 @@ internal sealed partial class Injector
                 new VolumeAction.ReplaceRecord(record, record with { MinSizeBytes = requestedBytes }, "growing"),
                 new VolumeAction.Grow(record.Secondary, record.Term, Role.Secondary)));
             Later(StepTime, () => power.StartAgent(primary));
+        });
+        return Nothing;
+    }
+
+    private Action CloseSecondarySlowly(Machine primary, Machine secondary, Guest guest) => RestartWithoutCache(primary, guest, () =>
+    {
+        secondary.Agent!.Exports.Remove(SimWorld.Uid);
+        Later(StepTime * 8, () => Stop(secondary, Nothing));
+    });
+
+    private Action PauseWhileWaiting(Machine primary, Machine secondary, Guest guest) => RestartWithoutCache(primary, guest, () =>
+    {
+        power.Kill(secondary);
+        Later(StepTime * 2, primary.Process!.Pause);
+        Later(StepTime * 3, () => power.StartAgent(secondary));
+        Later(StepTime * 9, primary.Process.Continue);
+    });
+
+    private Action LoseCacheOfTarget(Machine primary, Machine target, Guest guest)
+    {
+        guest.WriteBurst();
+        Later(TimeSpan.FromMilliseconds(50), () =>
+        {
+            world.Arbiter.IsDown = true;
+            power.Kill(target);
+            target.Remount(dice);
+            power.StartAgent(target);
+            formerLeaders.Add(SimOperator.RunOldPlan(world, new VolumeAction.HoldWrites(primary.Node, world.Arbiter.Record!.Term)));
+            Ask(i => i with { SwitchOverTo = target.Node });
+            Later(StepTime * 10, () => world.Arbiter.IsDown = false);
         });
         return Nothing;
     }

@@ -294,7 +294,8 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
             case FaultKind.WritebackFailsOnSecondary or FaultKind.RejoinSlow or FaultKind.FormerPrimaryRestarted or FaultKind.MapFailsAtStop
                 or FaultKind.DiskFailsDuringResync or FaultKind.RecopyInterrupted or FaultKind.RecopyKeepsBreaking
                 or FaultKind.ResyncOutlastsLog or FaultKind.LineageFails or FaultKind.LateCallAtRestart
-                or FaultKind.LineageFailsAtRestart or FaultKind.GrowthMissed
+                or FaultKind.LineageFailsAtRestart or FaultKind.GrowthMissed or FaultKind.SecondaryClosesSlowly
+                or FaultKind.PausedWhileWaiting or FaultKind.TargetLosesCache
                 or FaultKind.MapWritebackFails or FaultKind.ClosedDuringAttach or FaultKind.RebuiltDuringAttach
                 when world.Arbiter.Record is { } restarted:
                 return BeginRestart(fault, world.Machine(restarted.Primary));

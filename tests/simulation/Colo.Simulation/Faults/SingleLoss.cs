@@ -12,9 +12,12 @@ internal static class SingleLoss
     public static readonly FaultKind[] CacheKinds =
         [FaultKind.CacheDiscarded, FaultKind.CacheDiscardedAtKill, FaultKind.KilledInFlush, FaultKind.Rebooted];
 
-    /// <summary>Without an operator no failover follows, so the primary must recover the writes by itself.</summary>
+    /// <summary>A quick failover would hide these faults, so they run during an outage of the operator.</summary>
     private static readonly FaultKind[] WithoutOperator =
-        [FaultKind.RecopyKeepsBreaking, FaultKind.LateCallAtRestart, FaultKind.LineageFailsAtRestart, FaultKind.GrowthMissed];
+    [
+        FaultKind.RecopyKeepsBreaking, FaultKind.LateCallAtRestart, FaultKind.LineageFailsAtRestart, FaultKind.GrowthMissed,
+        FaultKind.SecondaryClosesSlowly, FaultKind.PausedWhileWaiting, FaultKind.TargetLosesCache,
+    ];
 
     /// <summary>The faults that no other schedule has.</summary>
     public static readonly FaultKind[] OwnKinds = [.. CacheKinds, .. WithoutOperator];
@@ -65,9 +68,9 @@ internal static class SingleLoss
     public static TimeSpan PeriodOf(IEnumerable<Fault> faults) =>
         faults.Max(f => f.At + f.Lasts + (f.After is null ? default : LatestTrigger));
 
-    /// <summary>The last of every fifty seeds have one of these faults each.</summary>
+    /// <summary>The last five of every fifty seeds take turns with these faults.</summary>
     public static FaultKind? FaultWithoutOperator(long seed) =>
-        49 - (seed % 50) is var index && index < WithoutOperator.Length ? WithoutOperator[index] : null;
+        seed % 50 >= 45 ? WithoutOperator[seed % WithoutOperator.Length] : null;
 
     public static IReadOnlyList<Fault> Of(long seed)
     {
