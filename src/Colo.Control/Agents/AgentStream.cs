@@ -157,7 +157,7 @@ internal sealed class AgentStream : IAsyncDisposable
         while (true)
         {
             Task<bool> next = call.ResponseStream.MoveNext(end.Token);
-            if (!await WithinAsync(next, options.IdleTimeout, token))
+            if (!await ArrivesAsync(next, token))
             {
                 await end.CancelAsync();
                 await AbandonAsync(next);
@@ -216,6 +216,15 @@ internal sealed class AgentStream : IAsyncDisposable
                 state.Receive();
                 break;
         }
+    }
+
+    /// <summary>A timer that fires late shows a pause of this process. The agent's message may be waiting in the socket then.</summary>
+    private async Task<bool> ArrivesAsync(Task message, CancellationToken token)
+    {
+        long start = time.GetTimestamp();
+        return await WithinAsync(message, options.IdleTimeout, token)
+            || (time.GetElapsedTime(start) > options.IdleTimeout + options.ReplyTimeout
+                && await WithinAsync(message, options.ReplyTimeout, token));
     }
 
     private async Task<bool> WithinAsync(Task work, TimeSpan bound, CancellationToken token)
