@@ -8,6 +8,9 @@ public readonly record struct ActionOutcome(bool Done, string Message)
 {
     public VolumeRecord? Written { get; init; }
 
+    /// <summary>The agent has answered that its replica cannot do this. Any other failure says nothing about that replica.</summary>
+    public bool IsRejection { get; init; }
+
     public static ActionOutcome Success(string message) => new(true, message);
 
     public static ActionOutcome Failure(string message) => new(false, message);
@@ -57,7 +60,10 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         }
         catch (RpcException e) when (!token.IsCancellationRequested)
         {
-            return ActionOutcome.Failure($"{Describe(action)}: {ReportCheck.Cut(e.Status.Detail)} ({e.StatusCode})");
+            return ActionOutcome.Failure($"{Describe(action)}: {ReportCheck.Cut(e.Status.Detail)} ({e.StatusCode})") with
+            {
+                IsRejection = e.StatusCode is not (StatusCode.Unavailable or StatusCode.DeadlineExceeded or StatusCode.Cancelled),
+            };
         }
         catch (Exception e) when (e is IOException or InvalidDataException or ObjectDisposedException && !token.IsCancellationRequested)
         {

@@ -252,7 +252,13 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             }
 
             failure ??= outcome.Message;
-            foreach (VolumeAction back in AfterFailure(plan, action))
+            bool isRetried = !outcome.IsRejection && IsForBetterCopy(action, decision.Input);
+            if (isRetried)
+            {
+                observer.ResetMissingTimers();
+            }
+
+            foreach (VolumeAction back in AfterFailure(plan, action).Where(a => !(isRetried && a is VolumeAction.Promote)))
             {
                 ActionOutcome undone = await DoWhileAnsweringAsync(executor, back, decision.Seen, request.Volume.Spec, token);
                 events.Add(new(undone.Done ? back.GetType().Name : "Failed", undone.Message, !undone.Done));
@@ -290,6 +296,11 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         hasDiscardedRollback = !hasDiscardedRollback && time.GetElapsedTime(seen.StartedAt) > RollbackPlanLifetime;
         return hasDiscardedRollback;
     }
+
+    /// <summary>The other copy may lack writes that the called one has. A timeout of this call must not make it the primary.</summary>
+    private static bool IsForBetterCopy(VolumeAction action, VolumeInput input) =>
+        ActionExecutor.NodeOf(action) is { } node && input.Record is { SecondaryState: SecondaryState.InSync } record
+        && input.Replica(node == record.Primary ? record.Secondary : record.Primary)?.RiskOfLoss > input.Replica(node)?.RiskOfLoss;
 
     private static IEnumerable<VolumeAction> AfterFailure(VolumePlan plan, VolumeAction failed)
     {

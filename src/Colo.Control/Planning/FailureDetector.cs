@@ -104,8 +104,8 @@ public static class FailureDetector
             : former.IsStalled
                 ? new(PrimaryHealth.Suspect, input.Spec.Failover.HeartbeatTimeout.Value,
                     $"{reason}, and waits for the disk of {former.Node}. If that does not recover, stop that node")
-            : !former.Answers && former.SilentFor < CompleteCopyTimeout
-                ? new(PrimaryHealth.Suspect, CompleteCopyTimeout - former.SilentFor, $"{reason}, and waits for {former.Node}")
+            : former.AwayFor is { } away && away < CompleteCopyTimeout
+                ? new(PrimaryHealth.Suspect, CompleteCopyTimeout - away, $"{reason}, and waits for {former.Node}")
             : null;
     }
 

@@ -89,6 +89,20 @@ public sealed class OldPlanTests
         {
             await DoAsync(new VolumeAction.ReplaceRecord(before, before.TakenOver(before.Secondary, SecondaryState.InSync), "an old plan"));
             await DoAsync(new VolumeAction.Promote(before.Secondary, 2, RecoveryPoint.LatestWrite));
+
+            // A check of the former primary that gets no answer must not promote the target either.
+            volume.BeforeExecute = async decision =>
+            {
+                if (decision.Plan!.State == VolumeState.TakingOver)
+                {
+                    volume.BeforeExecute = null;
+                    await volume[before.Primary].KillAsync();
+                }
+
+                return decision;
+            };
+            await volume.UntilAsync(_ => volume.BeforeExecute is null, "the check has failed");
+            await volume[before.Primary].StartAsync();
         }
 
         await volume.UntilAsync(r => r.Status.Phase == VolumePhase.Protected, "the volume is protected");

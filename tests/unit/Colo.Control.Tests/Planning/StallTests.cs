@@ -95,6 +95,12 @@ public sealed class StallTests
     }
 
     [Fact]
+    public void A_candidate_that_lost_power_waits_for_a_former_primary_that_is_still_opening() => Given.Plan(
+        Record.TakenOver("node-b", SecondaryState.InSync),
+        Given.Primary(stage: ReplicaState.Faulted) with { IsOpening = true },
+        Given.Secondary() with { MayMissWrites = true }).Actions.ShouldBeEmpty();
+
+    [Fact]
     public void A_primary_whose_pool_stays_full_hands_over_unless_the_policy_is_manual()
     {
         ObservedReplica full = Given.Primary() with { CannotRepair = true };
