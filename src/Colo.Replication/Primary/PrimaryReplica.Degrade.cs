@@ -183,6 +183,7 @@ public sealed partial class PrimaryReplica
             }
         }
 
+        using ITimer? expiry = ReopenIfStaleIsDelayed();
         long lost = time.GetTimestamp();
         return await records.SetStaleAsync(() => IsDiskResponsive(lost), tasks.Closing);
     }

@@ -20,6 +20,9 @@ public sealed partial class PrimaryReplica
 
     private static readonly TimeSpan TakeoverPollInterval = TimeSpan.FromSeconds(1);
 
+    /// <summary>How long the decision to give up a secondary with lost writes stays valid. It allows for a slow API server.</summary>
+    private static readonly TimeSpan GiveUpLifetime = TimeSpan.FromSeconds(15);
+
     private readonly TaskCompletionSource reopenRequested = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool awaitsTakeover;
     private volatile int reopens;
@@ -57,7 +60,7 @@ public sealed partial class PrimaryReplica
     /// That agent may still have the writes that this disk has lost, so it gets more time. A wait that ends in a reopen stays short.
     /// </summary>
     internal bool WaitsForReachableSecondary =>
-        IsSecondaryReachable && HasLostCache && IsRecordedInSync && (serve.State == ServeState.Waiting || !MayReopen);
+        IsSecondaryReachable && MayBeIncomplete && IsRecordedInSync && (serve.State == ServeState.Waiting || !MayReopen);
 
     private bool MayReopen => reopens < MaxReopens;
 
@@ -75,6 +78,9 @@ public sealed partial class PrimaryReplica
 
     /// <summary>The disk lost power or failed a flush. An interrupted flush does not count, because it has usually succeeded.</summary>
     private bool HasLostCache => lineage is { Record.MayMissWrites: true } || HasFailedFlush;
+
+    /// <summary>Includes a power loss while the guest was idle, because a snapshot of a running agent looks the same.</summary>
+    private bool MayBeIncomplete => lineage is { Record.MayBeIncomplete: true } || HasFailedFlush;
 
     /// <summary>Only the secondary can tell a reboot or a power loss from a revert to a snapshot.</summary>
     private bool MayBeReverted => serve.State == ServeState.Waiting && lineage is { Record.MayBeReverted: true };
@@ -227,12 +233,17 @@ public sealed partial class PrimaryReplica
     /// <summary>Does not return if it requests a reopen.</summary>
     private async Task ReopenIfWritesAreMissingAsync()
     {
-        if (MayMissWrites && MayReopen && !serve.IsOver)
+        if ((MayMissWrites || MayBeIncomplete) && MayReopen && !serve.IsOver)
         {
             reopenRequested.TrySetResult();
             await Task.Delay(Timeout.InfiniteTimeSpan, time, tasks.Closing);
         }
     }
+
+    /// <summary>The secondary may return while the record cannot be written. Only a reopened primary connects to it again.</summary>
+    private ITimer? ReopenIfStaleIsDelayed() => MayBeIncomplete && MayReopen && IsRecordedInSync && serve.State == ServeState.Suspended
+        ? time.CreateTimer(_ => reopenRequested.TrySetResult(), null, GiveUpLifetime, Timeout.InfiniteTimeSpan)
+        : null;
 
     /// <summary>Waits for a disk call that may hang. Returns early if this primary is fenced or closed.</summary>
     private async Task PollRecordUntilAsync(Task call)

@@ -123,6 +123,24 @@ public sealed class PowerLossTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task A_primary_that_lost_writes_tries_its_secondary_again_if_it_cannot_record_Stale()
+    {
+        string uid = await LosePowerAfterAnUnflushedWriteAsync("--takeover-timeout", "10s");
+        string record = new VolumeRecordFile(pair!.ArbiterDirectory, uid).Location;
+        await pair.B.KillAsync();
+        await pair.A.StartAsync();
+        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).AwaitsSecondary, "a has read the record");
+        File.Move(record, record + ".away");
+        await Eventually.TrueAsync(async () => !(await pair.A.StatusAsync(uid)).AwaitsSecondary, "a has ended its wait");
+
+        await pair.B.StartAsync();
+        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).State == ReplicaState.WaitingArbiter, "a has reopened");
+        File.Move(record + ".away", record);
+
+        await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
+    }
+
+    [Fact]
     public async Task A_late_call_with_a_former_secondary_does_not_change_the_peer_of_the_next_restart()
     {
         pair = await StartAsync();
