@@ -10,7 +10,9 @@ internal sealed class QuiescedCheckpoint(IGuestQuiesce guests, VolumeEventSender
 {
     public async Task<IAsyncDisposable?> FreezeIfNeededAsync(Resource<ReplicatedVolume> volume, VolumePlan plan, CancellationToken token)
     {
-        if (volume.Value.Spec.Checkpoint.Quiesce != QuiesceMode.GuestAgent || !plan.Actions.Any(a => a is VolumeAction.Checkpoint))
+        // A switchover keeps every write. A thaw would delay it, because the guest writes while no primary serves.
+        if (volume.Value.Spec.Checkpoint.Quiesce != QuiesceMode.GuestAgent || plan.State == VolumeState.SwitchingOver
+            || !plan.Actions.Any(a => a is VolumeAction.Checkpoint))
         {
             return null;
         }

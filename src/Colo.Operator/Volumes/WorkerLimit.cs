@@ -22,7 +22,9 @@ internal sealed class WorkerLimit(OperatorOptions options)
             yield break;
         }
 
-        bool isFailover = plan.State is VolumeState.TakingOver or VolumeState.Promoting;
+        // The second half of a switchover counts too, because no primary serves until then.
+        bool isFailover = plan.State is VolumeState.TakingOver or VolumeState.Promoting
+            || (plan.Actions is [.., VolumeAction.Promote] && !plan.Actions.Any(a => a is VolumeAction.HoldWrites));
         if (!isFailover)
         {
             yield return ("other nodes", ThreeQuartersOf(options.Workers));

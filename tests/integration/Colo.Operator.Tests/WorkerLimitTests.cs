@@ -28,6 +28,16 @@ public sealed class WorkerLimitTests
     }
 
     [Fact]
+    public void A_switchover_whose_primary_is_released_does_not_wait_for_those_that_are_beginning()
+    {
+        Fill("node-a", VolumeState.SwitchingOver, most: 4).ShouldBe("node-a");
+        VolumeAction promote = new VolumeAction.Promote("node-a", 2, RecoveryPoint.LatestWrite);
+
+        using WorkerLimit.Slot slot = limit.Open();
+        slot.TryTake(Plan("node-a", VolumeState.SwitchingOver) with { Actions = [promote] }, "one").ShouldBeNull();
+    }
+
+    [Fact]
     public void A_failover_finds_a_worker_when_several_nodes_hang()
     {
         foreach (string node in new[] { "node-a", "node-b", "node-c" })
@@ -79,5 +89,5 @@ public sealed class WorkerLimitTests
         limit.Open().TryTake(Plan(node, state), of);
 
     private static VolumePlan Plan(string node, VolumeState state) =>
-        new(state, [new VolumeAction.Promote(node, 2, RecoveryPoint.LatestWrite)], "", TimeSpan.Zero);
+        new(state, [new VolumeAction.HoldWrites(node, 1)], "", TimeSpan.Zero);
 }
