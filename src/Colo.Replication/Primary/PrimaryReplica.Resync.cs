@@ -221,6 +221,8 @@ public sealed partial class PrimaryReplica
                 return !IsRecovering || await FinishAfterRepairAsync(secondary);
             }
 
+            // The extents in doubt are forgotten next. Both disks have them now, so a failure here must not prolong the recovery.
+            await TryOutdateSnapshotsAsync(secondary);
             Recovered();
             return await EndMapAsync(secondary);
         }

@@ -405,7 +405,21 @@ public sealed partial class PrimaryReplica
             }
 
             // The secondary has an unreadable sector. Nothing shows that this disk has lost a write, and writing the sector repairs it.
-            return length > GrainBytes ? await FetchGrainsAsync(piece) : await CopyPieceAsync(new(piece, ExtentKind.Data));
+            return length > GrainBytes ? await FetchGrainsAsync(piece) : await RepairGrainAsync(piece);
+        }
+
+        /// <summary>An ordinary write would fail, because a secondary with a checkpoint reads the old content first.</summary>
+        private async ValueTask<bool> RepairGrainAsync(BlockRange grain)
+        {
+            try
+            {
+                await using IBlockDevice? repairs = await attachment.Link.OpenRepairsAsync(attachment.Stopped);
+                return await CopyPieceAsync(new(grain, ExtentKind.Data), repairs);
+            }
+            catch (Exception e) when (e is IOException or ReplicationException or OperationCanceledException)
+            {
+                return Fail(BlockStatus.IoError, $"repairing {grain} of the secondary disk: {e.Message}");
+            }
         }
 
         private async ValueTask<bool> FetchGrainsAsync(BlockRange range)
@@ -443,7 +457,7 @@ public sealed partial class PrimaryReplica
             return BlockRange.FromTo(pieces[0].Range.Offset, pieces[^1].Range.End);
         }
 
-        private async ValueTask<bool> CopyPieceAsync(BlockExtent piece)
+        private async ValueTask<bool> CopyPieceAsync(BlockExtent piece, IBlockDevice? repairs = null)
         {
             if ((piece.Kind & ExtentKind.Zero) != 0)
             {
@@ -476,7 +490,7 @@ public sealed partial class PrimaryReplica
                     continue;
                 }
 
-                if (buffer.Span.IsAllZero())
+                if (repairs is null && buffer.Span.IsAllZero())
                 {
                     if (!await SendZeroesAsync(new(offset, length)))
                     {
@@ -486,7 +500,7 @@ public sealed partial class PrimaryReplica
                     continue;
                 }
 
-                BlockStatus sent = await AnswerAsync(attachment.Link.WriteAsync(offset, buffer.Memory));
+                BlockStatus sent = await AnswerAsync((repairs ?? attachment.Link).WriteAsync(offset, buffer.Memory));
                 if (sent != BlockStatus.Ok)
                 {
                     return Fail(sent, $"copying {length} bytes at {offset}: {sent}");

@@ -111,6 +111,41 @@ public sealed class RecopyTests
     }
 
     [Fact]
+    public async Task A_recopy_repairs_a_bad_sector_that_the_checkpoint_of_the_secondary_still_needs()
+    {
+        const int Bad = 1 << 20;
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.A.Primary.WriteAsync(0, 4096, 0x41);
+        await pair.KillAsync(pair.A, withMachine: false);
+        await pair.OpenPrimaryAsync(pair.A);
+        bool isRewritten = false;
+        pair.B.Disk.Fault = (op, offset) =>
+        {
+            isRewritten |= op != "read" && offset == Bad;
+            return op == "read" && offset == Bad && !isRewritten ? BlockStatus.IoError : BlockStatus.Ok;
+        };
+
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin);
+
+        (await pair.A.Primary.ResyncCompletion, isRewritten, pair.B.Secondary.HoldsCheckpoint).ShouldBe((true, true, true));
+    }
+
+    [Fact]
+    public async Task A_snapshot_of_the_secondary_from_during_a_recopy_is_outdated_afterwards()
+    {
+        await using LineagePair pair = await RestartedAndLostWriteAsync();
+        TaskCompletionSource read = new();
+        await pair.AttachAsync(
+            pair.A, pair.B, AttachMode.Rejoin, link => link.Gate = (op, _) => op == "read" ? read.Task : Task.CompletedTask);
+        long ofSnapshot = pair.B.Lineage.Record.SyncPoint;
+
+        read.SetResult();
+        await pair.A.Primary.ResyncCompletion;
+
+        pair.A.Lineage.Record.PeerSyncPoint.ShouldBeGreaterThan(ofSnapshot);
+    }
+
+    [Fact]
     public async Task A_flush_succeeds_only_when_the_lost_writes_are_on_both_disks_again()
     {
         await using LineagePair pair = await RestartedAndLostWriteAsync();
