@@ -16,6 +16,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     private readonly Dictionary<string, long> poolSlowAt = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> guestSeenAt = new(StringComparer.Ordinal);
     private readonly Dictionary<string, (long First, long Latest)> openAttempts = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, (long First, long Latest)> rejections = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> implausibleSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> reportedRevisions = new(StringComparer.Ordinal);
     private (long Sequence, long Term, long At) checkpoint = (-1, -1, time.GetTimestamp());
@@ -43,14 +44,22 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         NewestRecord = RecordRecovery.Overrules(NewestRecord, found) ? NewestRecord : found;
     }
 
-    /// <summary>A primary that a switchover released is not missing. If the switchover is abandoned, it gets time to reopen.</summary>
-    public void ResetMissingTimers() => openAttempts.Clear();
+    /// <summary>Failed calls count against a copy only within one outage of the primary, and while the record is readable.</summary>
+    public void ForgetAttempts()
+    {
+        openAttempts.Clear();
+        rejections.Clear();
+    }
 
     /// <summary>A released primary looks like a missing one. Only attempts to open it show the difference. Time alone does not.</summary>
-    public void OpenTried(string node)
+    public void OpenTried(string node) => Extend(openAttempts, node);
+
+    public void CallFailed(VolumeAction call, ActionOutcome outcome)
     {
-        long now = time.GetTimestamp();
-        openAttempts[node] = (openAttempts.GetValueOrDefault(node, (First: now, Latest: now)).First, now);
+        if (outcome.IsRejection && ActionExecutor.NodeOf(call) is { } node)
+        {
+            Extend(rejections, node);
+        }
     }
 
     /// <summary>An attempt counts for the schedule, so that a failed checkpoint is not repeated in every reconcile.</summary>
@@ -105,7 +114,10 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
             RememberRevisions(observed);
         }
 
-        ObservedReplica[] replicas = [.. observed.Select(s => ToReplica(s, pool) with { SinceGuest = SinceGuest(s) })];
+        ObservedReplica[] replicas =
+        [
+            .. observed.Select(s => ToReplica(s, pool) with { SinceGuest = SinceGuest(s), RejectingFor = LengthOf(rejections, s.Node) }),
+        ];
         IsRecordConfirmed |= current is not null && current == NewestRecord
             && replicas.Any(r => r.Node == current.Primary && r.IsPrimaryOf(current.Term) && r.Serves)
             && !replicas.Any(r => current.Names(r.Node) && ReportTrust.Contradicts(r, current));
@@ -203,7 +215,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         }
 
         ObservedReplica view = agent.Volume is null
-            ? new ObservedReplica(agent.Node, TimeSpan.Zero) { MissingFor = MissingFor(agent.Node) }
+            ? new ObservedReplica(agent.Node, TimeSpan.Zero) { MissingFor = LengthOf(openAttempts, agent.Node) }
             : ObservedReplica.Reported(agent.Node, agent.Volume, SinceCheckpoint(agent.Volume)) with { AnswersFor = agent.AnswersFor };
         string own = view.Pool is { Length: > 0 } made ? made : pool;
         PoolStatus? probed = agent.Status?.Pools.FirstOrDefault(p => p.Name == own);
@@ -244,8 +256,14 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         pool.MaxFileBytes,
         sizeBytes + Math.Clamp(Math.Min(pool.FreeBytes, pool.TotalBytes - pool.ProvisionedBytes), 0, VolumeRules.MaxSizeBytes));
 
-    private TimeSpan MissingFor(string node) =>
-        openAttempts.TryGetValue(node, out (long First, long Latest) tried) ? time.GetElapsedTime(tried.First, tried.Latest) : default;
+    private void Extend(Dictionary<string, (long First, long Latest)> series, string node)
+    {
+        long now = time.GetTimestamp();
+        series[node] = (series.GetValueOrDefault(node, (First: now, Latest: now)).First, now);
+    }
+
+    private TimeSpan LengthOf(Dictionary<string, (long First, long Latest)> series, string node) =>
+        series.TryGetValue(node, out (long First, long Latest) calls) ? time.GetElapsedTime(calls.First, calls.Latest) : default;
 
     private TimeSpan SinceCheckpoint(VolumeStatus status)
     {

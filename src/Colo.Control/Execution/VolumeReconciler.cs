@@ -57,9 +57,10 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             plan = seen.RecordFault is null ? VolumePlanner.Plan(input) : null;
         }
 
-        if (plan is null or { State: VolumeState.SwitchingOver or VolumeState.RecordLost })
+        if (plan?.State is not (VolumeState.PrimaryUnprepared or VolumeState.PrimarySuspect or VolumeState.PrimaryLost
+            or VolumeState.TakingOver or VolumeState.Promoting))
         {
-            observer.ResetMissingTimers();
+            observer.ForgetAttempts();
         }
 
         if (plan is null)
@@ -252,15 +253,15 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             }
 
             failure ??= outcome.Message;
-            bool isRetried = !outcome.IsRejection && IsForBetterCopy(action, decision.Input);
-            if (isRetried)
-            {
-                observer.ResetMissingTimers();
-            }
-
-            foreach (VolumeAction back in AfterFailure(plan, action).Where(a => !(isRetried && a is VolumeAction.Promote)))
+            observer.CallFailed(action, outcome);
+            foreach (VolumeAction back in AfterFailure(plan, action))
             {
                 ActionOutcome undone = await DoWhileAnsweringAsync(executor, back, decision.Seen, request.Volume.Spec, token);
+                if (!undone.Done)
+                {
+                    observer.CallFailed(back, undone);
+                }
+
                 events.Add(new(undone.Done ? back.GetType().Name : "Failed", undone.Message, !undone.Done));
             }
         }
@@ -296,11 +297,6 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         hasDiscardedRollback = !hasDiscardedRollback && time.GetElapsedTime(seen.StartedAt) > RollbackPlanLifetime;
         return hasDiscardedRollback;
     }
-
-    /// <summary>The other copy may lack writes that the called one has. A timeout of this call must not make it the primary.</summary>
-    private static bool IsForBetterCopy(VolumeAction action, VolumeInput input) =>
-        ActionExecutor.NodeOf(action) is { } node && input.Record is { SecondaryState: SecondaryState.InSync } record
-        && input.Replica(node == record.Primary ? record.Secondary : record.Primary)?.RiskOfLoss > input.Replica(node)?.RiskOfLoss;
 
     private static IEnumerable<VolumeAction> AfterFailure(VolumePlan plan, VolumeAction failed)
     {

@@ -106,7 +106,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     /// <summary>How long the agent, its pool or its replica has been away. Null if all of them are there.</summary>
     public TimeSpan? AwayFor =>
-        !Answers ? SilentFor : PoolFailingFor ?? (State == ReplicaState.Absent ? MissingFor : IsOpening ? TimeSpan.Zero : null);
+        !Answers ? SilentFor : PoolFailingFor ?? (State == ReplicaState.Absent ? RejectingFor : IsOpening ? TimeSpan.Zero : null);
 
     /// <summary>The fill state that the replica has stored. It outlives a lost record.</summary>
     public FillState Fill { get; init; }
@@ -190,6 +190,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     /// <summary>The agent is reachable without this replica. This is the time from the first attempt to open it to the latest.</summary>
     public TimeSpan MissingFor { get; init; }
+
+    /// <summary>The time from the agent's first <see cref="ActionOutcome.IsRejection"/> in this outage to its latest.</summary>
+    public TimeSpan RejectingFor { get; init; }
 
     /// <summary>Time that the volume's pool has been failing its probe, by the observer's clock. Null if it is not failing.</summary>
     public TimeSpan? PoolFailingFor { get; init; }

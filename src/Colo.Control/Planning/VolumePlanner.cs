@@ -344,6 +344,7 @@ public static class VolumePlanner
         {
             IfRefused = diagnosis.Primary is { Role: Role.Secondary, State: not ReplicaState.Faulted, PoolFailingFor: null }
                 && record.SecondaryState == SecondaryState.InSync
+                && (diagnosis.Primary.RiskOfLoss <= successor.RiskOfLoss || successor.RejectingFor >= FailureDetector.CompleteCopyTimeout)
                 ? Promotion(input, diagnosis.Primary)
                 : Reopen(input, diagnosis),
         };

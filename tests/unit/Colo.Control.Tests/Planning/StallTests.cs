@@ -100,6 +100,21 @@ public sealed class StallTests
         Given.Primary(stage: ReplicaState.Faulted) with { IsOpening = true },
         Given.Secondary() with { MayMissWrites = true }).Actions.ShouldBeEmpty();
 
+    [Theory, InlineData(false), InlineData(true)]
+    public void A_copy_that_lost_power_is_promoted_only_after_the_complete_one_has_kept_rejecting_calls(bool isRecordedPrimary)
+    {
+        VolumeRecord record = isRecordedPrimary ? Record.TakenOver("node-b", SecondaryState.InSync) : Record;
+        bool Promotes(TimeSpan rejectingFor)
+        {
+            ObservedReplica complete = Given.Empty("node-a") with { MissingFor = Long, RejectingFor = rejectingFor };
+            VolumePlan plan = Given.Plan(record, complete, Given.Secondary() with { MayMissWrites = true });
+            return plan.Actions.Concat(plan.IfRefused).Any(a => a is VolumeAction.Promote);
+        }
+
+        Promotes(TimeSpan.Zero).ShouldBeFalse();
+        Promotes(Long).ShouldBeTrue();
+    }
+
     [Fact]
     public void A_primary_whose_pool_stays_full_hands_over_unless_the_policy_is_manual()
     {
