@@ -250,7 +250,8 @@ public sealed partial class PrimaryReplica
         // The secondary has a bad sector. If this disk completes a flush, it has lost nothing, and the guest knows of its failed write.
         try
         {
-            await RepairSecondaryAsync(remote, remote, piece);
+            await using IBlockDevice? repairs = await remote.OpenRepairsAsync(CancellationToken.None);
+            await RepairSecondaryAsync(remote, repairs ?? remote, piece);
             return true;
         }
         catch (ReplicationException)

@@ -98,12 +98,12 @@ public sealed class UnflushedPrimaryTests
         pair.A.Primary.WantsVerify.ShouldBeTrue();
     }
 
-    [Fact]
-    public async Task A_bad_sector_of_the_secondary_does_not_block_the_repair_after_a_failed_write()
+    [Theory, InlineData(false), InlineData(true)]
+    public async Task A_bad_sector_of_the_secondary_does_not_block_the_repair_after_a_failed_write(bool keepsCheckpoint)
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         pair.B.Disk.Fault = (op, offset) => op == "read" && offset == 1 << 20 ? BlockStatus.IoError : BlockStatus.Ok;
-        pair.B.Secondary.KeepsCheckpoint = false;
+        pair.B.Secondary.KeepsCheckpoint = keepsCheckpoint;
         await pair.A.Primary.CheckpointAsync(pair.A.Primary.Term);
         pair.A.Disk.Fault = (op, _) => op == "write" ? BlockStatus.IoError : BlockStatus.Ok;
         (await pair.A.Primary.WriteAsync(0, new byte[4096])).ShouldBe(BlockStatus.IoError);
