@@ -163,6 +163,7 @@ public sealed partial class PrimaryReplica
 
     private async Task<RecordOutcome> RecordStaleAsync(bool mayRecover)
     {
+        long decided = time.GetTimestamp();
         await FlushBeforeStaleAsync(mayRecover);
 
         // A primary that cannot store its lineage cannot serve alone, so the secondary must stay InSync. At the start of a term, the
@@ -176,9 +177,10 @@ public sealed partial class PrimaryReplica
                 return IsRecordedInSync ? lineage.PrepareDegradeAsync(Doubtful()) : default;
             });
             await Task.WhenAll(prepared, PollRecordUntilAsync(prepared));
-            if (attempts > 1 && IsRecordedInSync)
+            bool isLate = MayBeIncomplete && !HasFailedFlush && time.GetElapsedTime(decided) > GiveUpLifetime;
+            if ((attempts > 1 || isLate) && IsRecordedInSync)
             {
-                // The same fault may have prevented the attach. The secondary gets another chance.
+                // The same fault may have prevented the attach, or the secondary may have returned. It gets another chance.
                 await ReopenIfWritesAreMissingAsync();
             }
         }

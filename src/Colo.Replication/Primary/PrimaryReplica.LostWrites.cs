@@ -280,7 +280,7 @@ public sealed partial class PrimaryReplica
     private async Task CountTakeoverTimeoutAsync(ServeState from)
     {
         TimeSpan total = TimeSpan.Zero, away = TimeSpan.Zero;
-        while (serve.State == from && !serve.IsOver && away < options.TakeoverTimeout
+        while (serve.State == from && !serve.IsOver && (from == ServeState.Waiting || MayMissWrites) && away < options.TakeoverTimeout
             && total < options.TakeoverTimeout * ReachableSecondaryFactor)
         {
             await Task.Delay(TakeoverPollInterval, time, tasks.Closing);
