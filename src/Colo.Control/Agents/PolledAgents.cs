@@ -49,7 +49,7 @@ public sealed class PolledAgents : IAgents
         }
 
         // A pause of this process can make a poll fail. So silence starts with the first failed poll, and a later one must confirm it.
-        // A poll that took much longer than its timeout proves nothing about its own duration.
+        // If a poll took much longer than its timeout, this process was paused. Its result does not count that time.
         long end = time.GetTimestamp();
         bool wasPaused = time.GetElapsedTime(start, end) >= 2 * ReplyTimeout;
         long since = silentSince.GetOrAdd(node, wasPaused ? end : start);

@@ -54,7 +54,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     /// <summary>A released primary looks like a missing one. Only attempts to open it show the difference. Time alone does not.</summary>
     public void OpenTried(string node) => Extend(openAttempts, node);
 
-    public void CallFailed(VolumeAction call, ActionOutcome outcome)
+    public void NoteIfRejected(VolumeAction call, ActionOutcome outcome)
     {
         if (outcome.IsRejection && ActionExecutor.NodeOf(call) is { } node)
         {

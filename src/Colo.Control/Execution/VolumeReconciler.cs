@@ -43,7 +43,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     {
         VolumeInput input = ToInput(request, seen);
         VolumePlan? plan = seen.RecordFault is null ? VolumePlanner.Plan(input) : null;
-        for (int polls = 0; plan is not null && ((polls == 0 && NeedsFreshReports(plan)) || MayRestOnOlderReports(plan, seen)); polls++)
+        for (int polls = 0; plan is not null && ((polls == 0 && NeedsFreshReports(plan)) || MayUseOutdatedReports(plan, seen)); polls++)
         {
             if (polls == MaxPolls)
             {
@@ -176,7 +176,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     /// The compare-and-swap and the agents check a step against the record only. That protects nothing if the step was chosen from reports
     /// that are older than this record. So a step that cannot be undone needs the same record before and after the reports.
     /// </summary>
-    private static bool MayRestOnOlderReports(VolumePlan plan, VolumeObservation seen) =>
+    private static bool MayUseOutdatedReports(VolumePlan plan, VolumeObservation seen) =>
         seen.HasNewRecord && plan.Deletion is null
         && plan.Actions.Any(a => a is VolumeAction.ReplaceRecord or VolumeAction.Promote or VolumeAction.DeleteReplica);
 
@@ -253,15 +253,11 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             }
 
             failure ??= outcome.Message;
-            observer.CallFailed(action, outcome);
+            observer.NoteIfRejected(action, outcome);
             foreach (VolumeAction back in AfterFailure(plan, action))
             {
                 ActionOutcome undone = await DoWhileAnsweringAsync(executor, back, decision.Seen, request.Volume.Spec, token);
-                if (!undone.Done)
-                {
-                    observer.CallFailed(back, undone);
-                }
-
+                observer.NoteIfRejected(back, undone);
                 events.Add(new(undone.Done ? back.GetType().Name : "Failed", undone.Message, !undone.Done));
             }
         }

@@ -110,8 +110,11 @@ public static class FailoverPolicy
     /// <summary>Returns a reason if the secondary may lack writes, and the primary serves or may do so without anyone's help.</summary>
     internal static string? WorseCopyRefusal(ObservedReplica primary, ObservedReplica? survivor) =>
         survivor?.RiskOfLoss > primary.RiskOfLoss && (primary.IsStalled || ServesSoon(primary))
-            ? $"{survivor.Node} lost power or did not complete a flush, and may lack writes that {primary.Node} has"
+            ? DescribeWorseCopy(survivor, primary)
             : null;
+
+    internal static string DescribeWorseCopy(ObservedReplica worse, ObservedReplica better) =>
+        $"{worse.Node} lost power or did not complete a flush, and may lack writes that {better.Node} has";
 
     /// <summary>
     /// Returns a reason to wait if the survivor may lack writes, and the primary may return with all of them. A former primary that lost

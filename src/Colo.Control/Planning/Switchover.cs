@@ -68,8 +68,7 @@ public static class Switchover
         // This also abandons a switchover that has begun. The released primary is then reopened.
         if (secondary.RiskOfLoss > primary.RiskOfLoss)
         {
-            return NotReady($"{target} lost power or did not complete a flush, and may lack writes that {primary.Node} has")
-                with { IsReportLate = primary.Connected };
+            return NotReady(FailoverPolicy.DescribeWorseCopy(secondary, primary)) with { IsReportLate = primary.Connected };
         }
 
         if (primary.State == ReplicaState.Absent)
