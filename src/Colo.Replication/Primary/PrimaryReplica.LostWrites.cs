@@ -20,7 +20,7 @@ public sealed partial class PrimaryReplica
 
     private static readonly TimeSpan TakeoverPollInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>How long the decision to give up a secondary with lost writes stays valid. It allows for a slow API server.</summary>
+    /// <summary>A primary that may lack writes must record Stale within this time, or reconnect. The API server may be slow.</summary>
     private static readonly TimeSpan GiveUpLifetime = TimeSpan.FromSeconds(15);
 
     private readonly TaskCompletionSource reopenRequested = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -57,7 +57,7 @@ public sealed partial class PrimaryReplica
     internal bool IsSecondaryReachable { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>
-    /// That agent may still have the writes that this disk has lost, so it gets more time. A wait that ends in a reopen stays short.
+    /// A reachable secondary may have the writes that this disk has lost, so it gets more time. A wait that ends in a reopen stays short.
     /// </summary>
     internal bool WaitsForReachableSecondary =>
         IsSecondaryReachable && MayBeIncomplete && IsRecordedInSync && (serve.State == ServeState.Waiting || !MayReopen);

@@ -221,7 +221,7 @@ public sealed partial class PrimaryReplica
                 return !IsRecovering || await FinishAfterRepairAsync(secondary);
             }
 
-            // The extents in doubt are forgotten next. Both disks have them now, so a failure here must not prolong the recovery.
+            // Store a sync point before the extents in doubt are forgotten. A failure is ignored, because both disks have them now.
             await TryOutdateSnapshotsAsync(secondary);
             Recovered();
             return await EndMapAsync(secondary);
