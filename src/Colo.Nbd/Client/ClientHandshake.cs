@@ -156,6 +156,12 @@ internal sealed class ClientHandshake
             }
         });
 
+        // The export may appear before the next option. The connection would then lack checkpoints for good.
+        if (options.RequestCheckpoint && end is NbdOptionReply.ErrorUnknown or NbdOptionReply.ErrorPolicy or NbdOptionReply.ErrorShutdown)
+        {
+            throw Refused(NbdOption.SetMetaContext, end);
+        }
+
         // A server without block status rejects the whole option. The export is still usable.
         if (end == NbdOptionReply.Ack)
         {

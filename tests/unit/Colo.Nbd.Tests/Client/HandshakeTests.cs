@@ -63,6 +63,21 @@ public class HandshakeTests
         client.State.ShouldBe(NbdClientState.Connected);
     }
 
+    [Theory]
+    [InlineData(NbdOptionReply.ErrorUnknown)]
+    [InlineData(NbdOptionReply.ErrorPolicy)]
+    [InlineData(NbdOptionReply.ErrorShutdown)]
+    public async Task An_export_that_appears_during_the_handshake_is_not_opened_without_checkpoints(NbdOptionReply refusal)
+    {
+        ScriptedExport export = new() { CheckpointId = 9, MetaContextRefusal = refusal };
+        await using ScriptedServer server = new(export, connection => Task.Delay(Timeout.Infinite, connection.Stop));
+
+        NbdClientException error = await Should.ThrowAsync<NbdClientException>(
+            () => NbdClientDevice.ConnectAsync(server.Options with { RequestCheckpoint = true }));
+
+        error.Refusal.ShouldBe(refusal);
+    }
+
     [Fact]
     public async Task The_size_is_rounded_down_to_the_minimum_block_size()
     {

@@ -19,6 +19,8 @@ internal sealed record ScriptedExport
 
     public bool KnowsGo { get; init; } = true;
 
+    public NbdOptionReply? MetaContextRefusal { get; init; }
+
     public bool NoZeroes { get; init; } = true;
 
     public bool Structured { get; init; } = true;
@@ -219,6 +221,9 @@ internal sealed class ScriptedConnection(NetworkStream stream, CancellationToken
                 return false;
             case NbdOption.StructuredReply when export.Structured:
                 await SendOptionReplyAsync(option, NbdOptionReply.Ack);
+                return false;
+            case NbdOption.SetMetaContext when export.MetaContextRefusal is { } refusal:
+                await SendOptionReplyAsync(option, refusal);
                 return false;
             case NbdOption.SetMetaContext:
                 string asked = Encoding.UTF8.GetString(data);
