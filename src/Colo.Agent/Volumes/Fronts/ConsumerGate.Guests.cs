@@ -30,6 +30,7 @@ internal sealed partial class ConsumerGate
     private long lastTicketNumber;
     private bool refusesGuests;
     private int isAbandoned;
+    private int undrainedLocalLinks;
 
     private sealed class GuestAdmission(GuestTarget target, PrimaryCache cache)
     {
@@ -78,7 +79,7 @@ internal sealed partial class ConsumerGate
             link.End("the primary closed the connection");
             return link.Drained;
         };
-        _ = link.Drained.ContinueWith(_ => Forget(admission), CancellationToken.None, TaskContinuationOptions.None, TaskScheduler.Default);
+        _ = TrackUntilDrainedAsync(link, admission);
         try
         {
             await AdmitAsync(admission, token);
@@ -127,8 +128,16 @@ internal sealed partial class ConsumerGate
         }
     }
 
-    /// <summary>True the first time. Guests that have reconnected since then use another primary.</summary>
-    public bool TryAbandonGuests() => Interlocked.Exchange(ref isAbandoned, 1) == 0;
+    /// <summary>True the first time that requests of this node's guests hang. Guests that reconnect use another primary.</summary>
+    public bool TryAbandonGuests() => Volatile.Read(ref undrainedLocalLinks) > 0 && Interlocked.Exchange(ref isAbandoned, 1) == 0;
+
+    private async Task TrackUntilDrainedAsync(DirectLink link, GuestAdmission admission)
+    {
+        Interlocked.Increment(ref undrainedLocalLinks);
+        await link.Drained;
+        Interlocked.Decrement(ref undrainedLocalLinks);
+        Forget(admission);
+    }
 
     private async Task<PrimaryCache> CheckAsync(GuestTarget target, CancellationToken token)
     {

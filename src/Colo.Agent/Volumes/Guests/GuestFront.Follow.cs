@@ -51,6 +51,12 @@ internal sealed partial class GuestFront
 
         LinkUse first = new(link, primary) { IsProven = isInHandshake, Noted = mayLackWrites ? former : null };
         GuestFront front = new(endpoint, client, id, first);
+        if (former is not null)
+        {
+            // The guest may not have flushed on its former connection, and the cache can still be lost.
+            front.unflushed.Add();
+        }
+
         endpoint.Fronts[id] = front;
         _ = Task.Run(() => front.FollowAsync(front.ending.Token), CancellationToken.None);
         return front;

@@ -233,6 +233,27 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
             GuestClient.ConnectAsync(NewEndpoint(new(directory.Path, NullLogger.Instance)), "v@7");
     }
 
+    [Theory]
+    [InlineData(true, BlockStatus.Ok)]
+    [InlineData(false, BlockStatus.IoError)]
+    public async Task A_cache_that_is_lost_after_a_reconnect_fails_the_guest_unless_it_had_flushed(bool flushes, BlockStatus expected)
+    {
+        using TempDirectory directory = new(onTmpfs: true);
+        GuestNotes notes = new(directory.Path, NullLogger.Instance);
+        using (GuestClient before = await GuestClient.ConnectAsync(NewEndpoint(notes), "v@7"))
+        {
+            (await before.Disk.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        }
+
+        using GuestClient guest = await GuestClient.ConnectAsync(NewEndpoint(notes), "v@7");
+        (await (flushes ? guest.Disk.FlushAsync() : guest.Disk.ReadAsync(0, new byte[4096]))).ShouldBe(BlockStatus.Ok);
+
+        (life, losses) = ("after a power loss", "1/1");
+        CutGuestLinks();
+
+        (await CompletedAsync(guest.Disk.FlushAsync().AsTask())).ShouldBe(expected);
+    }
+
     [Fact]
     public async Task A_guest_waits_while_the_record_has_an_older_term()
     {
