@@ -84,6 +84,7 @@ internal sealed class ActiveDisk(IBlockDevice disk, ErrorLatch errors)
 
             if (status != BlockStatus.Ok)
             {
+                buffers.HasFailedWrite = true;
                 Report(Layer.Active, status, $"a write at {range}");
             }
 

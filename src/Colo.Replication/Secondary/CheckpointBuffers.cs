@@ -33,6 +33,9 @@ internal sealed class CheckpointBuffers
 
     public DirtyBitmap Written { get; }
 
+    /// <summary>A write that has failed may have stored some of its grains. The bitmaps lack those.</summary>
+    public bool HasFailedWrite { get; set; }
+
     /// <summary>Makes concurrent first writes to a grain wait for a single copy.</summary>
     public RangeLock Copying { get; } = new();
 
@@ -47,9 +50,15 @@ internal sealed class CheckpointBuffers
     public static async ValueTask<CheckpointBuffers> AdoptAsync(EpochOverlays pair, WritePacer? pacer)
     {
         CheckpointBuffers buffers = new(pair, pacer);
-        await MarkAsync(pair.Hidden, buffers.Copied);
-        await MarkAsync(pair.Active, buffers.Written);
+        await buffers.ReadBitmapsAsync();
         return buffers;
+    }
+
+    /// <summary>Marks every grain that the buffers hold. No write may be in flight.</summary>
+    public async ValueTask ReadBitmapsAsync()
+    {
+        await MarkAsync(Hidden, Copied);
+        await MarkAsync(Active, Written);
     }
 
     /// <summary>Keeps concurrent copies within the limit. After true, the caller must call <see cref="EndReservation"/>.</summary>
@@ -82,8 +91,7 @@ internal sealed class CheckpointBuffers
             BlockStatus status = await overlay.GetExtentsAsync(BlockRange.FromTo(offset, overlay.LengthBytes), extents, Batch);
             if (status != BlockStatus.Ok || extents.Count == 0)
             {
-                throw new ReplicationException(
-                    ReplicationFault.Failed, $"a buffer of a previous process cannot be read at {offset}: {status}");
+                throw new ReplicationException(ReplicationFault.Failed, $"a checkpoint buffer cannot be read at {offset}: {status}");
             }
 
             foreach (BlockExtent extent in extents)

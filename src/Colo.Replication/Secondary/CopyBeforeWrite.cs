@@ -44,6 +44,7 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
                 long end = await CopyRunAsync(buffers, run);
                 if (end < 0)
                 {
+                    buffers.HasFailedWrite = true;
                     return (BlockStatus)(-end);
                 }
 

@@ -39,6 +39,9 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
     /// <summary>The pool was full during this commit. From then on, the commit needs no more space than its result.</summary>
     private bool savesSpace;
 
+    /// <summary>This attempt has had an error other than a write that found no space.</summary>
+    private volatile bool hasOtherError;
+
     private enum Pass
     {
         /// <summary>One request for each run of buffered grains.</summary>
@@ -53,9 +56,12 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
     /// <summary>The result of a flush during the commit. Ok means that every completed write is durable on the secondary disk.</summary>
     public Task<BlockStatus> Completion => completion.Task;
 
+    /// <summary>The status of a failed attempt. QEMU waits after NoSpace, but a VM ends after any other error.</summary>
+    public BlockStatus Failure => failed && !hasOtherError ? BlockStatus.NoSpace : BlockStatus.IoError;
+
     public void Retry()
     {
-        failed = false;
+        (failed, hasOtherError) = (false, false);
         completion = Pending();
     }
 
@@ -162,7 +168,7 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
         BlockStatus flushed = await disk.FlushAsync();
         window.Flushed(unflushed, time.GetElapsedTime(began));
         unflushed = default;
-        return flushed == BlockStatus.Ok || Fail(flushed, $"flushing the committed secondary disk: {flushed}");
+        return flushed == BlockStatus.Ok || Fail(flushed, $"flushing the committed secondary disk: {flushed}", isFlush: true);
     }
 
     private int GrainBytes => Math.Max(buffers.Copied.GrainBytes, buffers.Written.GrainBytes);
@@ -263,8 +269,13 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
 
     private static TaskCompletionSource<BlockStatus> Pending() => new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    private bool Fail(BlockStatus status, string message)
+    private bool Fail(BlockStatus status, string message, bool isFlush = false)
     {
+        if (isFlush || status != BlockStatus.NoSpace)
+        {
+            hasOtherError = true;
+        }
+
         failed = true;
         errors.Report(ReplicationError.FailoverCommit, status, message);
         return false;

@@ -183,8 +183,11 @@ public sealed partial class SecondaryReplica
         endedUnder = term;
         if (commits)
         {
-            // The commit changes these grains, and no other replica's map has them.
+            // A commit that restarts reads the bitmaps from the buffers. It must find no grain that a guest wrote to the disk only.
             CheckpointBuffers kept = buffers!;
+            await (kept.HasFailedWrite ? kept.ReadBitmapsAsync() : ValueTask.CompletedTask);
+
+            // The commit changes these grains, and no other replica's map has them.
             await (lineage?.RollBackAsync(kept.Copied.SetRanges().Concat(kept.Written.SetRanges())) ?? ValueTask.CompletedTask);
             await rotation.CommitAsync(new EpochRecord(Epoch, EpochPhase.Committing), taken: null);
             BeginCommit(buffers!);
@@ -255,7 +258,7 @@ public sealed partial class SecondaryReplica
                 return true;
             }
 
-            commit.End(BlockStatus.IoError);
+            commit.End(commit.Failure);
             Enter(ReplicationTransitions.Next(State, ReplicationEvent.CommitFailed));
             return false;
         }

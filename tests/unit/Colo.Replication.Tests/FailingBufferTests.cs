@@ -145,6 +145,39 @@ public sealed class FailingBufferTests
     }
 
     [Fact]
+    public async Task A_restarted_commit_keeps_a_write_to_a_grain_that_a_failed_copy_has_stored()
+    {
+        await using Pair pair = await RunningAsync(fill: 0x01);
+        await pair.Secondary.CheckBuffersAsync();
+
+        // The first of two grains is stored before the medium is full.
+        await pair.Epochs.Hidden.WriteAsync(0, 4096, 0x01);
+        pair.Epochs.Hidden.Fault = (op, _) => op == "write" ? BlockStatus.NoSpace : BlockStatus.Ok;
+        (await pair.Secondary.OpenTarget(One).WriteAsync(0, new byte[8192])).ShouldNotBe(BlockStatus.Ok);
+        pair.Epochs.CommitResult = record => (IsStored: record.Phase != EpochPhase.Done, Fails: record.Phase == EpochPhase.Done);
+        await pair.Secondary.StopAsync(One.Next(), failover: true, RecoveryPoint.LastCheckpoint);
+
+        await pair.Secondary.PromotedDisk.WriteAsync(0, 4096, 0x33);
+
+        await using SecondaryReplica again = await pair.OpenSecondaryAsync(pair.Epochs.Reopen(), term: One.Next());
+        await again.PromotedDisk.ShouldHoldAsync(0, 4096, 0x33);
+    }
+
+    [Theory]
+    [InlineData("write", BlockStatus.NoSpace)]
+    [InlineData("flush", BlockStatus.IoError)]
+    public async Task A_flush_reports_a_full_pool_only_if_the_commit_has_lost_nothing(string failing, BlockStatus expected)
+    {
+        await using Pair pair = await RunningAsync(fill: 0x01);
+        await pair.Primary.WriteAsync(0, 4096, 0x22);
+        pair.SecondaryDisk.Fault = (op, _) => op == failing ? BlockStatus.NoSpace : BlockStatus.Ok;
+
+        await pair.Secondary.StopAsync(One.Next(), failover: true, RecoveryPoint.LastCheckpoint);
+
+        (await pair.Secondary.PromotedDisk.FlushAsync()).ShouldBe(expected);
+    }
+
+    [Fact]
     public async Task The_check_before_a_failover_sees_a_drop_that_is_being_recorded()
     {
         await using Pair pair = await RunningAsync(fill: 0x01);
