@@ -146,12 +146,7 @@ public sealed partial class PrimaryReplica
 
         if (lineage is not null)
         {
-            if (lineage.Record.MayMissWrites)
-            {
-                HasGivenUpWrites = true;
-                errors.Report(ReplicationError.PrimaryDisk, BlockStatus.IoError, $"{MissesWrites}. The primary continues without them");
-            }
-
+            ReportGivenUpWrites();
             List<BlockRange> doubtful = [.. Doubtful(), .. unverified];
             await StoreUntilDoneAsync(() => lineage.DegradeAsync(doubtful, mayHaveLostWrites));
         }

@@ -24,9 +24,8 @@ public sealed partial class PrimaryReplica
     private static readonly TimeSpan GiveUpLifetime = TimeSpan.FromSeconds(15);
 
     private readonly TaskCompletionSource reopenRequested = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private volatile bool awaitsTakeover;
+    private TakeoverWait? takeoverWait;
     private volatile int reopens;
-
     private volatile bool hasEarlierLoss;
 
     /// <summary>A flush of the guest has failed, and the guest has not written since.</summary>
@@ -61,6 +60,9 @@ public sealed partial class PrimaryReplica
     /// </summary>
     internal bool WaitsForReachableSecondary =>
         IsSecondaryReachable && MayBeIncomplete && IsRecordedInSync && (serve.State == ServeState.Waiting || !MayReopen);
+
+    /// <summary>The wait notices an attach only at its next step. The fault must end at once, or a healthy primary is replaced.</summary>
+    private bool AwaitsTakeover => Volatile.Read(ref takeoverWait)?.From == serve.State;
 
     private bool MayReopen => reopens < MaxReopens;
 
@@ -178,6 +180,15 @@ public sealed partial class PrimaryReplica
         }
     }
 
+    private void ReportGivenUpWrites()
+    {
+        if (lineage is { Record.MayMissWrites: true })
+        {
+            HasGivenUpWrites = true;
+            errors.Report(ReplicationError.PrimaryDisk, BlockStatus.IoError, $"{MissesWrites}. The primary continues without them");
+        }
+    }
+
     private void NoteGuestWrite()
     {
         // Skip a redundant store, so that the cache line stays shared between the writers.
@@ -264,7 +275,8 @@ public sealed partial class PrimaryReplica
         }
 
         // A secondary that is not recorded as InSync cannot take over. The control plane must start it, so that it can be attached.
-        awaitsTakeover = IsRecordedInSync;
+        TakeoverWait? wait = IsRecordedInSync ? new(from) : null;
+        Volatile.Write(ref takeoverWait, wait);
         Task timeout = CountTakeoverTimeoutAsync(from);
         do
         {
@@ -273,7 +285,7 @@ public sealed partial class PrimaryReplica
         while (await Task.WhenAny(timeout, Task.Delay(TakeoverPollInterval, time, tasks.Closing)) != timeout);
 
         await timeout;
-        awaitsTakeover = false;
+        Interlocked.CompareExchange(ref takeoverWait, null, wait);
     }
 
     /// <summary>Counts steps instead of reading the clock, so that a pause of this process is not the secondary's absence.</summary>
@@ -288,4 +300,6 @@ public sealed partial class PrimaryReplica
             away = WaitsForReachableSecondary ? TimeSpan.Zero : away + TakeoverPollInterval;
         }
     }
+
+    private sealed record TakeoverWait(ServeState From);
 }

@@ -197,7 +197,9 @@ public sealed partial class PrimaryReplica
             return false;
         }
 
-        BlockStatus flushed = await local.FlushAsync();
+        // A guest may wait for the end of a recopy, so a hung flush must cause a failover.
+        ValueTask<BlockStatus> flush = local.FlushAsync();
+        BlockStatus flushed = await (secondary.Mode == AttachMode.Recopy ? quorum.LocalCalls.WaitAsync(flush) : flush);
         if (flushed != BlockStatus.Ok)
         {
             errors.Report(ReplicationError.PrimaryDisk, flushed, $"the final flush of the resync failed: {flushed}");

@@ -88,6 +88,7 @@ public sealed partial class PrimaryReplica
         if (!waits && lineage is not null)
         {
             // The previous process may have died after it recorded Stale and before it started the map.
+            ReportGivenUpWrites();
             await lineage.DegradeAsync([], peerMayHaveLostWrites: false);
         }
 

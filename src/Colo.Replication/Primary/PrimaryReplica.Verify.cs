@@ -348,7 +348,11 @@ public sealed partial class PrimaryReplica
         }
 
         string what = $"copying {block} to {link.PeerNode}";
-        BlockStatus sent = await SendAsync(link, target, block, buffer, what);
+
+        // The second connection may outlive the link. It must not carry a write of the degraded primary.
+        bool isDetached = link.Lost.IsCompleted || link != Attached?.Link;
+        BlockStatus sent = isDetached ? BlockStatus.Shutdown : await SendAsync(link, target, block, buffer, what);
+
         // The activity log covers only guest writes, so the secondary could lose an unflushed repair unnoticed.
         sent = sent == BlockStatus.Ok ? await FlushSecondaryAsync(link) : sent;
         if (sent == BlockStatus.Ok)
@@ -416,6 +420,13 @@ public sealed partial class PrimaryReplica
                 await (Checksums?.DisposeAsync() ?? ValueTask.CompletedTask);
                 Checksums = null;
                 Checksums = await secondary.Link.OpenChecksumsAsync(secondary.Stopped);
+            }
+
+            if (!withRepairs && repairs is { } idle)
+            {
+                // It could break unnoticed. The next repair would then count as a failure of the secondary.
+                repairs = null;
+                await idle.DisposeAsync();
             }
 
             repairs ??= withRepairs ? await secondary.Link.OpenRepairsAsync(secondary.Stopped) : null;

@@ -123,8 +123,8 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     /// <summary>Why another copy should become primary. Null if this one can serve.</summary>
     public string? FailoverReason =>
         records.HoldsOlderCopy || isRolledBack ? OlderCopy
-        : awaitsTakeover && !HasLostCache && lineage is { Record.HasNewLife: false } ? (IsRecovering ? InterruptedFlush : Unconfirmed)
-        : awaitsTakeover || Attached is { IsStalled: true } ? MissesWrites
+        : AwaitsTakeover && !HasLostCache && lineage is { Record.HasNewLife: false } ? (IsRecovering ? InterruptedFlush : Unconfirmed)
+        : AwaitsTakeover || Attached is { IsStalled: true } ? MissesWrites
         : IsDiskHung || IsStoringGuestsSlowly ? DiskHung
         : CannotStoreGuests || CannotStoreSyncPoints ? "its lineage cannot be written"
         : null;

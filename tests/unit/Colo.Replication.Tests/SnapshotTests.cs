@@ -120,6 +120,9 @@ public sealed class SnapshotTests
         reverted.ServeState.ShouldBe(ServeState.Waiting);
         reverted.FailoverReason.ShouldBe(wasRunning ? PrimaryReplica.MissesWrites : PrimaryReplica.Unconfirmed);
         await Should.ThrowAsync<ReplicationException>(async () => await reverted.DetachSecondaryAsync(reverted.Term));
+
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin);
+        reverted.FailoverReason.ShouldBeNull("the fault ends with the attach, although no time has passed");
     }
 
     [Theory]

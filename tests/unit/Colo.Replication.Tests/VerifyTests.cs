@@ -237,6 +237,29 @@ public sealed class VerifyTests
     }
 
     [Fact]
+    public async Task A_block_whose_repair_loses_the_link_is_copied_by_the_resync()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        pair.B.Disk.Content[20 << 20] = 1;
+        pair.A.Disk.Gate = (op, _) =>
+        {
+            if (op == "flush" && pair.A.Primary.VerifyDifferentBytes > 0)
+            {
+                pair.LoseLink();
+            }
+
+            return Task.CompletedTask;
+        };
+
+        await pair.A.Primary.StartVerifyAsync(One, "cut", 0);
+        await pair.DegradedAsync(pair.A);
+        pair.A.Disk.Gate = null;
+        await pair.SyncAsync(pair.A, pair.B);
+
+        pair.ShouldBeEqual();
+    }
+
+    [Fact]
     public async Task A_primary_whose_disk_hangs_during_a_repair_asks_for_a_failover()
     {
         FakeTimeProvider time = new();
