@@ -387,7 +387,7 @@ public sealed class SecondaryRole
         State = metadata.Current,
         Replica = replica,
         RefusalAsync = RefusalAsync,
-        RefusalOfAgentAsync = new PrimaryCheck(environment, metadata).RefusalAsync,
+        RefusalOfAgentAsync = new PrimaryCheck(environment, metadata, closing.Token).RefusalAsync,
         Connected = () =>
         {
             hadPrimary = true;
