@@ -146,6 +146,9 @@ public sealed partial class Replica
 
             await (isJustAccepted ? opened.NoteAcceptedAsync() : ValueTask.CompletedTask);
 
+            // The former process may have died before it synced its last write. Count only what a power loss cannot undo.
+            await (opened.Record.Writes > known.LineageWrites ? store.WriteAsync(opened.Record) : ValueTask.CompletedTask);
+
             // An older agent kept the consent when a primary overwrote the accepted disk.
             bool isOverwritten = known.Spec.Role == Role.Secondary && !opened.Record.Current.IsNone;
             await metadata.UpdateAsync(s => s with
