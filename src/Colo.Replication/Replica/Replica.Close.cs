@@ -27,7 +27,13 @@ public sealed partial class Replica
         async () =>
         {
             bool isReadable = await IsReadableAsync(request.VolumeDeleted);
-            RequireTerm(request.Volume.Term, mayRaise: true);
+
+            // A released primary is not reported. If the record is lost too, the caller cannot know its term.
+            if (!request.VolumeDeleted || metadata.Known is not { Released: true })
+            {
+                RequireTerm(request.Volume.Term, mayRaise: true);
+            }
+
             if (!isReadable && !request.VolumeDeleted)
             {
                 // The term and the record are unknown. The call may be outdated, and this may be the only good copy.
