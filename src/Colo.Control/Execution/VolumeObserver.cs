@@ -12,11 +12,14 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     /// <summary>The limit if no record is known.</summary>
     private const long MaxWithoutRecord = 1L << 40;
 
+    /// <summary>Failed calls are retried within this time. A longer pause does not show that the fault has lasted.</summary>
+    private static readonly TimeSpan LongestRetryPause = TimeSpan.FromSeconds(6);
+
     private readonly Dictionary<string, long> poolFailingSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> poolSlowAt = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> guestSeenAt = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, (long First, long Latest)> openAttempts = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, (long First, long Latest)> rejections = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, (TimeSpan Length, long Latest)> openAttempts = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, (TimeSpan Length, long Latest)> rejections = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> implausibleSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> reportedRevisions = new(StringComparer.Ordinal);
     private (long Sequence, long Term, long At) checkpoint = (-1, -1, time.GetTimestamp());
@@ -256,14 +259,14 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         pool.MaxFileBytes,
         sizeBytes + Math.Clamp(Math.Min(pool.FreeBytes, pool.TotalBytes - pool.ProvisionedBytes), 0, VolumeRules.MaxSizeBytes));
 
-    private void Extend(Dictionary<string, (long First, long Latest)> series, string node)
+    private void Extend(Dictionary<string, (TimeSpan Length, long Latest)> series, string node)
     {
-        long now = time.GetTimestamp();
-        series[node] = (series.GetValueOrDefault(node, (First: now, Latest: now)).First, now);
+        TimeSpan pause = series.TryGetValue(node, out (TimeSpan Length, long Latest) calls) ? time.GetElapsedTime(calls.Latest) : default;
+        series[node] = (calls.Length + (pause < LongestRetryPause ? pause : LongestRetryPause), time.GetTimestamp());
     }
 
-    private TimeSpan LengthOf(Dictionary<string, (long First, long Latest)> series, string node) =>
-        series.TryGetValue(node, out (long First, long Latest) calls) ? time.GetElapsedTime(calls.First, calls.Latest) : default;
+    private static TimeSpan LengthOf(Dictionary<string, (TimeSpan Length, long Latest)> series, string node) =>
+        series.GetValueOrDefault(node).Length;
 
     private TimeSpan SinceCheckpoint(VolumeStatus status)
     {
