@@ -69,7 +69,5 @@ internal static class CompleteCopy
         && copy.State is not (ReplicaState.Absent or ReplicaState.WaitingArbiter or ReplicaState.Faulted);
 
     private static bool IsUnfilled(VolumeRecord record, ObservedReplica copy) =>
-        copy.IsPartlyFilled
-        || (copy is { Connected: false, HoldsOlder: false, Content.Length: 0, FormerContents.Count: 0 }
-            && record.SecondaryState != SecondaryState.InSync);
+        copy.IsPartlyFilled || (copy.IsEmpty && record.SecondaryState != SecondaryState.InSync);
 }

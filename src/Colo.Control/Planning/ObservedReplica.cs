@@ -137,6 +137,12 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>A resync has begun on this secondary, and no complete content is left.</summary>
     public bool IsPartlyFilled => this is { Role: not Role.Primary, State: ReplicaState.Syncing, HoldsOlder: false, Content.Length: 0 };
 
+    /// <summary>It has never had a generation. An older agent reports none either.</summary>
+    public bool IsEmpty => this is { Connected: false, HoldsOlder: false, Content.Length: 0, FormerContents.Count: 0 };
+
+    /// <summary>A complete secondary with a connected primary. It has that primary's content, and reports none of its own.</summary>
+    public bool IsReplicating => this is { Role: Role.Secondary, State: ReplicaState.Running, Connected: true };
+
     /// <summary>A guest is admitted only after the fill. A secondary may learn of that guest before it reads the record.</summary>
     public FillState KnownFill =>
         Fill == FillState.Pending && RevokedBelow > 0 && !IsPartlyFilled && !HoldsOlder ? FillState.Complete : Fill;
@@ -188,10 +194,10 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public string? Pool { get; init; }
 
-    /// <summary>The agent is reachable without this replica. This is the time from the first attempt to open it to the latest.</summary>
+    /// <summary>The agent is reachable without this replica. This is how long attempts to open it have been repeated.</summary>
     public TimeSpan MissingFor { get; init; }
 
-    /// <summary>The time from the agent's first <see cref="ActionOutcome.IsRejection"/> in this outage to its latest.</summary>
+    /// <summary>How long repeated calls have ended in <see cref="ActionOutcome.IsRejection"/> in this outage.</summary>
     public TimeSpan RejectingFor { get; init; }
 
     /// <summary>Time that the volume's pool has been failing its probe, by the observer's clock. Null if it is not failing.</summary>

@@ -70,13 +70,19 @@ internal static class RecordRecovery
                 return RequireConsent(input, chosen, null);
             }
 
+            RecoveryPoint requested = input.Intent.Failover!.RecoveryPoint ?? RecoveryPoint.LatestWrite;
+            if (requested == RecoveryPoint.LastCheckpoint && chosen.Role != Role.Secondary)
+            {
+                return Wait(input, $"{reason}. {chosen.Node} has the newest copy, but no checkpoint. Only LatestWrite is available");
+            }
+
             // The user accepts losing the data on unreachable nodes. The term exceeds all known terms, so that no agent rejects it.
             term += silent.Length > 0 ? UnseenTerms : 0;
             string former = FormerSecondary(input, chosen, replicas);
             VolumePlan rebuild = Write(
                 input, Rebuilt(input, chosen, term + 1, former, former.Length > 0 ? SecondaryState.Stale : SecondaryState.None), reason,
                 isForced: true);
-            RecoveryPoint point = Takeover.PointFor(chosen, RecoveryPoint.LatestWrite);
+            RecoveryPoint point = Takeover.PointFor(chosen, requested);
             VolumeAction serve = chosen.Role == Role.Secondary
                 ? new VolumeAction.Promote(chosen.Node, term + 1, point)
                 : new VolumeAction.PreparePrimary(chosen.Node, term + 1, MustExist: true);
@@ -240,7 +246,11 @@ internal static class RecordRecovery
         ObservedReplica[] usable = [.. replicas.Where(r => r.State != ReplicaState.Faulted && !r.IsPartlyFilled && IsWanted(r))];
         usable = [.. usable.Where(r => r.Serves || !usable.Any(other => other.IsNewerThan(r)))];
         ObservedReplica? primary = primaries is [var only] && IsWanted(only) ? only : null;
-        return usable.Contains(primary) ? primary : Newest(usable) ?? primary;
+
+        // A revision shows only which copy read the record last. A secondary in sync does not read it.
+        return usable.Contains(primary) ? primary
+            : usable.OrderBy(r => r.IsEmpty).ThenByDescending(r => Math.Max(r.Term, r.HighestTerm))
+                .ThenByDescending(r => r.IsReplicating).ThenByDescending(r => r.RecordRevision).FirstOrDefault() ?? primary;
     }
 
     private static VolumePlan RequireConsent(VolumeInput input, ObservedReplica primary, ObservedReplica? secondary)

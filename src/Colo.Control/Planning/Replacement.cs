@@ -118,6 +118,7 @@ public static class Replacement
         where !ReportTrust.IsStranger(input, node.Node)
         select new VolumeAction.DeleteReplica(node.Node, Math.Max(record.Term, node.Term), record)
         {
-            MayHaveOwnWrites = input.Replica(record.Primary) is { } primary && !Rebuild.Descends(primary, node),
+            MayHaveOwnWrites = (node.IsReplicating && node.Term < record.Term)
+                || (input.Replica(record.Primary) is { } primary && !Rebuild.Descends(primary, node)),
         };
 }

@@ -46,4 +46,9 @@ public sealed record VolumeIntent
 /// <param name="ForceUid">The volume's UID, as confirmation to promote a copy that is known to lack writes.</param>
 /// <param name="AcceptDataLoss">The second confirmation that a forced failover requires.</param>
 public sealed record FailoverRequest(
-    long OfTerm, RecoveryPoint? RecoveryPoint = null, string? ForceUid = null, bool AcceptDataLoss = false);
+    long OfTerm, RecoveryPoint? RecoveryPoint = null, string? ForceUid = null, bool AcceptDataLoss = false)
+{
+    /// <summary>True if this request began the record's term. A forced rebuild of a lost record skips terms.</summary>
+    internal bool Began(VolumeRecord record) =>
+        OfTerm == record.Term - 1 || (AcceptDataLoss && OfTerm < record.Term && record.RollbackTerm == record.Term);
+}

@@ -85,7 +85,7 @@ public static class VolumePlanner
 
         // Until the promotion, a former primary that cannot read the record keeps acknowledging writes that both copies have.
         // A request covers them only while it is recent.
-        bool isRequested = input.Intent.WithoutExpired(input.Now).Failover?.OfTerm == record.Term - 1;
+        bool isRequested = input.Intent.WithoutExpired(input.Now).Failover?.Began(record) == true;
         bool hasOldCheckpoint = FailoverPolicy.HasOldCheckpoint(input.Spec, input.Stalls.WithoutDiskWait(primary)) && !isRequested;
         bool hasLostCheckpoint = state switch
         {
@@ -529,7 +529,7 @@ public static class VolumePlanner
 
         // A takeover to a checkpoint records the former primary's copy as Stale.
         input.Record!.SecondaryState == SecondaryState.InSync ? RecoveryPoint.LatestWrite
-        : input.Intent.Failover is { RecoveryPoint: { } point } request && request.OfTerm == input.Record.Term - 1 ? point
+        : input.Intent.Failover is { RecoveryPoint: { } point } request && request.Began(input.Record) ? point
 
         // The request may have been replaced or removed since the record changed.
         : primary.IsSecondaryOf(input.Record.Term - 1) && primary.CheckpointFailoverTerm == input.Record.Term

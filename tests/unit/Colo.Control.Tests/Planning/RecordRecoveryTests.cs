@@ -162,6 +162,36 @@ public sealed class RecordRecoveryTests
         ForcedPrimary(Primary with { State = ReplicaState.Faulted }, Secondary).ShouldBe("node-b");
 
     [Fact]
+    public void A_forced_rebuild_prefers_a_connected_secondary_to_a_replaced_one_with_a_higher_revision() =>
+        ForcedPrimary(Secondary with { Node = "node-a", Connected = false, Content = "old", RecordRevision = 99 }, Secondary)
+            .ShouldBe("node-b");
+
+    [Fact]
+    public void A_forced_rebuild_prefers_a_complete_copy_to_an_empty_one_with_a_higher_revision()
+    {
+        ObservedReplica detached = Secondary with { State = ReplicaState.Prepared, Connected = false };
+
+        ForcedPrimary(detached with { Node = "node-a", RecordRevision = 99 }, detached with { Content = "g1" }).ShouldBe("node-b");
+    }
+
+    [Theory]
+    [InlineData(RecoveryPoint.LatestWrite, RecoveryPoint.LastCheckpoint)]
+    [InlineData(RecoveryPoint.LastCheckpoint, RecoveryPoint.LatestWrite)]
+    public void A_forced_rebuild_serves_the_requested_recovery_point_also_after_an_interruption(RecoveryPoint asked, RecoveryPoint ofSpec)
+    {
+        VolumeInput input = Given.Input(
+            null, Given.Silent("node-a", 60), Secondary, Given.Spec() with { Failover = new() { RecoveryPoint = ofSpec } },
+            new() { Failover = new FailoverRequest(7, asked, Given.Uid, AcceptDataLoss: true) });
+
+        VolumePlan first = VolumePlanner.Plan(input);
+        VolumeRecord rebuilt = first.Actions.OfType<VolumeAction.CreateRecord>().Single().Record;
+
+        VolumeAction promotion = new VolumeAction.Promote("node-b", rebuilt.Term, asked);
+        first.Actions.ShouldContain(promotion);
+        VolumePlanner.Plan(input with { Record = rebuilt }).Actions.ShouldContain(promotion);
+    }
+
+    [Fact]
     public void A_volume_whose_nodes_report_no_replica_is_not_taken_for_a_new_one()
     {
         VolumePlan plan = VolumePlanner.Plan(
