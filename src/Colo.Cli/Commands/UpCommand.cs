@@ -53,7 +53,8 @@ internal static class UpCommand
 
             state = Merge(layout, known, manifests, restart);
             bool hasNewPool = known is not null && state.Pools.Except(known.Pools, StringComparer.Ordinal).Any();
-            await StartAsync(layout, state, binary, foreground, hasNewPool, token);
+            state = await StartAsync(
+                layout, () => Merge(layout, LocalState.Load(layout), manifests, restart), binary, foreground, hasNewPool, token);
         }
 
         if (foreground)
@@ -109,8 +110,9 @@ internal static class UpCommand
     public static void StartLoop(BackgroundProcess loop, LocalLayout layout) =>
         loop.Start(Environment.ProcessPath!, ["local", "control", "--dir", layout.Root]);
 
-    private static async Task StartAsync(
-        LocalLayout layout, LocalState state, string binary, bool foreground, bool hasNewPool, CancellationToken token)
+    /// <param name="loadState">Called after the loop has stopped, because it changes the state until then.</param>
+    private static async Task<LocalState> StartAsync(
+        LocalLayout layout, Func<LocalState> loadState, string binary, bool foreground, bool hasNewPool, CancellationToken token)
     {
         BackgroundProcess loop = new(layout.ControlPid, layout.ControlLog);
         layout.Create();
@@ -122,8 +124,10 @@ internal static class UpCommand
         }
 
         List<string> failures;
+        LocalState state;
         try
         {
+            state = loadState();
             state.Save(layout);
             failures = await StartAgentsAsync(layout, state, binary, hasNewPool, token);
         }
@@ -139,14 +143,11 @@ internal static class UpCommand
         {
             failures.ForEach(Console.Error.WriteLine);
             BackgroundProcess.WritePidFile(layout.ControlPid, Environment.ProcessId);
-            return;
+            return state;
         }
 
         StartLoop(loop, layout);
-        if (failures.Count > 0)
-        {
-            throw new CommandException(ExitCode.Failed, string.Join(Environment.NewLine, failures));
-        }
+        return failures.Count == 0 ? state : throw new CommandException(ExitCode.Failed, string.Join(Environment.NewLine, failures));
     }
 
     private static Manifests ReadManifests(string[] files)

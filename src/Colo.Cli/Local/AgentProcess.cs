@@ -52,7 +52,7 @@ public sealed class AgentProcess
             arguments.Add($"{pool}={layout.Pool(agent.Node, pool)}");
         }
 
-        process.Start(binary, arguments);
+        process.StartUnlessRunning(binary, arguments);
     }
 
     public async Task WaitUntilAnsweringAsync(CancellationToken token)

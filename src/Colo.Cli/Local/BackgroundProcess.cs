@@ -8,6 +8,9 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
 {
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(20);
 
+    /// <summary>A start holds its lock for milliseconds, unless its process is frozen.</summary>
+    private static readonly TimeSpan LockTimeout = TimeSpan.FromSeconds(10);
+
     public string LogFile { get; } = logFile;
 
     public int? Pid
@@ -32,6 +35,16 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
 
     public static void WritePidFile(string path, int pid) =>
         File.WriteAllText(path, string.Create(CultureInfo.InvariantCulture, $"{pid} {StartTime(pid)}\n"));
+
+    /// <summary>For a process that several commands may start at once. A second instance would take over its sockets.</summary>
+    public void StartUnlessRunning(string file, IReadOnlyList<string> arguments)
+    {
+        using FileStream held = LockStarts();
+        if (Pid is null)
+        {
+            Start(file, arguments);
+        }
+    }
 
     /// <summary>Starts it in a session of its own, so that neither the end of this command nor Ctrl-C reaches it.</summary>
     public void Start(string file, IReadOnlyList<string> arguments)
@@ -68,23 +81,21 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
         }
     }
 
-    /// <summary>SIGTERM, and SIGKILL after <paramref name="timeout"/>.</summary>
+    /// <summary>SIGTERM, and SIGKILL after <paramref name="timeout"/>. The pid file stays, because a restart may own it now.</summary>
     public async Task<bool> StopAsync(TimeSpan timeout, CancellationToken token)
     {
         if (Pid is not { } pid)
         {
-            File.Delete(pidFile);
             return false;
         }
 
         Signal(pid, "TERM");
-        if (!await GoneWithinAsync(timeout, token))
+        if (!await GoneWithinAsync(pid, timeout, token))
         {
             Signal(pid, "KILL");
-            await GoneWithinAsync(timeout, token);
+            await GoneWithinAsync(pid, timeout, token);
         }
 
-        File.Delete(pidFile);
         return true;
     }
 
@@ -96,7 +107,7 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
         }
 
         Signal(pid, "KILL");
-        await GoneWithinAsync(TimeSpan.FromSeconds(10), token);
+        await GoneWithinAsync(pid, TimeSpan.FromSeconds(10), token);
         return true;
     }
 
@@ -150,10 +161,25 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
         }
     }
 
-    private async Task<bool> GoneWithinAsync(TimeSpan bound, CancellationToken token)
+    private FileStream LockStarts()
+    {
+        for (long start = Stopwatch.GetTimestamp(); ; Thread.Sleep(Poll))
+        {
+            try
+            {
+                return new(pidFile + ".lock", FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None, bufferSize: 0);
+            }
+            catch (IOException e) when (e.HResult == InstallationLock.Held && Stopwatch.GetElapsedTime(start) < LockTimeout)
+            {
+                // Another start is running.
+            }
+        }
+    }
+
+    private async Task<bool> GoneWithinAsync(int pid, TimeSpan bound, CancellationToken token)
     {
         long start = Stopwatch.GetTimestamp();
-        while (Pid is not null)
+        while (Pid == pid)
         {
             if (Stopwatch.GetElapsedTime(start) > bound)
             {

@@ -7,6 +7,7 @@ public sealed class ControlClient(LocalLayout layout)
 {
     public async Task<ControlReply?> TrySendAsync(ControlRequest request, CancellationToken token)
     {
+        request = request with { SentAt = request.SentAt ?? TimeProvider.System.GetUtcNow() };
         using Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         try
         {

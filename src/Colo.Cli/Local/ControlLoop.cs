@@ -1,3 +1,4 @@
+using Colo.Contracts;
 using Colo.Control;
 
 namespace Colo.Cli.Local;
@@ -98,6 +99,11 @@ public sealed class ControlLoop : IDisposable
 
     private async Task<ControlReply> AnswerAsync(ControlRequest request, CancellationToken token)
     {
+        if (request.Verb is not ("status" or "vm-status" or "vm-find") && time.GetUtcNow() - request.SentAt > VolumeIntent.RequestLifetime)
+        {
+            return new(false, $"a request of {request.SentAt:u} expired before the control loop read it. Check the status, then repeat it");
+        }
+
         if (request.Verb.StartsWith("vm-", StringComparison.Ordinal))
         {
             return AnswerForVm(request);
@@ -114,16 +120,18 @@ public sealed class ControlLoop : IDisposable
             return new ControlReply(false, fault);
         }
 
+        Task<SettledRequest> RequestAsync(RequestVerb verb, Func<VolumeIntent, ReplicatedVolumeStatus, VolumeIntent> change) =>
+            loop.RequestAsync(verb, (intent, status) => change(intent, status) with { RequestedAt = request.SentAt }, token);
+
         SettledRequest? outcome = request.Verb switch
         {
-            "checkpoint" => await loop.RequestAsync(RequestVerb.Checkpoint, (intent, _) => intent with { Checkpoint = true }, token),
-            "failover" => await loop.RequestAsync(RequestVerb.Failover,
-                (intent, status) =>
-                    intent with { Failover = (request.Failover ?? new FailoverRequest(0)) with { OfTerm = status.Term } }, token),
-            "switchover" => await loop.RequestAsync(RequestVerb.Switchover,
-                (intent, status) => intent with { SwitchOverTo = request.To ?? status.CurrentSecondary }, token),
-            "resync" => await loop.RequestAsync(RequestVerb.Resync, (intent, _) => intent with { Resync = request.To ?? "" }, token),
-            "verify" => await loop.RequestAsync(RequestVerb.Verify, (intent, _) => intent with { Verify = request.Id ?? "" }, token),
+            "checkpoint" => await RequestAsync(RequestVerb.Checkpoint, (intent, _) => intent with { Checkpoint = true }),
+            "failover" => await RequestAsync(RequestVerb.Failover,
+                (intent, status) => intent with { Failover = (request.Failover ?? new FailoverRequest(0)) with { OfTerm = status.Term } }),
+            "switchover" => await RequestAsync(RequestVerb.Switchover,
+                (intent, status) => intent with { SwitchOverTo = request.To ?? status.CurrentSecondary }),
+            "resync" => await RequestAsync(RequestVerb.Resync, (intent, _) => intent with { Resync = request.To ?? "" }),
+            "verify" => await RequestAsync(RequestVerb.Verify, (intent, _) => intent with { Verify = request.Id ?? "" }),
             _ => null,
         };
         return outcome is null

@@ -18,6 +18,9 @@ public sealed record ControlRequest(string Verb, string? Volume = null)
     public FailoverRequest? Failover { get; init; }
 
     public VmRequest? VmRequest { get; init; }
+
+    /// <summary>A request can wait in the socket of a frozen loop for any time. Null for an older client.</summary>
+    public DateTimeOffset? SentAt { get; init; }
 }
 
 public sealed record ControlReply(bool Done, string Message)

@@ -6,7 +6,7 @@ namespace Colo.Cli.Local;
 internal static class InstallationLock
 {
     /// <summary>EAGAIN: another process holds the lock.</summary>
-    private const int Held = 11;
+    public const int Held = 11;
 
     private static readonly TimeSpan Retry = TimeSpan.FromMilliseconds(20);
 

@@ -44,7 +44,7 @@ public sealed class VmLoop(
                 outcome.Events.ToList().ForEach(events.Add);
                 Processes.ToList().ForEach(instance => instance.RestartKeeperIfExited());
             }
-            catch (Exception e) when (e is IOException or CommandException)
+            catch (Exception e) when (e is IOException or InvalidDataException or UnauthorizedAccessException or CommandException)
             {
                 events.Add(new("ReconcileFailed", e.Message, IsWarning: true));
             }

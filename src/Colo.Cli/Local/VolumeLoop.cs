@@ -82,7 +82,13 @@ public sealed class VolumeLoop
         {
             // The new time must not renew a request that a killed loop left behind.
             VolumeIntent started = volume.Intent.OnlyStarted(lastRecord);
-            VolumeIntent next = change(started, Latest.Status!) with { RequestedAt = time.GetUtcNow() };
+            if (started.Failover is not null && verb != RequestVerb.Failover)
+            {
+                return new(verb, false, $"a failover of {Name} is in progress");
+            }
+
+            VolumeIntent next = change(started with { RequestedAt = null }, Latest.Status!);
+            next = next with { RequestedAt = next.RequestedAt ?? time.GetUtcNow() };
             bool isForced = verb == RequestVerb.Failover && next.Failover is { AcceptDataLoss: true };
             bool isRetry = verb == RequestVerb.Failover && (started.Failover is not null || started.SwitchOverTo is not null);
             if (pending is not null && !isForced && !isRetry)

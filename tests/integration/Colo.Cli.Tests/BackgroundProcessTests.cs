@@ -27,5 +27,20 @@ public sealed class BackgroundProcessTests : IDisposable
         process.Pid.ShouldBeNull();
     }
 
+    [Fact]
+    public async Task Concurrent_starts_create_one_process()
+    {
+        BackgroundProcess process = new(directory.File("pid"), directory.File("log"));
+
+        int?[] pids = await Task.WhenAll(Enumerable.Range(0, 4).Select(_ => Task.Run(() =>
+        {
+            process.StartUnlessRunning("sleep", ["60"]);
+            return process.Pid;
+        })));
+
+        await process.KillAsync(CancellationToken.None);
+        pids.Distinct().ShouldHaveSingleItem().ShouldNotBeNull();
+    }
+
     public void Dispose() => directory.Dispose();
 }

@@ -24,6 +24,16 @@ public sealed class SharedLocalTests(SharedLocalTests.Installation shared) : ICl
     }
 
     [Fact]
+    public async Task A_request_that_has_waited_too_long_in_the_socket_is_refused()
+    {
+        ControlRequest old = new("checkpoint") { SentAt = DateTimeOffset.UnixEpoch };
+
+        ControlReply reply = await new ControlClient(new(local.State)).SendAsync(old, CancellationToken.None);
+
+        reply.Message.ShouldContain("expired before the control loop read it");
+    }
+
+    [Fact]
     public async Task An_up_takes_over_from_one_in_the_foreground()
     {
         LocalLayout layout = new(local.State);

@@ -10,6 +10,7 @@ public sealed class VolumeLoopTests : IDisposable
 {
     private readonly TempDirectory directory = new();
     private readonly Clock time = new();
+    private readonly LocalLayout layout;
     private readonly VolumeRecordFile records;
     private readonly VolumeLoop loop;
     private VolumeIntent saved = VolumeIntent.None;
@@ -17,15 +18,9 @@ public sealed class VolumeLoopTests : IDisposable
 
     public VolumeLoopTests()
     {
-        LocalLayout layout = new(directory.File("colo"));
+        layout = new(directory.File("colo"));
         records = new(layout.Records, "v");
-        ReplicatedVolume manifest = new()
-        {
-            Metadata = new ObjectMetadata { Name = "disk" },
-            Spec = new ReplicatedVolumeSpec { Size = ByteQuantity.FromGibibytes(1) },
-        };
-        PolledAgents agents = new(new Dictionary<string, AgentConnection>(), time);
-        loop = new(layout, new("v", manifest, VolumeIntent.None), agents, Save, time, new FullLog()) { SaveHolders = _ => { } };
+        loop = NewLoop(VolumeIntent.None);
     }
 
     public void Dispose() => directory.Dispose();
@@ -97,6 +92,21 @@ public sealed class VolumeLoopTests : IDisposable
     }
 
     [Fact]
+    public async Task Another_request_does_not_renew_a_failover_that_a_killed_loop_left_behind()
+    {
+        VolumeIntent left = new() { Failover = new(1), RequestedAt = time.Now };
+        VolumeRecord first = await StartAsync(SecondaryState.InSync);
+        records.TryReplace(first, first.TakenOver("b", SecondaryState.Stale));
+        VolumeLoop restarted = NewLoop(left);
+        await restarted.ReconcileAsync(CancellationToken.None);
+
+        Task<SettledRequest> verify = restarted.RequestAsync(RequestVerb.Verify, (i, _) => i with { Verify = "" }, CancellationToken.None);
+
+        saved.ShouldBe(VolumeIntent.None);
+        (await verify).Message.ShouldBe("a failover of disk is in progress");
+    }
+
+    [Fact]
     public async Task A_request_before_the_first_reconcile_gets_the_term_of_the_record()
     {
         TaskCompletionSource<long> term = new();
@@ -147,6 +157,17 @@ public sealed class VolumeLoopTests : IDisposable
         {
             (await File.ReadAllTextAsync(records.Path)).ShouldBe(changed);
         }
+    }
+
+    private VolumeLoop NewLoop(VolumeIntent intent)
+    {
+        ReplicatedVolume manifest = new()
+        {
+            Metadata = new ObjectMetadata { Name = "disk" },
+            Spec = new ReplicatedVolumeSpec { Size = ByteQuantity.FromGibibytes(1) },
+        };
+        PolledAgents agents = new(new Dictionary<string, AgentConnection>(), time);
+        return new(layout, new("v", manifest, intent), agents, Save, time, new FullLog()) { SaveHolders = _ => { } };
     }
 
     private async Task<VolumeRecord> StartAsync(SecondaryState state)
