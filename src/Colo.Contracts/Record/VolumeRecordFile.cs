@@ -198,9 +198,14 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
             {
                 return new FileStream(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None, bufferSize: 0);
             }
-            catch (IOException e) when (e is not DirectoryNotFoundException && Stopwatch.GetElapsedTime(start) < LockTimeout)
+            catch (IOException e) when (e is not DirectoryNotFoundException)
             {
+                // The time is checked last, so that a process that was frozen here does not write an outdated decision.
                 Thread.Sleep(LockRetry);
+                if (Stopwatch.GetElapsedTime(start) >= LockTimeout)
+                {
+                    throw;
+                }
             }
         }
     }

@@ -50,19 +50,19 @@ internal static class RequestResults
             return new(RequestVerb.Failover, false, $"only a forced failover is possible: {plan.Message}");
         }
 
+        if (plan.Failover is { Verdict: FailoverVerdict.Refused or FailoverVerdict.Wait } refused)
+        {
+            return new(RequestVerb.Failover, false, refused.Reason);
+        }
+
         if (input.Intent.Failover is not { } request || input.Record is not { } record)
         {
             return null;
         }
 
-        if (request.OfTerm > record.Term && plan.State != VolumeState.RecordLost)
+        if ((request.OfTerm > record.Term || request is { OfTerm: 0, AcceptDataLoss: false }) && plan.State != VolumeState.RecordLost)
         {
             return new(RequestVerb.Failover, false, $"the current term is {record.Term}, not {request.OfTerm}");
-        }
-
-        if (plan.Failover is { Verdict: FailoverVerdict.Refused or FailoverVerdict.Wait } refused)
-        {
-            return new(RequestVerb.Failover, false, refused.Reason);
         }
 
         if (record.Term <= request.OfTerm

@@ -23,6 +23,9 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
 
     /// <summary>The former primary may go on writing until the promotion. So an older plan must not return to a checkpoint.</summary>
     private static readonly TimeSpan RollbackPlanLifetime = TimeSpan.FromSeconds(10);
+
+    /// <summary>Leaves time for a slow check of the candidate, and for a second plan before the request expires.</summary>
+    private static readonly TimeSpan ForcedPlanLifetime = VolumeIntent.RequestLifetime / 2;
     private static readonly TimeSpan SilenceCheck = TimeSpan.FromMilliseconds(200);
 
     private readonly VolumeObserver observer = new(uid, agents, store, time);
@@ -223,7 +226,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
                 break;
             }
 
-            if (DiscardsOldRollback(plan, action, decision.Seen))
+            if (IsExpiredForce(plan, action, decision.Seen) || DiscardsOldRollback(plan, action, decision.Seen))
             {
                 break;
             }
@@ -277,6 +280,12 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         ReplicatedVolumeStatus status = decision.Status with { Message = Message(plan) };
         return new(plan, status, decision.Seen, events, settled, Worked: false, Remaining(plan) ?? FirstBackoff) { Deleted = deleted };
     }
+
+    /// <summary>A degraded primary may have recovered since the observation. Its writes do not change the record.</summary>
+    private bool IsExpiredForce(VolumePlan plan, VolumeAction next, VolumeObservation seen) =>
+        next is VolumeAction.ReplaceRecord or VolumeAction.CreateRecord
+        && plan.Actions.Any(action => action is VolumeAction.CheckCandidate { AcceptDataLoss: true })
+        && time.GetElapsedTime(seen.StartedAt) > ForcedPlanLifetime;
 
     /// <summary>
     /// The primary may have recovered since the observation, and its checkpoint has aged. The next plan checks both again. So that a slow

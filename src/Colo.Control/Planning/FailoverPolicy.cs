@@ -113,6 +113,15 @@ public static class FailoverPolicy
             ? DescribeWorseCopy(survivor, primary)
             : null;
 
+    /// <summary>The content from before a resync is no checkpoint, because the secondary began the resync with empty buffers.</summary>
+    internal static FailoverDecision? CheckpointRefusal(ObservedReplica copy) =>
+        copy is { State: ReplicaState.Prepared } or { State: ReplicaState.Syncing, HoldsOlder: true } or { LacksCheckpoint: true }
+            or { Role: not Role.Secondary }
+            ? Refuse(
+                $"{copy.Node} holds no checkpoint. A failover with `--recovery-point LatestWrite` serves its latest complete content",
+                RecoveryPoint.LastCheckpoint)
+            : null;
+
     internal static string DescribeWorseCopy(ObservedReplica worse, ObservedReplica better) =>
         $"{worse.Node} lost power or did not complete a flush, and may lack writes that {better.Node} has";
 
@@ -196,17 +205,11 @@ public static class FailoverPolicy
             return Refuse($"the disk on {survivor.Node} must grow first, and its agent is too old for that. Upgrade it", point);
         }
 
-        // The secondary restarted with empty buffers, so its previous content is newer than its last checkpoint.
-        bool isRestarted = survivor is { State: ReplicaState.Syncing, HoldsOlder: true };
         return survivor.State switch
         {
             ReplicaState.WaitingArbiter => new(FailoverVerdict.Wait, $"{survivor.Node} has not opened its replica yet", point),
             ReplicaState.Faulted => Refuse($"{survivor.Node}'s replica is faulted: {survivor.Error}", point),
-            _ when point == RecoveryPoint.LastCheckpoint && (survivor.State == ReplicaState.Prepared || isRestarted
-                || survivor.LacksCheckpoint || survivor.Role != Role.Secondary) =>
-                Refuse(
-                    $"{survivor.Node} holds no checkpoint. "
-                    + "A failover with `--recovery-point LatestWrite` serves its latest complete content", point),
+            _ when point == RecoveryPoint.LastCheckpoint && CheckpointRefusal(survivor) is { } refused => refused,
 
             // The record says InSync, so the resync has not begun, or its end is being recorded. CheckCandidate detects which.
             _ => new(FailoverVerdict.Allowed, $"{survivor.Node} is in sync", point),

@@ -166,6 +166,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>The term of the last check before a failover, if that failover goes to the last checkpoint. Otherwise 0.</summary>
     public long CheckpointFailoverTerm { get; init; }
 
+    /// <summary>The term of the last check before a forced failover, or 0.</summary>
+    public long ForcedTerm { get; init; }
+
     /// <summary>Secondary: it is complete, but a failover can recover only its latest write.</summary>
     public bool LacksCheckpoint => State == ReplicaState.Running && HoldsCheckpoint == false;
 
@@ -262,6 +265,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         Fill = status.FillState,
         FillReport = status.Fill,
         CheckpointFailoverTerm = status.CheckpointFailoverTerm,
+        ForcedTerm = status.ForcedTerm,
         RecoversWrites = status.RecoversWrites,
         CannotRepair = status.CannotRepair,
         RejectsSecondary = status.RejectsSecondary,

@@ -71,9 +71,9 @@ internal static class RecordRecovery
             }
 
             RecoveryPoint requested = input.Intent.Failover!.RecoveryPoint ?? RecoveryPoint.LatestWrite;
-            if (requested == RecoveryPoint.LastCheckpoint && chosen.Role != Role.Secondary)
+            if (requested == RecoveryPoint.LastCheckpoint && FailoverPolicy.CheckpointRefusal(chosen) is { } refused)
             {
-                return Wait(input, $"{reason}. {chosen.Node} has the newest copy, but no checkpoint. Only LatestWrite is available");
+                return Wait(input, $"{reason}. {refused.Reason}") with { Failover = refused };
             }
 
             // The user accepts losing the data on unreachable nodes. The term exceeds all known terms, so that no agent rejects it.

@@ -532,7 +532,8 @@ public static class VolumePlanner
         : input.Intent.Failover is { RecoveryPoint: { } point } request && request.Began(input.Record) ? point
 
         // The request may have been replaced or removed since the record changed.
-        : primary.IsSecondaryOf(input.Record.Term - 1) && primary.CheckpointFailoverTerm == input.Record.Term
+        : primary.ForcedTerm == input.Record.Term && primary.CheckpointFailoverTerm != input.Record.Term ? RecoveryPoint.LatestWrite
+        : primary.Role == Role.Secondary && primary.Term < input.Record.Term && primary.CheckpointFailoverTerm == input.Record.Term
             && primary.HoldsCheckpoint == true && !FailoverPolicy.HasOldCheckpoint(input.Spec, primary) ? RecoveryPoint.LastCheckpoint
         : input.Spec.EffectiveRecoveryPoint);
 

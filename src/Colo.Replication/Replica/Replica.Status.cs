@@ -29,6 +29,7 @@ public sealed partial class Replica
             status.FillState = known.Fill;
             status.RecordId = known.RecordId;
             status.CheckpointFailoverTerm = known.CheckpointFailoverTerm;
+            status.ForcedTerm = known.ForcedTerm;
 
             // A token is a revision. A secondary in sync does not read the record, so it may know only that one.
             status.RevokedBelow = lineage?.Record.Guests.RevokedBelow ?? 0;
@@ -41,7 +42,7 @@ public sealed partial class Replica
             status.State = ReplicaState.Faulted;
             long since = Volatile.Read(ref openingSince);
             status.Opening = since != NotOpening && environment.Time.GetElapsedTime(since) < OpenTimeout;
-            status.DiskHung = fault == PromotionTimedOut || (since != NotOpening && !status.Opening && status.Role == Role.Primary);
+            status.DiskHung = fault == PromotionTimedOut || (since != NotOpening && !status.Opening);
             if (fault == SecondaryReplica.NoCheckpoint)
             {
                 status.HoldsCheckpoint = false;
@@ -55,6 +56,7 @@ public sealed partial class Replica
         else if (SelfCheckFault is { } unfit)
         {
             (status.State, status.Fault) = (ReplicaState.Faulted, unfit);
+            status.DiskHung = selfCheckFailure is null;
         }
         else if (replaced is { } reason)
         {

@@ -35,6 +35,26 @@ public sealed class OldPlanTests
     }
 
     [Fact]
+    public async Task An_old_plan_of_a_forced_failover_does_not_change_the_record()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Failover = new() { Policy = FailoverMode.Manual } } };
+        await volume.UntilProtectedAsync();
+        await volume[volume.Record.Primary].KillAsync();
+        await volume.UntilAsync(outcome => outcome.Plan?.State == VolumeState.PrimaryLost, "the primary is lost");
+        volume.Intent = new() { Failover = new(1, null, VolumeFixture.Uid, AcceptDataLoss: true) };
+        long hour = 3600 * TimeProvider.System.TimestampFrequency;
+        volume.BeforeExecute = decision =>
+            Task.FromResult(decision with { Seen = decision.Seen with { StartedAt = decision.Seen.StartedAt - hour } });
+
+        await volume.UntilAsync(outcome => outcome.Plan?.State == VolumeState.TakingOver, "the plan has run");
+
+        volume.Record.Term.ShouldBe(1);
+        volume.BeforeExecute = null;
+        await volume.UntilAsync(_ => volume.Record.Term == 2, "a new plan fails over");
+    }
+
+    [Fact]
     public async Task A_candidate_rejects_a_return_to_a_checkpoint_that_has_aged_since_the_plan()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync(arguments: ["--self-check-interval", "1s"]);

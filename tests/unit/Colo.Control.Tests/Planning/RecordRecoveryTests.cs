@@ -189,6 +189,14 @@ public sealed class RecordRecoveryTests
         VolumeAction promotion = new VolumeAction.Promote("node-b", rebuilt.Term, asked);
         first.Actions.ShouldContain(promotion);
         VolumePlanner.Plan(input with { Record = rebuilt }).Actions.ShouldContain(promotion);
+
+        ObservedReplica candidate = Secondary with
+        {
+            ForcedTerm = rebuilt.Term,
+            CheckpointFailoverTerm = asked == RecoveryPoint.LastCheckpoint ? rebuilt.Term : 0,
+            HoldsCheckpoint = true,
+        };
+        Given.Plan(rebuilt, input.Nodes[0], candidate, input.Spec).Actions.ShouldContain(promotion, "the request is gone");
     }
 
     [Fact]
