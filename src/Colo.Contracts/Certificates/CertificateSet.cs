@@ -28,9 +28,17 @@ public sealed class CertificateSet
         chain.ImportFromPem(certificatePem);
         X509Certificate2Collection authorities = [];
         authorities.ImportFromPem(authorityPem);
-        return authorities.Count > 0
-            ? new(X509Certificate2.CreateFromPem(certificatePem, keyPem), [.. chain.Skip(1)], authorities)
-            : throw new CryptographicException("the CA file contains no certificate");
+        try
+        {
+            return authorities.Count > 0
+                ? new(X509Certificate2.CreateFromPem(certificatePem, keyPem), [.. chain.Skip(1)], authorities)
+                : throw new CryptographicException("the CA file contains no certificate");
+        }
+        catch (ArgumentException e)
+        {
+            // .NET throws this for an EC key of another certificate. An interrupted renewal leaves such a pair.
+            throw new CryptographicException($"the key does not belong to the certificate: {e.Message}", e);
+        }
     }
 
     /// <summary>
