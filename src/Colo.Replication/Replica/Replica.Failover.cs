@@ -45,13 +45,13 @@ public sealed partial class Replica
         await RequireFlushedAsync(token);
         RequireRecentCheckpoint(recovery);
 
-        // The last check before the record changes wins, because an earlier forced failover to this term may have been abandoned. The state
+        // The last check before the record changes wins, because an earlier forced failover may have been abandoned. The state
         // is always written, because the promotion will have to write it. If that fails, the record must not name this node, so that the
         // former primary can serve again.
         await metadata.UpdateAsync(
             s => term <= s.Spec.Term ? s : s with
             {
-                ForcedTerm = acceptDataLoss ? term : s.ForcedTerm == term ? 0 : s.ForcedTerm,
+                ForcedTerm = acceptDataLoss ? term : s.ForcedTerm > s.Spec.Term ? 0 : s.ForcedTerm,
                 CheckpointFailoverTerm = recovery.Point == RecoveryPoint.LastCheckpoint ? term : 0,
             },
             always: true);

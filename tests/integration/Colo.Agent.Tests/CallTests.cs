@@ -164,6 +164,18 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
+    public async Task An_ordinary_check_ends_the_consent_of_an_abandoned_forced_failover_to_a_higher_term()
+    {
+        string uid = await Pair.CreateAsync("abandoned");
+        await Pair.B.Client.CheckPromotionAsync(new CheckPromotionRequest { Volume = Ref(uid, 102), AcceptDataLoss = true });
+        (await Pair.B.StatusAsync(uid)).ForcedTerm.ShouldBe(102);
+
+        await Pair.B.Client.CheckPromotionAsync(new CheckPromotionRequest { Volume = Ref(uid, 2) });
+
+        (await Pair.B.StatusAsync(uid)).ForcedTerm.ShouldBe(0);
+    }
+
+    [Fact]
     public async Task A_stale_secondary_that_resets_itself_between_the_check_and_the_promotion_is_promoted()
     {
         string uid = await Pair.CreateAsync("reset");

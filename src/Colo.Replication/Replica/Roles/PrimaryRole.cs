@@ -87,7 +87,7 @@ public sealed class PrimaryRole
                 Uid = new(spec.Uid),
                 Node = environment.NodeName,
                 Term = new(spec.Term),
-                ForcedTerm = metadata.Current.ForcedTerm is > 0 and var forced ? new(forced) : Term.None,
+                ForcedTerm = metadata.Current.ForcedTerm is > 0 and var forced && forced <= spec.Term ? new(forced) : Term.None,
                 PeerTimeout = limits.PeerTimeout,
                 AttachTimeout = limits.PeerTimeout,
                 TakeoverTimeout = limits.TakeoverTimeout,
