@@ -27,6 +27,7 @@ internal sealed class KeeperLink : IAsyncDisposable
     private VmReport? report;
     private long? silentSince;
     private long? agentSilentSince;
+    private long failedAt;
 
     public KeeperLink(IAgents agents, string node, VmOrder first, TimeProvider time, Action changed)
     {
@@ -73,7 +74,14 @@ internal sealed class KeeperLink : IAsyncDisposable
         await running;
     }
 
-    private TimeSpan Since(long? start) => start is { } at ? time.GetElapsedTime(at) + TimeSpan.FromTicks(1) : TimeSpan.Zero;
+    private TimeSpan Since(long? start)
+    {
+        long now = time.GetTimestamp();
+        return start is { } at ? time.GetElapsedTime(at + OwnPauseUntil(now), now) + TimeSpan.FromTicks(1) : TimeSpan.Zero;
+    }
+
+    /// <summary>Calls to a silent keeper fail one after the other. A long gap is a pause of this process, and does not count.</summary>
+    private long OwnPauseUntil(long now) => time.GetElapsedTime(failedAt, now) > 2 * CallTimeout ? now - failedAt : 0;
 
     private async Task RunAsync()
     {
@@ -142,6 +150,9 @@ internal sealed class KeeperLink : IAsyncDisposable
         bool isNews = silentSince is null;
         lock (guard)
         {
+            long now = time.GetTimestamp(), pause = OwnPauseUntil(now);
+            (silentSince, agentSilentSince, failedAt) = (silentSince + pause, agentSilentSince + pause, now);
+
             // The keeper gets its own time to answer after its agent is back.
             silentSince = agentAnswers && agentSilentSince is not null ? since : silentSince ?? since;
             agentSilentSince = agentAnswers ? null : agentSilentSince ?? since;

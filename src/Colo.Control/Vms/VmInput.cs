@@ -24,6 +24,9 @@ public sealed record VmInput(string Uid, VmSpec Spec, VmRecord Record, IReadOnly
     /// <summary>How long <see cref="VmPlanner.IsCutOffFromDisks"/> has been true without a break.</summary>
     public TimeSpan CutOffFor { get; init; }
 
+    /// <summary>How long this control plane has reconciled the VM without a pause.</summary>
+    public TimeSpan ReconciledFor { get; init; } = TimeSpan.MaxValue;
+
     /// <summary>A disk that has not answered a request of the primary VM for some seconds, or null.</summary>
     public ObservedDisk? StalledDisk => Disks.FirstOrDefault(disk => Primary.StallOf(disk) is not null);
 

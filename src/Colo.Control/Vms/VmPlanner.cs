@@ -203,7 +203,7 @@ public static class VmPlanner
             // The primary's reports do not count now, because its disks are being taken away. Without a primary, the VM could not boot
             // either while a volume still waits for its node.
             bool hasAlternative = input.Record.Primary is not null || input.Disks.All(d => d.Primary == node || d.IsProtected);
-            return hasAlternative && input.Now - failover.StartTime > MoveTimeout ? $"the failover to {node} has not completed" : null;
+            return hasAlternative && IsOverdue(input, failover) ? $"the failover to {node} has not completed" : null;
         }
 
         // If the primary is silent too, its node may be dead, and the secondary is needed.
@@ -354,12 +354,16 @@ public static class VmPlanner
             return reason is null ? null : Change(record with { Failover = NewFailover(input, secondary.Node, reason) });
         }
 
-        return record.Failover is { } failover && record.Primary?.Node != failover.Node && input.Now - failover.StartTime <= MoveTimeout
+        return record.Failover is { } failover && record.Primary?.Node != failover.Node && !IsOverdue(input, failover)
             && input.Disks.Where(disk => disk.Secondary == failover.Node && disk.IsInSync).ToList() is [_, ..] disks
             ? FailingOver(failover) with { Switchovers = disks }
             : record is { Primary: null, Secondary: not null, Failover: { } waiting } ? FailingOver(waiting)
             : null;
     }
+
+    /// <summary>The disks do not move while no control plane requests that, so a new or resumed one gets the full time.</summary>
+    private static bool IsOverdue(VmInput input, VmFailover failover) =>
+        input.Now - failover.StartTime > MoveTimeout && input.ReconciledFor > MoveTimeout;
 
     private static VmPlan? Boot(VmInput input)
     {

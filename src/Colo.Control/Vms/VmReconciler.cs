@@ -11,6 +11,9 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
     private static readonly TimeSpan BusyRecheck = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan IdleRecheck = TimeSpan.FromSeconds(2);
 
+    /// <summary>A longer gap between two reconciles shows that this process was paused.</summary>
+    private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(15);
+
     /// <summary>A failover repeats a refused switchover soon. Otherwise the volume may have a reason to move away again.</summary>
     private static readonly TimeSpan UrgentSwitchoverGap = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan SwitchoverGap = TimeSpan.FromSeconds(30);
@@ -24,11 +27,14 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
     /// <summary>The token of the primary if <see cref="ObservedInstance.HadRemoteDisks"/> is true for it.</summary>
     private long withRemoteDisks;
     private long? cutOffSince;
+    private (long First, long Latest) reconciles = (time.GetTimestamp(), time.GetTimestamp());
 
     /// <returns>The status to publish. Its record is already stored.</returns>
     /// <exception cref="IOException">The record could not be stored.</exception>
     public async Task<VmOutcome> ReconcileAsync(ProtectedVirtualMachine vm, VmRequest? request, IVmHost host, CancellationToken token)
     {
+        long now = time.GetTimestamp();
+        reconciles = (time.GetElapsedTime(reconciles.Latest, now) > LongestGap ? now : reconciles.First, now);
         VmStatus status = vm.Status ?? new();
         VmInput input = Observe(vm, status.Record, request, host);
         VmPlan plan = VmPlanner.Plan(input);
@@ -95,6 +101,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             Image = host.Image,
             Obstacle = host.ObstacleTo(vm.Spec),
             AcceptsVms = host.AcceptsVms,
+            ReconciledFor = time.GetElapsedTime(reconciles.First, reconciles.Latest),
             CutOffFor = cutOffSince is { } since ? time.GetElapsedTime(since) : TimeSpan.Zero,
         };
 

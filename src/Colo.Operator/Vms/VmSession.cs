@@ -178,8 +178,8 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     private async Task UpgradeKeeperAsync(VmStatus status, CancellationToken token)
     {
         Resource<VmPod>[] pair = [.. new[] { PodOf(Record.Secondary?.Token), PodOf(Record.Primary?.Token) }.OfType<Resource<VmPod>>()];
-        Resource<VmPod>? outdated = pair.FirstOrDefault(pod => pod.Value.KeeperImage != Image);
         Resource<VmPod>? upgrading = pair.FirstOrDefault(pod => pod.ReplacedKeeper() is not null);
+        Resource<VmPod>? outdated = pair.OrderBy(pod => pod != upgrading).FirstOrDefault(pod => pod.Value.KeeperImage != Image);
 
         // A keeper that is stuck in an upgrade gets a corrected image at once.
         if (outdated is not null && (upgrading is null ? status.Phase == VmPhase.Protected : upgrading == outdated))

@@ -153,6 +153,14 @@ public sealed class VmPlannerTests
     }
 
     [Fact]
+    public void A_new_control_plane_moves_the_disks_before_it_gives_up_the_secondary()
+    {
+        VmInput late = Settle(Pair with { Primary = Reports(VmState.Failed) }) with { Now = Now + (2 * VmPlanner.MoveTimeout) };
+
+        VmPlanner.Plan(late with { ReconciledFor = TimeSpan.Zero }).Switchovers.ShouldNotBeEmpty();
+    }
+
+    [Fact]
     public void The_secondary_waits_as_long_as_a_volume_waits_for_the_dead_node()
     {
         VmInput late = Settle(Pair with { Primary = Reports(VmState.Failed) }) with { Now = Now + (2 * VmPlanner.MoveTimeout) };
