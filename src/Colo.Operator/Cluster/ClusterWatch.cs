@@ -22,6 +22,9 @@ public sealed class ClusterWatch : IDisposable
 
     private readonly IReadOnlyList<Informer<ReplicatedVolume>> volumes;
     private readonly Informer<V1Lease> leases;
+    private readonly ResourceClient<V1Lease> leaseClient;
+    private readonly string leaseNamespace;
+    private readonly ConcurrentDictionary<string, string> lastRenewals = new(StringComparer.Ordinal);
     private readonly Informer<V1Node> nodes;
     private readonly AgentWatcher watcher;
     private readonly VolumeIndex index = new();
@@ -39,6 +42,7 @@ public sealed class ClusterWatch : IDisposable
         this.queue = queue;
         this.time = time;
         renewals = new(time);
+        (leaseClient, leaseNamespace) = (new(api, ResourceTypes.Leases, time), options.Namespace);
         IReadOnlyList<string> namespaces = options.WatchNamespaces.Count == 0 ? [""] : options.WatchNamespaces;
         volumes = [.. namespaces.Select(ns =>
             new Informer<ReplicatedVolume>(
@@ -114,6 +118,19 @@ public sealed class ClusterWatch : IDisposable
         Together.RunAsync(
             token, [.. volumes.Select(v => (Func<CancellationToken, Task>)v.RunAsync), leases.RunAsync, nodes.RunAsync, ListenAsync]);
 
+    /// <summary>Reads the agent's Lease from the API server, because a broken watch looks like a silent agent.</summary>
+    public async Task<bool> IsStillSilentAsync(string uid, ObservedReplica seen, CancellationToken token)
+    {
+        if (await leaseClient.FindAsync(new(leaseNamespace, AgentLease.NamePrefix + seen.Node), token) is { } found
+            && AgentLease.Read(found.Metadata, found.Value.Spec) is { } lease && lease.Renewal != lastRenewals.GetValueOrDefault(seen.Node))
+        {
+            watcher.HeardFrom(seen.Node);
+            lastRenewals[seen.Node] = lease.Renewal;
+        }
+
+        return (await watcher.LookAsync(uid, [seen.Node], token))[0].SilentFor >= seen.SilentFor;
+    }
+
     public void Dispose() => watcher.Changed -= OnAgent;
 
     private async Task ListenAsync(CancellationToken token)
@@ -184,6 +201,7 @@ public sealed class ClusterWatch : IDisposable
             if (before is not null)
             {
                 watcher.Remove(before.Node);
+                lastRenewals.TryRemove(before.Node, out _);
             }
 
             return;
@@ -197,6 +215,7 @@ public sealed class ClusterWatch : IDisposable
             renewals.Add();
         }
 
+        lastRenewals[now.Node] = now.Renewal;
         if (before?.IsStopping != now.IsStopping)
         {
             watcher.SetStopping(now.Node, now.IsStopping);

@@ -59,7 +59,7 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
     {
         foreach (SettledRequest answer in answers)
         {
-            session.Unwritten[answer.Verb] = (requests.Given.GetValueOrDefault(RequestAnnotation.Of(answer.Verb)[0], ""), answer);
+            session.Unwritten[answer.Verb] = (ValueOf(requests.Given, answer.Verb) ?? "", answer);
         }
     }
 
@@ -81,8 +81,12 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
     }
 
     private static string? ValueOf(Resource<ReplicatedVolume> volume, RequestVerb verb) =>
-        volume.Metadata.Annotations is { } present && present.TryGetValue(RequestAnnotation.Of(verb)[0], out string? value)
-            ? value
+        ValueOf(volume.Metadata.Annotations?.AsReadOnly(), verb);
+
+    /// <summary>Includes the request's time, because a repeated request has the same value.</summary>
+    private static string? ValueOf(IReadOnlyDictionary<string, string>? annotations, RequestVerb verb) =>
+        RequestAnnotation.Of(verb)[0] is var key && annotations?.GetValueOrDefault(key) is { } value
+            ? $"{value} {annotations.GetValueOrDefault(key + RequestAnnotation.RequestedAt)}"
             : null;
 
     private bool HasWaited(PendingRequest request) => time.GetElapsedTime(request.BlockedSince ??= time.GetTimestamp()) >= RefusalDelay;

@@ -48,7 +48,7 @@ internal sealed class StatusPublisher
         bool isSignificant =
             session.Volume.Value.Status?.ObservedGeneration != session.Volume.Metadata.Generation || StatusDiff.Differs(before, now);
         bool isRequired = isSignificant || (CountersAreDue(session) && StatusDiff.DiffersAtAll(before, now));
-        if (!isRequired && !HeartbeatIsDue(session))
+        if (!isRequired && !session.IsStatusInDoubt && !HeartbeatIsDue(session))
         {
             return true;
         }
@@ -68,10 +68,11 @@ internal sealed class StatusPublisher
         catch (Exception e) when (e is ApiException || (e is OperationCanceledException && !token.IsCancellationRequested))
         {
             log.StatusNotWritten(session.Volume.Key.ToString(), e.Message);
+            session.IsStatusInDoubt |= isSignificant;
             return !isRequired;
         }
 
-        session.Published = now;
+        (session.Published, session.IsStatusInDoubt) = (now, false);
         session.PublishedAt = time.GetTimestamp();
         SendEvents(session, before, now, plan);
         return true;

@@ -22,6 +22,9 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
 
     public ReplicatedVolumeStatus? Published { get; set; }
 
+    /// <summary>A change of the status got no reply. It may have replaced <see cref="Published"/>.</summary>
+    public bool IsStatusInDoubt { get; set; }
+
     /// <summary>Monotonic time. Initially the session's start, so that a new operator does not write all volumes at once.</summary>
     public long PublishedAt { get; set; }
 
