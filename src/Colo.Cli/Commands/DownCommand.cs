@@ -23,6 +23,9 @@ internal static class DownCommand
         }
 
         using IDisposable held = await InstallationLock.TakeAsync(layout, token);
+
+        // An `up` may have added a VM meanwhile.
+        state = LocalState.Load(layout) ?? state;
         await new BackgroundProcess(layout.ControlPid, layout.ControlLog).StopAsync(TimeSpan.FromSeconds(10), token);
         await Task.WhenAll(VmProcesses.Find(layout, state.Nodes, state.Vms).ToList().Select(vm => vm.RemoveAsync(token)));
         await Task.WhenAll(state.Agents.Select(a => new AgentProcess(layout, a).StopAsync(token)));
