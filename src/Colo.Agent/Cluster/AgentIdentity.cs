@@ -42,7 +42,7 @@ public sealed class AgentIdentity
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // The probe of the pool reports it.
+            // With a new ID, this start waits a few seconds for the Lease of the former process.
         }
 
         return newId;

@@ -88,9 +88,7 @@ public sealed class NodeCertificate(
             lastError = "";
             return true;
         }
-        catch (Exception e) when (!token.IsCancellationRequested
-            && e is HttpOperationException or HttpRequestException or IOException or UnauthorizedAccessException or CryptographicException
-                or OperationCanceledException or TimeoutException)
+        catch (Exception e) when (!token.IsCancellationRequested)
         {
             string message = e is HttpOperationException { Response: { } answer }
                 ? $"{(int)answer.StatusCode} {answer.Content}"

@@ -126,6 +126,7 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
 
         return boot != BootId.Current ? new(File.GetLastWriteTimeUtc(path))
             : rest is [var former, _] && long.TryParse(former, NumberStyles.None, CultureInfo.InvariantCulture, out long time)
+                && time <= DateTimeOffset.MaxValue.ToUnixTimeMilliseconds()
                 ? DateTimeOffset.FromUnixTimeMilliseconds(time)
             : null;
     }

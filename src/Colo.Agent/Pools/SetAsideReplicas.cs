@@ -44,7 +44,7 @@ public sealed class SetAsideReplicas(AgentOptions options, IReplicaRegistry repl
         {
             string[] name = Path.GetFileName(kept).Split('-', 2);
             const DateTimeStyles utc = DateTimeStyles.AssumeUniversal | DateTimeStyles.AdjustToUniversal;
-            if (!DateTime.TryParseExact(name[0], TimeFormat, CultureInfo.InvariantCulture, utc, out DateTime at))
+            if (name.Length < 2 || !DateTime.TryParseExact(name[0], TimeFormat, CultureInfo.InvariantCulture, utc, out DateTime at))
             {
                 continue;
             }
