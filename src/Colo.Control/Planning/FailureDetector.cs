@@ -51,6 +51,19 @@ public static class FailureDetector
     /// <summary>After this time, Linux too reports a task as hung. An overloaded disk usually answers sooner.</summary>
     public static readonly TimeSpan SilentDiskTimeout = TimeSpan.FromMinutes(2);
 
+    /// <summary>The nodes behind a failed switch return seconds apart, and their connections retry at different times.</summary>
+    public static readonly TimeSpan SharedOutageTimeout = TimeSpan.FromSeconds(15);
+
+    /// <summary>If both nodes were away, the primary gets time to return too, before a failover discards its writes.</summary>
+    internal static PrimaryVerdict? EvaluateSharedOutage(
+        VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, VolumeInput input) =>
+        secondary?.AnswersFor is { } back && back < primary.SilentFor && back < SharedOutageTimeout
+        && WouldRollBack(record, primary, secondary, input)
+            ? new(PrimaryHealth.Suspect, SharedOutageTimeout - back,
+                $"{primary.Silence}, and {secondary.Node} has only just answered. A failover discards the writes since the last "
+                + $"checkpoint, so it waits {SharedOutageTimeout.TotalSeconds:0} s. `{input.FailoverCommand}` starts it now")
+            : null;
+
     /// <summary>A disk that may only be slow gets more time if the failover would discard writes.</summary>
     internal static PrimaryVerdict? EvaluateSilentDisk(
         VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, VolumeInput input) =>

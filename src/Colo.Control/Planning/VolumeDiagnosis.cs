@@ -56,6 +56,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
 
         PrimaryVerdict verdict = FailureDetector.EvaluatePromotion(record, primary, secondary, input)
             ?? FailureDetector.EvaluateSilentDisk(record, primary, secondary, input)
+            ?? FailureDetector.EvaluateSharedOutage(record, primary, secondary, input)
             ?? FailureDetector.EvaluateStall(record, primary, secondary, input)
             ?? FailureDetector.Evaluate(primary, secondary, input.Spec.Failover.HeartbeatTimeout, record.MayHoldData);
         VolumeState? urgent =

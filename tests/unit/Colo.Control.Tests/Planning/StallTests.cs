@@ -64,6 +64,20 @@ public sealed class StallTests
         Written(input with { Intent = new() { Failover = new(8, RecoveryPoint.LatestWrite) } }).Term.ShouldBe(9);
     }
 
+    [Theory]
+    [InlineData(RecoveryPoint.LastCheckpoint, 600, 5, VolumeState.PrimarySuspect)]
+    [InlineData(RecoveryPoint.LastCheckpoint, 600, 15, VolumeState.TakingOver)]
+    [InlineData(RecoveryPoint.LastCheckpoint, 4, 5, VolumeState.TakingOver)]
+    [InlineData(RecoveryPoint.LatestWrite, 600, 5, VolumeState.TakingOver)]
+    public void After_an_outage_of_both_nodes_a_rollback_waits_for_the_primary(
+        RecoveryPoint point, int primarySilentFor, int secondaryAnswersFor, VolumeState expected)
+    {
+        ObservedReplica secondary = Given.Secondary() with { Connected = false, AnswersFor = TimeSpan.FromSeconds(secondaryAnswersFor) };
+        ReplicatedVolumeSpec spec = Given.Spec() with { Failover = Given.Spec().Failover with { RecoveryPoint = point } };
+
+        Given.Plan(Record, Given.Silent("node-a", primarySilentFor), secondary, spec).State.ShouldBe(expected);
+    }
+
     [Fact]
     public void A_connected_pair_does_not_fail_over_because_the_secondary_is_reached_first_after_an_outage() =>
         Given.Plan(Record, Given.Silent("node-a", 600), Given.Secondary() with { AnswersFor = TimeSpan.FromSeconds(1) })
