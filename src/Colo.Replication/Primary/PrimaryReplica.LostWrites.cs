@@ -37,7 +37,7 @@ public sealed partial class PrimaryReplica
     /// <summary>A recopy is running, and only the secondary is known to have every acknowledged write.</summary>
     public bool RecoversWrites => lineage is { Record.MayMissWrites: true } && Attached is { Mode: AttachMode.Recopy };
 
-    /// <summary>The disk lost its cache, and this primary gave up the secondary before the recopy. Reset after a resync.</summary>
+    /// <summary>The disk lost its cache, and this primary serves without a recopy. Reset after a resync.</summary>
     public bool HasGivenUpWrites { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
 
     /// <summary>A recopy has been completed since the open. The secondary may be gone again.</summary>

@@ -155,8 +155,12 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         TermGuard guard = await TermGuard.OpenAsync(terms);
         await guard.AcceptAsync(options.Term);
         bool isReopened = lineage?.Record.Term == options.Term.Value;
+        long? lastLoss = lineage?.Record.Losses.LastUnrecovered;
         await (lineage?.BeginTermAsync(options.Term, isForced: options.ForcedTerm == options.Term) ?? ValueTask.CompletedTask);
-        PrimaryReplica replica = new(options, local, arbiter, guard, lineage, time, observer ?? NullObserver.Instance);
+        PrimaryReplica replica = new(options, local, arbiter, guard, lineage, time, observer ?? NullObserver.Instance)
+        {
+            HasGivenUpWrites = lineage?.Record.Losses.LastUnrecovered > lastLoss,
+        };
         replica.Begin(isReopened);
         return replica;
     }

@@ -21,8 +21,10 @@ public sealed class CacheLossTests
         await using LineagePair pair = await WrittenAsync();
         await pair.A.Primary.DetachSecondaryAsync(new(1));
         await RestartAsync(pair, pair.A, withMachine: true);
+        pair.A.Primary.HasGivenUpWrites.ShouldBeTrue();
         await pair.SyncAsync(pair.A, pair.B);
 
+        pair.A.Primary.HasGivenUpWrites.ShouldBeFalse();
         BothShouldHave(pair, new(Count: 1, LastUnrecovered: 1));
     }
 
@@ -61,7 +63,7 @@ public sealed class CacheLossTests
         await pair.KillAsync(pair.A);
         await pair.KillAsync(pair.B, losesPower);
         await pair.OpenSecondaryAsync(pair.B, starts: false);
-        await pair.PromoteAsync(pair.B);
+        (await pair.PromoteAsync(pair.B)).HasGivenUpWrites.ShouldBe(losesPower);
         await RestartAsync(pair, pair.B, withMachine: false);
 
         pair.B.Lineage.Record.Losses.ShouldBe(new(losses, losses));
