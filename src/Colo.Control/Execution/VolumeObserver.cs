@@ -20,6 +20,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     private readonly Dictionary<string, long> guestSeenAt = new(StringComparer.Ordinal);
     private readonly Dictionary<string, (TimeSpan Length, long Latest)> openAttempts = new(StringComparer.Ordinal);
     private readonly Dictionary<string, (TimeSpan Length, long Latest)> rejections = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, (TimeSpan Length, long Latest)> faults = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> implausibleSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> reportedRevisions = new(StringComparer.Ordinal);
     private (long Sequence, long Term, long At) checkpoint = (-1, -1, time.GetTimestamp());
@@ -52,6 +53,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     {
         openAttempts.Clear();
         rejections.Clear();
+        faults.Clear();
     }
 
     /// <summary>A released primary looks like a missing one. Only attempts to open it show the difference. Time alone does not.</summary>
@@ -119,7 +121,10 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
 
         ObservedReplica[] replicas =
         [
-            .. observed.Select(s => ToReplica(s, pool) with { SinceGuest = SinceGuest(s), RejectingFor = LengthOf(rejections, s.Node) }),
+            .. observed.Select(s => ToReplica(s, pool) with
+            {
+                SinceGuest = SinceGuest(s), RejectingFor = LengthOf(rejections, s.Node), FaultedFor = FaultedFor(s),
+            }),
         ];
         IsRecordConfirmed |= current is not null && current == NewestRecord
             && replicas.Any(r => r.Node == current.Primary && r.IsPrimaryOf(current.Term) && r.Serves)
@@ -231,6 +236,16 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
 
         poolFailingSince.TryAdd(agent.Node, time.GetTimestamp());
         return view with { PoolFailingFor = time.GetElapsedTime(poolFailingSince[agent.Node]), PoolFault = failing.Message };
+    }
+
+    private TimeSpan FaultedFor(ObservedAgent agent)
+    {
+        if (agent.Volume is { State: ReplicaState.Faulted, Opening: false })
+        {
+            Extend(faults, agent.Node);
+        }
+
+        return LengthOf(faults, agent.Node);
     }
 
     private TimeSpan? SinceGuest(ObservedAgent agent)

@@ -130,8 +130,9 @@ public static class FailoverPolicy
     /// power refuses its check instead. That reopens it as a secondary, which then waits here.
     /// </summary>
     internal static string? WorseCopyDelay(VolumeRecord record, ObservedReplica primary, ObservedReplica? survivor) =>
-        record.SecondaryState == SecondaryState.InSync && primary.AwayFor < FailureDetector.CompleteCopyTimeout
+        record.SecondaryState == SecondaryState.InSync
         && survivor is { RiskOfLoss: > 0 } and not { Role: Role.Primary, MayMissWrites: true }
+        && (primary.AwayFor ?? PassingFaultFor(primary, survivor)) < FailureDetector.CompleteCopyTimeout
             ? $"{survivor.Node} {(survivor.MayMissWrites ? "lost its write cache" : "died in a flush")} and may lack writes. "
                 + $"It waits up to {FailureDetector.CompleteCopyTimeout.TotalSeconds:0} s for {primary.Node}"
             : null;
@@ -139,6 +140,13 @@ public static class FailoverPolicy
     /// <summary>A warning for the user. An unreachable degraded primary keeps serving until it reads the record.</summary>
     public static string UnreachableRisk(ObservedReplica former) =>
         former.Answers ? "" : $". {former.Node} cannot be reached. Writes that it acknowledges until it reads the record are lost";
+
+    /// <summary>
+    /// A fault may end if the primary is reopened, or attaches its secondary. Null if there is none, or if the survivor may be the better
+    /// copy: a primary that holds I/O may have lost power.
+    /// </summary>
+    private static TimeSpan? PassingFaultFor(ObservedReplica primary, ObservedReplica survivor) =>
+        primary.State == ReplicaState.Faulted && (!primary.Suspended || survivor.MayMissWrites) ? primary.FaultedFor : null;
 
     private static bool ServesSoon(ObservedReplica primary) =>
         primary is { Answers: true, Role: Role.Primary, PoolFailingFor: null }

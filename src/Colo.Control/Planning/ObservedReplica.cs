@@ -203,6 +203,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>How long repeated calls have ended in <see cref="ActionOutcome.IsRejection"/> in this outage.</summary>
     public TimeSpan RejectingFor { get; init; }
 
+    /// <summary>How long the replica has reported a fault in this outage, while the control plane could try to reopen it.</summary>
+    public TimeSpan FaultedFor { get; init; }
+
     /// <summary>Time that the volume's pool has been failing its probe, by the observer's clock. Null if it is not failing.</summary>
     public TimeSpan? PoolFailingFor { get; init; }
 

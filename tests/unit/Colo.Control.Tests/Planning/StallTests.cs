@@ -130,6 +130,23 @@ public sealed class StallTests
     }
 
     [Fact]
+    public void A_faulted_primary_is_reopened_for_a_while_before_a_copy_that_lost_power_replaces_it()
+    {
+        ObservedReplica faulted = Given.Primary(stage: ReplicaState.Faulted) with { Connected = false, Error = "disk.raw is locked" };
+        ObservedReplica worse = Given.Secondary() with { Connected = false, MayMissWrites = true };
+
+        Given.Plan(Record, faulted, worse).Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.PreparePrimary>();
+        Given.Plan(Record, faulted with { FaultedFor = Long }, worse).State.ShouldBe(VolumeState.TakingOver);
+    }
+
+    [Fact]
+    public void If_both_copies_lost_power_the_secondary_is_started_for_the_primary_instead_of_replacing_it() => Given.Plan(
+        Record,
+        Given.Primary(stage: ReplicaState.Faulted) with { Connected = false, Suspended = true, AwaitsSecondary = true },
+        Given.Secondary(stage: ReplicaState.Prepared) with { Connected = false, MayMissWrites = true })
+        .Actions.ShouldBe([new VolumeAction.StartSecondary("node-b", 7)]);
+
+    [Fact]
     public void A_primary_whose_pool_stays_full_hands_over_unless_the_policy_is_manual()
     {
         ObservedReplica full = Given.Primary() with { CannotRepair = true };
