@@ -187,9 +187,17 @@ public sealed partial class PrimaryReplica
     /// <summary>Stores the dirty map before the announcement is sent. A crash in between then copies too much, never too little.</summary>
     private async Task<LineageAnnouncement?> BeginAttachAsync(IReplicationLink link, ResyncDecision decision)
     {
+        if (lineage is null)
+        {
+            return null;
+        }
+
         try
         {
-            return lineage is null ? null : await lineage.BeginAttachAsync(decision.Plan, options.Node, link.PeerNode, decision.Peer);
+            long lastLoss = lineage.Record.Losses.LastUnrecovered;
+            LineageAnnouncement? announcement = await lineage.BeginAttachAsync(decision.Plan, options.Node, link.PeerNode, decision.Peer);
+            HasGivenUpWrites |= lineage.Record.Losses.LastUnrecovered > lastLoss;
+            return announcement;
         }
         catch (IOException e)
         {
