@@ -18,6 +18,9 @@ public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, 
     /// <summary>The part of the last checkpoint's age that was spent waiting for the primary or its disk.</summary>
     public TimeSpan CheckpointDelayedByDisk { get; init; }
 
+    /// <summary>The sum of the times in which the secondary's agent has answered since the primary's went silent.</summary>
+    public TimeSpan SecondaryAlone { get; init; }
+
     /// <summary>The only consumer is on the node of the secondary, which is reachable and in sync.</summary>
     public TimeSpan ConsumerOnSecondary { get; init; }
 
@@ -39,6 +42,7 @@ internal sealed class StallTimers(TimeProvider time)
     private (long Token, long Since)? followAttempt;
     private Dictionary<string, long> unusedSince = [];
     private (long Term, TimeSpan Age, TimeSpan Delay) checkpoint;
+    private (TimeSpan Sum, long MeasuredAt) alone;
     private long? bothDisksSilentAt;
     private bool hasTriedToFill;
 
@@ -69,6 +73,7 @@ internal sealed class StallTimers(TimeProvider time)
             Measure(ref unreachable, secondary is { Answers: false }, secondary?.Node))
         {
             PrimaryUnreachable = Measure(ref primaryUnreachable, primary is { Answers: false }, primary?.Node),
+            SecondaryAlone = MeasureAlone(primary, secondary),
             PrimaryDiskSilent = Measure(ref diskSilent, awaitsDisk, primary?.Node),
             CheckpointDelayedByDisk = MeasureCheckpointDelay(isAwaited, secondary),
             ConsumerOnSecondary = Measure(ref consumerAway, isOnSecondary, (record?.Term, only)),
@@ -105,6 +110,13 @@ internal sealed class StallTimers(TimeProvider time)
 
     private TimeSpan? SinceFollowAttempt(VolumeConsumer? consumer) =>
         followAttempt is { } last && last.Token == consumer?.Token ? time.GetElapsedTime(last.Since) : null;
+
+    private TimeSpan MeasureAlone(ObservedReplica? primary, ObservedReplica? secondary)
+    {
+        TimeSpan[] limits = [time.GetElapsedTime(alone.MeasuredAt), primary?.SilentFor ?? default, secondary?.AnswersFor ?? default];
+        alone = (primary is { Answers: false } ? alone.Sum + limits.Min() : TimeSpan.Zero, time.GetTimestamp());
+        return alone.Sum;
+    }
 
     /// <summary>Pauses the primary's timers while both disks hang. They may share a storage system, and then recover together.</summary>
     private void SkipSharedStall(bool areBothSilent)

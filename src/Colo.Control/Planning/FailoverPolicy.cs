@@ -143,10 +143,12 @@ public static class FailoverPolicy
 
     /// <summary>
     /// A fault may end if the primary is reopened, or attaches its secondary. Null if there is none, or if the survivor may be the better
-    /// copy: a primary that holds I/O may have lost power.
+    /// copy: a primary that holds I/O may have lost power, or have a failing disk.
     /// </summary>
     private static TimeSpan? PassingFaultFor(ObservedReplica primary, ObservedReplica survivor) =>
-        primary.State == ReplicaState.Faulted && (!primary.Suspended || survivor.MayMissWrites) ? primary.FaultedFor : null;
+        primary.State == ReplicaState.Faulted && (!primary.Suspended || (primary.AwaitsSecondary && survivor.MayMissWrites))
+            ? primary.FaultedFor
+            : null;
 
     private static bool ServesSoon(ObservedReplica primary) =>
         primary is { Answers: true, Role: Role.Primary, PoolFailingFor: null }

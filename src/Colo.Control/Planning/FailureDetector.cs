@@ -58,7 +58,9 @@ public static class FailureDetector
     internal static PrimaryVerdict? EvaluateSharedOutage(
         VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, VolumeInput input) =>
         secondary?.AnswersFor is { } back && back < primary.SilentFor && back < SharedOutageTimeout
-        && WouldRollBack(record, primary, secondary, input)
+
+        // A secondary whose connection keeps breaking must not renew the wait for ever.
+        && input.Stalls.SecondaryAlone < 2 * SharedOutageTimeout && WouldRollBack(record, primary, secondary, input)
             ? new(PrimaryHealth.Suspect, SharedOutageTimeout - back,
                 $"{primary.Silence}, and {secondary.Node} has only just answered. A failover discards the writes since the last "
                 + $"checkpoint, so it waits {SharedOutageTimeout.TotalSeconds:0} s. `{input.FailoverCommand}` starts it now")

@@ -75,7 +75,10 @@ public sealed class StallTests
         ObservedReplica secondary = Given.Secondary() with { Connected = false, AnswersFor = TimeSpan.FromSeconds(secondaryAnswersFor) };
         ReplicatedVolumeSpec spec = Given.Spec() with { Failover = Given.Spec().Failover with { RecoveryPoint = point } };
 
-        Given.Plan(Record, Given.Silent("node-a", primarySilentFor), secondary, spec).State.ShouldBe(expected);
+        VolumeInput input = Given.Input(Record, Given.Silent("node-a", primarySilentFor), secondary, spec);
+
+        VolumePlanner.Plan(input).State.ShouldBe(expected);
+        VolumePlanner.Plan(input with { Stalls = new() { SecondaryAlone = Long } }).State.ShouldBe(VolumeState.TakingOver);
     }
 
     [Fact]
