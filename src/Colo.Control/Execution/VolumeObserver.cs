@@ -21,6 +21,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     private readonly Dictionary<string, (TimeSpan Length, long Latest)> openAttempts = new(StringComparer.Ordinal);
     private readonly Dictionary<string, (TimeSpan Length, long Latest)> rejections = new(StringComparer.Ordinal);
     private readonly Dictionary<string, (TimeSpan Length, long Latest)> faults = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, (TimeSpan Length, long Latest)> silences = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> implausibleSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> reportedRevisions = new(StringComparer.Ordinal);
     private (long Sequence, long Term, long At) checkpoint = (-1, -1, time.GetTimestamp());
@@ -54,6 +55,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         openAttempts.Clear();
         rejections.Clear();
         faults.Clear();
+        silences.Clear();
     }
 
     /// <summary>A released primary looks like a missing one. Only attempts to open it show the difference. Time alone does not.</summary>
@@ -119,11 +121,14 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
             RememberRevisions(observed);
         }
 
+        bool hasWaitingCopy = observed.Any(
+            s => current?.Names(s.Node) == true && s is { Answers: true, Volume: { MayMissWrites: true } or { InterruptedFlush: true } });
         ObservedReplica[] replicas =
         [
             .. observed.Select(s => ToReplica(s, pool) with
             {
                 SinceGuest = SinceGuest(s), RejectingFor = LengthOf(rejections, s.Node), FaultedFor = FaultedFor(s),
+                AwaitedFor = AwaitedFor(s, hasWaitingCopy),
             }),
         ];
         IsRecordConfirmed |= current is not null && current == NewestRecord
@@ -248,6 +253,21 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         return LengthOf(faults, agent.Node);
     }
 
+    /// <summary>An outage of both nodes does not count, because they return from it seconds apart.</summary>
+    private TimeSpan AwaitedFor(ObservedAgent agent, bool hasWaitingCopy)
+    {
+        if (agent.Answers)
+        {
+            silences.Remove(agent.Node);
+        }
+        else if (hasWaitingCopy)
+        {
+            Extend(silences, agent.Node);
+        }
+
+        return LengthOf(silences, agent.Node);
+    }
+
     private TimeSpan? SinceGuest(ObservedAgent agent)
     {
         if (agent is { Answers: true, Status: { } status } && status.GuestVolumes.Contains(uid))
@@ -266,7 +286,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
             poolSlowAt[node] = time.GetTimestamp();
         }
 
-        return poolSlowAt.TryGetValue(node, out long at) && time.GetElapsedTime(at) < FailureDetector.CompleteCopyTimeout;
+        return poolSlowAt.TryGetValue(node, out long at) && time.GetElapsedTime(at) < BetterCopy.ShortWait;
     }
 
     /// <summary>As in placement, room is the smaller of the free and the unreserved space.</summary>

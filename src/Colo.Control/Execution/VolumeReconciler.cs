@@ -226,7 +226,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
                 break;
             }
 
-            if (IsExpiredForce(plan, action, decision.Seen) || DiscardsOldRollback(plan, action, decision.Seen))
+            if (IsForcedPlanTooOld(plan, action, decision.Seen) || DiscardsOldRollback(plan, action, decision.Seen))
             {
                 break;
             }
@@ -282,7 +282,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     }
 
     /// <summary>A degraded primary may have recovered since the observation. Its writes do not change the record.</summary>
-    private bool IsExpiredForce(VolumePlan plan, VolumeAction next, VolumeObservation seen) =>
+    private bool IsForcedPlanTooOld(VolumePlan plan, VolumeAction next, VolumeObservation seen) =>
         next is VolumeAction.ReplaceRecord or VolumeAction.CreateRecord
         && plan.Actions.Any(action => action is VolumeAction.CheckCandidate { AcceptDataLoss: true })
         && time.GetElapsedTime(seen.StartedAt) > ForcedPlanLifetime;

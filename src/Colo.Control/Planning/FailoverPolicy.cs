@@ -65,8 +65,8 @@ public static class FailoverPolicy
 
         if (request.ForceUid is null)
         {
-            return WorseCopyRefusal(primary, survivor) is { } worse ? Refuse(worse, point)
-                : WorseCopyDelay(record, primary, survivor) is { } delay ? new(FailoverVerdict.Wait, delay, point)
+            return WaitForPrimary(record, primary, survivor) is { } wait
+                ? new(wait.Limit is null ? FailoverVerdict.Refused : FailoverVerdict.Wait, wait.Reason, point)
                 : Eligible(record, survivor, point, complete, command);
         }
 
@@ -107,12 +107,6 @@ public static class FailoverPolicy
         return may with { IsForced = true, LosesWrites = !isInSync, Successor = successor, Reason = $"forced: {reason}" };
     }
 
-    /// <summary>Returns a reason if the secondary may lack writes, and the primary serves or may do so without anyone's help.</summary>
-    internal static string? WorseCopyRefusal(ObservedReplica primary, ObservedReplica? survivor) =>
-        survivor?.RiskOfLoss > primary.RiskOfLoss && (primary.IsStalled || ServesSoon(primary))
-            ? DescribeWorseCopy(survivor, primary)
-            : null;
-
     /// <summary>The content from before a resync is no checkpoint, because the secondary began the resync with empty buffers.</summary>
     internal static FailoverDecision? CheckpointRefusal(ObservedReplica copy) =>
         copy is { State: ReplicaState.Prepared } or { State: ReplicaState.Syncing, HoldsOlder: true } or { LacksCheckpoint: true }
@@ -122,38 +116,16 @@ public static class FailoverPolicy
                 RecoveryPoint.LastCheckpoint)
             : null;
 
-    internal static string DescribeWorseCopy(ObservedReplica worse, ObservedReplica better) =>
-        $"{worse.Node} lost power or did not complete a flush, and may lack writes that {better.Node} has";
-
-    /// <summary>
-    /// Returns a reason to wait if the survivor may lack writes, and the primary may return with all of them. A former primary that lost
-    /// power refuses its check instead. That reopens it as a secondary, which then waits here.
-    /// </summary>
-    internal static string? WorseCopyDelay(VolumeRecord record, ObservedReplica primary, ObservedReplica? survivor) =>
-        record.SecondaryState == SecondaryState.InSync
-        && survivor is { RiskOfLoss: > 0 } and not { Role: Role.Primary, MayMissWrites: true }
-        && (primary.AwayFor ?? PassingFaultFor(primary, survivor)) < FailureDetector.CompleteCopyTimeout
-            ? $"{survivor.Node} {(survivor.MayMissWrites ? "lost its write cache" : "died in a flush")} and may lack writes. "
-                + $"It waits up to {FailureDetector.CompleteCopyTimeout.TotalSeconds:0} s for {primary.Node}"
+    /// <summary>A former primary that lost power rejects its check. That reopens it as a secondary, which then waits here.</summary>
+    internal static BetterCopyWait? WaitForPrimary(VolumeRecord record, ObservedReplica primary, ObservedReplica? survivor) =>
+        record.SecondaryState == SecondaryState.InSync && BetterCopy.WaitOf(survivor, primary) is { } wait
+        && (wait.Limit is null || survivor is not { Role: Role.Primary, MayMissWrites: true })
+            ? wait
             : null;
 
     /// <summary>A warning for the user. An unreachable degraded primary keeps serving until it reads the record.</summary>
     public static string UnreachableRisk(ObservedReplica former) =>
         former.Answers ? "" : $". {former.Node} cannot be reached. Writes that it acknowledges until it reads the record are lost";
-
-    /// <summary>
-    /// A fault may end if the primary is reopened, or attaches its secondary. Null if there is none, or if the survivor may be the better
-    /// copy: a primary that holds I/O may have lost power, or have a failing disk.
-    /// </summary>
-    private static TimeSpan? PassingFaultFor(ObservedReplica primary, ObservedReplica survivor) =>
-        primary.State == ReplicaState.Faulted && (!primary.Suspended || (primary.AwaitsSecondary && survivor.MayMissWrites))
-            ? primary.FaultedFor
-            : null;
-
-    private static bool ServesSoon(ObservedReplica primary) =>
-        primary is { Answers: true, Role: Role.Primary, PoolFailingFor: null }
-        && (primary.Serves || primary.State == ReplicaState.WaitingArbiter || primary.HasInterruptedFlush || primary.HasRebooted
-            || primary.IsClosing);
 
     /// <summary>True if the primary serves and can resync its secondary. A pause of its I/O does not count.</summary>
     private static bool IsHealthy(ObservedReplica primary) => primary is

@@ -14,6 +14,9 @@ public enum PrimaryHealth
 
     /// <summary>It may have lost writes before its promotion. The former primary takes over again, whatever the policy.</summary>
     Incomplete,
+
+    /// <summary>Like <see cref="Incomplete"/>, but the former primary cannot take over yet.</summary>
+    AwaitsBetterCopy,
 }
 
 public readonly record struct PrimaryVerdict(PrimaryHealth Health, TimeSpan Remaining, string Reason);
@@ -44,9 +47,6 @@ public static class FailureDetector
 
     /// <summary>For a primary that renews its Lease, but accepts no connection. It is as long as a restart of its agent may take.</summary>
     public static readonly TimeSpan UnreachableTimeout = RestartTimeout;
-
-    /// <summary>A copy that may lack unflushed writes is promoted only after the complete copy has been unreachable this long.</summary>
-    public static readonly TimeSpan CompleteCopyTimeout = TimeSpan.FromSeconds(30);
 
     /// <summary>After this time, Linux too reports a task as hung. An overloaded disk usually answers sooner.</summary>
     public static readonly TimeSpan SilentDiskTimeout = TimeSpan.FromMinutes(2);
@@ -104,7 +104,8 @@ public static class FailureDetector
         // A faulted copy cannot be promoted. It follows the rules for faults, which also reopen both copies if both lost power.
         if (primary is not { Answers: true, Role: Role.Secondary, State: not ReplicaState.Faulted }
             || former is null || former.RiskOfLoss >= primary.RiskOfLoss
-            || record.SecondaryState != SecondaryState.InSync || input.Intent.Failover is { AcceptDataLoss: true })
+            || record.SecondaryState != SecondaryState.InSync
+            || (input.Intent.Failover is { AcceptDataLoss: true } forced && forced.ForceUid == input.Uid))
         {
             return null;
         }
@@ -116,11 +117,9 @@ public static class FailureDetector
         bool mayRollBack = former.IsSecondaryOf(record.Term) && input.Spec.EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint;
         return former is { Answers: true, PoolFailingFor: null, State: not ReplicaState.Faulted }
                 ? new(mayRollBack ? PrimaryHealth.Faulted : PrimaryHealth.Incomplete, default, reason)
-            : former.IsStalled
-                ? new(PrimaryHealth.Suspect, input.Spec.Failover.HeartbeatTimeout.Value,
-                    $"{reason}, and waits for the disk of {former.Node}. If that does not recover, stop that node")
-            : former.AwayFor is { } away && away < CompleteCopyTimeout
-                ? new(PrimaryHealth.Suspect, CompleteCopyTimeout - away, $"{reason}, and waits for {former.Node}")
+            : BetterCopy.WaitOf(primary, former) is { } wait
+                ? new(PrimaryHealth.AwaitsBetterCopy, VolumePlanner.IdleRecheck,
+                    $"{wait.Reason}. If {former.Node} does not recover, stop its agent or its node")
             : null;
     }
 

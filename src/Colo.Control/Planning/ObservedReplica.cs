@@ -89,7 +89,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: either copy came back from a power loss, and no verify has completed since.</summary>
     public bool VerifyWanted { get; init; }
 
-    /// <summary>Secondary or former primary: it lost power or failed a flush since it was last attached.</summary>
+    /// <summary>It lost power, failed a flush or was reverted since it was last attached. False for a serving primary.</summary>
     public bool MayMissWrites { get; init; }
 
     /// <summary>Its agent died in a flush, which has probably succeeded. A faulted primary has no other fault.</summary>
@@ -103,10 +103,6 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     /// <summary>The higher this is, the more likely the copy lacks unflushed writes.</summary>
     public int RiskOfLoss => MayMissWrites ? 2 : HasInterruptedFlush ? 1 : 0;
-
-    /// <summary>How long the agent, its pool or its replica has been away. Null if all of them are there.</summary>
-    public TimeSpan? AwayFor =>
-        !Answers ? SilentFor : PoolFailingFor ?? (State == ReplicaState.Absent ? RejectingFor : IsOpening ? TimeSpan.Zero : null);
 
     /// <summary>The fill state that the replica has stored. It outlives a lost record.</summary>
     public FillState Fill { get; init; }
@@ -205,6 +201,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     /// <summary>How long the replica has reported a fault in this outage, while the control plane could try to reopen it.</summary>
     public TimeSpan FaultedFor { get; init; }
+
+    /// <summary>The part of <see cref="SilentFor"/> in which a copy that may lack writes has answered. Null: not measured.</summary>
+    public TimeSpan? AwaitedFor { get; init; }
 
     /// <summary>Time that the volume's pool has been failing its probe, by the observer's clock. Null if it is not failing.</summary>
     public TimeSpan? PoolFailingFor { get; init; }

@@ -154,6 +154,16 @@ internal static class RecordRecovery
                 + $"`{input.ForcedFailoverCommand}` continues without these writes");
         }
 
+        if (secondary is null && FaultedCopyToCompare(input, primary) is { } faulted)
+        {
+            string message = $"{reason}. The copies cannot be compared while that on {faulted.Node} is faulted ({faulted.Error}). "
+                + $"The rebuild waits for it. `{input.ForcedFailoverCommand}` continues without it";
+            return Wait(input, message) with
+            {
+                Actions = faulted.PoolFailingFor is null ? [new VolumeAction.FindReplica(faulted.Node)] : [],
+            };
+        }
+
         if (primary.KnownFill == FillState.Pending
             && replicas.FirstOrDefault(
                 r => r.KnownFill == FillState.Complete && ReportTrust.MayBeNamed(input, r.Node) && !Rebuild.Descends(primary, r))
@@ -181,6 +191,14 @@ internal static class RecordRecovery
         && input.Replica(node) is { State: ReplicaState.Running, Connected: true } peer && peer.IsSecondaryOf(primary.Term)
             ? node
             : null;
+
+    /// <summary>Only open copies can prove that they are in sync. A primary that cannot be opened may have lost writes too.</summary>
+    private static ObservedReplica? FaultedCopyToCompare(VolumeInput input, ObservedReplica primary) =>
+        primary.PeerNode is not { } node || input.Replica(node) is not { } peer || !peer.IsSecondaryOf(primary.Term) ? null
+        : primary is { State: ReplicaState.Faulted, RecordedSecondary: null } && input.Stalls.RecordLost < BetterCopy.LongWait ? primary
+        : primary.State == ReplicaState.WaitingArbiter && peer.State == ReplicaState.Faulted
+            && BetterCopy.WaitOf(primary, peer with { FaultedFor = input.Stalls.RecordLost }) is not null ? peer
+        : null;
 
     /// <summary>
     /// The record was lost or restored between a failover and its promotion. No copy has the new term, so the former one continues.

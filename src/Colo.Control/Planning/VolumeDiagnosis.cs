@@ -92,12 +92,10 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
 
         return verdict.Health switch
         {
-            PrimaryHealth.Suspect => VolumeState.PrimarySuspect,
+            PrimaryHealth.Suspect or PrimaryHealth.AwaitsBetterCopy => VolumeState.PrimarySuspect,
             PrimaryHealth.Alive => null,
             PrimaryHealth.Incomplete => VolumeState.TakingOver,
-            _ when (!primary.Serves || primary.IsStalled) && FailoverPolicy.WorseCopyRefusal(primary, secondary) is not null =>
-                VolumeState.PrimaryLost,
-            _ when FailoverPolicy.WorseCopyDelay(record, primary, secondary) is not null => VolumeState.PrimaryLost,
+            _ when FailoverPolicy.WaitForPrimary(record, primary, secondary) is not null => VolumeState.PrimaryLost,
             _ when FailureDetector.RollbackDelay(record, primary, secondary, input) is not null => VolumeState.PrimaryLost,
             _ => FailoverPolicy.Automatic(input.Spec, record, primary, secondary).Verdict == FailoverVerdict.Allowed
                 ? VolumeState.TakingOver

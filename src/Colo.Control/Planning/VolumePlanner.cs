@@ -110,6 +110,8 @@ public static class VolumePlanner
             VolumeState.TakingOver => TakeOver(input, secondary, diagnosis),
             VolumeState.PrimaryLost when WasNeverServed(input, record, secondary) => PlaceAgain(input, record, diagnosis),
             VolumeState.PrimaryLost when !hasLostCheckpoint => PrimaryLost(input, diagnosis),
+            VolumeState.PrimarySuspect when OpenSecondary(input.Spec, record, diagnosis) is { } open =>
+                Act(state, diagnosis.Verdict.Reason, open),
             VolumeState.PrimarySuspect => Wait(
                 state, diagnosis.Verdict.Reason, diagnosis.Verdict.Remaining < IdleRecheck ? diagnosis.Verdict.Remaining : IdleRecheck),
             _ when givesUpCheckpoint && hasBetterCopy => Act(state, $"{secondary!.Node} takes over again, as requested",
@@ -338,13 +340,17 @@ public static class VolumePlanner
         string advice = !byRequest && successor is { State: ReplicaState.Syncing, HoldsOlder: true }
             ? $". If it refuses because a resync has begun, `{input.ForcedFailoverCommand}` promotes its "
                 + "content from before that"
+            : diagnosis.Verdict.Health == PrimaryHealth.Incomplete && successor.RejectingFor > TimeSpan.Zero
+            ? $". If it cannot take over within {BetterCopy.LimitFor(diagnosis.Primary, successor).TotalSeconds:0} s, "
+                + $"or if its agent is stopped, {diagnosis.Primary.Node} serves"
             : "";
         bool isForced = byRequest && manual!.IsForced;
         return Act(VolumeState.TakingOver, reason + advice, Takeover.Steps(record, successor, point, reason, isForced: isForced)) with
         {
             IfRefused = diagnosis.Primary is { Role: Role.Secondary, State: not ReplicaState.Faulted, PoolFailingFor: null }
                 && record.SecondaryState == SecondaryState.InSync
-                && (diagnosis.Primary.RiskOfLoss <= successor.RiskOfLoss || successor.RejectingFor >= FailureDetector.CompleteCopyTimeout)
+                && (diagnosis.Primary.RiskOfLoss <= successor.RiskOfLoss
+                    || successor.RejectingFor >= BetterCopy.LimitFor(diagnosis.Primary, successor))
                 ? Promotion(input, diagnosis.Primary)
                 : Reopen(input, diagnosis),
         };
@@ -384,15 +390,14 @@ public static class VolumePlanner
                 + $"`{input.ForcedFailoverCommand}` promotes it, and discards the copy on {primary.Node}";
         }
 
-        if (record.SecondaryState == SecondaryState.InSync && FailoverPolicy.WorseCopyRefusal(primary, diagnosis.Secondary) is { } worse)
+        if (FailoverPolicy.WaitForPrimary(record, primary, diagnosis.Secondary) is { } wait)
         {
-            return primary.IsStalled
-                ? $"{worse}. If the disk of {primary.Node} does not recover, `{input.ForcedFailoverCommand}` gives up those writes"
-                : worse;
+            return primary.IsStalled || wait.Limit == BetterCopy.LongWait
+                ? $"{wait.Reason}. If {primary.Node} does not recover, `{input.ForcedFailoverCommand}` gives up those writes"
+                : wait.Reason;
         }
 
-        return FailoverPolicy.WorseCopyDelay(record, primary, diagnosis.Secondary)
-            ?? FailureDetector.RollbackDelay(record, primary, diagnosis.Secondary, input)
+        return FailureDetector.RollbackDelay(record, primary, diagnosis.Secondary, input)
             ?? FailoverPolicy.Automatic(input.Spec, record, diagnosis.Primary, diagnosis.Secondary, copy, input.FailoverCommand).Reason;
     }
 
@@ -415,18 +420,22 @@ public static class VolumePlanner
     /// <summary>A secondary in sync must be open to take over, and started for a primary that waits to recover writes from it.</summary>
     private static VolumeAction? OpenSecondary(ReplicatedVolumeSpec spec, VolumeRecord record, VolumeDiagnosis diagnosis)
     {
-        if (diagnosis.Verdict.Health is not (PrimaryHealth.Dead or PrimaryHealth.Faulted)
-            || diagnosis.Secondary is not { Answers: true, PoolFailingFor: null } secondary)
+        if (diagnosis.Verdict.Health is PrimaryHealth.Alive or PrimaryHealth.Suspect
+            || diagnosis.Secondary is not { Answers: true, PoolFailingFor: null, IsOpening: false } secondary)
         {
             return null;
         }
 
         // A former primary may take over at its latest write. As a secondary it would need a checkpoint. An outdated copy only has to
         // be visible, for a forced failover.
-        if (record.SecondaryState != SecondaryState.InSync
-            || (secondary.Role != Role.Secondary && spec.EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint))
+        bool isInSync = record.SecondaryState == SecondaryState.InSync;
+        bool keepsRole = spec.EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint
+            || diagnosis.Verdict.Health is PrimaryHealth.Incomplete or PrimaryHealth.AwaitsBetterCopy;
+        if (!isInSync || (secondary.Role != Role.Secondary && keepsRole))
         {
-            return secondary is { Role: Role.None } ? new VolumeAction.FindReplica(record.Secondary) : null;
+            return secondary.Role == Role.None || (isInSync && secondary.State == ReplicaState.Faulted)
+                ? new VolumeAction.FindReplica(record.Secondary)
+                : null;
         }
 
         // A candidate that refused may have failed a flush, which only a reopen clears.

@@ -81,6 +81,12 @@ public sealed partial class Replica
             // A former primary takes over again only if it is the better copy.
             (status.MayMissWrites, status.InterruptedFlush) = (MayMissWrites, lineage is { Record.HasInterruptedFlush: true });
         }
+        else if (status.State == ReplicaState.Faulted)
+        {
+            // Only a known loss counts. A copy that could not be opened may have every write, so the other copy must wait for it.
+            status.MayMissWrites |= lineage is { Record.MayBeIncomplete: true } || status.Fault == PrimaryReplica.OlderCopy
+                || (primary?.FlushFailure ?? secondary?.FlushFailure) is not (null or BlockStatus.Ok);
+        }
 
         DescribeContent(status);
         NoteRejection(status);

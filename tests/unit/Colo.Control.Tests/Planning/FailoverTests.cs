@@ -535,7 +535,7 @@ public sealed class FailoverTests
         VolumePlan plan = Given.Plan(Given.Record(), primary, secondary with { MayMissWrites = true }, Given.Spec(), intent);
 
         plan.Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.StartSecondary>();
-        plan.Message.ShouldContain("node-b lost power");
+        plan.Message.ShouldContain("node-b lost its write cache");
     }
 
     [Fact]

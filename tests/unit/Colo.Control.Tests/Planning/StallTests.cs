@@ -142,10 +142,31 @@ public sealed class StallTests
         Given.Plan(Record, faulted with { FaultedFor = Long }, worse).State.ShouldBe(VolumeState.TakingOver);
     }
 
+    [Theory, InlineData(false), InlineData(true)]
+    public void A_copy_that_lost_power_waits_ten_minutes_for_a_faulted_complete_one_in_either_role(bool isRecordedPrimary)
+    {
+        VolumeRecord record = isRecordedPrimary ? Record.TakenOver("node-b", SecondaryState.InSync) : Record;
+        IReadOnlyList<VolumeAction> ActionsAfter(int minutes) => Given.Plan(
+            record,
+            Given.Primary(stage: ReplicaState.Faulted) with { Connected = false, FaultedFor = TimeSpan.FromMinutes(minutes) },
+            Given.Secondary() with { Connected = false, MayMissWrites = true }).Actions;
+
+        ActionExecutor.NodeOf(ActionsAfter(9).ShouldHaveSingleItem()).ShouldBe("node-a");
+        ActionsAfter(10).ShouldContain(action => action is VolumeAction.Promote);
+    }
+
+    [Theory, InlineData(false, VolumeState.PrimaryLost), InlineData(true, VolumeState.TakingOver)]
+    public void A_copy_that_lost_power_waits_for_a_suspended_primary_unless_that_lost_writes_too(bool hasLost, VolumeState expected) =>
+        Given.Plan(
+            Record,
+            Given.Primary(stage: ReplicaState.Faulted) with { Connected = false, Suspended = true, MayMissWrites = hasLost },
+            Given.Secondary() with { Connected = false, MayMissWrites = true }).State.ShouldBe(expected);
+
     [Fact]
     public void If_both_copies_lost_power_the_secondary_is_started_for_the_primary_instead_of_replacing_it() => Given.Plan(
         Record,
-        Given.Primary(stage: ReplicaState.Faulted) with { Connected = false, Suspended = true, AwaitsSecondary = true },
+        Given.Primary(stage: ReplicaState.Faulted)
+            with { Connected = false, Suspended = true, AwaitsSecondary = true, MayMissWrites = true },
         Given.Secondary(stage: ReplicaState.Prepared) with { Connected = false, MayMissWrites = true })
         .Actions.ShouldBe([new VolumeAction.StartSecondary("node-b", 7)]);
 
