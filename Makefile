@@ -89,6 +89,7 @@ fuzz: deps build ## Send damaged input to all parsers
 simulate: build ## Run 4,000 fixed and 50 random seeds of the fault simulator
 	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first $(SEED_FIRST) --seeds $(SEEDS) --coverage
 	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first 50000 --seeds $$((3 * $(SEEDS)))
+	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first 60000 --seeds $(SEEDS)
 	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first $$(shuf -i 1000000-2000000000 -n 1) --seeds 50
 
 chaos: deps build ## Kill, freeze and isolate real processes under load (root)

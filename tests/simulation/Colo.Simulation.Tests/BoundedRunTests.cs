@@ -83,7 +83,16 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
         string coverage =
             (await Simulator.RunAsync("--first", $"{World.Profile.FirstSingleLossSeed}", "--seeds", "300", "--coverage")).EnsureSuccess();
 
-        Faults.SingleLoss.OwnKinds.ShouldAllBe(kind => coverage.Contains($"fault:{kind}\n"));
+        Faults.SingleLoss.OwnKinds.Except(Faults.SingleLoss.LongKinds).ShouldAllBe(kind => coverage.Contains($"fault:{kind}\n"));
+    }
+
+    [Fact, Trait("Run", "faults")]
+    public async Task No_acknowledged_write_is_lost_if_the_complete_copy_is_unusable_for_minutes()
+    {
+        ToolResult result = await Simulator.RunAsync("--first", $"{Faults.SingleLoss.FirstUnusableSeed}", "--seeds", "120", "--coverage");
+        string coverage = result.EnsureSuccess();
+
+        Faults.SingleLoss.LongKinds.ShouldAllBe(kind => coverage.Contains($"fault:{kind}\n"));
     }
 
     /// <summary>Each of these seeds has found a bug.</summary>

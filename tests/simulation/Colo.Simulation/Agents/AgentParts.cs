@@ -138,9 +138,12 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
         // A disk that has not answered for less than a second may only be slow.
         bool isSilent =
             Machine.Disk is { Hangs: true, Hung.Count: > 0 } disk && World.Engine.Elapsed - disk.HungSince > TimeSpan.FromSeconds(1);
+
+        // With a single loss, the lineage may begin to fail after the primary has tested it.
+        bool lineageFails = Machine.Disk.LineageFails && !World.Profile.HasSingleLoss;
         if (expected.SecondaryState == SecondaryState.InSync && next.SecondaryState == SecondaryState.Stale
             && World.Arbiter.Record is { SecondaryState: SecondaryState.InSync } // An edited InSync must be reverted.
-            && (isSilent || Machine.Disk is { Hangs: true, ProbeResponds: false } or { LineageFails: true }))
+            && (isSilent || lineageFails || Machine.Disk is { Hangs: true, ProbeResponds: false }))
         {
             World.Violated(new("8 the only copy that can serve stays InSync", $"{Node} cannot serve alone, and records {next}"));
         }

@@ -280,6 +280,12 @@ internal enum FaultKind
 
     /// <summary>The primary's pool has no space for a hole that the guest writes to.</summary>
     PoolStaysFull,
+
+    /// <summary>The agent answers, but cannot write the lineage. It may restart meanwhile, and then fails to open its replica.</summary>
+    ReplicaUnusable,
+
+    /// <summary>Both nodes are cut off for a minute, and the secondary loses its cache. The primary is the last to return.</summary>
+    SharedOutage,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

@@ -1,3 +1,4 @@
+using Colo.Simulation.Control;
 using Colo.Simulation.World;
 
 namespace Colo.Simulation.Faults;
@@ -30,6 +31,34 @@ internal sealed partial class Injector
             default:
                 return null;
         }
+    }
+
+    private Action MakeUnusable(Machine machine)
+    {
+        machine.Disk.LineageFails = true;
+        if (dice.Chance(0.6))
+        {
+            power.Kill(machine);
+            power.StartAgent(machine);
+        }
+
+        return () => machine.Disk.LineageFails = false;
+    }
+
+    private Action CutOffBoth(Machine primary, Machine secondary)
+    {
+        world.Guests.Single(g => g.Node == primary.Node).WriteBurst();
+        Later(TimeSpan.FromMilliseconds(50), () =>
+        {
+            Later(StepTime * 10, CutFromControlPlane(secondary));
+            Later(StepTime * 13, CutFromControlPlane(primary));
+            power.Kill(secondary);
+            secondary.Remount(dice);
+            power.StartAgent(secondary);
+        });
+        return Nothing;
+
+        Action CutFromControlPlane(Machine machine) => Cut((machine.Node, SimArbiter.Node), (machine.Node, SimOperator.Node));
     }
 
     /// <summary>A reboot before the close has ended would count as a second loss.</summary>

@@ -216,6 +216,10 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 return () => power.StartAgent(machine);
             case var kind when SingleLoss.CacheKinds.Contains(kind) && machine is { IsRunning: true, Medium: { } cached }:
                 return BeginCacheFault(fault, machine, cached);
+            case FaultKind.ReplicaUnusable when machine.IsRunning:
+                return MakeUnusable(machine);
+            case FaultKind.SharedOutage when world.Arbiter.Record is { SecondaryState: SecondaryState.InSync } cut:
+                return CutOffBoth(world.Machine(cut.Primary), world.Machine(cut.Secondary));
             case FaultKind.PowerLostOnBoth when machine.IsUp && other.IsUp:
                 power.Off(machine);
                 power.Off(other);

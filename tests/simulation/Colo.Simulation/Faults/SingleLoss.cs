@@ -9,6 +9,9 @@ namespace Colo.Simulation.Faults;
 /// </summary>
 internal static class SingleLoss
 {
+    /// <summary>From this seed on, the complete copy is unusable for minutes while its agent answers.</summary>
+    public const int FirstUnusableSeed = 60_000;
+
     public static readonly FaultKind[] CacheKinds =
         [FaultKind.CacheDiscarded, FaultKind.CacheDiscardedAtKill, FaultKind.KilledInFlush, FaultKind.Rebooted];
 
@@ -19,8 +22,11 @@ internal static class SingleLoss
         FaultKind.SecondaryClosesSlowly, FaultKind.PausedWhileWaiting, FaultKind.TargetLosesCache,
     ];
 
+    /// <summary>The faults that begin at <see cref="FirstUnusableSeed"/>.</summary>
+    public static readonly FaultKind[] LongKinds = [FaultKind.ReplicaUnusable, FaultKind.SharedOutage];
+
     /// <summary>The faults that no other schedule has.</summary>
-    public static readonly FaultKind[] OwnKinds = [.. CacheKinds, .. WithoutOperator];
+    public static readonly FaultKind[] OwnKinds = [.. CacheKinds, .. WithoutOperator, .. LongKinds];
 
     public static readonly FaultKind[] Losses =
         [FaultKind.PowerLost, FaultKind.PoolRemounted, FaultKind.CacheDiscarded, FaultKind.CacheDiscardedAtKill];
@@ -70,7 +76,7 @@ internal static class SingleLoss
 
     /// <summary>The last five of every fifty seeds take turns with these faults.</summary>
     public static FaultKind? FaultWithoutOperator(long seed) =>
-        seed % 50 >= 45 ? WithoutOperator[seed % WithoutOperator.Length] : null;
+        seed < FirstUnusableSeed && seed % 50 >= 45 ? WithoutOperator[seed % WithoutOperator.Length] : null;
 
     public static IReadOnlyList<Fault> Of(long seed)
     {
@@ -85,8 +91,31 @@ internal static class SingleLoss
             ];
         }
 
+        if (seed >= FirstUnusableSeed && seed % 20 == 0)
+        {
+            return [new(1, FaultKind.SharedOutage, nodes[0], Start + UpTo(Start), LongOutage, 1.0)];
+        }
+
         List<Fault> faults = [];
-        Add(dice.Pick(Losses), dice.Chance(0.8) ? TimeSpan.FromSeconds(5) : MaxOutage);
+        if (seed < FirstUnusableSeed)
+        {
+            Add(dice.Pick(Losses), dice.Chance(0.8) ? TimeSpan.FromSeconds(5) : MaxOutage);
+        }
+        else
+        {
+            // A copy that only died in a flush does not wait that long.
+            Add(dice.Pick([FaultKind.PowerLost, FaultKind.PoolRemounted, FaultKind.CacheDiscarded]), TimeSpan.FromSeconds(5));
+            Fault loss = faults[0];
+            faults.Add(loss with
+            {
+                Number = 2,
+                Kind = dice.Chance(0.7) ? FaultKind.ReplicaUnusable : FaultKind.PoolMissing,
+                Node = nodes.Single(n => n != loss.Node),
+                At = loss.At + UpTo(TimeSpan.FromMilliseconds(dice.Pick([0.1, 20, 3000]))),
+                Lasts = dice.Between(MaxOutage, LongOutage),
+            });
+        }
+
         for (int left = dice.Below(3); left > 0; left--)
         {
             Add(dice.Pick(Outages), MaxOutage);
