@@ -208,7 +208,7 @@ public sealed partial class Replica
         point == RecoveryPoint.LastCheckpoint && secondary is { } role ? role.Replica.CheckBuffersAsync() : Task.CompletedTask;
 
     private bool MayMissWrites =>
-        !IsOpen ? metadata.Known is { MayMissWrites: true }
+        !IsOpen ? metadata.Known is { MayMissWrites: true } || lostWrites || lineage is { Record.MayBeIncomplete: true }
         : primary is { Replica.HasAllContent: false }
             || (lineage is { Record.MayBeIncomplete: true } && (secondary is null || IsWithinTakeoverTimeout));
 

@@ -25,11 +25,10 @@ public sealed partial class Replica
             log.LostCache(uid, before.Spec.Term);
         }
 
-        // From here on, a crash of the agent may leave writes on one copy only. A crash of the node may lose acknowledged writes.
         await metadata.UpdateAsync(s => s with
         {
             Clean = false,
-            IsFlushed = false,
+            IsFlushed = (s.Clean || s.IsFlushed) && !lostWrites,
             BootId = boot,
             HasLostMap = s.HasLostMap || files.HasLostMap,
             HasUnreportedLoss = isLossUnreported,
@@ -51,6 +50,9 @@ public sealed partial class Replica
         }
 
         await (files.HasInterruptedFlush ? opened.NoteInterruptedFlushAsync() : ValueTask.CompletedTask);
+
+        // From here on, a crash of the agent may leave writes on one copy only. A crash of the node may lose acknowledged writes.
+        await metadata.UpdateAsync(s => s with { IsFlushed = false });
         if (before.Spec.Role == Role.Secondary)
         {
             await opened.CheckLifeAsync();

@@ -104,7 +104,7 @@ public sealed record StoredReplica
 
     /// <summary>
     /// The primary had every acknowledged write and flushed its disk at its close. So a reboot loses nothing, even if the close was not
-    /// <see cref="Clean"/> because the copies may differ. False while it is open.
+    /// <see cref="Clean"/> because the copies may differ. It also outlasts a failed open after a clean close. False while open.
     /// </summary>
     public bool IsFlushed { get; init; }
 
