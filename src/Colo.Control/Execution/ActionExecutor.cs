@@ -217,7 +217,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
     {
         PrepareRequest request = NewPrepare(action.Term, Role.Primary);
         (request.Create, request.Peer) = (CreatePolicy.MustExist, await PeerAsync(action.SecondaryNode, seen, token));
-        await Client(action.Node).PrepareAsync(request, Options(token));
+        await Client(action.Node).PrepareAsync(request, Options(token).WithDeadline(DateTime.UtcNow + options.CleanupTimeout));
         return ActionOutcome.Success($"{action.Node} has the new address of {action.SecondaryNode}");
     }
 

@@ -21,7 +21,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     private readonly Dictionary<string, (TimeSpan Length, long Latest)> openAttempts = new(StringComparer.Ordinal);
     private readonly Dictionary<string, (TimeSpan Length, long Latest)> rejections = new(StringComparer.Ordinal);
     private readonly Dictionary<string, (TimeSpan Length, long Latest)> faults = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, (TimeSpan Length, long Latest)> silences = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, (TimeSpan Length, long Latest)> absences = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> implausibleSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> reportedRevisions = new(StringComparer.Ordinal);
     private (long Sequence, long Term, long At) checkpoint = (-1, -1, time.GetTimestamp());
@@ -55,7 +55,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         openAttempts.Clear();
         rejections.Clear();
         faults.Clear();
-        silences.Clear();
+        absences.Clear();
     }
 
     /// <summary>A released primary looks like a missing one. Only attempts to open it show the difference. Time alone does not.</summary>
@@ -256,16 +256,16 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     /// <summary>An outage of both nodes does not count, because they return from it seconds apart.</summary>
     private TimeSpan AwaitedFor(ObservedAgent agent, bool hasWaitingCopy)
     {
-        if (agent.Answers)
+        if (agent.Answers && !poolFailingSince.ContainsKey(agent.Node))
         {
-            silences.Remove(agent.Node);
+            absences.Remove(agent.Node);
         }
         else if (hasWaitingCopy)
         {
-            Extend(silences, agent.Node);
+            Extend(absences, agent.Node);
         }
 
-        return LengthOf(silences, agent.Node);
+        return LengthOf(absences, agent.Node);
     }
 
     private TimeSpan? SinceGuest(ObservedAgent agent)

@@ -21,6 +21,9 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     private static readonly TimeSpan LongestBackoff = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(5);
 
+    /// <summary>Several reminders fit into the primary's takeover timeout, so one may fail.</summary>
+    private static readonly TimeSpan ReminderInterval = TimeSpan.FromSeconds(5);
+
     /// <summary>The former primary may go on writing until the promotion. So an older plan must not return to a checkpoint.</summary>
     private static readonly TimeSpan RollbackPlanLifetime = TimeSpan.FromSeconds(10);
 
@@ -34,6 +37,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     private string? lastFailure;
     private bool consumersWentFirst;
     private long polledAt = time.GetTimestamp();
+    private long remindedAt = time.GetTimestamp();
     private bool hasDiscardedRollback;
 
     /// <summary>Adds a record that this process has seen before it became the leader.</summary>
@@ -93,6 +97,14 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         if (decision.Plan is not { } plan)
         {
             return decision.WithoutActions();
+        }
+
+        // The reminder must not delay the first attempt of a failover.
+        if (plan.Reminder is { } reminder && (plan.State != VolumeState.TakingOver || lastFailure is not null)
+            && time.GetElapsedTime(remindedAt) >= ReminderInterval)
+        {
+            await ExecutorFor(request, decision).DoAsync(reminder, decision.Seen, token);
+            remindedAt = time.GetTimestamp();
         }
 
         // A failover has priority over a change of the consumers. Other actions take turns with it, so that neither starves.
@@ -204,10 +216,13 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         };
     }
 
+    private ActionExecutor ExecutorFor(ReconcileRequest request, ReconcileDecision decision) =>
+        new(uid, request.Volume with { Spec = decision.Input.SpecWithDiskSize }, options, agents, store);
+
     private async Task<VolumeOutcome> RunActionsAsync(
         ReconcileRequest request, ReconcileDecision decision, VolumePlan plan, CancellationToken token)
     {
-        ActionExecutor executor = new(uid, request.Volume with { Spec = decision.Input.SpecWithDiskSize }, options, agents, store);
+        ActionExecutor executor = ExecutorFor(request, decision);
         List<VolumeEvent> events = [decision.StateEvent];
         List<SettledRequest> settled = [.. decision.Settled];
         List<string> deleted = [];

@@ -47,13 +47,20 @@ internal static class BetterCopy
     public static TimeSpan LimitFor(ObservedReplica candidate, ObservedReplica other) =>
         candidate.MayMissWrites && other is { Answers: true, MayMissWrites: false } ? LongWait : ShortWait;
 
+    /// <summary>A primary that has lost writes cannot tell a broken link from a dead secondary. The control plane can.</summary>
+    public static VolumeAction.UpdatePeer? ReminderFor(VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary) =>
+        record.SecondaryState == SecondaryState.InSync && secondary is not null && LimitFor(primary, secondary) == LongWait
+        && primary.IsPrimaryOf(record.Term) && primary is { AwaitsSecondary: true, PoolFailingFor: null, IsDiskHung: false }
+            ? new(primary.Node, record.Term, secondary.Node)
+            : null;
+
     public static string Describe(ObservedReplica worse, ObservedReplica better) =>
         $"{worse.Node} {(worse.MayMissWrites ? "lost its write cache" : "died in a flush")}, and may lack writes that {better.Node} has";
 
     private static TimeSpan? UnusableFor(ObservedReplica copy) => copy switch
     {
         { Answers: false } => copy.AwaitedFor < copy.SilentFor ? copy.AwaitedFor : copy.SilentFor,
-        { PoolFailingFor: { } failingFor } => failingFor,
+        { PoolFailingFor: { } failingFor } => copy.AwaitedFor < failingFor ? copy.AwaitedFor : failingFor,
         { IsOpening: true } => TimeSpan.Zero,
         { State: ReplicaState.Absent } => copy.RejectingFor,
         { State: ReplicaState.Faulted } => copy.FaultedFor,

@@ -202,7 +202,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>How long the replica has reported a fault in this outage, while the control plane could try to reopen it.</summary>
     public TimeSpan FaultedFor { get; init; }
 
-    /// <summary>The part of <see cref="SilentFor"/> in which a copy that may lack writes has answered. Null: not measured.</summary>
+    /// <summary>How long its agent or pool was away while a copy that may lack writes answered. Null: not measured.</summary>
     public TimeSpan? AwaitedFor { get; init; }
 
     /// <summary>Time that the volume's pool has been failing its probe, by the observer's clock. Null if it is not failing.</summary>

@@ -41,7 +41,7 @@ public abstract record VolumeAction
     /// <summary>Prepares an open replica again, so that it grows to the record's size. A primary pauses its guest for that.</summary>
     public sealed record Grow(string Node, long Term, Role Role) : VolumeAction;
 
-    /// <summary>Sends the secondary's new address to a primary that is trying to reconnect.</summary>
+    /// <summary>Tells a primary that is trying to reconnect that the secondary's agent answers, and at which address.</summary>
     public sealed record UpdatePeer(string Node, long Term, string SecondaryNode) : VolumeAction;
 
     /// <summary>Opens a closed replica in its stored role, so that it reports what it holds.</summary>

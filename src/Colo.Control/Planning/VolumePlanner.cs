@@ -186,6 +186,7 @@ public static class VolumePlanner
             Switchover = diagnosis.PlannedSwitchover is { IsRequested: true } ? diagnosis.Switchover : null,
             Failover = givesUpCheckpoint ? null : diagnosis.Failover,
             DueCheckpoint = lacksFreeze ? null : checkpoint,
+            Reminder = BetterCopy.ReminderFor(record, primary, secondary),
             Rebuild = diagnosis.Rebuild,
             TargetPrimary = diagnosis.PlannedSwitchover?.Target,
             FollowsConsumer = state == VolumeState.SwitchingOver && diagnosis.PlannedSwitchover!.FollowsConsumer,

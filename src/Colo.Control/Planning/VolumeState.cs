@@ -63,6 +63,9 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
     /// <summary>Taken if the first action fails. The guest keeps writing, so a plan that is stuck must not stop the checkpoints.</summary>
     public VolumeAction.Checkpoint? DueCheckpoint { get; init; }
 
+    /// <summary>Repeated beside the actions, so that the primary keeps waiting for the only complete copy.</summary>
+    public VolumeAction.UpdatePeer? Reminder { get; init; }
+
     public SwitchoverProgress? Switchover { get; init; }
 
     public FailoverDecision? Failover { get; init; }

@@ -27,6 +27,7 @@ public sealed partial class PrimaryReplica
     private TakeoverWait? takeoverWait;
     private volatile int reopens;
     private volatile bool hasEarlierLoss;
+    private bool hasNewsOfSecondary;
 
     /// <summary>A flush of the guest has failed, and the guest has not written since.</summary>
     private volatile bool guestKnowsOfLoss;
@@ -93,6 +94,9 @@ public sealed partial class PrimaryReplica
 
     /// <summary>Its flush waits and fails like that of a guest. But a loss stays unreported, so the guest's flush fails too.</summary>
     public IClientDevice OpenOwnClient() => new GuestConnection(this, serve) { IsOwn = true };
+
+    /// <summary>The control plane reaches the secondary's agent. So the time in which it was away starts again.</summary>
+    internal void NoteSecondaryAnswers() => Volatile.Write(ref hasNewsOfSecondary, serve.State == ServeState.Waiting);
 
     /// <summary>A guest's flush. Like Linux, it reports an earlier loss once.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -297,7 +301,8 @@ public sealed partial class PrimaryReplica
         {
             await Task.Delay(TakeoverPollInterval, time, tasks.Closing);
             total += TakeoverPollInterval;
-            away = WaitsForReachableSecondary ? TimeSpan.Zero : away + TakeoverPollInterval;
+            bool answers = Interlocked.Exchange(ref hasNewsOfSecondary, false) || WaitsForReachableSecondary;
+            away = answers ? TimeSpan.Zero : away + TakeoverPollInterval;
         }
     }
 

@@ -85,6 +85,11 @@ public sealed partial class Replica
             await metadata.UpdateAsync(s => s with { Spec = MergeSpec(s, spec) });
             primary?.Apply(spec);
             secondary?.Apply(spec);
+            if (spec.Peer is not null)
+            {
+                primary?.Replica.NoteSecondaryAnswers();
+            }
+
             return false;
         }
 

@@ -96,6 +96,17 @@ internal static class SingleLoss
             return [new(1, FaultKind.SharedOutage, nodes[0], Start + UpTo(Start), LongOutage, 1.0)];
         }
 
+        if (seed >= FirstUnusableSeed && seed % 20 == 10)
+        {
+            TimeSpan at = Start + UpTo(Start);
+            return
+            [
+                new(1, FaultKind.PoolRemounted, nodes[0], at, UpTo(Start), 1.0),
+                new(2, FaultKind.PoolMissing, nodes[1], at, LongOutage, 1.0),
+                new(3, FaultKind.PeersCut, nodes[0], at, LongOutage, 1.0),
+            ];
+        }
+
         List<Fault> faults = [];
         if (seed < FirstUnusableSeed)
         {
