@@ -197,7 +197,7 @@ internal static class RecordRecovery
         primary.PeerNode is not { } node || input.Replica(node) is not { } peer || !peer.IsSecondaryOf(primary.Term) ? null
         : primary is { State: ReplicaState.Faulted, RecordedSecondary: null } && input.Stalls.RecordLost < BetterCopy.LongWait ? primary
         : primary.State == ReplicaState.WaitingArbiter && peer.State == ReplicaState.Faulted
-            && BetterCopy.WaitOf(primary, peer with { FaultedFor = input.Stalls.RecordLost }) is not null ? peer
+            && BetterCopy.WaitOf(primary, peer with { FaultedFor = input.Stalls.RecordLost, AwaitedFor = null }) is not null ? peer
         : null;
 
     /// <summary>
@@ -405,7 +405,8 @@ internal static class RecordRecovery
                 : 1;
         VolumeAction[] finds =
         [
-            .. input.Nodes.Where(n => n is { Answers: true, PoolFailingFor: null, State: ReplicaState.Absent })
+            .. input.Nodes.Where(n => n is { Answers: true, PoolFailingFor: null, IsOpening: false })
+                .Where(n => n is { State: ReplicaState.Absent } or { State: ReplicaState.Faulted, Term: 0 })
                 .Select(n => new VolumeAction.FindReplica(n.Node, begunTerm)),
         ];
         return Wait(input, message) with { Actions = finds };

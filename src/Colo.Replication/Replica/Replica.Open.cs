@@ -4,7 +4,10 @@ namespace Colo.Replication;
 
 public sealed partial class Replica
 {
-    private async Task OpenAsync(string how, bool takesOver = false, int reopens = 0)
+    /// <summary>This former primary takes over again, and has not been opened under its new term yet.</summary>
+    private bool takesOver;
+
+    private async Task OpenAsync(string how, int reopens = 0)
     {
         replaced = null;
         await CreateDiskIfNewAsync();
@@ -73,16 +76,17 @@ public sealed partial class Replica
                 storage, opened, new(MayHaveInFlight: !before.Clean, WaitForSecondary: !before.Promoting, reopens));
         }
 
+        takesOver = false;
         log.Opened(uid, before.Spec.Term, before.Spec.Role, how);
     }
 
     /// <summary>Like <see cref="OpenAsync"/>, but a failure, also of <paramref name="first"/>, becomes the replica's fault.</summary>
-    private async Task OpenOrFaultAsync(string how, Func<Task>? first = null, bool takesOver = false)
+    private async Task OpenOrFaultAsync(string how, Func<Task>? first = null)
     {
         try
         {
             await (first?.Invoke() ?? Task.CompletedTask);
-            await OpenAsync(how, takesOver);
+            await OpenAsync(how);
         }
         catch (Exception e) when (FaultMapping.IsExpected(e))
         {

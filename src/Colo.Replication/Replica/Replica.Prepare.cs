@@ -103,7 +103,8 @@ public sealed partial class Replica
         // In a newer term another node serves the guest. Requests that wait here for a hung disk must not delay it.
         await CloseLockedAsync($"prepared as {spec.Role} under term {spec.Term}", sameTerm ? Drain : environment.Limits.PeerTimeout);
         ClearFault();
-        await OpenOrFaultAsync("prepared", () => StoreSpecAsync(spec, sameTerm), takesOver: !sameTerm && spec.Role == Role.Primary);
+        takesOver |= !sameTerm && spec.Role == Role.Primary;
+        await OpenOrFaultAsync("prepared", () => StoreSpecAsync(spec, sameTerm));
         return false;
     }
 
@@ -246,6 +247,11 @@ public sealed partial class Replica
     {
         RequireOpenable();
         StoredReplica known = await metadata.GetOrLoadAsync() ?? throw NoReplica();
+        if (secondary is not null && selfCheckFailure is not null)
+        {
+            await CloseLockedAsync("its self-check failed", Drain);
+        }
+
         if (IsOpen)
         {
             return;

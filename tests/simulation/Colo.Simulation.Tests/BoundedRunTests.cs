@@ -103,6 +103,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     [InlineData(51229)]
     [InlineData(51894)]
     [InlineData(52322)]
+    [InlineData(60152)]
     public async Task A_rare_order_of_faults_loses_no_write(int seed) => (await Simulator.RunAsync("--seed", $"{seed}")).EnsureSuccess();
 
     [Fact]

@@ -162,6 +162,24 @@ public sealed class StallTests
             Given.Primary(stage: ReplicaState.Faulted) with { Connected = false, Suspended = true, MayMissWrites = hasLost },
             Given.Secondary() with { Connected = false, MayMissWrites = true }).State.ShouldBe(expected);
 
+    [Theory, InlineData(false), InlineData(true)]
+    public void A_lost_record_is_rebuilt_for_a_primary_that_lost_power_only_after_a_wait_for_its_faulted_secondary(bool poolFails)
+    {
+        VolumeInput input = Given.Input(
+            null,
+            Given.Primary(stage: ReplicaState.WaitingArbiter) with { Connected = false, MayMissWrites = true, PeerNode = "node-b" },
+            Given.Secondary(stage: ReplicaState.Faulted) with { PoolFailingFor = poolFails ? Long : null, AwaitedFor = TimeSpan.Zero });
+
+        VolumePlanner.Plan(input).Actions.ShouldBe(poolFails ? [] : [new VolumeAction.FindReplica("node-b")]);
+        VolumePlanner.Plan(input with { Stalls = new() { RecordLost = Long } })
+            .Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.CreateRecord>();
+    }
+
+    [Fact]
+    public void A_replica_whose_state_was_unreadable_is_opened_again_while_the_record_is_lost() => Given.Plan(
+        null, Given.Empty("node-a") with { State = ReplicaState.Faulted }, Given.Secondary() with { Connected = false })
+        .Actions.ShouldBe([new VolumeAction.FindReplica("node-a")]);
+
     [Fact]
     public void If_both_copies_lost_power_the_secondary_is_started_for_the_primary_instead_of_replacing_it() => Given.Plan(
         Record,
