@@ -52,21 +52,25 @@ public sealed class FlushNote(string path)
     /// the open does this.
     /// </summary>
     /// <param name="evicts">The next read then shows what is really on the disk.</param>
-    public void FlushFormerWrites(string disk, bool evicts)
+    /// <returns>True if the file was flushed.</returns>
+    public bool FlushFormerWrites(string disk, bool evicts)
     {
         using FileDescriptor file = new(Libc.Open(disk, Constants.O_RDONLY | Constants.O_NONBLOCK | Constants.O_CLOEXEC, 0));
         if (file.IsInvalid || File.Exists(path))
         {
-            return;
+            return false;
         }
 
         // The flush consumes an error, so the markers cover it too.
         Flush flush = Begin();
-        flush.End(hasLost: file.SyncAll() != Blocks.BlockStatus.Ok);
+        bool isFlushed = file.SyncAll() == Blocks.BlockStatus.Ok;
+        flush.End(hasLost: !isFlushed);
         if (evicts)
         {
             file.DropCache();
         }
+
+        return isFlushed;
     }
 
     public void ForgetInterruptedFlush()

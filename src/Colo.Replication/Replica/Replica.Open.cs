@@ -28,20 +28,51 @@ public sealed partial class Replica
             log.LostCache(uid, before.Spec.Term);
         }
 
+        bool isFlushed = !lostWrites && !lostCache && !before.Promoting
+            && (before.Clean || before.IsFlushed || (files.HasFlushedFormerWrites && !files.HasInterruptedFlush));
         await metadata.UpdateAsync(s => s with
         {
             Clean = false,
-            IsFlushed = (s.Clean || s.IsFlushed) && !lostWrites,
+            IsFlushed = isFlushed,
             BootId = boot,
             HasLostMap = s.HasLostMap || files.HasLostMap,
             HasUnreportedLoss = isLossUnreported,
             Generation = lostWrites || lostCache ? environment.NewLife() : s.Generation,
         });
         (lostWrites, hasUnreportedLoss) = (false, null);
+        try
+        {
+            await OpenRoleAsync(before, hasRebooted: before.BootId.Length > 0 && before.BootId != boot, reopens);
+        }
+        catch (Exception e) when (isFlushed && FaultMapping.IsExpected(e))
+        {
+            await RestoreClosedStateAsync(before);
+            throw;
+        }
+
+        takesOver = false;
+        log.Opened(uid, before.Spec.Term, before.Spec.Role, how);
+    }
+
+    /// <summary>A failed open has accepted no write. If it counted as a crash, a copy that has really lost writes could win.</summary>
+    private async Task RestoreClosedStateAsync(StoredReplica before)
+    {
+        // The life changes if a user has accepted the disk meanwhile.
+        if (metadata.Current.Generation == before.Generation)
+        {
+            // With the former boot ID, the next open still notices a reboot.
+            await metadata.TryUpdateAsync(s => before.Clean && files.Closed(s) is { Clean: true } closed
+                ? closed with { BootId = before.BootId }
+                : s with { IsFlushed = true });
+        }
+    }
+
+    private async Task OpenRoleAsync(StoredReplica before, bool hasRebooted, int reopens)
+    {
         await GrowFilesAsync();
         ReplicaLineage opened = await OpenLineageAsync();
         openedAt = environment.Time.GetTimestamp();
-        if (before.BootId.Length > 0 && before.BootId != boot)
+        if (hasRebooted)
         {
             opened.NoteReboot();
         }
@@ -75,9 +106,6 @@ public sealed partial class Replica
             primary = await OpenPrimaryAsync(
                 storage, opened, new(MayHaveInFlight: !before.Clean, WaitForSecondary: !before.Promoting, reopens));
         }
-
-        takesOver = false;
-        log.Opened(uid, before.Spec.Term, before.Spec.Role, how);
     }
 
     /// <summary>Like <see cref="OpenAsync"/>, but a failure, also of <paramref name="first"/>, becomes the replica's fault.</summary>

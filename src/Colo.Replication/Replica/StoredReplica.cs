@@ -103,8 +103,8 @@ public sealed record StoredReplica
     public bool Clean { get; init; }
 
     /// <summary>
-    /// The primary had every acknowledged write and flushed its disk at its close. So a reboot loses nothing, even if the close was not
-    /// <see cref="Clean"/> because the copies may differ. It also outlasts a failed open after a clean close. False while open.
+    /// The disk was flushed at a primary's close, or before an open that has not succeeded. So a reboot loses nothing, even if the state
+    /// is not <see cref="Clean"/> because the copies may differ. False while the replica is open.
     /// </summary>
     public bool IsFlushed { get; init; }
 

@@ -1,4 +1,6 @@
+using System.Diagnostics;
 using Colo.Contracts;
+using Colo.Linux;
 using Colo.Testing;
 using Grpc.Core;
 using static Colo.Agent.Tests.AgentPair;
@@ -212,8 +214,8 @@ public sealed class PowerLossTests : IAsyncDisposable
         await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
     }
 
-    [Fact]
-    public async Task An_orderly_reboot_of_a_primary_that_holds_IO_does_not_count_as_a_power_loss()
+    [Theory, InlineData(false), InlineData(true)]
+    public async Task An_orderly_reboot_of_a_primary_that_holds_IO_does_not_count_as_a_power_loss(bool anOpenFailsFirst)
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync();
         await pair!.A.StartAsync();
@@ -223,6 +225,11 @@ public sealed class PowerLossTests : IAsyncDisposable
         await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Suspended, "a cannot record Stale");
 
         await pair.A.TerminateAsync();
+        if (anOpenFailsFirst)
+        {
+            await FailOneOpenAsync(uid);
+        }
+
         await BootAsync("22222222-2222-4333-8444-555555555555");
         await pair.A.StartAsync();
 
@@ -239,6 +246,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         await Eventually.TrueAsync(
             async () => (await pair.A.StatusAsync(uid)).State == ReplicaState.Faulted, "a says that it cannot serve");
         (await pair.A.StatusAsync(uid)).Fault.ShouldContain("may lack acknowledged writes");
+        (await pair.A.StatusAsync(uid)).MayMissWrites.ShouldBeTrue();
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
         await pair.B.SignalAsync("CONT");
 
@@ -264,6 +272,34 @@ public sealed class PowerLossTests : IAsyncDisposable
         await pair.B.KillAsync();
         await Eventually.TrueAsync(() => pair.Record(uid).SecondaryState == SecondaryState.Stale, "a serves alone");
         await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).GaveUpWrites, "a reports the loss");
+    }
+
+    [Fact]
+    public async Task A_primary_that_lost_power_keeps_an_unreachable_secondary_while_the_control_plane_says_that_it_answers()
+    {
+        TimeSpan takeoverTimeout = TimeSpan.FromSeconds(10);
+        string uid = await LosePowerAfterAnUnflushedWriteAsync("--takeover-timeout", $"{takeoverTimeout.TotalSeconds}s");
+        await pair!.B.TerminateAsync();
+        await pair.A.StartAsync();
+        await Eventually.TrueAsync(async () => await pair.A.StatusAsync(uid) is { AwaitsSecondary: true, MayMissWrites: true }, "a waits");
+        PrepareRequest reminder = Request(uid, 1, Role.Primary);
+        reminder.Peer = pair.PeerB;
+
+        long start = Stopwatch.GetTimestamp();
+        await RemindUntilAsync(() => Stopwatch.GetElapsedTime(start) > takeoverTimeout * 1.5, "the takeover timeout has passed");
+        Task restart = pair.B.StartAsync();
+        await RemindUntilAsync(() => restart.IsCompleted, "b runs again");
+        await restart;
+
+        await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "1M");
+
+        Task RemindUntilAsync(Func<bool> isDone, string what) => Eventually.TrueAsync(
+            async () =>
+            {
+                await pair.A.Client.PrepareAsync(reminder);
+                return isDone();
+            },
+            what);
     }
 
     [Fact]
@@ -299,6 +335,55 @@ public sealed class PowerLossTests : IAsyncDisposable
         await pair.B.SignalAsync("CONT");
         await Eventually.TrueAsync(async () => await RefusalAsync(uid, term + 1) is null, "a can be promoted again");
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
+    }
+
+    [Fact]
+    public async Task A_disk_that_is_changed_after_a_clean_close_and_a_failed_open_is_rejected()
+    {
+        pair = await StartAsync();
+        string uid = await pair.CreateAsync("changed");
+        await pair.A.TerminateAsync();
+        await FailOneOpenAsync(uid);
+
+        await Guest.WriteAsync(pair.A.DiskPath(uid), 0x11, "0", "4k");
+        await pair.A.StartAsync();
+
+        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Fault.Contains("was changed"), "the disk is rejected");
+    }
+
+    [Fact]
+    public async Task A_reboot_after_a_crash_and_a_failed_open_does_not_count_as_a_power_loss()
+    {
+        string uid = await LosePowerAfterAnUnflushedWriteAsync();
+        await pair!.A.StartAsync();
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x33, "0", "4k");
+        await pair.A.TerminateAsync();
+
+        // Without the record it starts no flush, so it cannot die in one.
+        await File.WriteAllTextAsync(new VolumeRecordFile(pair.ArbiterDirectory, uid).Path, "unreadable");
+        await pair.A.StartAsync();
+        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).State == ReplicaState.WaitingArbiter, "a is open");
+
+        // An open descriptor keeps the inode cached. Its eviction would count as a power loss.
+        await using (File.Open(pair.A.DiskPath(uid), FileMode.Open, FileAccess.Read, FileShare.ReadWrite))
+        {
+            await pair.A.KillAsync();
+            await FailOneOpenAsync(uid);
+        }
+
+        await BootAsync("22222222-2222-4333-8444-555555555555");
+        await pair.A.StartAsync();
+
+        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).State == ReplicaState.WaitingArbiter, "a is open again");
+        (await pair.A.StatusAsync(uid)).MayMissWrites.ShouldBeFalse();
+    }
+
+    private async Task FailOneOpenAsync(string uid)
+    {
+        await using RawFile locked = RawFile.Open(pair!.A.DiskPath(uid), new() { ReadOnly = true });
+        await pair.A.StartAsync();
+        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Fault.Contains("locked"), "the open fails");
+        await pair.A.TerminateAsync();
     }
 
     private async Task ExpectNoPromotionAsync(string uid, long term) =>

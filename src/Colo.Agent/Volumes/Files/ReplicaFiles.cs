@@ -128,6 +128,8 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     public bool HasInterruptedFlush => new FlushNote(DiskNotePath).WasInterrupted || new FlushNote(MapNotePath).WasInterrupted;
 
+    public bool HasFlushedFormerWrites { get; private set; }
+
     public string CacheLife(StoredReplica last)
     {
         bool wasMarked = CacheMark.IsSet(Disk);
@@ -139,6 +141,7 @@ public sealed class ReplicaFiles : IReplicaFiles
     /// <summary>Prepares the notes that <see cref="CacheLife"/> reads, because that can wait for the disk.</summary>
     public async Task CheckBeforeOpenAsync(ReplicaMetadata metadata, ILogger log)
     {
+        HasFlushedFormerWrites = false;
         await DiskIdentityCheck.RequireAsync(this, metadata, log);
         await FileThread.RunAsync(() =>
         {
@@ -148,8 +151,8 @@ public sealed class ReplicaFiles : IReplicaFiles
             if (metadata.Current is { Clean: false, BootId.Length: > 0 } last)
             {
                 // The disk may have discarded its cache unnoticed. A primary's recopy finds that if it reads from the disk.
-                disk.FlushFormerWrites(Disk, evicts: last.Spec.Role == Role.Primary);
-                map.FlushFormerWrites(Path.Combine(Directory, LineageStore.MapName), evicts: true);
+                HasFlushedFormerWrites = disk.FlushFormerWrites(Disk, evicts: last.Spec.Role == Role.Primary);
+                HasFlushedFormerWrites &= map.FlushFormerWrites(Path.Combine(Directory, LineageStore.MapName), evicts: true);
                 if (DiskCache.Of(Disk).FailedFlushes != (lastDisk?.FailedCacheFlushesAtClose ?? 0))
                 {
                     // The cache failed while the replica was closed. The map's note starts a new life, as after a power loss.

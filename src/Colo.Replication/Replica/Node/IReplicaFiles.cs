@@ -23,6 +23,9 @@ public interface IReplicaFiles
     /// <summary>The last process died in a flush. Valid from <see cref="CheckBeforeOpenAsync"/> until the disk is opened.</summary>
     bool HasInterruptedFlush { get; }
 
+    /// <summary>The last <see cref="CheckBeforeOpenAsync"/> has flushed what a crashed process had left.</summary>
+    bool HasFlushedFormerWrites => false;
+
     /// <summary>The bitmap is missing although there is a lineage record. The changed blocks are then unknown.</summary>
     bool HasLostMap => false;
 
