@@ -7,6 +7,9 @@ public sealed partial class Replica
     /// <summary>This former primary takes over again, and has not been opened under its new term yet.</summary>
     private bool takesOver;
 
+    /// <summary>Outlasts a failed open, which has already stored the new boot ID.</summary>
+    private bool hasRebooted;
+
     private async Task OpenAsync(string how, int reopens = 0)
     {
         replaced = null;
@@ -23,6 +26,7 @@ public sealed partial class Replica
         bool isLossUnreported = hasUnreportedLoss ?? (before.HasUnreportedLoss || files.HasFailedFlush);
         string boot = files.CacheLife(before);
         bool lostCache = before is { Clean: false, IsFlushed: false } && before.BootId != boot;
+        hasRebooted |= before.BootId.Length > 0 && before.BootId != boot;
         if (lostCache)
         {
             log.LostCache(uid, before.Spec.Term);
@@ -42,7 +46,7 @@ public sealed partial class Replica
         (lostWrites, hasUnreportedLoss) = (false, null);
         try
         {
-            await OpenRoleAsync(before, hasRebooted: before.BootId.Length > 0 && before.BootId != boot, reopens);
+            await OpenRoleAsync(before, reopens);
         }
         catch (Exception e) when (isFlushed && FaultMapping.IsExpected(e))
         {
@@ -50,7 +54,7 @@ public sealed partial class Replica
             throw;
         }
 
-        takesOver = false;
+        (takesOver, hasRebooted) = (false, false);
         log.Opened(uid, before.Spec.Term, before.Spec.Role, how);
     }
 
@@ -67,7 +71,7 @@ public sealed partial class Replica
         }
     }
 
-    private async Task OpenRoleAsync(StoredReplica before, bool hasRebooted, int reopens)
+    private async Task OpenRoleAsync(StoredReplica before, int reopens)
     {
         await GrowFilesAsync();
         ReplicaLineage opened = await OpenLineageAsync();
