@@ -197,7 +197,8 @@ internal static class RecordRecovery
         primary.PeerNode is not { } node || input.Replica(node) is not { } peer || !peer.IsSecondaryOf(primary.Term) ? null
         : primary is { State: ReplicaState.Faulted, RecordedSecondary: null } && input.Stalls.RecordLost < BetterCopy.LongWait ? primary
         : primary.State == ReplicaState.WaitingArbiter && peer.State == ReplicaState.Faulted
-            && BetterCopy.WaitOf(primary, peer with { FaultedFor = input.Stalls.RecordLost, AwaitedFor = null }) is not null ? peer
+            && BetterCopy.WaitOf(primary, peer with { FaultedFor = input.Stalls.RecordLost, AwaitedFor = input.Stalls.RecordLost })
+                is not null ? peer
         : null;
 
     /// <summary>
