@@ -21,6 +21,9 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     private static readonly TimeSpan LongestBackoff = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(5);
 
+    /// <summary>Enough for a slow flush before the primary records Stale. After that, a failover may be the only way on.</summary>
+    private static readonly TimeSpan HeldCallTimeout = FailureDetector.HeldTimeout / 2;
+
     /// <summary>Several reminders fit into the primary's takeover timeout, so one may fail.</summary>
     private static readonly TimeSpan ReminderInterval = TimeSpan.FromSeconds(5);
 
@@ -331,7 +334,8 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
 
     /// <summary>
     /// Cancels the call if a failover or a reopen may be due: its agent or pool is unavailable for the heartbeat timeout, or the primary
-    /// reports a fault that the plan did not know. Also cancels a call that waits for a record that only the next reconcile can repair.
+    /// reports a fault that the plan did not know. Also cancels a call that waits for a record that only the next reconcile can repair,
+    /// or that the primary cannot write.
     /// </summary>
     private async Task<ActionOutcome> DoWhileAnsweringAsync(
         ActionExecutor executor, VolumeAction action, VolumeObservation seen, ReplicatedVolumeSpec spec, CancellationToken token)
@@ -348,7 +352,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         using CancellationTokenSource call = CancellationTokenSource.CreateLinkedTokenSource(token);
         TimeSpan timeout = spec.Failover.HeartbeatTimeout.Value;
         long start = time.GetTimestamp();
-        long recordReadAt = start;
+        long recordReadAt = start, servedAt = start;
         Task<ActionOutcome> work = executor.DoAsync(action, seen, call.Token);
         while (await Task.WhenAny(work, Task.Delay(SilenceCheck, time, token)) != work && ActionExecutor.NodeOf(action) is { } node)
         {
@@ -365,8 +369,19 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
                     work, isNewFault ? $"{node} cannot serve: {called.Error}" : $"{node} does not answer, or its pool hangs");
             }
 
-            if (action is VolumeAction.StartPrimary or VolumeAction.AttachSecondary or VolumeAction.DetachSecondary
-                && time.GetElapsedTime(recordReadAt) >= RecordCheck)
+            if (action is not (VolumeAction.StartPrimary or VolumeAction.AttachSecondary or VolumeAction.DetachSecondary))
+            {
+                continue;
+            }
+
+            servedAt = called is { Suspended: true, AwaitsSecondary: false } ? servedAt : time.GetTimestamp();
+            if (time.GetElapsedTime(servedAt) >= HeldCallTimeout)
+            {
+                await call.CancelAsync();
+                return await AbandonedAsync(work, $"{node} holds all I/O: {called.SuspendedReason}");
+            }
+
+            if (time.GetElapsedTime(recordReadAt) >= RecordCheck)
             {
                 recordReadAt = time.GetTimestamp();
                 if (await observer.IsRecordOlderAsync(called.RecordRevision, token))
