@@ -131,6 +131,10 @@ public sealed record LineageRecord
             || History.Append(Current).Append(Base).Append(Recorded).Concat(BeforeResync.Take(1))
                 .Any(id => !id.IsNone && id.ToString() == recordedContent));
 
+    /// <summary>The disk alone holds what the primary of this term has sent. The map is empty, and the buffers are optional.</summary>
+    internal bool IsCompleteSecondaryOf(ReplicaSpec spec) =>
+        spec.Role == Contracts.Role.Secondary && Term == spec.Term && !Current.IsNone && Base.IsNone && Target.IsNone;
+
     /// <summary>The other copy had at least this sync point when this one's complete content was last written.</summary>
     internal long CompleteAt => Target.IsNone ? PeerSyncPoint : SyncPointBeforeResync;
 

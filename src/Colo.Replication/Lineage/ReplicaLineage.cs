@@ -79,8 +79,8 @@ public sealed class ReplicaLineage
     /// <summary>From now on, every call that syncs a lineage file is listed there while it runs.</summary>
     internal void TrackCallsIn(PendingCalls calls) => store.Calls = calls;
 
-    /// <summary>Call this before a role is opened. It is stored with the next change, which a primary makes when it opens.</summary>
-    internal void NoteReboot() => record = record with { HasRebooted = true };
+    internal ValueTask NoteRebootAsync() => ChangeAsync(() =>
+        record.HasRebooted ? default : WriteUncountedAsync(record with { HasRebooted = true }));
 
     /// <summary>Notes that a user has accepted this disk. The guests that stayed connected fail if it serves them.</summary>
     internal ValueTask NoteAcceptedAsync() => ChangeAsync(() => WriteAsync(record with

@@ -7,9 +7,6 @@ public sealed partial class Replica
     /// <summary>This former primary takes over again, and has not been opened under its new term yet.</summary>
     private bool takesOver;
 
-    /// <summary>Outlasts a failed open, which has already stored the new boot ID.</summary>
-    private bool hasRebooted;
-
     private async Task OpenAsync(string how, int reopens = 0)
     {
         replaced = null;
@@ -26,7 +23,6 @@ public sealed partial class Replica
         bool isLossUnreported = hasUnreportedLoss ?? (before.HasUnreportedLoss || files.HasFailedFlush);
         string boot = files.CacheLife(before);
         bool lostCache = before is { Clean: false, IsFlushed: false } && before.BootId != boot;
-        hasRebooted |= before.BootId.Length > 0 && before.BootId != boot;
         if (lostCache)
         {
             log.LostCache(uid, before.Spec.Term);
@@ -39,6 +35,7 @@ public sealed partial class Replica
             Clean = false,
             IsFlushed = isFlushed,
             BootId = boot,
+            HasRebooted = s.HasRebooted || (before.BootId.Length > 0 && before.BootId != boot),
             HasLostMap = s.HasLostMap || files.HasLostMap,
             HasUnreportedLoss = isLossUnreported,
             Generation = lostWrites || lostCache ? environment.NewLife() : s.Generation,
@@ -54,7 +51,7 @@ public sealed partial class Replica
             throw;
         }
 
-        (takesOver, hasRebooted) = (false, false);
+        takesOver = false;
         log.Opened(uid, before.Spec.Term, before.Spec.Role, how);
     }
 
@@ -64,10 +61,8 @@ public sealed partial class Replica
         // The life changes if a user has accepted the disk meanwhile.
         if (metadata.Current.Generation == before.Generation)
         {
-            // With the former boot ID, the next open still notices a reboot.
-            await metadata.TryUpdateAsync(s => before.Clean && files.Closed(s) is { Clean: true } closed
-                ? closed with { BootId = before.BootId }
-                : s with { IsFlushed = true });
+            await metadata.TryUpdateAsync(
+                s => before.Clean && files.Closed(s) is { Clean: true } closed ? closed : s with { IsFlushed = true });
         }
     }
 
@@ -76,11 +71,7 @@ public sealed partial class Replica
         await GrowFilesAsync();
         ReplicaLineage opened = await OpenLineageAsync();
         openedAt = environment.Time.GetTimestamp();
-        if (hasRebooted)
-        {
-            opened.NoteReboot();
-        }
-
+        await (metadata.Current.HasRebooted ? opened.NoteRebootAsync() : ValueTask.CompletedTask);
         if (before.IsMixture)
         {
             await opened.ResetAsync();
@@ -90,7 +81,7 @@ public sealed partial class Replica
         await (files.HasInterruptedFlush ? opened.NoteInterruptedFlushAsync() : ValueTask.CompletedTask);
 
         // From here on, a crash of the agent may leave writes on one copy only. A crash of the node may lose acknowledged writes.
-        await metadata.UpdateAsync(s => s with { IsFlushed = false });
+        await metadata.UpdateAsync(s => s with { IsFlushed = false, HasRebooted = false });
         if (before.Spec.Role == Role.Secondary)
         {
             await opened.CheckLifeAsync();
@@ -175,7 +166,8 @@ public sealed partial class Replica
             }
 
             bool isJustAccepted = known is { IsAcceptedByUser: true, LineageWrites: null };
-            if (oldCopy is not null || (opened.Record.Writes > 0 && (known.HasLostMap || known.LineageWrites is null)))
+            bool hasLostMarks = known.HasLostMap && !opened.Record.IsCompleteSecondaryOf(known.Spec);
+            if (oldCopy is not null || (opened.Record.Writes > 0 && (hasLostMarks || known.LineageWrites is null)))
             {
                 // A disk that a resync left inconsistent must not pass for a complete one of unknown age.
                 await (opened.Record.Target.IsNone || isJustAccepted ? opened.ForgetAsync() : opened.ResetAsync());

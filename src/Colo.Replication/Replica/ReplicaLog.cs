@@ -40,6 +40,9 @@ internal static partial class ReplicaLog
         "volume {Volume}: {Sectors} sectors of lineage.map are damaged. The blocks that they cover will be copied again")]
     public static partial void MapDamaged(this ILogger log, string volume, int sectors);
 
+    [LoggerMessage(1319, LogLevel.Warning, "volume {Volume}: the checkpoint is dropped, because its files are damaged: {Reason}")]
+    public static partial void BuffersDamaged(this ILogger log, string volume, string reason);
+
     [LoggerMessage(1309, LogLevel.Warning, "volume {Volume}: closed, but the state file could not be written: {Reason}")]
     public static partial void CloseNotStored(this ILogger log, string volume, string reason);
 

@@ -111,6 +111,10 @@ public sealed record StoredReplica
     /// <summary>See <see cref="IReplicaFiles.CacheLife"/>. Begins with the kernel's boot id.</summary>
     public string BootId { get; init; } = "";
 
+    /// <summary>Set together with a new <see cref="BootId"/>, until the lineage has stored the reboot.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool HasRebooted { get; init; }
+
     /// <summary>The disk's <see cref="Linux.FileIdentity"/>. Empty in the state of an older agent.</summary>
     public string DiskIdentity { get; init; } = "";
 

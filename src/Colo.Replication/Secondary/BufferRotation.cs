@@ -29,13 +29,22 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         EpochRecord record = await store.ReadAsync();
         nextEpoch = record.Epoch + 1;
         EpochOverlays? pair = await store.OpenAsync(record.HasBuffers ? record.Epoch : 0);
-        CheckpointBuffers? adopted = pair is null ? null : await CheckpointBuffers.AdoptAsync(pair, PacerFor(pair));
-        if (adopted is not null)
+        if (pair is null)
         {
-            RequireLength(adopted);
+            return (record, null);
         }
 
-        return (record, adopted);
+        try
+        {
+            RequireLength(pair);
+            return (record, await CheckpointBuffers.AdoptAsync(pair, PacerFor(pair)));
+        }
+        catch (ReplicationException)
+        {
+            await pair.Hidden.DisposeAsync();
+            await pair.Active.DisposeAsync();
+            throw;
+        }
     }
 
     /// <summary>Waits for the next empty buffers. A failure is latched as <see cref="ReplicationError.MakeEmpty"/>.</summary>
@@ -50,7 +59,7 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         try
         {
             CheckpointBuffers fresh = await prepared!;
-            RequireLength(fresh);
+            RequireLength(fresh.Pair);
             return fresh;
         }
         catch (Exception e) when (e is IOException or BlockIoException or UnauthorizedAccessException)
@@ -212,7 +221,7 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         }
     }
 
-    private void RequireLength(CheckpointBuffers buffers)
+    private void RequireLength(EpochOverlays buffers)
     {
         if (buffers.Hidden.LengthBytes != lengthBytes || buffers.Active.LengthBytes != lengthBytes)
         {

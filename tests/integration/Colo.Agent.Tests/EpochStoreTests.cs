@@ -88,7 +88,7 @@ public sealed class EpochStoreTests : IDisposable
     [Theory]
     [InlineData("hidden-7.qcow2")]
     [InlineData("active-7.qcow2")]
-    public async Task A_damaged_buffer_is_refused_with_its_name_and_the_remedy(string name)
+    public async Task A_damaged_buffer_is_refused_with_its_name(string name)
     {
         await RawFile.Create(directory.File("disk.raw"), 1 << 20).DisposeAsync();
         EpochStore store = Store("one");
@@ -101,7 +101,6 @@ public sealed class EpochStoreTests : IDisposable
         StateFileException refusal = await Should.ThrowAsync<StateFileException>(async () => await Store("one").OpenAsync(7));
         refusal.Error.ShouldBe(StateFileError.Torn);
         refusal.Message.ShouldContain(Path.Combine(Buffers, name));
-        refusal.Message.ShouldContain("rebuild the replica");
     }
 
     [Theory]

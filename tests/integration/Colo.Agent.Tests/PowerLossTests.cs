@@ -33,6 +33,19 @@ public sealed class PowerLossTests : IAsyncDisposable
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
     }
 
+    [Fact]
+    public async Task A_secondary_without_its_map_still_returns_the_writes_that_the_primary_has_lost()
+    {
+        string uid = await LosePowerAfterAnUnflushedWriteAsync();
+        await pair!.B.TerminateAsync();
+        File.Delete(Path.Combine(pair.B.PoolDirectory, uid, "lineage.map"));
+
+        await pair.B.StartAsync();
+        await pair.A.StartAsync();
+
+        await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
+    }
+
     [Theory, InlineData(null), InlineData(ResyncMode.Full), InlineData(ResyncMode.None)]
     public async Task A_late_detach_or_attach_does_not_give_up_the_only_copy_of_a_write(ResyncMode? attach)
     {
@@ -376,6 +389,22 @@ public sealed class PowerLossTests : IAsyncDisposable
 
         await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).State == ReplicaState.WaitingArbiter, "a is open again");
         (await pair.A.StatusAsync(uid)).MayMissWrites.ShouldBeFalse();
+    }
+
+    [Fact]
+    public async Task A_primary_still_knows_of_a_reboot_after_a_failed_open_and_a_restart()
+    {
+        string uid = await LosePowerAfterAnUnflushedWriteAsync();
+        await pair!.A.StartAsync();
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x33, "0", "4k");
+        await pair.A.TerminateAsync();
+        await pair.B.TerminateAsync();
+        await BootAsync("22222222-2222-4333-8444-555555555555");
+        await FailOneOpenAsync(uid);
+
+        await pair.A.StartAsync();
+
+        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Rebooted, "a waits for b to confirm its content");
     }
 
     private async Task FailOneOpenAsync(string uid)

@@ -257,12 +257,7 @@ public sealed class EpochStore : IBufferStore
         {
             StateFileError error = e.Fault == Qcow2Fault.Io ? StateFileError.Io : StateFileError.Torn;
             string cause = e.Message.StartsWith(e.Path + ": ", StringComparison.Ordinal) ? e.Message[(e.Path.Length + 2)..] : e.Message;
-            throw new StateFileException(
-                error,
-                e.Path,
-                error == StateFileError.Io ? cause
-                    : $"is not a valid buffer: {cause}. Prepare with a higher term creates new buffers. Or rebuild the replica",
-                e);
+            throw new StateFileException(error, e.Path, error == StateFileError.Io ? cause : $"is not a valid buffer: {cause}", e);
         }
     }
 

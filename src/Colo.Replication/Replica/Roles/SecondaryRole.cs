@@ -107,7 +107,18 @@ public sealed class SecondaryRole
         SecondaryReplica? replica = null;
         try
         {
-            replica = await OpenReplicaAsync(environment, metadata, files, lineage, disk, observer);
+            try
+            {
+                replica = await OpenReplicaAsync(environment, metadata, files, lineage, disk, observer);
+            }
+            catch (Exception e) when (IsDamagedBuffer(e) && lineage.Record.IsCompleteSecondaryOf(spec))
+            {
+                // This disk may be the only one with every write. It continues without a checkpoint, as after a reboot.
+                environment.Logs.CreateLogger<SecondaryRole>().BuffersDamaged(spec.Uid, e.Message);
+                files.Buffers(spec).Clear();
+                replica = await OpenReplicaAsync(environment, metadata, files, lineage, disk, observer);
+            }
+
             await ResumeAfterRebootAsync(replica, metadata.Current, lineage.Record);
             (replica.IsVmDiskReadOnly, replica.CheckpointSequence) = (spec.ReadOnlyVmDisk, metadata.Current.CheckpointSequence);
             replica.ResumeCheckpointAge(metadata.Current.CheckpointAge);
@@ -301,6 +312,10 @@ public sealed class SecondaryRole
         closing.Dispose();
         return flushed;
     }
+
+    /// <summary>An I/O error may pass, so it does not count.</summary>
+    private static bool IsDamagedBuffer(Exception e) =>
+        e is StateFileException { Error: not StateFileError.Io } or ReplicationException { Fault: ReplicationFault.Mismatch };
 
     /// <summary>
     /// A reboot erases the epoch record. A copy that has lost nothing continues without a checkpoint. Its primary may need it to recover

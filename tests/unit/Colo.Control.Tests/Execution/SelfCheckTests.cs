@@ -20,6 +20,44 @@ public sealed class SelfCheckTests
         await FailOverAsync(volume);
     }
 
+    [Theory, InlineData("epoch"), InlineData("hidden-*.qcow2")]
+    public async Task A_secondary_that_starts_with_damaged_buffers_takes_over_with_the_latest_write(string pattern)
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        volume.Volume = volume.Volume with
+        {
+            Spec = volume.Volume.Spec with { Checkpoint = new() { Interval = Duration.FromSeconds(3600) } },
+        };
+        await volume.UntilProtectedAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x5a);
+        AgentUnderTest secondary = volume[volume.Record.Secondary];
+        await volume[volume.Record.Primary].SignalAsync("STOP");
+        await secondary.TerminateAsync();
+
+        string[] paths = Directory.GetFiles(secondary.BufferDirectory, pattern, SearchOption.AllDirectories);
+        Array.ForEach(paths, path => File.WriteAllText(path, "damaged"));
+        await secondary.StartAsync();
+
+        await FailOverAsync(volume);
+        await secondary.LoggedAsync("the checkpoint is dropped, because its files are damaged");
+    }
+
+    [Fact]
+    public async Task A_detach_that_waits_in_a_primary_that_holds_IO_is_cancelled()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        await volume.UntilProtectedAsync();
+        ReconcileRequest request = new(volume.Volume, VolumeIntent.None with { Resync = volume.Record.Secondary });
+        VolumeReconciler reconciler = volume.NewReconciler();
+        ReconcileDecision decision =
+            await reconciler.PlanAsync(request, await reconciler.ObserveAsync(request, CancellationToken.None), CancellationToken.None);
+        volume[volume.Record.Primary].ForbidState(VolumeFixture.Uid);
+
+        VolumeOutcome outcome = await reconciler.ExecuteAsync(request, decision, CancellationToken.None);
+
+        outcome.Events.ShouldContain(e => e.Message.Contains("holds all I/O", StringComparison.Ordinal));
+    }
+
     [Fact]
     public async Task A_secondary_repairs_its_state_files_and_is_rebuilt_if_its_directory_is_gone()
     {
