@@ -9,6 +9,9 @@ namespace Colo.Control;
 /// <param name="SecondaryUnreachable">Its agent answers no call. It may still renew its Lease, and so not count as silent.</param>
 public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, TimeSpan SecondaryUnfilled, TimeSpan SecondaryUnreachable)
 {
+    /// <summary>The record is missing or outdated, while a primary and its secondary both answer.</summary>
+    public TimeSpan PairWithoutRecord { get; init; }
+
     /// <summary>The primary's agent answers no call. It may still renew its Lease.</summary>
     public TimeSpan PrimaryUnreachable { get; init; }
 
@@ -38,7 +41,7 @@ internal sealed class StallTimers(TimeProvider time)
     /// <summary>A resync that lasts this long makes progress. One that meets a full pool ends within seconds.</summary>
     private static readonly TimeSpan SteadyResync = TimeSpan.FromSeconds(30);
 
-    private (object? Subject, long Since) lost, held, attached, unfilled, unreachable, primaryUnreachable, diskSilent, consumerAway;
+    private (object? Subject, long Since) lost, pair, held, attached, unfilled, unreachable, primaryUnreachable, diskSilent, consumerAway;
     private (long Token, long Since)? followAttempt;
     private Dictionary<string, long> unusedSince = [];
     private (long Term, TimeSpan Age, TimeSpan Delay) checkpoint;
@@ -72,6 +75,7 @@ internal sealed class StallTimers(TimeProvider time)
             Measure(ref unfilled, hasTriedToFill, (secondary?.Node, secondary?.State == ReplicaState.Faulted)),
             Measure(ref unreachable, secondary is { Answers: false }, secondary?.Node))
         {
+            PairWithoutRecord = Measure(ref pair, isLost && HasPair(replicas), subject: this),
             PrimaryUnreachable = Measure(ref primaryUnreachable, primary is { Answers: false }, primary?.Node),
             SecondaryAlone = MeasureAlone(primary, secondary),
             PrimaryDiskSilent = Measure(ref diskSilent, awaitsDisk, primary?.Node),
@@ -104,6 +108,9 @@ internal sealed class StallTimers(TimeProvider time)
 
     /// <summary>The primary could not have written the record either. It gets the full time again before writes are discarded.</summary>
     public void NoteFailedRollback() => held.Since = time.GetTimestamp();
+
+    private static bool HasPair(IReadOnlyList<ObservedReplica> replicas) => replicas.Any(p =>
+        p is { Answers: true, Role: Role.Primary } && replicas.Any(s => s.Node == p.PeerNode && s.Answers && s.IsSecondaryOf(p.Term)));
 
     private static bool IsImpaired(ObservedReplica? primary) =>
         primary is { State: ReplicaState.Faulted } or { PoolFailingFor: not null } or { Suspended: true };

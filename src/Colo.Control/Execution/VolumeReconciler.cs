@@ -102,13 +102,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             return decision.WithoutActions();
         }
 
-        // The reminder must not delay the first attempt of a failover.
-        if (plan.Reminder is { } reminder && (plan.State != VolumeState.TakingOver || lastFailure is not null)
-            && time.GetElapsedTime(remindedAt) >= ReminderInterval)
-        {
-            await ExecutorFor(request, decision).DoAsync(reminder, decision.Seen, token);
-            remindedAt = time.GetTimestamp();
-        }
+        RemindIfDue(request, decision, token);
 
         // A failover has priority over a change of the consumers. Other actions take turns with it, so that neither starves.
         bool hasActions = plan.Actions.Count > 0 && !BacksOff(plan);
@@ -219,6 +213,16 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         };
     }
 
+    /// <summary>Does not wait for the reply, so that a hung primary delays no failover. The call has a short deadline.</summary>
+    private void RemindIfDue(ReconcileRequest request, ReconcileDecision decision, CancellationToken token)
+    {
+        if (decision.Plan?.Reminder is { } reminder && time.GetElapsedTime(remindedAt) >= ReminderInterval)
+        {
+            remindedAt = time.GetTimestamp();
+            _ = AbandonedAsync(ExecutorFor(request, decision).DoAsync(reminder, decision.Seen, token), "the reconcile was cancelled");
+        }
+    }
+
     private ActionExecutor ExecutorFor(ReconcileRequest request, ReconcileDecision decision) =>
         new(uid, request.Volume with { Spec = decision.Input.SpecWithDiskSize }, options, agents, store);
 
@@ -249,7 +253,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
                 break;
             }
 
-            ActionOutcome outcome = await DoWhileAnsweringAsync(executor, action, decision.Seen, request.Volume.Spec, token);
+            ActionOutcome outcome = await DoWhileAnsweringAsync(executor, action, request, decision, token);
             events.Add(
                 !outcome.Done ? new("Failed", outcome.Message, IsWarning: true)
                 : action is VolumeAction.DeleteReplica { MayHaveOwnWrites: true }
@@ -277,7 +281,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             observer.NoteIfRejected(action, outcome);
             foreach (VolumeAction back in AfterFailure(plan, action))
             {
-                ActionOutcome undone = await DoWhileAnsweringAsync(executor, back, decision.Seen, request.Volume.Spec, token);
+                ActionOutcome undone = await DoWhileAnsweringAsync(executor, back, request, decision, token);
                 observer.NoteIfRejected(back, undone);
                 events.Add(new(undone.Done ? back.GetType().Name : "Failed", undone.Message, !undone.Done));
             }
@@ -338,8 +342,9 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     /// or that the primary cannot write.
     /// </summary>
     private async Task<ActionOutcome> DoWhileAnsweringAsync(
-        ActionExecutor executor, VolumeAction action, VolumeObservation seen, ReplicatedVolumeSpec spec, CancellationToken token)
+        ActionExecutor executor, VolumeAction action, ReconcileRequest request, ReconcileDecision decision, CancellationToken token)
     {
+        (VolumeObservation seen, ReplicatedVolumeSpec spec) = (decision.Seen, request.Volume.Spec);
         if (action is VolumeAction.Checkpoint)
         {
             observer.CheckpointTried();
@@ -369,6 +374,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
                     work, isNewFault ? $"{node} cannot serve: {called.Error}" : $"{node} does not answer, or its pool hangs");
             }
 
+            RemindIfDue(request, decision, token);
             if (action is not (VolumeAction.StartPrimary or VolumeAction.AttachSecondary or VolumeAction.DetachSecondary))
             {
                 continue;

@@ -26,7 +26,7 @@ internal static class BetterCopy
         }
 
         bool isBetter = other.RiskOfLoss < candidate.RiskOfLoss;
-        if (isBetter && (other.IsStalled || ServesSoon(other)))
+        if (isBetter && (other.IsStalled || ServesSoon(other) || AwaitsPromotion(other, candidate)))
         {
             return new(Describe(candidate, other), Limit: null);
         }
@@ -50,7 +50,7 @@ internal static class BetterCopy
     /// <summary>A primary that has lost writes cannot tell a broken link from a dead secondary. The control plane can.</summary>
     public static VolumeAction.UpdatePeer? ReminderFor(VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary) =>
         record.SecondaryState == SecondaryState.InSync && secondary is not null && LimitFor(primary, secondary) == LongWait
-        && primary.IsPrimaryOf(record.Term) && primary is { AwaitsSecondary: true, PoolFailingFor: null, IsDiskHung: false }
+        && primary.IsPrimaryOf(record.Term) && primary.AwaitsSecondary
             ? new(primary.Node, record.Term, secondary.Node)
             : null;
 
@@ -66,6 +66,9 @@ internal static class BetterCopy
         { State: ReplicaState.Faulted } => copy.FaultedFor,
         _ => null,
     };
+
+    private static bool AwaitsPromotion(ObservedReplica copy, ObservedReplica former) =>
+        copy.Role == Role.Secondary && former.Role == Role.Secondary && copy.Term < former.Term && UnusableFor(copy) is null;
 
     private static bool ServesSoon(ObservedReplica copy) =>
         copy is { Answers: true, Role: Role.Primary, PoolFailingFor: null }

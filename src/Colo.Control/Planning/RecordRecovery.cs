@@ -193,13 +193,15 @@ internal static class RecordRecovery
             : null;
 
     /// <summary>Only open copies can prove that they are in sync. A primary that cannot be opened may have lost writes too.</summary>
-    private static ObservedReplica? FaultedCopyToCompare(VolumeInput input, ObservedReplica primary) =>
-        primary.PeerNode is not { } node || input.Replica(node) is not { } peer || !peer.IsSecondaryOf(primary.Term) ? null
-        : primary is { State: ReplicaState.Faulted, RecordedSecondary: null } && input.Stalls.RecordLost < BetterCopy.LongWait ? primary
-        : primary.State == ReplicaState.WaitingArbiter && peer.State == ReplicaState.Faulted
-            && BetterCopy.WaitOf(primary, peer with { FaultedFor = input.Stalls.RecordLost, AwaitedFor = input.Stalls.RecordLost })
-                is not null ? peer
-        : null;
+    private static ObservedReplica? FaultedCopyToCompare(VolumeInput input, ObservedReplica primary)
+    {
+        TimeSpan waited = input.Stalls.PairWithoutRecord;
+        return primary.PeerNode is not { } node || input.Replica(node) is not { } peer || !peer.IsSecondaryOf(primary.Term) ? null
+            : primary is { State: ReplicaState.Faulted, RecordedSecondary: null } && waited < BetterCopy.LongWait ? primary
+            : primary.State == ReplicaState.WaitingArbiter && peer.State == ReplicaState.Faulted
+                && BetterCopy.WaitOf(primary, peer with { FaultedFor = waited, AwaitedFor = waited }) is not null ? peer
+            : null;
+    }
 
     /// <summary>
     /// The record was lost or restored between a failover and its promotion. No copy has the new term, so the former one continues.

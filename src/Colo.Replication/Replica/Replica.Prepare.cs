@@ -14,6 +14,12 @@ public sealed partial class Replica
             return false;
         }
 
+        if (spec.Peer is not null && spec.Term == Spec?.Term)
+        {
+            // Before the gate, because the disk or the record may hang.
+            primary?.Replica.NoteSecondaryAnswers();
+        }
+
         bool created = false;
         await SerialAsync(
             async () =>
@@ -85,11 +91,6 @@ public sealed partial class Replica
             await metadata.UpdateAsync(s => s with { Spec = MergeSpec(s, spec) });
             primary?.Apply(spec);
             secondary?.Apply(spec);
-            if (spec.Peer is not null)
-            {
-                primary?.Replica.NoteSecondaryAnswers();
-            }
-
             return false;
         }
 

@@ -170,10 +170,16 @@ public sealed class StallTests
             Given.Primary(stage: ReplicaState.WaitingArbiter) with { Connected = false, MayMissWrites = true, PeerNode = "node-b" },
             Given.Secondary(stage: ReplicaState.Faulted) with { PoolFailingFor = poolFails ? Long : null, AwaitedFor = TimeSpan.Zero });
 
-        VolumePlanner.Plan(input).Actions.ShouldBe(poolFails ? [] : [new VolumeAction.FindReplica("node-b")]);
         VolumePlanner.Plan(input with { Stalls = new() { RecordLost = Long } })
+            .Actions.ShouldBe(poolFails ? [] : [new VolumeAction.FindReplica("node-b")]);
+        VolumePlanner.Plan(input with { Stalls = new() { RecordLost = Long, PairWithoutRecord = Long } })
             .Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.CreateRecord>();
     }
+
+    [Fact]
+    public void A_former_primary_that_lost_power_waits_for_a_complete_copy_that_is_not_promoted_yet() => BetterCopy.WaitOf(
+        Given.Secondary() with { MayMissWrites = true }, Given.Secondary() with { Node = "node-a", Term = Record.Term - 1 })
+        .ShouldNotBeNull().Limit.ShouldBeNull();
 
     [Fact]
     public void A_replica_whose_state_was_unreadable_is_opened_again_while_the_record_is_lost() => Given.Plan(
