@@ -6,8 +6,8 @@ namespace Colo.Qcow2;
 
 /// <summary>
 /// Writing of checkpoint buffers. Every change reaches the file in an order that leaves a consistent image if the process is killed:
-/// refcount, data, L2 entry. A power cut may lose any of these writes. The agent discards the buffers then, so there is no barrier
-/// between the steps.
+/// refcount, data, L2 entry. A power cut may lose any of these writes. The agent discards the buffers then, so only a FUA write has a
+/// barrier between the steps.
 /// <para>A cluster keeps its offset until the buffer is emptied. So a grain that has data is written without a lock, and new clusters
 /// always come from beyond the end of the file, where they read as zeroes.</para>
 /// </summary>
@@ -114,7 +114,7 @@ public sealed partial class Qcow2Image
     public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
     {
         BlockStatus status = CheckWritable(offsetBytes, source.Length);
-        return new(status == BlockStatus.Ok ? Finish(Write(offsetBytes, source.Span), flags) : status);
+        return new(status == BlockStatus.Ok ? Finish(Write(offsetBytes, source.Span, flags), flags) : status);
     }
 
     /// <summary>Zeroes take no space in the buffer, except where it has data already: there zero bytes are written.</summary>
@@ -203,14 +203,16 @@ public sealed partial class Qcow2Image
     private BlockStatus Finish(BlockStatus status, RequestFlags flags) =>
         status == BlockStatus.Ok && (flags & RequestFlags.ForceUnitAccess) != 0 ? file.Flush() : status;
 
-    private BlockStatus Write(long offset, ReadOnlySpan<byte> source)
+    private BlockStatus Write(long offset, ReadOnlySpan<byte> source, RequestFlags flags)
     {
         BlockStatus status = BlockStatus.Ok;
         while (source.Length > 0 && status == BlockStatus.Ok)
         {
             MappedRun run = mapping.Find(offset, source.Length);
             int length = (int)run.LengthBytes;
-            status = run.Kind == RunKind.Data ? file.Write(run.FileOffset, source[..length]) : WriteNew(offset, source, out length);
+            status = run.Kind == RunKind.Data
+                ? file.Write(run.FileOffset, source[..length])
+                : WriteNew(offset, source, flags, out length);
             offset += length;
             source = source[length..];
         }
@@ -222,7 +224,7 @@ public sealed partial class Qcow2Image
     /// Writes grains that have no data yet, in one allocated cluster or in consecutive new ones. The data is written under the lock, so
     /// that two writes to parts of one new grain do not lose each other's bytes.
     /// </summary>
-    private BlockStatus WriteNew(long offset, ReadOnlySpan<byte> source, out int length)
+    private BlockStatus WriteNew(long offset, ReadOnlySpan<byte> source, RequestFlags flags, out int length)
     {
         length = 0;
         lock (changes)
@@ -251,6 +253,9 @@ public sealed partial class Qcow2Image
             length = (int)Math.Min(source.Length, ((long)count << geometry.ClusterBits) - inCluster);
             status = status == BlockStatus.Ok ? FillEnds(slice, index, place, inCluster, inCluster + length) : status;
             status = status == BlockStatus.Ok ? file.Write(place + inCluster, source[..length]) : status;
+
+            // A failover commit keeps its buffers after a failed flush. No entry may point to data that did not reach the disk.
+            status = Finish(status, flags);
             if (status != BlockStatus.Ok)
             {
                 return status;

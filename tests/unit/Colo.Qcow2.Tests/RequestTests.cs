@@ -196,6 +196,19 @@ public class RequestTests
     }
 
     [Fact]
+    public async Task A_FUA_write_whose_data_is_not_flushed_adds_no_grain()
+    {
+        MemoryImageFile file = new() { Fault = (op, _) => op == "flush" ? BlockStatus.IoError : BlockStatus.Ok };
+        await using Qcow2Image image = Create(file);
+
+        (await image.WriteAsync(0, new byte[4096], RequestFlags.ForceUnitAccess)).ShouldBe(BlockStatus.IoError);
+
+        List<BlockExtent> extents = [];
+        await image.GetExtentsAsync(new(0, 4096), extents);
+        extents.ShouldHaveSingleItem().Kind.HasFlag(ExtentKind.Hole).ShouldBeTrue();
+    }
+
+    [Fact]
     public async Task A_failed_flush_returns_its_error()
     {
         MemoryImageFile file = new() { Fault = (op, _) => op == "flush" ? BlockStatus.IoError : BlockStatus.Ok };
