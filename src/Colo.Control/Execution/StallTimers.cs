@@ -9,7 +9,7 @@ namespace Colo.Control;
 /// <param name="SecondaryUnreachable">Its agent answers no call. It may still renew its Lease, and so not count as silent.</param>
 public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, TimeSpan SecondaryUnfilled, TimeSpan SecondaryUnreachable)
 {
-    /// <summary>The record is missing or outdated, while a primary and its secondary both answer.</summary>
+    /// <summary>The part of <see cref="RecordLost"/> in which a primary and its secondary have both answered.</summary>
     public TimeSpan PairWithoutRecord { get; init; }
 
     /// <summary>The primary's agent answers no call. It may still renew its Lease.</summary>
@@ -41,11 +41,12 @@ internal sealed class StallTimers(TimeProvider time)
     /// <summary>A resync that lasts this long makes progress. One that meets a full pool ends within seconds.</summary>
     private static readonly TimeSpan SteadyResync = TimeSpan.FromSeconds(30);
 
-    private (object? Subject, long Since) lost, pair, held, attached, unfilled, unreachable, primaryUnreachable, diskSilent, consumerAway;
+    private (object? Subject, long Since) lost, held, attached, unfilled, unreachable, primaryUnreachable, diskSilent, consumerAway;
     private (long Token, long Since)? followAttempt;
     private Dictionary<string, long> unusedSince = [];
     private (long Term, TimeSpan Age, TimeSpan Delay) checkpoint;
     private (TimeSpan Sum, long MeasuredAt) alone;
+    private (TimeSpan Sum, long? SeenAt) pair;
     private long? bothDisksSilentAt;
     private bool hasTriedToFill;
 
@@ -75,7 +76,7 @@ internal sealed class StallTimers(TimeProvider time)
             Measure(ref unfilled, hasTriedToFill, (secondary?.Node, secondary?.State == ReplicaState.Faulted)),
             Measure(ref unreachable, secondary is { Answers: false }, secondary?.Node))
         {
-            PairWithoutRecord = Measure(ref pair, isLost && HasPair(replicas), subject: this),
+            PairWithoutRecord = MeasurePair(isLost, HasPair(replicas)),
             PrimaryUnreachable = Measure(ref primaryUnreachable, primary is { Answers: false }, primary?.Node),
             SecondaryAlone = MeasureAlone(primary, secondary),
             PrimaryDiskSilent = Measure(ref diskSilent, awaitsDisk, primary?.Node),
@@ -123,6 +124,13 @@ internal sealed class StallTimers(TimeProvider time)
         TimeSpan[] limits = [time.GetElapsedTime(alone.MeasuredAt), primary?.SilentFor ?? default, secondary?.AnswersFor ?? default];
         alone = (primary is { Answers: false } ? alone.Sum + limits.Min() : TimeSpan.Zero, time.GetTimestamp());
         return alone.Sum;
+    }
+
+    private TimeSpan MeasurePair(bool isLost, bool hasPair)
+    {
+        TimeSpan added = hasPair && pair.SeenAt is { } at ? time.GetElapsedTime(at) : TimeSpan.Zero;
+        pair = isLost ? (pair.Sum + added, hasPair ? time.GetTimestamp() : null) : default;
+        return pair.Sum;
     }
 
     /// <summary>Pauses the primary's timers while both disks hang. They may share a storage system, and then recover together.</summary>

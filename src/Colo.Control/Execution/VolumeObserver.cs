@@ -145,11 +145,12 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         };
     }
 
-    /// <summary>Observes the node that a call waits for. Also refreshes the other nodes.</summary>
-    public async Task<ObservedReplica> ObserveCalledAsync(string node, string pool, VolumeObservation seen, CancellationToken token)
+    /// <summary>Observes the node that a call waits for, and the other nodes of the volume.</summary>
+    public async Task<IReadOnlyList<ObservedReplica>> ObserveDuringCallAsync(
+        string node, string pool, VolumeObservation seen, CancellationToken token)
     {
         IReadOnlyList<ObservedAgent> now = await agents.LookAsync(uid, [.. seen.Agents.Keys.Union([node], StringComparer.Ordinal)], token);
-        return ToReplica(now.Single(s => s.Node == node), pool);
+        return [.. now.Select(agent => ToReplica(agent, pool))];
     }
 
     /// <summary>True if the record is gone, or older than a revision that was seen. False if it cannot be read.</summary>

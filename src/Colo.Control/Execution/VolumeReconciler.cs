@@ -102,7 +102,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             return decision.WithoutActions();
         }
 
-        RemindIfDue(request, decision, token);
+        RemindIfDue(plan.Reminder, request, decision, token);
 
         // A failover has priority over a change of the consumers. Other actions take turns with it, so that neither starves.
         bool hasActions = plan.Actions.Count > 0 && !BacksOff(plan);
@@ -214,9 +214,9 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     }
 
     /// <summary>Does not wait for the reply, so that a hung primary delays no failover. The call has a short deadline.</summary>
-    private void RemindIfDue(ReconcileRequest request, ReconcileDecision decision, CancellationToken token)
+    private void RemindIfDue(VolumeAction? reminder, ReconcileRequest request, ReconcileDecision decision, CancellationToken token)
     {
-        if (decision.Plan?.Reminder is { } reminder && time.GetElapsedTime(remindedAt) >= ReminderInterval)
+        if (reminder is not null && time.GetElapsedTime(remindedAt) >= ReminderInterval)
         {
             remindedAt = time.GetTimestamp();
             _ = AbandonedAsync(ExecutorFor(request, decision).DoAsync(reminder, decision.Seen, token), "the reconcile was cancelled");
@@ -361,7 +361,8 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         Task<ActionOutcome> work = executor.DoAsync(action, seen, call.Token);
         while (await Task.WhenAny(work, Task.Delay(SilenceCheck, time, token)) != work && ActionExecutor.NodeOf(action) is { } node)
         {
-            ObservedReplica called = await observer.ObserveCalledAsync(node, spec.StoragePool, seen, token);
+            IReadOnlyList<ObservedReplica> now = await observer.ObserveDuringCallAsync(node, spec.StoragePool, seen, token);
+            ObservedReplica called = now.Single(r => r.Node == node);
             bool isNewFault = node == seen.Record?.Primary && called is { State: ReplicaState.Faulted, IsClosing: false }
                 && seen.StatusOf(node) is { State: not ReplicaState.Faulted };
 
@@ -374,7 +375,13 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
                     work, isNewFault ? $"{node} cannot serve: {called.Error}" : $"{node} does not answer, or its pool hangs");
             }
 
-            RemindIfDue(request, decision, token);
+            // The primary may have returned since the plan.
+            if (seen.Record is { } record && now.FirstOrDefault(r => r.Node == record.Primary) is { } primary)
+            {
+                ObservedReplica? secondary = now.FirstOrDefault(r => r.Node == record.Secondary);
+                RemindIfDue(BetterCopy.ReminderFor(record, primary, secondary), request, decision, token);
+            }
+
             if (action is not (VolumeAction.StartPrimary or VolumeAction.AttachSecondary or VolumeAction.DetachSecondary))
             {
                 continue;

@@ -146,6 +146,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>The generations that came before <see cref="Content"/>, newest first.</summary>
     public IReadOnlyList<string> FormerContents { get; init; } = [];
 
+    /// <summary>Another ID of <see cref="Content"/>, from an attach that did not finish. Otherwise null.</summary>
+    public string? AnnouncedContent { get; init; }
+
     /// <summary>This copy had the other's generation and has changed since. So the other is an outdated copy of it.</summary>
     public bool IsNewerThan(ObservedReplica other) =>
         Content.Length > 0 && Content != other.Content && FormerContents.Contains(other.Content);
@@ -274,6 +277,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         AwaitsSecondary = status.AwaitsSecondary,
         HoldsOlder = status.HoldsOlder,
         Content = status.Content,
+        AnnouncedContent = status.AnnouncedContent.Length > 0 ? status.AnnouncedContent : null,
         ContentSyncPoint = status.ContentSyncPoint,
         FormerPeers = status.FormerPeers,
         FormerContents = status.FormerContents,

@@ -345,7 +345,8 @@ internal static class RecordRecovery
     /// <summary>Equal generations prove InSync, because a primary begins a new one before it serves degraded.</summary>
     private static bool WaitsWithSameContent(ObservedReplica primary, ObservedReplica secondary) =>
         primary is { State: ReplicaState.WaitingArbiter or ReplicaState.Fenced, Content.Length: > 0 }
-        && secondary.Content == primary.Content && secondary.State is ReplicaState.Prepared or ReplicaState.Running;
+        && (secondary.Content == primary.Content || secondary.Content == primary.AnnouncedContent)
+        && secondary.State is ReplicaState.Prepared or ReplicaState.Running;
 
     /// <summary>Returns an empty name if it is unknown. The planner then places a new secondary.</summary>
     private static string FormerSecondary(VolumeInput input, ObservedReplica primary, IEnumerable<ObservedReplica> replicas) =>

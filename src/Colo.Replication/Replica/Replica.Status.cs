@@ -136,6 +136,7 @@ public sealed partial class Replica
             : record.BeforeResync.Count > 0 ? record.BeforeResync
             : [record.Current];
         status.Content = generations[0].IsNone ? "" : generations[0].ToString();
+        status.AnnouncedContent = record.UnchangedSince.IsNone ? "" : record.Current.ToString();
         status.FormerContents.AddRange(generations.Skip(1).Select(id => id.ToString()));
         status.ContentSyncPoint = status.Connected || status.Content.Length == 0 ? 0 : record.CompleteAt;
         status.FormerPeers.AddRange(record.Copies.Where(copy => !status.Connected || copy.Node != record.PeerNode)

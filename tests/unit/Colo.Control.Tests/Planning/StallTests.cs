@@ -182,6 +182,14 @@ public sealed class StallTests
         .ShouldNotBeNull().Limit.ShouldBeNull();
 
     [Fact]
+    public void A_rebuilt_record_keeps_a_secondary_in_sync_that_has_stored_the_generation_of_an_unfinished_attach() => Given.Plan(
+        null,
+        Given.Primary(stage: ReplicaState.WaitingArbiter)
+            with { Connected = false, PeerNode = "node-b", Content = "old", AnnouncedContent = "new" },
+        Given.Secondary() with { Connected = false, Content = "new", FormerContents = ["old"] })
+        .Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.CreateRecord>().Record.SecondaryState.ShouldBe(SecondaryState.InSync);
+
+    [Fact]
     public void A_replica_whose_state_was_unreadable_is_opened_again_while_the_record_is_lost() => Given.Plan(
         null, Given.Empty("node-a") with { State = ReplicaState.Faulted }, Given.Secondary() with { Connected = false })
         .Actions.ShouldBe([new VolumeAction.FindReplica("node-a")]);
