@@ -166,7 +166,10 @@ public sealed partial class Replica
             }
 
             bool isJustAccepted = known is { IsAcceptedByUser: true, LineageWrites: null };
-            bool hasLostMarks = known.HasLostMap && !opened.Record.IsCompleteSecondaryOf(known.Spec);
+
+            // Without the map, only the life shows that this lineage belongs to this disk.
+            bool hasLostMarks =
+                known.HasLostMap && !(opened.Record.IsCompleteSecondaryOf(known.Spec) && opened.Record.Life == known.Generation);
             if (oldCopy is not null || (opened.Record.Writes > 0 && (hasLostMarks || known.LineageWrites is null)))
             {
                 // A disk that a resync left inconsistent must not pass for a complete one of unknown age.
