@@ -81,6 +81,15 @@ public sealed class FlushNote(string path)
         }
     }
 
+    /// <summary>Call this after the file that it describes was deleted or replaced.</summary>
+    public void Delete()
+    {
+        foreach (string file in new[] { path, runningPath, interruptedPath }.Where(File.Exists))
+        {
+            File.Delete(file);
+        }
+    }
+
     /// <summary>Notes a loss of written data. The note stays until the next open.</summary>
     public void SetFailed()
     {
@@ -113,7 +122,7 @@ public sealed class FlushNote(string path)
         }
     }
 
-    internal Flush Begin()
+    public Flush Begin()
     {
         lock (gate)
         {
@@ -150,14 +159,14 @@ public sealed class FlushNote(string path)
         }
     }
 
-    internal sealed class Flush
+    public sealed class Flush
     {
         private readonly FlushNote note;
         private readonly Timer late;
         private bool isNoted;
         private bool hasEnded;
 
-        public Flush(FlushNote note)
+        internal Flush(FlushNote note)
         {
             this.note = note;
             late = new Timer(_ => Note(), null, SlowThreshold, Timeout.InfiniteTimeSpan);

@@ -36,14 +36,15 @@ public sealed class ImageFile : IImageFile
 
     private readonly SafeFileHandle handle;
     private readonly DiskCache cache;
+    private readonly FlushNote? note;
     private readonly Lock flushing = new();
     private BlockStatus flushFailure = BlockStatus.Ok;
 
     /// <summary><see cref="DiskCache.FailedFlushes"/> at the first write since the last flush began.</summary>
     private long failedFlushesAtWrite = NoWrites;
 
-    private ImageFile(string path, SafeFileHandle handle, bool isReadOnly) =>
-        (Path, this.handle, IsReadOnly, cache) = (path, handle, isReadOnly, DiskCache.Of(path));
+    private ImageFile(string path, SafeFileHandle handle, bool isReadOnly, FlushNote? note) =>
+        (Path, this.handle, IsReadOnly, this.note, cache) = (path, handle, isReadOnly, note, DiskCache.Of(path));
 
     public string Path { get; }
 
@@ -51,13 +52,13 @@ public sealed class ImageFile : IImageFile
 
     public long LengthBytes => RandomAccess.GetLength(handle);
 
-    public static ImageFile Open(string path, bool readOnly = false)
+    public static ImageFile Open(string path, bool readOnly = false, FlushNote? note = null)
     {
         FileAccess access = readOnly ? FileAccess.Read : FileAccess.ReadWrite;
-        return new(path, File.OpenHandle(path, FileMode.Open, access, FileShare.ReadWrite | FileShare.Delete), readOnly);
+        return new(path, File.OpenHandle(path, FileMode.Open, access, FileShare.ReadWrite | FileShare.Delete), readOnly, note);
     }
 
-    public static ImageFile Create(string path) => new(path, PrivateFile.Create(path), isReadOnly: false);
+    public static ImageFile Create(string path, FlushNote? note = null) => new(path, PrivateFile.Create(path), isReadOnly: false, note);
 
     public BlockStatus Read(long offsetBytes, Span<byte> destination)
     {
@@ -113,11 +114,12 @@ public sealed class ImageFile : IImageFile
         }
     }
 
-    /// <summary>A failure is permanent, because Linux reports lost pages only once.</summary>
+    /// <summary>A failure is permanent, because Linux reports lost pages only once. The note tells the next process.</summary>
     public BlockStatus Flush()
     {
         // Otherwise this call could succeed while another one has got the error and has not stored it yet.
         using Lock.Scope alone = flushing.EnterScope();
+        FlushNote.Flush? noted = handle.IsClosed ? null : note?.Begin();
         try
         {
             long atWrite = Interlocked.Exchange(ref failedFlushesAtWrite, NoWrites);
@@ -132,6 +134,7 @@ public sealed class ImageFile : IImageFile
             flushFailure = StatusOf(e);
         }
 
+        noted?.End(hasLost: flushFailure is not (BlockStatus.Ok or BlockStatus.Shutdown));
         return flushFailure;
     }
 

@@ -73,7 +73,7 @@ public interface IEpochStore
 
     ValueTask<EpochRecord> ReadAsync();
 
-    /// <summary>Called once, at the start. Deletes all other pairs. Returns null if the pair is missing, and for epoch 0.</summary>
+    /// <summary>Called at the start. Deletes all other pairs. Null if the pair is missing or has lost writes, and for epoch 0.</summary>
     ValueTask<EpochOverlays?> OpenAsync(long epoch);
 
     /// <summary>Creates an empty pair, and replaces leftovers of an earlier attempt. It may be slow.</summary>

@@ -5,6 +5,8 @@ namespace Colo.Replication;
 
 public sealed partial class SecondaryReplica
 {
+    private const string LostCheckpoint = "the buffer failed a flush or is gone, so the last checkpoint is lost";
+
     internal const string NoCheckpoint = "it holds no last checkpoint. Only LatestWrite is available";
 
     /// <summary>
@@ -133,7 +135,7 @@ public sealed partial class SecondaryReplica
 
     private async Task DropLostCheckpointAsync()
     {
-        errors.Report(ReplicationError.Backup, BlockStatus.IoError, "the buffer failed a flush or is gone, so the last checkpoint is lost");
+        errors.Report(ReplicationError.Backup, BlockStatus.IoError, LostCheckpoint);
         await TryDropCheckpointAsync(isLost: true);
     }
 

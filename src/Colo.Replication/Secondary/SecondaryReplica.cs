@@ -152,6 +152,9 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         follower?.Abort("the secondary was closed");
         gate.Hold();
         await gate.DrainAsync();
+
+        // After a clean close, the next open trusts the buffers even if the pool has lost its cache meanwhile.
+        await (epochs.IsInPool ? DropCheckpointIfLostAsync() : Task.CompletedTask);
         serving = Serving.Nothing;
         buffers?.Ended.TrySetResult();
         gate.Release();
@@ -177,6 +180,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
                 EpochRecord viewless = record with { Phase = EpochPhase.Viewless };
                 if (record != viewless)
                 {
+                    errors.Report(ReplicationError.Backup, BlockStatus.IoError, LostCheckpoint);
                     await rotation.CommitAsync(viewless, taken: null);
                 }
 

@@ -76,6 +76,20 @@ public sealed class EpochStoreTests : IDisposable
     }
 
     [Fact]
+    public async Task A_damaged_slot_does_not_bring_a_dropped_checkpoint_back()
+    {
+        EpochStore store = Store("one");
+        await store.CommitAsync(new(7, EpochPhase.Replicating));
+        await store.CommitAsync(new(7, EpochPhase.Viewless));
+
+        byte[] slots = await File.ReadAllBytesAsync(RecordPath);
+        slots[slots.AsSpan().IndexOf("Viewless"u8)] ^= 1;
+        await File.WriteAllBytesAsync(RecordPath, slots);
+
+        Store("one").Read().Phase.ShouldBe(EpochPhase.Viewless);
+    }
+
+    [Fact]
     public void An_older_record_without_a_checksum_is_read_and_rewritten()
     {
         Directory.CreateDirectory(Buffers);

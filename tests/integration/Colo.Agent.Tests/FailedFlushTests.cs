@@ -294,6 +294,55 @@ public class FailedFlushTests
         await guest.ShouldHoldAsync(0x11);
     }
 
+    [Theory, InlineData(false), InlineData(true)]
+    public async Task A_buffer_that_fails_a_flush_is_no_checkpoint_after_a_restart(bool isKilled)
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync();
+        const string uid = "buffer";
+        PrepareRequest onDisk = Request(uid, 1, Role.Secondary, RecoveryPoint.LastCheckpoint);
+        onDisk.Buffer.Medium = BufferMedium.Disk;
+        pair.CreateRecord(uid);
+        await pair.B.Client.PrepareAsync(onDisk);
+        await pair.A.Client.PrepareAsync(Request(uid, 1, Role.Primary, RecoveryPoint.LastCheckpoint));
+        await StartAndAttachAsync(pair, uid, wait: true);
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
+        await pair.A.KillAsync();
+
+        // The flush at the close fails, or the one at the open.
+        Action heal = pair.DiskOfB!.FailFlushesOf("hidden-", () => true);
+        await (isKilled ? pair.B.KillAsync() : pair.B.TerminateAsync());
+        if (!isKilled)
+        {
+            heal();
+        }
+
+        await pair.B.StartAsync();
+
+        await Eventually.TrueAsync(async () => !(await pair.B.StatusAsync(uid)).Opening, "b has opened its replica");
+        (await pair.B.StatusAsync(uid)).HoldsCheckpoint.ShouldBeFalse();
+    }
+
+    [Fact]
+    public async Task A_failed_flush_of_a_buffer_is_known_to_the_next_store_that_opens_it()
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync();
+        using TempDirectory notes = new(onTmpfs: true);
+        Volumes.EpochStore store = NewStore();
+        Replication.EpochOverlays buffers = await store.PrepareAsync(7);
+        Action heal = pair.DiskOfB!.FailFlushesOf("hidden-", () => true);
+        (await store.TryFlushAsync(buffers)).ShouldBeFalse();
+        heal();
+        await buffers.Hidden.DisposeAsync();
+        await buffers.Active.DisposeAsync();
+
+        (await NewStore().OpenAsync(7)).ShouldBeNull();
+
+        Directory.GetFiles(notes.Path).ShouldBeEmpty();
+
+        Volumes.EpochStore NewStore() =>
+            new(Path.Combine(pair.B.PoolDirectory, "buffer"), "disk.raw", 1 << 20) { NoteDirectory = notes.Path };
+    }
+
     [Fact]
     public async Task A_promotion_that_loses_its_checkpoint_at_the_last_flush_can_still_serve_the_latest_write()
     {

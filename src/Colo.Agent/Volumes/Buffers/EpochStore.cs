@@ -57,20 +57,25 @@ public sealed class EpochStore : IBufferStore
     /// <summary>Called with true if the buffers may still grow. That includes idle ones, which cannot change their medium.</summary>
     public Action<bool>? InUse { get; init; }
 
-    public bool IsInPool { get; init; }
+    public bool IsInPool => NoteDirectory is not null;
+
+    /// <summary>For buffers in a pool: a directory in memory, for the <see cref="FlushNote"/> of each file.</summary>
+    public string? NoteDirectory { get; init; }
 
     public static bool IsIn(string directory) => Paths.Exists(Path.Combine(directory, RecordName));
 
     /// <summary>Enlarges the buffers of a closed replica. One that cannot grow is deleted, so its checkpoint counts as lost.</summary>
-    public static void Grow(string directory, long lengthBytes)
+    public void Grow()
     {
         foreach (string path in Paths.Exists(directory) ? Directory.GetFiles(directory, "*.qcow2") : [])
         {
             try
             {
-                if (!Qcow2Image.TryGrow(ImageFile.Open(path), lengthBytes))
+                // A loss stays in the note, for the next open.
+                _ = HasEveryWrite(path);
+                if (!Qcow2Image.TryGrow(ImageFile.Open(path, note: NoteOf(path)), lengthBytes))
                 {
-                    File.Delete(path);
+                    Delete(path);
                 }
             }
             catch (Qcow2Exception e) when (e.Fault == Qcow2Fault.Io)
@@ -125,6 +130,14 @@ public sealed class EpochStore : IBufferStore
             return null;
         }
 
+        // A commit flushes the buffers before it begins, and with each write. It cannot do without them.
+        if (NoteDirectory is not null && Read().Phase != EpochPhase.Committing
+            && !await FileThread.RunAsync(() => HasEveryWrite(HiddenPath(epoch)) && HasEveryWrite(ActivePath(epoch))))
+        {
+            Remove(epoch);
+            return null;
+        }
+
         identities[HiddenPath(epoch)] = FileIdentity.Of(HiddenPath(epoch)).Name;
         identities[ActivePath(epoch)] = FileIdentity.Of(ActivePath(epoch)).Name;
         Qcow2Image hidden = Open(HiddenPath(epoch));
@@ -173,6 +186,12 @@ public sealed class EpochStore : IBufferStore
         string text = string.Create(
             CultureInfo.InvariantCulture, $"{record.Epoch} {record.Phase} {boot}{(disk.Length > 0 ? "+" + disk : "")}\n");
         file.Write(Encoding.ASCII.GetBytes(text), syncName: record.Phase != written);
+        if (record.Phase != written && record.Phase is EpochPhase.Viewless or EpochPhase.Filling)
+        {
+            // Both slots. Otherwise damage to the newer one would bring a dropped checkpoint back.
+            file.Write(Encoding.ASCII.GetBytes(text));
+        }
+
         (recorded, written) = (record.Epoch, record.Phase);
         InUse?.Invoke(record.Phase != EpochPhase.Done);
     }
@@ -222,9 +241,10 @@ public sealed class EpochStore : IBufferStore
     private Qcow2Image Create(string path, Qcow2Backing backing)
     {
         string unfinished = path + UnfinishedSuffix;
-        Qcow2Image image = Translate(() => Qcow2Image.Create(ImageFile.Create(unfinished), lengthBytes, backing));
+        Qcow2Image image = Translate(() => Qcow2Image.Create(ImageFile.Create(unfinished, NoteOf(path)), lengthBytes, backing));
         identities[path] = FileIdentity.Of(unfinished).Name;
         File.Move(unfinished, path, overwrite: true);
+        NoteOf(path)?.Delete();
         return image;
     }
 
@@ -244,7 +264,27 @@ public sealed class EpochStore : IBufferStore
         }
     }
 
-    private static Qcow2Image Open(string path) => Translate(() => Qcow2Image.Open(ImageFile.Open(path)));
+    private Qcow2Image Open(string path) => Translate(() => Qcow2Image.Open(ImageFile.Open(path, note: NoteOf(path))));
+
+    private FlushNote? NoteOf(string path) =>
+        NoteDirectory is null ? null : new(Path.Combine(NoteDirectory, Path.GetFileNameWithoutExtension(path) + ".flush"));
+
+    /// <summary>Flushes a closed buffer. False if this or an earlier flush has failed, also in a former process.</summary>
+    private bool HasEveryWrite(string path)
+    {
+        FlushNote? note = NoteOf(path);
+        note?.CheckInterruptedFlush(path);
+        bool isFlushed = note?.FlushFormerWrites(path, evicts: false) ?? true;
+        return isFlushed || Paths.Exists(note!.Path)
+            ? isFlushed
+            : throw new StateFileException(StateFileError.Io, path, "cannot be opened for a flush");
+    }
+
+    private void Delete(string path)
+    {
+        File.Delete(path);
+        NoteOf(path)?.Delete();
+    }
 
     /// <summary>Turns a <see cref="Qcow2Exception"/> into the exception that <see cref="IEpochStore"/> promises.</summary>
     private static Qcow2Image Translate(Func<Qcow2Image> call)
@@ -265,7 +305,7 @@ public sealed class EpochStore : IBufferStore
     {
         foreach (string path in new[] { ActivePath(epoch), HiddenPath(epoch) })
         {
-            File.Delete(path);
+            Delete(path);
             File.Delete(path + UnfinishedSuffix);
             identities.TryRemove(path, out _);
         }
@@ -277,7 +317,7 @@ public sealed class EpochStore : IBufferStore
         {
             if (path != HiddenPath(epoch) && path != ActivePath(epoch))
             {
-                File.Delete(path);
+                Delete(path);
             }
         }
     }

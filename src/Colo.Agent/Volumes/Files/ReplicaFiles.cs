@@ -112,8 +112,8 @@ public sealed class ReplicaFiles : IReplicaFiles
         await await FileThread.RunAsync(() => LineageStore.GrowAsync(Directory, sizeBytes, new() { FlushNote = new(MapNotePath) }));
         await FileThread.RunAsync(() =>
         {
-            EpochStore.Grow(Buffer(BufferMedium.Memory), sizeBytes);
-            EpochStore.Grow(Buffer(BufferMedium.Disk), sizeBytes);
+            new EpochStore(Buffer(BufferMedium.Memory), Disk, sizeBytes).Grow();
+            new EpochStore(Buffer(BufferMedium.Disk), Disk, sizeBytes) { NoteDirectory = Buffer(BufferMedium.Memory) }.Grow();
         });
     }
 
@@ -207,7 +207,7 @@ public sealed class ReplicaFiles : IReplicaFiles
         string life = spec.Role == Role.Primary ? BootId.Current : cacheLife;
         return new EpochStore(Buffer(medium), Disk, spec.SizeBytes, life, HasDisk ? FileIdentity.Of(Disk).Name : "")
         {
-            IsInPool = medium == BufferMedium.Disk,
+            NoteDirectory = medium == BufferMedium.Disk ? Buffer(BufferMedium.Memory) : null,
             InUse = inUse => Reserve(medium, inUse ? spec.Buffer.LimitBytes : 0),
         };
     }

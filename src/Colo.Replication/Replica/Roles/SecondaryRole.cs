@@ -345,13 +345,27 @@ public sealed class SecondaryRole
         ReplicaSpec spec = metadata.Current.Spec;
         ReplicaObserver observer = new(environment.Logs.CreateLogger<SecondaryReplica>(), spec.Uid, spec.Term);
         SecondaryReplica replica = await OpenReplicaAsync(environment, metadata, files, lineage, disk, observer);
-        if (replica.State == ReplicationState.Running)
+        try
         {
-            await replica.StopAsync(new(spec.Term), failover: true, spec.RecoveryPoint);
-        }
+            if (replica.State == ReplicationState.None)
+            {
+                throw new VolumeFaultException(
+                    VolumeFaultKind.Damaged, "promoted during a resync, and the older content is lost: the disk is inconsistent");
+            }
 
-        await CompletePromotionAsync(environment, metadata, replica);
-        return PrimaryStorage.Promoted(disk, replica, () => ValueTask.CompletedTask);
+            if (replica.State == ReplicationState.Running)
+            {
+                await replica.StopAsync(new(spec.Term), failover: true, spec.RecoveryPoint);
+            }
+
+            await CompletePromotionAsync(environment, metadata, replica);
+            return PrimaryStorage.Promoted(disk, replica, () => ValueTask.CompletedTask);
+        }
+        catch
+        {
+            await replica.DisposeAsync();
+            throw;
+        }
     }
 
     /// <summary>A commit that is still running stores its own end.</summary>
