@@ -212,6 +212,13 @@ internal sealed class SimStateFile(SimProcess process, Machine machine, bool wai
             await goesOn.Task;
         }
 
+        if (machine.HungStateWrites is { } hung)
+        {
+            TaskCompletionSource resumed = new();
+            hung.Add(() => process.Do(resumed.SetResult));
+            await resumed.Task;
+        }
+
         if (!isFirst && (machine.Uncovered is { } found ? found.State : machine.State) is null)
         {
             throw new StateFileException(StateFileError.Io, "replica.state", "its directory does not exist");

@@ -286,6 +286,12 @@ internal enum FaultKind
 
     /// <summary>Both nodes are cut off for a minute, and the secondary loses its cache. The primary is the last to return.</summary>
     SharedOutage,
+
+    /// <summary>Writes of replica.state hang, while the rest of the pool works.</summary>
+    StateFileHangs,
+
+    /// <summary>The primary loses its cache, and then dies when the secondary has stored its announcement. The record is lost.</summary>
+    RejoinInterrupted,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

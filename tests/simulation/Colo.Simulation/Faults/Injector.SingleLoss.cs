@@ -79,4 +79,21 @@ internal sealed partial class Injector
             world.PeerOf(world.Machine(loss.Node)).NeverDiesInFlush = true;
         }
     }
+
+    private Action InterruptRejoin(Machine primary, Machine secondary, TimeSpan timeout)
+    {
+        Replication.GenerationId before = secondary.Lineage!.Record.Current;
+        power.Kill(primary);
+        primary.Remount(dice);
+        power.StartAgent(primary);
+        When(() => secondary.Lineage.Record.Current != before, timeout, _ => Interrupt(), pauseMilliseconds: 0.05);
+        return Nothing;
+
+        void Interrupt()
+        {
+            power.Kill(primary);
+            world.Arbiter.Lose();
+            power.StartAgent(primary);
+        }
+    }
 }

@@ -79,6 +79,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         machine.Medium?.Recover();
         machine.Disk.EndHang();
         (machine.Buffers.IsFull, machine.Buffers.RecordFails) = (false, false);
+        machine.EndStateHang();
         if (machine.Process is { IsPaused: true } process)
         {
             process.Continue();
@@ -166,16 +167,16 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
     }
 
     /// <summary>Runs the action when the condition holds or the wait times out. Does nothing after <see cref="End"/>.</summary>
-    private void When(Func<bool> isMet, TimeSpan timeout, Action<bool> what)
+    private void When(Func<bool> isMet, TimeSpan timeout, Action<bool> what, double pauseMilliseconds = 100)
     {
-        TimeSpan pause = TimeSpan.FromMilliseconds(100);
+        TimeSpan pause = TimeSpan.FromMilliseconds(pauseMilliseconds);
         if (!isOver && (isMet() || timeout <= TimeSpan.Zero))
         {
             what(isMet());
         }
         else if (!isOver)
         {
-            world.Engine.After(pause, () => When(isMet, timeout - pause, what));
+            world.Engine.After(pause, () => When(isMet, timeout - pause, what, pauseMilliseconds));
         }
     }
 
@@ -220,6 +221,11 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 return MakeUnusable(machine);
             case FaultKind.SharedOutage when world.Arbiter.Record is { SecondaryState: SecondaryState.InSync } cut:
                 return CutOffBoth(world.Machine(cut.Primary), world.Machine(cut.Secondary));
+            case FaultKind.StateFileHangs:
+                machine.HungStateWrites = [];
+                return machine.EndStateHang;
+            case FaultKind.RejoinInterrupted when world.Arbiter.Record is { SecondaryState: SecondaryState.InSync } joined:
+                return InterruptRejoin(world.Machine(joined.Primary), world.Machine(joined.Secondary), fault.Lasts);
             case FaultKind.PowerLostOnBoth when machine.IsUp && other.IsUp:
                 power.Off(machine);
                 power.Off(other);

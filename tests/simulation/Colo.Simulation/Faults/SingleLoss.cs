@@ -23,7 +23,8 @@ internal static class SingleLoss
     ];
 
     /// <summary>The faults that begin at <see cref="FirstUnusableSeed"/>.</summary>
-    public static readonly FaultKind[] LongKinds = [FaultKind.ReplicaUnusable, FaultKind.SharedOutage];
+    public static readonly FaultKind[] LongKinds =
+        [FaultKind.ReplicaUnusable, FaultKind.SharedOutage, FaultKind.StateFileHangs, FaultKind.RejoinInterrupted];
 
     /// <summary>The faults that no other schedule has.</summary>
     public static readonly FaultKind[] OwnKinds = [.. CacheKinds, .. WithoutOperator, .. LongKinds];
@@ -91,20 +92,10 @@ internal static class SingleLoss
             ];
         }
 
-        if (seed >= FirstUnusableSeed && seed % 20 == 0)
-        {
-            return [new(1, FaultKind.SharedOutage, nodes[0], Start + UpTo(Start), LongOutage, 1.0)];
-        }
-
-        if (seed >= FirstUnusableSeed && seed % 20 == 10)
+        if (seed >= FirstUnusableSeed && seed % 5 == 0)
         {
             TimeSpan at = Start + UpTo(Start);
-            return
-            [
-                new(1, FaultKind.PoolRemounted, nodes[0], at, UpTo(Start), 1.0),
-                new(2, FaultKind.PoolMissing, nodes[1], at, LongOutage, 1.0),
-                new(3, FaultKind.PeersCut, nodes[0], at, LongOutage, 1.0),
-            ];
+            return Scripted(seed, nodes[0], nodes[1], at, downtime: UpTo(Start));
         }
 
         List<Fault> faults = [];
@@ -164,4 +155,28 @@ internal static class SingleLoss
 
         TimeSpan UpTo(TimeSpan longest) => dice.Between(TimeSpan.Zero, longest);
     }
+
+    /// <summary>Orders of faults that a random schedule would hardly ever draw.</summary>
+    private static IReadOnlyList<Fault> Scripted(long seed, string primary, string secondary, TimeSpan at, TimeSpan downtime) =>
+        (seed % 20) switch
+        {
+            0 => [new(1, FaultKind.SharedOutage, primary, at, LongOutage, 1.0)],
+            5 =>
+            [
+                new(1, FaultKind.PoolRemounted, primary, at, Start + downtime, 1.0),
+                new(2, FaultKind.StateFileHangs, secondary, at, LongOutage, 1.0),
+                new(3, FaultKind.PeersCut, primary, at, LongOutage, 1.0),
+            ],
+            10 =>
+            [
+                new(1, FaultKind.PoolRemounted, primary, at, downtime, 1.0),
+                new(2, FaultKind.PoolMissing, secondary, at, LongOutage, 1.0),
+                new(3, FaultKind.PeersCut, primary, at, LongOutage, 1.0),
+            ],
+            _ =>
+            [
+                new(1, FaultKind.OperatorKilled, primary, Start, MaxAbsence, 1.0),
+                new(2, FaultKind.RejoinInterrupted, primary, at, Start, 1.0),
+            ],
+        };
 }

@@ -30,6 +30,9 @@ internal sealed class Machine(string node)
     /// <summary>The state file's checksum is wrong.</summary>
     public bool IsStateRotten { get; set; }
 
+    /// <summary>Continues the writes of replica.state that hang. Null while that file works.</summary>
+    public List<Action>? HungStateWrites { get; set; }
+
     /// <summary>The files at the paths of a detached pool, while the agent still has the former ones open. Otherwise null.</summary>
     public Pool? Uncovered { get; set; }
 
@@ -93,6 +96,12 @@ internal sealed class Machine(string node)
     }
 
     public void PowerOn() => IsUp = true;
+
+    public void EndStateHang()
+    {
+        (List<Action>? hung, HungStateWrites) = (HungStateWrites, null);
+        hung?.ForEach(resume => resume());
+    }
 
     /// <summary>Loses unflushed writes, as when the device disappears briefly. The machine keeps its memory.</summary>
     public void Remount(Dice dice)
