@@ -197,6 +197,9 @@ internal static class RecordRecovery
     {
         TimeSpan waited = input.Stalls.PairWithoutRecord;
         return primary.PeerNode is not { } node || input.Replica(node) is not { } peer || !peer.IsSecondaryOf(primary.Term) ? null
+
+            // The primary is open and outdated. The rebuilt record rejects it.
+            : primary is { State: ReplicaState.Faulted, Suspended: true, AnnouncedContent: null } && peer.IsNewerThan(primary) ? null
             : primary is { State: ReplicaState.Faulted, RecordedSecondary: null } && waited < BetterCopy.LongWait ? primary
             : primary.State == ReplicaState.WaitingArbiter && peer.State == ReplicaState.Faulted
                 && BetterCopy.WaitOf(primary, peer with { FaultedFor = waited, AwaitedFor = waited }) is not null ? peer
