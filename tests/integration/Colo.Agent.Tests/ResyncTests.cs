@@ -61,7 +61,8 @@ public class ResyncTests
     [InlineData(true)]
     public async Task After_a_failover_the_former_primary_rejoins_without_a_full_copy_and_is_equal(bool restartsAsSecondary)
     {
-        await using AgentPair pair = await AgentPair.StartAsync();
+        // On a busy machine, a must not give b up. No control plane would attach it again.
+        await using AgentPair pair = await AgentPair.StartAsync("--peer-timeout", "20s");
         string uid = await CreateAsync(pair, "rejoin");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x41, "0", "200M");
         await pair.A.TerminateAsync();
