@@ -322,21 +322,24 @@ public class FailedFlushTests
         (await pair.B.StatusAsync(uid)).HoldsCheckpoint.ShouldBeFalse();
     }
 
-    [Fact]
-    public async Task A_failed_flush_of_a_buffer_is_known_to_the_next_store_that_opens_it()
+    [Theory, InlineData(Replication.EpochPhase.Replicating, false), InlineData(Replication.EpochPhase.Committing, true)]
+    public async Task After_a_failed_flush_of_a_buffer_only_a_commit_opens_it_again(Replication.EpochPhase phase, bool isOpened)
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
         using TempDirectory notes = new(onTmpfs: true);
         Volumes.EpochStore store = NewStore();
         Replication.EpochOverlays buffers = await store.PrepareAsync(7);
-        Action heal = pair.DiskOfB!.FailFlushesOf("hidden-", () => true);
+        await store.CommitAsync(new(7, phase));
+        Action heal = pair.DiskOfB!.FailFlushesOf("active-", () => true);
         (await store.TryFlushAsync(buffers)).ShouldBeFalse();
         heal();
         await buffers.Hidden.DisposeAsync();
         await buffers.Active.DisposeAsync();
 
-        (await NewStore().OpenAsync(7)).ShouldBeNull();
+        Replication.EpochOverlays? opened = await NewStore().OpenAsync(7);
 
+        await (opened is null ? default : store.DiscardAsync(opened));
+        (opened is not null).ShouldBe(isOpened);
         Directory.GetFiles(notes.Path).ShouldBeEmpty();
 
         Volumes.EpochStore NewStore() =>

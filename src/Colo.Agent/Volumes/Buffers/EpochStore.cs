@@ -130,9 +130,12 @@ public sealed class EpochStore : IBufferStore
             return null;
         }
 
-        // A commit flushes the buffers before it begins, and with each write. It cannot do without them.
-        if (NoteDirectory is not null && Read().Phase != EpochPhase.Committing
-            && !await FileThread.RunAsync(() => HasEveryWrite(HiddenPath(epoch)) && HasEveryWrite(ActivePath(epoch))))
+        if (IsInPool && Read().Phase == EpochPhase.Committing)
+        {
+            // A commit flushes the buffers before it begins, and with each write. So a failed flush has lost no acknowledged write.
+            await FileThread.RunAsync(() => EvictFailedWrites(ActivePath(epoch)));
+        }
+        else if (IsInPool && !await FileThread.RunAsync(() => HasEveryWrite(HiddenPath(epoch)) && HasEveryWrite(ActivePath(epoch))))
         {
             Remove(epoch);
             return null;
@@ -278,6 +281,17 @@ public sealed class EpochStore : IBufferStore
         return isFlushed || Paths.Exists(note!.Path)
             ? isFlushed
             : throw new StateFileException(StateFileError.Io, path, "cannot be opened for a flush");
+    }
+
+    /// <summary>A page whose writeback has failed looks clean. A later write to it may never reach the disk.</summary>
+    private void EvictFailedWrites(string path)
+    {
+        FlushNote note = NoteOf(path)!;
+        note.Delete();
+        if (!note.FlushFormerWrites(path, evicts: true))
+        {
+            throw new StateFileException(StateFileError.Io, path, "cannot be flushed");
+        }
     }
 
     private void Delete(string path)

@@ -241,7 +241,8 @@ public sealed class SecondaryRole
                 case EpochPhase.None or EpochPhase.Replicating when latest:
 
                 // The copy was started for a resync that never began.
-                case EpochPhase.Filling when latest && lineage.Record is { Current.IsNone: false, Target.IsNone: true }:
+                case EpochPhase.Filling or EpochPhase.FillingOverOlder
+                    when latest && lineage.Record is { Current.IsNone: false, Target.IsNone: true }:
                     await StorePromotedAsync(metadata);
                     epochs.Clear();
                     await environment.PromotedAsync(spec, disk);
