@@ -6,7 +6,14 @@ namespace Colo.Replication;
 /// Creates the next checkpoint buffers in advance and deletes the old ones in the background, so that a checkpoint takes constant time. It
 /// owns all buffers that are not in use.
 /// </summary>
-internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorLatch errors, OwnedTasks flushes, TimeProvider time)
+/// <param name="flushFailedAsync">Called when a background flush fails. It may wait for requests.</param>
+internal sealed class BufferRotation(
+    IEpochStore store,
+    long lengthBytes,
+    ErrorLatch errors,
+    OwnedTasks flushes,
+    Func<EpochOverlays, Task> flushFailedAsync,
+    TimeProvider time)
 {
     /// <summary>Forwards wait for such flushes, and must stay well within the primary's peer timeout, by default 3 seconds.</summary>
     private static readonly TimeSpan PacedFlushTime = TimeSpan.FromMilliseconds(500);
@@ -41,8 +48,7 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         }
         catch (ReplicationException)
         {
-            await pair.Hidden.DisposeAsync();
-            await pair.Active.DisposeAsync();
+            await CloseAsync(pair);
             throw;
         }
     }
@@ -93,7 +99,7 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         {
             // Skip this epoch number. Files that now have its names are not ours to overwrite.
             (prepared, nextEpoch) = (null, taken.Pair.Epoch + 1);
-            await CloseAsync(taken);
+            await CloseAsync(taken.Pair);
             throw Failed($"epoch {record.Epoch} cannot begin: {e.Message}", e);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -153,13 +159,13 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
             await ((Task)prepared).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (prepared.IsCompletedSuccessfully)
             {
-                await CloseAsync(await prepared);
+                await CloseAsync((await prepared).Pair);
             }
         }
 
         if (inUse is not null)
         {
-            await CloseAsync(inUse);
+            await CloseAsync(inUse.Pair);
         }
     }
 
@@ -172,10 +178,10 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         }
     }
 
-    private static async ValueTask CloseAsync(CheckpointBuffers buffers)
+    private static async ValueTask CloseAsync(EpochOverlays pair)
     {
-        await buffers.Hidden.DisposeAsync();
-        await buffers.Active.DisposeAsync();
+        await pair.Hidden.DisposeAsync();
+        await pair.Active.DisposeAsync();
     }
 
     private async Task<CheckpointBuffers> PrepareAsync(long epoch, Task dropped)
@@ -196,8 +202,17 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
     private CheckpointBuffers Fresh(EpochOverlays pair) => new(pair, PacerFor(pair));
 
     private WritePacer? PacerFor(EpochOverlays pair) => store.IsInPool
-        ? new(PrimaryReplicaOptions.DefaultWriteWindowBytes, PacedFlushTime, () => store.TryFlushAsync(pair), flushes, time)
+        ? new(PrimaryReplicaOptions.DefaultWriteWindowBytes, PacedFlushTime, () => FlushAsync(pair), flushes, time)
         : null;
+
+    private async Task FlushAsync(EpochOverlays pair)
+    {
+        if (!await store.TryFlushAsync(pair))
+        {
+            // Not awaited, because requests wait for this flush.
+            flushes.Own(flushFailedAsync(pair));
+        }
+    }
 
     private async Task DropUnusedAsync(Task before, Task<CheckpointBuffers> unused)
     {

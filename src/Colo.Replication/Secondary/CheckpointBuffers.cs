@@ -36,6 +36,9 @@ internal sealed class CheckpointBuffers
     /// <summary>A write that has failed may have stored some of its grains. The bitmaps lack those.</summary>
     public bool HasFailedWrite { get; set; }
 
+    /// <summary>Reads may return wrong data. Set before the checkpoint is dropped, which has to wait for the failing disk.</summary>
+    public bool IsLost { get; set; }
+
     /// <summary>Makes concurrent first writes to a grain wait for a single copy.</summary>
     public RangeLock Copying { get; } = new();
 

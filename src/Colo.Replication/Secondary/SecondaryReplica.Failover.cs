@@ -82,16 +82,18 @@ public sealed partial class SecondaryReplica
     public async Task FlushBuffersAsync()
     {
         buffers?.Pacer?.ResetIfIdle();
-        if (!HoldsCheckpoint || buffers is not { } flushed
-            || (await epochs.IsInPlaceAsync(flushed.Pair.Epoch) && await epochs.TryFlushAsync(flushed.Pair)))
+        if (HoldsCheckpoint && buffers?.Pair is { } pair && !(await epochs.IsInPlaceAsync(pair.Epoch) && await epochs.TryFlushAsync(pair)))
         {
-            return;
+            await DropCheckpointOfAsync(pair);
         }
+    }
 
+    private async Task DropCheckpointOfAsync(EpochOverlays lost)
+    {
         await gate.EnterAsync();
         try
         {
-            if (serving == Serving.Replicating && flushed == buffers)
+            if (serving == Serving.Replicating && HoldsCheckpoint && lost == buffers?.Pair)
             {
                 await DropLostCheckpointAsync();
             }
@@ -135,6 +137,7 @@ public sealed partial class SecondaryReplica
 
     private async Task DropLostCheckpointAsync()
     {
+        buffers?.IsLost = true;
         errors.Report(ReplicationError.Backup, BlockStatus.IoError, LostCheckpoint);
         await TryDropCheckpointAsync(isLost: true);
     }

@@ -63,7 +63,7 @@ public sealed partial class SecondaryReplica
             await replica.gate.EnterAsync();
             status = HoldsCheckpoint ? await replica.view.ReadAsync(replica.buffers!, offsetBytes, destination) : BlockStatus.Shutdown;
             // A full buffer drops the checkpoint without waiting for reads.
-            status = HoldsCheckpoint ? status : BlockStatus.Shutdown;
+            status = HoldsCheckpoint && !replica.buffers!.IsLost ? status : BlockStatus.Shutdown;
             replica.gate.Exit();
 
             // After a failed flush the disk may return older content.

@@ -49,7 +49,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         (storeCommitted, beforeOverwrite) = (options.StoreCommittedAsync, options.BeforeOverwriteAsync);
         copyBeforeWrite = new CopyBeforeWrite(disk, policy, errors, observer);
         view = new ActiveDisk(disk, errors);
-        rotation = new BufferRotation(epochs, disk.LengthBytes, errors, new OwnedTasks(observer), time);
+        rotation = new BufferRotation(epochs, disk.LengthBytes, errors, new OwnedTasks(observer), DropCheckpointOfAsync, time);
         KeepsCheckpoint = options.KeepsCheckpoint;
         SecondaryVmDisk = new VmDevice(this, viewer: null);
         PromotedDisk = new PromotedDevice(this);

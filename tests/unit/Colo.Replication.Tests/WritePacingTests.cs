@@ -132,6 +132,21 @@ public sealed class WritePacingTests
     }
 
     [Fact]
+    public async Task A_failed_background_flush_of_a_buffer_drops_the_checkpoint()
+    {
+        await using Pair pair = await Pair.RunningAsync(DiskBytes, prepare: p => p.Epochs.IsInPool = true);
+        pair.Epochs.Active.Fault = (operation, _) => operation == "flush" ? BlockStatus.IoError : BlockStatus.Ok;
+
+        for (int offset = 0; offset < DiskBytes; offset += MiB)
+        {
+            await pair.Secondary.SecondaryVmDisk.WriteAsync(offset, new byte[MiB]);
+        }
+
+        (await pair.Secondary.SecondaryVmDisk.ReadAsync(0, new byte[512])).ShouldBe(BlockStatus.Shutdown);
+        await Eventually.TrueAsync(() => !pair.Secondary.HoldsCheckpoint, "the checkpoint is dropped");
+    }
+
+    [Fact]
     public async Task A_commit_flushes_before_it_has_written_everything()
     {
         await using Pair pair = await Pair.RunningAsync(DiskBytes, fill: 1);
