@@ -299,12 +299,7 @@ public class FailedFlushTests
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
         const string uid = "buffer";
-        PrepareRequest onDisk = Request(uid, 1, Role.Secondary, RecoveryPoint.LastCheckpoint);
-        onDisk.Buffer.Medium = BufferMedium.Disk;
-        pair.CreateRecord(uid);
-        await pair.B.Client.PrepareAsync(onDisk);
-        await pair.A.Client.PrepareAsync(Request(uid, 1, Role.Primary, RecoveryPoint.LastCheckpoint));
-        await StartAndAttachAsync(pair, uid, wait: true);
+        await CreateWithBufferInPoolAsync(pair, uid);
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
         await pair.A.KillAsync();
 
@@ -327,23 +322,33 @@ public class FailedFlushTests
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
         using TempDirectory notes = new(onTmpfs: true);
-        Volumes.EpochStore store = NewStore();
+        Volumes.EpochStore store = StoreInPool(pair, notes);
         Replication.EpochOverlays buffers = await store.PrepareAsync(7);
         await store.CommitAsync(new(7, phase));
-        Action heal = pair.DiskOfB!.FailFlushesOf("active-", () => true);
-        (await store.TryFlushAsync(buffers)).ShouldBeFalse();
-        heal();
-        await buffers.Hidden.DisposeAsync();
-        await buffers.Active.DisposeAsync();
+        await FailFlushAndCloseAsync(pair, store, buffers);
 
-        Replication.EpochOverlays? opened = await NewStore().OpenAsync(7);
+        Replication.EpochOverlays? opened = await StoreInPool(pair, notes).OpenAsync(7);
 
         await (opened is null ? default : store.DiscardAsync(opened));
         (opened is not null).ShouldBe(isOpened);
         Directory.GetFiles(notes.Path).ShouldBeEmpty();
+    }
 
-        Volumes.EpochStore NewStore() =>
-            new(Path.Combine(pair.B.PoolDirectory, "buffer"), "disk.raw", 1 << 20) { NoteDirectory = notes.Path };
+    [Theory, InlineData(false), InlineData(true)]
+    public async Task An_unreadable_buffer_that_is_unused_or_lost_does_not_prevent_a_growth(bool isInUse)
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync();
+        using TempDirectory notes = new(onTmpfs: true);
+        Volumes.EpochStore store = StoreInPool(pair, notes);
+        Replication.EpochOverlays buffers = await store.PrepareAsync(7);
+        await store.CommitAsync(new(7, isInUse ? Replication.EpochPhase.Replicating : Replication.EpochPhase.Viewless));
+        await FailFlushAndCloseAsync(pair, store, buffers);
+        pair.DiskOfB!.BreakFilesNamed("active-");
+        Volumes.EpochStore larger = StoreInPool(pair, notes, lengthBytes: 2 << 20);
+
+        larger.Grow();
+
+        (await larger.OpenAsync(7)).ShouldBeNull();
     }
 
     [Fact]
@@ -351,12 +356,7 @@ public class FailedFlushTests
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
         const string uid = "late";
-        PrepareRequest onDisk = Request(uid, 1, Role.Secondary, RecoveryPoint.LastCheckpoint);
-        onDisk.Buffer.Medium = BufferMedium.Disk;
-        pair.CreateRecord(uid);
-        await pair.B.Client.PrepareAsync(onDisk);
-        await pair.A.Client.PrepareAsync(Request(uid, 1, Role.Primary, RecoveryPoint.LastCheckpoint));
-        await StartAndAttachAsync(pair, uid, wait: true);
+        await CreateWithBufferInPoolAsync(pair, uid);
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
         await pair.A.KillAsync();
         long term = pair.RecordTakeover(uid);
@@ -402,6 +402,28 @@ public class FailedFlushTests
 
     private static async Task ZeroFirstBlockAsync(string disk) =>
         (await Tool.RunAsync("dd", "if=/dev/zero", $"of={disk}", "bs=4k", "count=1", "conv=notrunc")).EnsureSuccess();
+
+    private static Volumes.EpochStore StoreInPool(AgentPair pair, TempDirectory notes, long lengthBytes = 1 << 20) =>
+        new(Path.Combine(pair.B.PoolDirectory, "buffer"), "disk.raw", lengthBytes) { NoteDirectory = notes.Path };
+
+    private static async Task FailFlushAndCloseAsync(AgentPair pair, Volumes.EpochStore store, Replication.EpochOverlays buffers)
+    {
+        Action heal = pair.DiskOfB!.FailFlushesOf("active-", () => true);
+        (await store.TryFlushAsync(buffers)).ShouldBeFalse();
+        heal();
+        await buffers.Hidden.DisposeAsync();
+        await buffers.Active.DisposeAsync();
+    }
+
+    private static async Task CreateWithBufferInPoolAsync(AgentPair pair, string uid)
+    {
+        PrepareRequest onDisk = Request(uid, 1, Role.Secondary, RecoveryPoint.LastCheckpoint);
+        onDisk.Buffer.Medium = BufferMedium.Disk;
+        pair.CreateRecord(uid);
+        await pair.B.Client.PrepareAsync(onDisk);
+        await pair.A.Client.PrepareAsync(Request(uid, 1, Role.Primary, RecoveryPoint.LastCheckpoint));
+        await StartAndAttachAsync(pair, uid, wait: true);
+    }
 
     private static async Task StartAndAttachAsync(AgentPair pair, string uid, bool wait)
     {

@@ -67,13 +67,20 @@ public sealed class EpochStore : IBufferStore
     /// <summary>Enlarges the buffers of a closed replica. One that cannot grow is deleted, so its checkpoint counts as lost.</summary>
     public void Grow()
     {
+        // Buffers that no open would use may be unreadable, and must not prevent the growth.
+        EpochRecord? record = TryReadOfAnyOwner();
+        if (record is not null)
+        {
+            RemoveAllBut(record.HasBuffers ? record.Epoch : 0);
+        }
+
         foreach (string path in Paths.Exists(directory) ? Directory.GetFiles(directory, "*.qcow2") : [])
         {
             try
             {
-                // A loss stays in the note, for the next open.
-                _ = HasEveryWrite(path);
-                if (!Qcow2Image.TryGrow(ImageFile.Open(path, note: NoteOf(path)), lengthBytes))
+                // For a commit, a loss stays in the note until the next open.
+                bool isLost = !TryFlushClosed(path) && record is { Phase: not EpochPhase.Committing };
+                if (isLost || !Qcow2Image.TryGrow(ImageFile.Open(path, note: NoteOf(path)), lengthBytes))
                 {
                     Delete(path);
                 }
@@ -84,7 +91,7 @@ public sealed class EpochStore : IBufferStore
             }
             catch (Qcow2Exception)
             {
-                // A damaged buffer is reported when it is opened. It may also be an unused leftover.
+                // A damaged buffer is reported when it is opened.
             }
         }
     }
@@ -135,7 +142,7 @@ public sealed class EpochStore : IBufferStore
             // A commit flushes the buffers before it begins, and with each write. So a failed flush has lost no acknowledged write.
             await FileThread.RunAsync(() => EvictFailedWrites(ActivePath(epoch)));
         }
-        else if (IsInPool && !await FileThread.RunAsync(() => HasEveryWrite(HiddenPath(epoch)) && HasEveryWrite(ActivePath(epoch))))
+        else if (IsInPool && !await FileThread.RunAsync(() => TryFlushClosed(HiddenPath(epoch)) && TryFlushClosed(ActivePath(epoch))))
         {
             Remove(epoch);
             return null;
@@ -233,6 +240,19 @@ public sealed class EpochStore : IBufferStore
             : EpochRecord.None;
     }
 
+    private EpochRecord? TryReadOfAnyOwner()
+    {
+        try
+        {
+            return file.Read() is { } content ? Parse(content.Bytes.Span)?.Record : EpochRecord.None;
+        }
+        catch (StateFileException)
+        {
+            // The open reports it.
+            return null;
+        }
+    }
+
     private static (EpochRecord Record, string Boot)? Parse(ReadOnlySpan<byte> text) =>
         Encoding.ASCII.GetString(text).Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries) is [var number, var name, var of]
         && long.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out long epoch)
@@ -273,7 +293,7 @@ public sealed class EpochStore : IBufferStore
         NoteDirectory is null ? null : new(Path.Combine(NoteDirectory, Path.GetFileNameWithoutExtension(path) + ".flush"));
 
     /// <summary>Flushes a closed buffer. False if this or an earlier flush has failed, also in a former process.</summary>
-    private bool HasEveryWrite(string path)
+    private bool TryFlushClosed(string path)
     {
         FlushNote? note = NoteOf(path);
         note?.CheckInterruptedFlush(path);
