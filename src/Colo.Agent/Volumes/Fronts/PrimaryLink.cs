@@ -48,7 +48,7 @@ internal sealed record PrimaryCache(string Node, string Life, string RecoveredLi
 
     /// <summary>The lives reveal only a loss in the latest step. But they also work with an older agent, or a lost lineage.</summary>
     public bool HasWritesOf(PrimaryCache former) =>
-        !HasGivenUpWritesSince(former) && (Node == former.Node ? former.Life == Life || former.Life == RecoveredLife : !MayMissWrites);
+        !HasGivenUpWritesSince(former) && (Node == former.Node ? former.Life == Life || HasRecovered(former) : !MayMissWrites);
 
     /// <summary>Unlike the lives, this holds across any number of steps.</summary>
     public bool HasGivenUpWritesSince(PrimaryCache former) => Losses is { } now && former.Losses is { } before && !now.HasWritesOf(before);
@@ -56,6 +56,10 @@ internal sealed record PrimaryCache(string Node, string Life, string RecoveredLi
     /// <summary>True if a user has accepted a disk since the former link, so that even flushed writes may be lost.</summary>
     public bool WasAcceptedSince(PrimaryCache former) =>
         Losses is { AcceptedDisk: { IsNone: false } id } && id != former.Losses?.AcceptedDisk;
+
+    /// <summary>A failing disk may be reopened several times before a recopy ends. That recopy covers all those lives.</summary>
+    private bool HasRecovered(PrimaryCache former) =>
+        former.Life == RecoveredLife || (RecoveredLife.Length > 0 && Losses?.Count - former.Losses?.Count > 1);
 
     private static GenerationId Id(string text) => Guid.TryParseExact(text, "N", out Guid id) ? new(id) : throw Invalid();
 

@@ -213,6 +213,15 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     }
 
     [Theory]
+    [InlineData("third/second/complete/2/0", true)]
+    [InlineData("third/second/complete/2/1", false)]
+    [InlineData("third/second/complete/1/0", false)]
+    [InlineData("third//complete/2/0", false)]
+    [InlineData("third/second/complete", false)]
+    public void Writes_survive_several_lost_caches_only_if_each_was_counted_and_recovered(string description, bool survive) =>
+        PrimaryCache.Parse("a", description).HasWritesOf(PrimaryCache.Parse("a", "first//complete/0/0")).ShouldBe(survive);
+
+    [Theory]
     [InlineData("1/1", BlockStatus.IoError)]
     [InlineData("1/0", BlockStatus.Ok)]
     public async Task A_guest_that_reconnects_with_its_token_fails_unless_a_lost_cache_is_recovered(string recovery, BlockStatus expected)
