@@ -262,6 +262,12 @@ internal static class UpCommand
 
     private static void Check(ReplicatedVolume volume)
     {
+        if (volume.Metadata.Name == LocalLayout.ControlName)
+        {
+            throw new CommandException(
+                ExitCode.Usage, $"the name '{LocalLayout.ControlName}' is used by the control loop's socket. Give the volume another name");
+        }
+
         try
         {
             Placement.Choose(volume.Spec.Placement, LocalState.NodeNames);

@@ -10,6 +10,8 @@ namespace Colo.Cli.Local;
 /// </summary>
 public sealed class LocalLayout
 {
+    public const string ControlName = "control";
+
     /// <summary>A unix socket's path has at most 107 bytes. The agent adds up to 76 (UID and suffix), and "/node-a" adds 7.</summary>
     private const int LongestRunDirectory = 107 - 76 - 7;
 
@@ -34,7 +36,7 @@ public sealed class LocalLayout
 
     public string Records => Path.Combine(Root, "record");
 
-    public string ControlSocket => Path.Combine(Run, "control.sock");
+    public string ControlSocket => Path.Combine(Run, ControlName + ".sock");
 
     public string ControlPid => Path.Combine(Root, "control.pid");
 

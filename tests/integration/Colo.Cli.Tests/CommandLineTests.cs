@@ -48,22 +48,24 @@ public sealed class CommandLineTests
         Directory.Exists(directory.File("s")).ShouldBeFalse();
     }
 
-    [Fact]
-    public async Task A_node_that_does_not_exist_is_refused_before_anything_is_started()
+    [Theory]
+    [InlineData("disk", "node-z", "'node-z' is not one of node-a, node-b")]
+    [InlineData("control", "node-a", "Give the volume another name")]
+    public async Task An_unknown_node_or_a_reserved_name_is_refused_before_anything_is_started(string name, string node, string error)
     {
         using TempDirectory directory = new();
         string manifest = directory.File("v.yaml");
-        await File.WriteAllTextAsync(manifest, """
+        await File.WriteAllTextAsync(manifest, $$$"""
             apiVersion: colo.dev/v1alpha1
             kind: ReplicatedVolume
-            metadata: {name: disk}
-            spec: {size: 64Mi, placement: {primaryNode: node-z}}
+            metadata: {name: "{{{name}}}"}
+            spec: {size: 64Mi, placement: {primaryNode: "{{{node}}}"}}
             """);
 
         ToolResult result = await LocalInstallation.ColoctlAsync("local", "up", "-f", manifest, "--dir", directory.File("s"));
 
         result.ExitCode.ShouldBe(2);
-        result.Error.ShouldContain("'node-z' is not one of node-a, node-b");
+        result.Error.ShouldContain(error);
     }
 
     [Fact]
