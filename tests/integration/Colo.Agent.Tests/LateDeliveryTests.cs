@@ -11,7 +11,7 @@ public sealed class LateDeliveryTests
     [Fact]
     public async Task A_late_write_of_a_former_connection_does_not_reach_the_secondary()
     {
-        await using AgentPair pair = await HostAsync("--peer-timeout", "2000ms");
+        await using AgentPair pair = await StartAsync("--peer-timeout", "2000ms");
         await using DelayingRelay path = new(pair.B.ReplicationAddress);
         Peer secondary = new() { Node = "b", ReplicationAddress = path.Address };
         const string uid = "late";
@@ -31,6 +31,10 @@ public sealed class LateDeliveryTests
         await Guest.ExpectDiskAsync(pair.B.DiskPath(uid), 0xbb, "0", "64k");
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
         (await pair.A.StatusAsync(uid)).Connected.ShouldBeTrue();
+
+        await pair.A.KillAsync();
+        await pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, pair.RecordTakeover(uid)), Failover = true });
+        await Guest.ExpectAsync(pair.B.GuestUri(uid), 0xbb, "0", "64k");
     }
 
     /// <summary>Retries until the secondary is ready, as the control plane does.</summary>

@@ -35,7 +35,7 @@ public sealed class NodeLossTests(KubeCluster cluster) : Scenario(cluster)
 
     /// <summary>No request fails, and no packet closes the connection. Only the primary's keepalive notices the loss.</summary>
     [Fact]
-    public async Task Secondary_killed_under_an_idle_guest()
+    public async Task Secondary_killed_under_an_idle_guest_is_noticed_and_can_take_over_later()
     {
         Volume volume = await VolumeAsync();
         await using NbdClientDevice idle =

@@ -40,6 +40,26 @@ public sealed class MovedCopyTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a, lengthMebibytes: 8);
     }
 
+    [Fact]
+    public async Task If_the_target_of_a_forced_failover_during_a_resync_dies_the_former_primary_serves_again_with_every_write()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        (string primary, string target) = await WriteAsync(volume);
+        volume.Intent = VolumeIntent.None with { Resync = target };
+        await volume.UntilAsync(r => r.Status.Resync is { Percent: > 0 and < 100 }, "the resync has begun");
+        await Guest.WriteAsync(volume.GuestUri(), 0x66);
+        await DieAtTenPercentAsync(volume, primary);
+        volume.KillWhenRecordedAsPrimary(target);
+
+        volume.Intent = VolumeIntent.None with { Failover = new FailoverRequest(1, null, VolumeFixture.Uid, AcceptDataLoss: true) };
+        await volume.UntilAsync(_ => volume.Record.Primary == target, "the record names the target");
+        await volume[primary].StartAsync();
+
+        await volume.UntilAsync(
+            r => volume.Record.Primary == primary && r.Status.Endpoint?.Uri is not null, "the former primary serves again by itself");
+        await Guest.ExpectAsync(volume.GuestUri(), 0x66);
+    }
+
     [Theory]
     [InlineData(true)]
     [InlineData(false)]

@@ -27,6 +27,28 @@ public sealed class RepairTests
     }
 
     [Fact]
+    public async Task The_copy_of_a_node_that_stays_away_is_rebuilt_on_a_third_node()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);
+        ReplicatedVolumeSpec spec = volume.Volume.Spec;
+        volume.Volume = volume.Volume with
+        {
+            Spec = spec with { Failover = spec.Failover with { ReplaceAfter = Duration.FromSeconds(30) } },
+        };
+        await volume.UntilProtectedAsync();
+        (string primary, string dead) = (volume.Record.Primary, volume.Record.Secondary);
+
+        await volume[dead].KillAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x5a);
+        await volume.UntilAsync(_ => volume.Record.Secondary != dead, "the copy gets another node");
+        await volume.UntilProtectedAsync();
+
+        await volume[primary].KillAsync();
+        await volume.UntilAsync(r => volume.Record.Primary != primary && r.Status.Endpoint?.Uri is not null, "the new copy takes over");
+        await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
+    }
+
+    [Fact]
     public async Task After_a_forced_failover_the_returned_primary_s_own_writes_are_given_up_and_counted()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();

@@ -16,7 +16,7 @@ public sealed class TakeoverTests
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x5a);
         (string former, string target) = (volume.Record.Primary, volume.Record.Secondary);
-        KillWhenRecorded(volume, target);
+        volume.KillWhenRecordedAsPrimary(target);
 
         volume.Intent = VolumeIntent.None with { SwitchOverTo = target };
         await volume.UntilAsync(r => volume.Record.Term == 3 && IsReady(r), "the former primary serves again by itself");
@@ -38,7 +38,7 @@ public sealed class TakeoverTests
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x5a);
         (string former, string target) = (volume.Record.Primary, volume.Record.Secondary);
-        KillWhenRecorded(volume, target);
+        volume.KillWhenRecordedAsPrimary(target);
 
         await volume[former].KillAsync();
         await volume.UntilAsync(_ => volume.Record.Primary == target, "the record names the successor");
@@ -164,7 +164,7 @@ public sealed class TakeoverTests
         await using VolumeFixture volume = await VolumeFixture.StartAsync(canLosePower: true, arguments: ["--takeover-timeout", "5m"]);
         await volume.UntilProtectedAsync();
         (string former, string target) = (volume.Record.Primary, volume.Record.Secondary);
-        KillWhenRecorded(volume, target);
+        volume.KillWhenRecordedAsPrimary(target);
         await volume[former].KillAsync();
         await volume.UntilAsync(_ => volume.Record.Primary == target, "the record names the successor");
 
@@ -196,16 +196,6 @@ public sealed class TakeoverTests
         check.Message.ShouldContain("may lack writes");
         check.Done.ShouldBeFalse();
     }
-
-    private static void KillWhenRecorded(VolumeFixture volume, string target) =>
-        volume.RecordChanged = async record =>
-        {
-            if (record.Primary == target)
-            {
-                volume.RecordChanged = null;
-                await volume[target].KillAsync();
-            }
-        };
 
     private static bool IsReady(VolumeOutcome outcome) =>
         outcome.Status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });

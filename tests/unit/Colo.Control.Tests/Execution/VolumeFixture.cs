@@ -108,6 +108,16 @@ internal sealed class VolumeFixture : IAsyncDisposable
         await agents[node].StartAsync();
     }
 
+    public void KillWhenRecordedAsPrimary(string target) =>
+        RecordChanged = async record =>
+        {
+            if (record.Primary == target)
+            {
+                RecordChanged = null;
+                await agents[target].KillAsync();
+            }
+        };
+
     /// <summary>Discards the reconciler's state, as a change of leader does.</summary>
     public void RestartReconciler() => reconciler = NewReconciler();
 
