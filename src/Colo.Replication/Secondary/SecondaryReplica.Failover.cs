@@ -192,10 +192,9 @@ public sealed partial class SecondaryReplica
             CheckpointBuffers kept = buffers!;
             await (kept.HasFailedWrite ? kept.ReadBitmapsAsync() : ValueTask.CompletedTask);
 
-            // The commit changes these grains, and no other replica's map has them.
-            await (lineage?.RollBackAsync(kept.Copied.SetRanges().Concat(kept.Written.SetRanges())) ?? ValueTask.CompletedTask);
+            await (IsPartlyResynced ? default : RollBackLineageAsync(kept));
             await rotation.CommitAsync(new EpochRecord(Epoch, EpochPhase.Committing), taken: null);
-            BeginCommit(buffers!);
+            await BeginCommitAsync(kept);
             return;
         }
 
@@ -215,8 +214,15 @@ public sealed partial class SecondaryReplica
             : null;
     }
 
-    private void BeginCommit(CheckpointBuffers buffered)
+    /// <summary>The commit changes these grains, and no other replica's map has them.</summary>
+    private ValueTask RollBackLineageAsync(CheckpointBuffers kept) =>
+        lineage?.RollBackAsync(kept.Copied.SetRanges().Concat(kept.Written.SetRanges())) ?? default;
+
+    /// <summary>The epoch record must say Committing.</summary>
+    private async ValueTask BeginCommitAsync(CheckpointBuffers buffered)
     {
+        // This makes a partly resynced disk count as consistent. That is safe only now that a restart would repeat the commit.
+        await (IsPartlyResynced ? RollBackLineageAsync(buffered) : default);
         failoverCommit = new FailoverCommit(disk, buffered, view, errors, time);
         serving = Serving.Committing;
         Enter(ReplicationState.Failover);

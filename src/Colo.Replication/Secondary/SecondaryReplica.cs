@@ -91,8 +91,16 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         TermGuard guard = await TermGuard.OpenAsync(terms);
         await guard.AcceptAsync(term);
         SecondaryReplica replica = new(options, secondaryDisk, epochs, guard, lineage, time, observer ?? NullObserver.Instance);
-        await replica.AdoptAsync();
-        return replica;
+        try
+        {
+            await replica.AdoptAsync();
+            return replica;
+        }
+        catch
+        {
+            await replica.DisposeAsync();
+            throw;
+        }
     }
 
     /// <summary>Empties both buffers and starts copy-before-write.</summary>
@@ -189,7 +197,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
                 break;
             case EpochPhase.Committing when adopted is not null:
                 (buffers, Epoch, HoldsCheckpoint) = (adopted, record.Epoch, true);
-                BeginCommit(adopted);
+                await BeginCommitAsync(adopted);
                 break;
             case EpochPhase.Committing:
                 throw new ReplicationException(
