@@ -105,6 +105,7 @@ public sealed partial class Qcow2Image
             }
 
             BlockStatus status = (header with { DiskBytes = lengthBytes, L1Entries = (int)l1Entries }).WriteSize(file);
+            status = status == BlockStatus.Ok ? file.Flush() : status;
             return status == BlockStatus.Ok
                 ? true
                 : throw new Qcow2Exception(Qcow2Fault.Io, file.Path, 0, $"the header cannot be written: {status}");

@@ -78,7 +78,12 @@ public sealed class EpochStore : IBufferStore
         {
             try
             {
-                // For a commit, a loss stays in the note until the next open.
+                if (IsInPool && record is { Phase: EpochPhase.Committing })
+                {
+                    // The cached header may be from a growth whose flush failed.
+                    EvictFailedWrites(path);
+                }
+
                 bool isLost = !TryFlushClosed(path) && record is { Phase: not EpochPhase.Committing };
                 if (isLost || !Qcow2Image.TryGrow(ImageFile.Open(path, note: NoteOf(path)), lengthBytes))
                 {
