@@ -92,7 +92,7 @@ public sealed record LineageRecord
     /// </summary>
     internal bool MayBeIncomplete => MayMissWrites || (Attached && HasNewLife);
 
-    /// <summary>Either copy had a new life at an attach, and no verify or full copy has followed.</summary>
+    /// <summary>Either copy had a new life at an attach, or a block differed, and no verify or full copy has ended since.</summary>
     public bool NeedsVerify { get; init; }
 
     /// <summary>Extents that may differ from the secondary since a crash of this primary.</summary>

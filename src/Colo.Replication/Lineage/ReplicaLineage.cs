@@ -116,6 +116,9 @@ public sealed class ReplicaLineage
             ? ValueTask.CompletedTask
             : ChangeAsync(() => WriteUncountedAsync(record with { Guests = record.Guests.With(guests) }));
 
+    internal ValueTask NoteDifferenceAsync() =>
+        ChangeAsync(() => record.NeedsVerify ? default : WriteUncountedAsync(record with { NeedsVerify = true }));
+
     /// <summary>Ends <see cref="LineageRecord.NeedsVerify"/>, unless the attachment that was verified has ended.</summary>
     internal ValueTask VerifiedAsync(long attachment) => ChangeAsync(() =>
         record.NeedsVerify && attachment == map.Attachment ? WriteUncountedAsync(record with { NeedsVerify = false }) : default);

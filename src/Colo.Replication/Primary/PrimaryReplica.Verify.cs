@@ -29,7 +29,7 @@ public sealed partial class PrimaryReplica
 
     /// <summary>
     /// Either copy came back from a power loss. It looks the same if its machine was reverted to a snapshot, but then it also lacks
-    /// flushed writes, which no map names. False while a verify runs.
+    /// flushed writes, which no map names. Or a verify found a difference and was interrupted. False while a verify runs.
     /// </summary>
     public bool WantsVerify { get; private set; }
 
@@ -65,15 +65,14 @@ public sealed partial class PrimaryReplica
                     ReplicationFault.WrongState, "the secondary is not in sync, so there is nothing to compare with");
             }
 
-            bool wasWanted = WantsVerify;
             WantsVerify = false;
             VerifyRun run = new(id, attached, LengthBytes, bytesPerSecond, time);
             Volatile.Write(ref verify, run);
-            tasks.Own(Task.Run(() => VerifyAsync(run, wasWanted)));
+            tasks.Own(Task.Run(() => VerifyAsync(run)));
         }
     }
 
-    private async Task VerifyAsync(VerifyRun run, bool wasWanted)
+    private async Task VerifyAsync(VerifyRun run)
     {
         bool hasEnded = false;
         try
@@ -100,21 +99,21 @@ public sealed partial class PrimaryReplica
         }
         catch (OperationCanceledException)
         {
-            WantsVerify |= wasWanted;
+            WantsVerify |= lineage is { Record.NeedsVerify: true };
             run.End(VerifyState.Interrupted, $"the secondary is no longer attached: {serve.Reason}");
         }
         catch (Exception e)
         {
             // Catch everything. A verify that stays Running would block the next one.
             await Task.Delay(LossIsNoticedWithin, time, run.Secondary.Stopped).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            WantsVerify |= wasWanted;
+            WantsVerify |= lineage is { Record.NeedsVerify: true };
             run.End(run.Secondary.Stopped.IsCancellationRequested ? VerifyState.Interrupted : VerifyState.Failed, e.Message);
         }
 
         observer.VerifyEnded(run.Progress);
         try
         {
-            await (wasWanted && hasEnded ? lineage!.VerifiedAsync(run.Secondary.Number) : ValueTask.CompletedTask);
+            await (hasEnded && lineage is not null ? lineage.VerifiedAsync(run.Secondary.Number) : ValueTask.CompletedTask);
         }
         catch (IOException)
         {
@@ -253,7 +252,7 @@ public sealed partial class PrimaryReplica
             }
 
             AddDifference(run, block);
-            await RepairSecondaryAsync(run.Secondary.Link, theirs.Repairs, block);
+            await NoteAndRepairAsync(run, theirs, block);
         }
         finally
         {
@@ -286,10 +285,10 @@ public sealed partial class PrimaryReplica
                         AddDifference(run, block);
                     }
 
-                    await RepairSecondaryAsync(run.Secondary.Link, theirs.Repairs, grain);
+                    await NoteAndRepairAsync(run, theirs, grain);
                     break;
                 case (BlockStatus.Ok, _):
-                    await RepairSecondaryAsync(run.Secondary.Link, theirs.Repairs, grain);
+                    await NoteAndRepairAsync(run, theirs, grain);
                     run.RepairedBytes += grain.Length;
                     break;
                 case (_, BlockStatus.Ok):
@@ -315,6 +314,21 @@ public sealed partial class PrimaryReplica
     {
         run.AddDifference(block);
         VerifyDifferentBytes += block.Length;
+    }
+
+    private async Task NoteAndRepairAsync(VerifyRun run, VerifyConnections theirs, BlockRange block)
+    {
+        try
+        {
+            // No map names this block. If the process ends before the repair does, only another verify finds it.
+            await (lineage?.NoteDifferenceAsync() ?? default);
+        }
+        catch (IOException)
+        {
+            // The repair does not depend on the note.
+        }
+
+        await RepairSecondaryAsync(run.Secondary.Link, theirs.Repairs, block);
     }
 
     /// <summary>A disk that fails everywhere would fill the log.</summary>

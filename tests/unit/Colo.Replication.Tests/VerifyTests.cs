@@ -225,6 +225,24 @@ public sealed class VerifyTests
     }
 
     [Fact]
+    public async Task A_difference_is_remembered_durably_until_its_verify_has_ended()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        pair.B.Disk.Content[0] = 1;
+        bool? wasStoredBeforeRepair = null;
+        pair.Link.Gate = (_, _) =>
+        {
+            wasStoredBeforeRepair ??= pair.A.Store.Record.NeedsVerify;
+            return Task.CompletedTask;
+        };
+
+        (await VerifyAsync(pair)).State.ShouldBe(VerifyState.Completed);
+
+        wasStoredBeforeRepair.ShouldBe(true);
+        await Eventually.TrueAsync(() => !pair.A.Store.Record.NeedsVerify, "no further verify is needed");
+    }
+
+    [Fact]
     public async Task A_repair_is_refused_by_a_secondary_that_was_restarted_since_the_attach()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
