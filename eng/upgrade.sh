@@ -2,7 +2,7 @@
 # `make upgrade`: builds an older commit, creates and fills a volume with it, and starts this version on the same directory. The volume must
 # keep its data and become Protected without a full copy. This runs twice: after an orderly stop of the old agents, and after SIGKILL.
 #
-#   eng/upgrade.sh [COMMIT]     the default is the last commit whose records have no ID and whose agents know no attachment numbers
+#   eng/upgrade.sh [COMMIT]     the default is the last commit whose records have no ID
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

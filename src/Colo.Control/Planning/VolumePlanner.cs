@@ -131,7 +131,8 @@ public static class VolumePlanner
             VolumeState.Promoting => Act(state, $"{primary.Node} is being promoted under term {record.Term}",
                 Promotion(input, primary)),
             VolumeState.PrimaryUnprepared => PreparePrimary(input, primary),
-            VolumeState.PrimaryWaiting => Wait(state, $"{primary.Node} is waiting for access to the volume's record", BusyRecheck),
+            VolumeState.PrimaryWaiting => Wait(
+                state, $"{primary.Node} is waiting for access to the volume's record. If that lasts, see its agent's log", BusyRecheck),
             VolumeState.SpecInvalid => Wait(state, diagnosis.SpecFault!, IdleRecheck),
             VolumeState.Growing => Act(state, diagnosis.Growth!.Progress.Message, diagnosis.Growth.Actions),
             VolumeState.Replacing => Act(state, $"{diagnosis.ReplacementReason}. The secondary moves to {diagnosis.ReplacementNode}",

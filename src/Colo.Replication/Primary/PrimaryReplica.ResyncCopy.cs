@@ -522,7 +522,7 @@ public sealed partial class PrimaryReplica
             {
                 unreadable =
                     $"{message}. To complete the second copy, write to this place in the guest (restore the file that it belongs to), "
-                    + "or repair the disk";
+                    + "or repair the disk. If the disk works again, stop the agent, and unmount and mount the pool";
             }
 
             return false;
