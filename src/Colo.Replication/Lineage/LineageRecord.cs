@@ -92,8 +92,11 @@ public sealed record LineageRecord
     /// </summary>
     internal bool MayBeIncomplete => MayMissWrites || (Attached && HasNewLife);
 
-    /// <summary>Either copy had a new life at an attach, or a block differed, and no verify or full copy has ended since.</summary>
+    /// <summary>An attach found a new life of either copy or a pending repair, and no verify or full copy has followed.</summary>
     public bool NeedsVerify { get; init; }
+
+    /// <summary>A verify is repairing the secondary. If that copy takes over, it ignores this: it would spread its bad block.</summary>
+    public bool HasPendingRepair { get; init; }
 
     /// <summary>Extents that may differ from the secondary since a crash of this primary.</summary>
     public IReadOnlyList<int> Suspects { get; init; } = [];

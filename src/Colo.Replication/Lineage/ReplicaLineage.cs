@@ -116,8 +116,8 @@ public sealed class ReplicaLineage
             ? ValueTask.CompletedTask
             : ChangeAsync(() => WriteUncountedAsync(record with { Guests = record.Guests.With(guests) }));
 
-    internal ValueTask NoteDifferenceAsync() =>
-        ChangeAsync(() => record.NeedsVerify ? default : WriteUncountedAsync(record with { NeedsVerify = true }));
+    internal ValueTask NoteRepairAsync(bool isPending) =>
+        ChangeAsync(() => WriteUncountedAsync(record with { HasPendingRepair = isPending }));
 
     /// <summary>Ends <see cref="LineageRecord.NeedsVerify"/>, unless the attachment that was verified has ended.</summary>
     internal ValueTask VerifiedAsync(long attachment) => ChangeAsync(() =>
@@ -300,7 +300,8 @@ public sealed class ReplicaLineage
             Attached = true,
             HasNewLife = false,
             HasRebooted = false,
-            NeedsVerify = plan != AttachPlan.Full && (record is { HasNewLife: true } or { NeedsVerify: true }
+            HasPendingRepair = false,
+            NeedsVerify = plan != AttachPlan.Full && (record is { HasNewLife: true } or { NeedsVerify: true } or { HasPendingRepair: true }
                 || peer?.Record is { HasNewLife: true } or { NeedsVerify: true } or { MayMissWrites: true }),
             PeerNode = peerNode,
             PeerLife = peer?.Record.Life ?? "",
@@ -438,6 +439,7 @@ public sealed class ReplicaLineage
             HasNewLife = false,
             HasRebooted = false,
             HasInterruptedFlush = false,
+            HasPendingRepair = false,
             NeedsVerify = false,
             IsRolledBack = false,
         });

@@ -29,7 +29,7 @@ public sealed partial class PrimaryReplica
 
     /// <summary>
     /// Either copy came back from a power loss. It looks the same if its machine was reverted to a snapshot, but then it also lacks
-    /// flushed writes, which no map names. Or a verify found a difference and was interrupted. False while a verify runs.
+    /// flushed writes, which no map names. Or a repair was interrupted. False while a verify runs.
     /// </summary>
     public bool WantsVerify { get; private set; }
 
@@ -65,14 +65,15 @@ public sealed partial class PrimaryReplica
                     ReplicationFault.WrongState, "the secondary is not in sync, so there is nothing to compare with");
             }
 
+            bool wasWanted = WantsVerify;
             WantsVerify = false;
             VerifyRun run = new(id, attached, LengthBytes, bytesPerSecond, time);
             Volatile.Write(ref verify, run);
-            tasks.Own(Task.Run(() => VerifyAsync(run)));
+            tasks.Own(Task.Run(() => VerifyAsync(run, wasWanted)));
         }
     }
 
-    private async Task VerifyAsync(VerifyRun run)
+    private async Task VerifyAsync(VerifyRun run, bool wasWanted)
     {
         bool hasEnded = false;
         try
@@ -99,21 +100,21 @@ public sealed partial class PrimaryReplica
         }
         catch (OperationCanceledException)
         {
-            WantsVerify |= lineage is { Record.NeedsVerify: true };
+            WantsVerify |= wasWanted;
             run.End(VerifyState.Interrupted, $"the secondary is no longer attached: {serve.Reason}");
         }
         catch (Exception e)
         {
             // Catch everything. A verify that stays Running would block the next one.
             await Task.Delay(LossIsNoticedWithin, time, run.Secondary.Stopped).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            WantsVerify |= lineage is { Record.NeedsVerify: true };
+            WantsVerify |= wasWanted;
             run.End(run.Secondary.Stopped.IsCancellationRequested ? VerifyState.Interrupted : VerifyState.Failed, e.Message);
         }
 
         observer.VerifyEnded(run.Progress);
         try
         {
-            await (hasEnded && lineage is not null ? lineage.VerifiedAsync(run.Secondary.Number) : ValueTask.CompletedTask);
+            await (wasWanted && hasEnded ? lineage!.VerifiedAsync(run.Secondary.Number) : ValueTask.CompletedTask);
         }
         catch (IOException)
         {
@@ -149,6 +150,7 @@ public sealed partial class PrimaryReplica
 
             run.CheckedBytes = step.End;
             run.ForgetStep();
+            await NoteRepairAsync(run, isPending: false);
             await throttle.PauseAsync(ours.BytesRead - throttled, time.GetElapsedTime(began), stopped);
             throttled = ours.BytesRead;
             stopped.ThrowIfCancellationRequested();
@@ -318,17 +320,27 @@ public sealed partial class PrimaryReplica
 
     private async Task NoteAndRepairAsync(VerifyRun run, VerifyConnections theirs, BlockRange block)
     {
+        await NoteRepairAsync(run, isPending: true);
+        await RepairSecondaryAsync(run.Secondary.Link, theirs.Repairs, block);
+    }
+
+    /// <summary>No map names a block that differs. If the process ends before its repair does, only another verify finds it.</summary>
+    private async ValueTask NoteRepairAsync(VerifyRun run, bool isPending)
+    {
+        if (lineage is null || run.HasNotedRepair == isPending)
+        {
+            return;
+        }
+
         try
         {
-            // No map names this block. If the process ends before the repair does, only another verify finds it.
-            await (lineage?.NoteDifferenceAsync() ?? default);
+            await lineage.NoteRepairAsync(isPending);
+            run.HasNotedRepair = isPending;
         }
         catch (IOException)
         {
             // The repair does not depend on the note.
         }
-
-        await RepairSecondaryAsync(run.Secondary.Link, theirs.Repairs, block);
     }
 
     /// <summary>A disk that fails everywhere would fill the log.</summary>
@@ -480,6 +492,8 @@ public sealed partial class PrimaryReplica
         public long DifferentBytes { get; private set; }
 
         public long RepairedBytes { get; set; }
+
+        public bool HasNotedRepair { get; set; }
 
         public bool HasReported { get; set; }
 

@@ -224,22 +224,21 @@ public sealed class VerifyTests
         await Eventually.TrueAsync(() => !pair.B.Store.Record.NeedsVerify, "the verify has completed");
     }
 
-    [Fact]
-    public async Task A_difference_is_remembered_durably_until_its_verify_has_ended()
+    [Theory, InlineData(true), InlineData(false)]
+    public async Task A_restarted_primary_wants_a_verify_only_if_a_repair_did_not_end(bool repairFails)
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         pair.B.Disk.Content[0] = 1;
-        bool? wasStoredBeforeRepair = null;
-        pair.Link.Gate = (_, _) =>
-        {
-            wasStoredBeforeRepair ??= pair.A.Store.Record.NeedsVerify;
-            return Task.CompletedTask;
-        };
+        pair.A.Disk.Fault = (op, _) =>
+            repairFails && op == "read" && pair.A.Primary.VerifyDifferentBytes > 0 ? BlockStatus.IoError : BlockStatus.Ok;
+        await VerifyAsync(pair);
+        pair.A.Disk.Fault = null;
 
-        (await VerifyAsync(pair)).State.ShouldBe(VerifyState.Completed);
+        await pair.KillAsync(pair.A);
+        await pair.OpenPrimaryAsync(pair.A);
+        await pair.SyncAsync(pair.A, pair.B, AttachMode.Rejoin);
 
-        wasStoredBeforeRepair.ShouldBe(true);
-        await Eventually.TrueAsync(() => !pair.A.Store.Record.NeedsVerify, "no further verify is needed");
+        pair.A.Primary.WantsVerify.ShouldBe(repairFails);
     }
 
     [Fact]

@@ -123,6 +123,7 @@ internal static class LineageJson
         SyncPoint = lineage.SyncPoint,
         IsRolledBack = lineage.IsRolledBack,
         NeedsVerify = lineage.NeedsVerify,
+        HasPendingRepair = lineage.HasPendingRepair,
         HasNewLife = lineage.HasNewLife,
         HasRebooted = lineage.HasRebooted,
         LostLife = lineage.LostLife,
@@ -161,6 +162,7 @@ internal static class LineageJson
             SyncPoint = lineage.SyncPoint,
             IsRolledBack = lineage.IsRolledBack,
             NeedsVerify = lineage.NeedsVerify,
+            HasPendingRepair = lineage.HasPendingRepair,
             HasNewLife = lineage.HasNewLife,
             HasRebooted = lineage.HasRebooted,
             LostLife = lineage.LostLife ?? "",
@@ -237,6 +239,9 @@ internal sealed record StoredLineage
 
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool NeedsVerify { get; init; }
+
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool HasPendingRepair { get; init; }
 
     public IReadOnlyList<int> Suspects { get; init; } = [];
 
