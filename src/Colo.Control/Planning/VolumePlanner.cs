@@ -429,9 +429,10 @@ public static class VolumePlanner
         }
 
         // A former primary may take over at its latest write. As a secondary it would need a checkpoint. An outdated copy only has to
-        // be visible, for a forced failover.
+        // be visible, for a forced failover. A former primary that lost power would reject every check in that role.
         bool isInSync = record.SecondaryState == SecondaryState.InSync;
-        bool keepsRole = spec.EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint
+        bool rejectsChecks = diagnosis.State == VolumeState.TakingOver && secondary.MayMissWrites;
+        bool keepsRole = (spec.EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint && !rejectsChecks)
             || diagnosis.Verdict.Health is PrimaryHealth.Incomplete or PrimaryHealth.AwaitsBetterCopy;
         if (!isInSync || (secondary.Role != Role.Secondary && keepsRole))
         {

@@ -216,6 +216,19 @@ public sealed class StallTests
         Given.Plan(Record, Given.Silent("node-a", 60), Given.Empty("node-b"), Given.Spec() with { Mode = VolumeMode.MicroCheckpoint })
             .IfRefused.ShouldBe([new VolumeAction.FindReplica("node-b")]);
 
+    [Theory, InlineData(false), InlineData(true)]
+    public void With_checkpoints_a_former_primary_that_rejects_its_check_becomes_a_secondary_only_if_it_lost_power(bool hasLostPower)
+    {
+        VolumePlan plan = Given.Plan(
+            Record.TakenOver("node-b", SecondaryState.InSync),
+            Given.Primary(stage: ReplicaState.Fenced) with { Connected = false, MayMissWrites = hasLostPower },
+            Given.Silent("node-b", 60),
+            Given.Spec() with { Mode = VolumeMode.MicroCheckpoint });
+
+        plan.State.ShouldBe(VolumeState.TakingOver);
+        plan.IfRefused.Any(a => a is VolumeAction.PrepareSecondary).ShouldBe(hasLostPower);
+    }
+
     [Fact]
     public void A_secondary_that_cannot_be_filled_moves_unless_it_has_writes_of_its_own()
     {
