@@ -97,7 +97,7 @@ internal sealed class SimAgent
             TotalBytes = 1L << 40,
             MaxFileBytes = parts.Profile.DiskBytes,
         });
-        reply.Node.Fronts.AddRange(Fronts.Reports.All());
+        reply.Node.Fronts.AddRange(Fronts.Reports.All().Concat(parts.World.Users.FrontsToResumeOn(parts.Node)));
         if (Volume.HasReplica)
         {
             reply.Volumes.Add(Volume.Status());

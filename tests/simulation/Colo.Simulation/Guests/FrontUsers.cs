@@ -1,4 +1,5 @@
 using Colo.Agent.Volumes;
+using Colo.Contracts;
 using Colo.Control;
 using Colo.Nbd.Client;
 using Colo.Simulation.Agents;
@@ -48,6 +49,9 @@ internal sealed class FrontUsers(SimWorld world)
         public SimProcess? Process { get; set; }
 
         public bool IsStopped { get; set; }
+
+        /// <summary>The grant of a pod's open front, and the agent and boot that have it.</summary>
+        public (long Token, SimProcess Agent, long Boot)? Grant { get; set; }
     }
 
     public long Writes => writes.Count;
@@ -59,6 +63,12 @@ internal sealed class FrontUsers(SimWorld world)
             ? PodCheck.Found
             : new(false, "no pod") { IsAbandoned = !m.IsUp || world.Network.IsCut(SimOperator.Node, m.Node) },
         StringComparer.Ordinal);
+
+    /// <summary>A real agent resumes its fronts before its first report. Here that happens a few steps later.</summary>
+    public IEnumerable<FrontStatus> FrontsToResumeOn(string node) =>
+        from place in places
+        where place.Machine.Node == node && place.Grant is { Agent.IsDead: true } grant && grant.Boot == place.Machine.Boot
+        select new FrontStatus { Uid = SimWorld.Uid, Access = ConsumerAccess.Exclusive, Token = place.Grant!.Value.Token };
 
     public void Sends(FrontUser user, int value) => writes[value] = (user, false);
 
@@ -248,11 +258,13 @@ internal sealed class FrontUsers(SimWorld world)
             {
                 (token, boot, place.User) = (boot == place.Machine.Boot ? token : 0, place.Machine.Boot, null);
                 IVolumeFront front = agent.Fronts.Open(token);
+                place.Grant = null;
                 while (!agent.Process.IsDead && (agent.Process.IsPaused || !(place.IsStopped || front.IsRevoked)))
                 {
                     if (place.User is null && front.Granted.IsCompletedSuccessfully)
                     {
                         token = await front.Granted;
+                        place.Grant = (token, agent.Process, boot);
                         (place.User = new(world, agent.Process, front, (token, ++users))).Start();
                     }
 
@@ -266,7 +278,7 @@ internal sealed class FrontUsers(SimWorld world)
 
                 if (!agent.Process.IsDead)
                 {
-                    token = 0;
+                    (token, place.Grant) = (0, null);
                     world.Own(agent.Process, front.DisposeAsync().AsTask());
                 }
             }
