@@ -429,7 +429,7 @@ public static class VolumePlanner
         }
 
         // A former primary may take over at its latest write. As a secondary it would need a checkpoint. An outdated copy only has to
-        // be visible, for a forced failover. A former primary that lost power would reject every check in that role.
+        // be visible, for a forced failover. A former primary that lost power rejects every check until it becomes a secondary.
         bool isInSync = record.SecondaryState == SecondaryState.InSync;
         bool rejectsChecks = diagnosis.State == VolumeState.TakingOver && secondary.MayMissWrites;
         bool keepsRole = (spec.EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint && !rejectsChecks)

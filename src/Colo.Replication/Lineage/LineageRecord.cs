@@ -95,7 +95,7 @@ public sealed record LineageRecord
     /// <summary>An attach found a new life of either copy or a pending repair, and no verify or full copy has followed.</summary>
     public bool NeedsVerify { get; init; }
 
-    /// <summary>A verify is repairing the secondary. If that copy takes over, it ignores this: it would spread its bad block.</summary>
+    /// <summary>A verify is repairing the secondary. The peer ignores this, because its own verify would spread the bad block.</summary>
     public bool HasPendingRepair { get; init; }
 
     /// <summary>Extents that may differ from the secondary since a crash of this primary.</summary>

@@ -192,6 +192,7 @@ public sealed partial class SecondaryReplica
             CheckpointBuffers kept = buffers!;
             await (kept.HasFailedWrite ? kept.ReadBitmapsAsync() : ValueTask.CompletedTask);
 
+            // A partly resynced disk must still count as inconsistent, so BeginCommitAsync changes its lineage.
             await (IsPartlyResynced ? default : RollBackLineageAsync(kept));
             await rotation.CommitAsync(new EpochRecord(Epoch, EpochPhase.Committing), taken: null);
             await BeginCommitAsync(kept);

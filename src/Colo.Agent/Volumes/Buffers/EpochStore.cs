@@ -245,6 +245,7 @@ public sealed class EpochStore : IBufferStore
             : EpochRecord.None;
     }
 
+    /// <summary>Also returns a record of another boot or disk. Null if it is unreadable.</summary>
     private EpochRecord? TryReadOfAnyOwner()
     {
         try
