@@ -21,7 +21,7 @@ export COLO_SECONDS_PER_TEST=${COLO_SECONDS_PER_TEST:-$((limit_seconds / 2))}
 # Limits for all projects together and for all repeats together.
 readonly total_seconds=2700 repeat_seconds=600
 # These start first, so that none of them runs alone at the end.
-readonly slowest=(Colo.{Simulation,Operator,Agent,Control,Cli,EndToEnd,Kubernetes,Kubectl,CsiNode}.Tests)
+readonly slowest=(Colo.{Operator,Agent,Control,Cli,EndToEnd,Kubernetes,Kubectl,CsiNode}.Tests)
 
 select_projects() {
   local name selected=()
