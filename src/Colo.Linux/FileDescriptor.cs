@@ -151,6 +151,30 @@ internal sealed unsafe class FileDescriptor : SafeHandle
     public void DropCache(long offsetBytes = 0, long lengthBytes = 0) =>
         _ = Libc.PosixFadvise(Number, offsetBytes, lengthBytes, Constants.POSIX_FADV_DONTNEED);
 
+    /// <summary>
+    /// After a failed writeback of new blocks, ext4 fails their reads until a remount (seen with Linux 7.3). After a sync, only these
+    /// blocks still have FIEMAP_EXTENT_DELALLOC. This method punches them and ignores errors. Nothing may write to the file meanwhile.
+    /// </summary>
+    public void PunchLostBlocks()
+    {
+        if (FileSystemMagic() != Constants.EXT4_SUPER_MAGIC)
+        {
+            return;
+        }
+
+        Fiemap map = new() { Length = long.MaxValue, Flags = Constants.FIEMAP_FLAG_SYNC, Capacity = 1 };
+        while (Libc.Ioctl(Number, Constants.FS_IOC_FIEMAP, &map) == 0 && map.Found == 1)
+        {
+            BlockRange extent = new(map.ExtentStart, map.ExtentLength);
+            if ((map.ExtentFlags & Constants.FIEMAP_EXTENT_DELALLOC) != 0)
+            {
+                _ = Allocate(Constants.FALLOC_FL_PUNCH_HOLE | Constants.FALLOC_FL_KEEP_SIZE, extent);
+            }
+
+            map.Start = extent.End;
+        }
+    }
+
     public BlockStatus SetLength(long lengthBytes)
     {
         int result;

@@ -117,6 +117,7 @@ public sealed class FlushNote(string path)
                 throw new IOException("the disk failed to write its cached data. It must be opened again");
             }
 
+            disk.PunchLostBlocks();
             File.Delete(runningPath);
             File.Delete(path);
         }

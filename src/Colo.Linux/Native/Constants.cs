@@ -51,6 +51,10 @@ internal static class Constants
     public const int S_IFDIR = 0x4000;
     public const int S_IFLNK = 0xa000;
 
+    public const nuint FS_IOC_FIEMAP = 0xc020660b;
+    public const uint FIEMAP_FLAG_SYNC = 1;
+    public const uint FIEMAP_EXTENT_DELALLOC = 4;
+
     public const nuint BLKDISCARD = 0x1277;
     public const nuint BLKROSET = 0x125d;
     public const nuint BLKSSZGET = 0x1268;

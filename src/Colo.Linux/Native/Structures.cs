@@ -97,6 +97,35 @@ internal struct StatxBuffer
     public uint DirectOffsetAlignment;
 }
 
+/// <summary>struct fiemap with one struct fiemap_extent.</summary>
+[StructLayout(LayoutKind.Explicit, Size = 88)]
+internal struct Fiemap
+{
+    [FieldOffset(0)]
+    public long Start;
+
+    [FieldOffset(8)]
+    public long Length;
+
+    [FieldOffset(16)]
+    public uint Flags;
+
+    [FieldOffset(20)]
+    public uint Found;
+
+    [FieldOffset(24)]
+    public uint Capacity;
+
+    [FieldOffset(32)]
+    public long ExtentStart;
+
+    [FieldOffset(48)]
+    public long ExtentLength;
+
+    [FieldOffset(72)]
+    public uint ExtentFlags;
+}
+
 /// <summary>struct statfs, 64-bit: only the file system's magic is read.</summary>
 [StructLayout(LayoutKind.Explicit, Size = 256)]
 internal struct StatfsBuffer

@@ -97,6 +97,34 @@ public sealed class ThinPoolTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task New_blocks_whose_flush_failed_read_as_zeroes_after_the_next_open()
+    {
+        string disk = Path.Combine(Pool, "disk.raw"), note = directory.File("note");
+        byte[] expected = new byte[16 * Block];
+        await using (RawFile file = RawFile.Create(disk, expected.Length, options: new() { FlushNote = new(note) }))
+        {
+            foreach (int flushed in new[] { 0, 2 * Block, 4 * Block })
+            {
+                expected.AsSpan(flushed, Block).Fill(0x22);
+                (await file.WriteAsync(flushed, expected.AsMemory(flushed, Block))).ShouldBe(BlockStatus.Ok);
+            }
+
+            (await file.FlushAsync()).ShouldBe(BlockStatus.Ok);
+            await Tool.RunAsync("dd", "if=/dev/zero", $"of={Ballast}", "bs=64k");
+            (await file.WriteAsync(Block, expected.AsMemory(0, Block))).ShouldBe(BlockStatus.Ok);
+            (await file.WriteAsync(3 * Block, expected.AsMemory(0, Block))).ShouldBe(BlockStatus.Ok);
+            (await file.FlushAsync()).ShouldNotBe(BlockStatus.Ok);
+        }
+
+        File.Delete(Ballast);
+
+        await using RawFile again = RawFile.Open(disk, new() { FlushNote = new(note) });
+        byte[] read = new byte[expected.Length];
+        (await again.ReadAsync(0, read)).ShouldBe(BlockStatus.Ok);
+        read.AsSpan().SequenceEqual(expected).ShouldBeTrue("only the flushed data remains");
+    }
+
+    [Fact]
     public async Task A_fua_write_that_fits_only_partly_does_not_hide_a_failed_writeback()
     {
         string disk = Path.Combine(Pool, "disk.raw");
