@@ -7,8 +7,8 @@ internal static class Simulator
 {
     private static readonly string Program = Path.Combine(AppContext.BaseDirectory, "Colo.Simulation");
 
-    /// <summary>Far above what a run takes on a busy machine.</summary>
-    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(20);
+    /// <summary>In CI, a run gets only the CPU time that other tests leave.</summary>
+    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(45);
 
     public static Task<ToolResult> RunAsync(params string[] arguments) => Tool.RunAsync(Program, arguments, Limit);
 }

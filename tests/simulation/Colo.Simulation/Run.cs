@@ -47,11 +47,15 @@ internal sealed class Run
 
     public static async Task<RunResult> OfAsync(long seed, Mutant mutant, IReadOnlyCollection<int> without, TextWriter? live)
     {
-        bool hasSingleLoss = Profile.Of(seed).HasSingleLoss;
-        IReadOnlyList<Fault> drawn = hasSingleLoss ? SingleLoss.Of(seed) : Schedule.Of(seed, FaultPeriod);
+        (IReadOnlyList<Fault> drawn, TimeSpan period) = Profile.Of(seed) switch
+        {
+            { HasSingleLoss: true } when SingleLoss.Of(seed) is var single => (single, SingleLoss.PeriodOf(single)),
+            { HasBuffersInPool: true } => (BufferLoss.Of(seed), BufferLoss.Period),
+            _ => (Schedule.Of(seed, FaultPeriod), FaultPeriod),
+        };
         IReadOnlyList<Fault> faults = [.. drawn.Where(f => !without.Contains(f.Number))];
         using SimWorld world = new(seed, mutant, live);
-        Run run = new(world, faults, hasSingleLoss ? SingleLoss.PeriodOf(drawn) : FaultPeriod);
+        Run run = new(world, faults, period);
         string? failure = null;
         try
         {

@@ -2,6 +2,7 @@ using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Linux;
 using Colo.Replication;
+using Colo.Simulation.Checks;
 using Colo.Simulation.Engine;
 using Colo.Simulation.Faults;
 using Colo.Simulation.Mutants;
@@ -30,7 +31,7 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
     public bool HasInterruptedFlush =>
         Machine is { Medium.HasInterruptedFlush: true, NeverDiesInFlush: false } && parts.Mutant.SeesInterruptedFlush;
 
-    public IReplicaStateFile OpenState() => new SimStateFile(parts.Process, Machine, parts.Mutant.WaitsForState);
+    public IReplicaStateFile OpenState() => new SimStateFile(parts.Process, Machine, parts.Coverage, parts.Mutant.WaitsForState);
 
     public void Create()
     {
@@ -188,7 +189,7 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
 }
 
 /// <summary>Writes are atomic and durable.</summary>
-internal sealed class SimStateFile(SimProcess process, Machine machine, bool waitsForDisk) : IReplicaStateFile
+internal sealed class SimStateFile(SimProcess process, Machine machine, Coverage coverage, bool waitsForDisk) : IReplicaStateFile
 {
     public Task<StoredReplica?> ReadAsync() => machine.IsStateRotten
         ? throw new VolumeFaultException(VolumeFaultKind.Damaged, "the replica's state is damaged: its checksum is wrong")
@@ -228,6 +229,11 @@ internal sealed class SimStateFile(SimProcess process, Machine machine, bool wai
         {
             machine.Uncovered = other with { State = state };
             return;
+        }
+
+        if (machine is { Buffers.IsInPool: true, State.Promoting: false } && state.Promoting)
+        {
+            coverage.Count(BufferLoss.PromotionStored);
         }
 
         machine.State = state;

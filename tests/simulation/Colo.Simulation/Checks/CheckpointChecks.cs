@@ -125,7 +125,7 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
             || checkpoint.Epoch != epoch || replica.HoldsOlder
             || await replica.SecondaryVmDisk.ReadAsync((long)firstSector * Medium.SectorBytes, buffer) != BlockStatus.Ok
             || replica.Epoch != epoch || world.IsDeadAgent(machine)
-            || machine.OpenDisk is { Reverted.Count: > 0, HasFailedFlush: false })
+            || machine.OpenDisk is { Reverted.Count: > 0, HasFailedFlush: false } || machine.Buffers.Files.Any(f => f.HasUnreportedError))
         {
             return;
         }

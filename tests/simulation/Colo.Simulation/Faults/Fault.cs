@@ -292,6 +292,12 @@ internal enum FaultKind
 
     /// <summary>The primary loses its cache, and then dies when the secondary has stored its announcement. The record is lost.</summary>
     RejoinInterrupted,
+
+    /// <summary>Checkpoint buffers in the pool lose unflushed writes. Only their next flush reports that.</summary>
+    BufferWritebackFails,
+
+    /// <summary>The agent stops cleanly, and its pool then loses whatever was not flushed.</summary>
+    RemountedAfterStop,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

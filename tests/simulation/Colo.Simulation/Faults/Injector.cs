@@ -79,6 +79,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         machine.Medium?.Recover();
         machine.Disk.EndHang();
         (machine.Buffers.IsFull, machine.Buffers.RecordFails) = (false, false);
+        machine.Buffers.RepairWriteback();
         machine.EndStateHang();
         if (machine.Process is { IsPaused: true } process)
         {
@@ -335,6 +336,11 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 BufferMemory buffers = world.Machine(failing.Secondary).Buffers;
                 buffers.RecordFails = true;
                 return () => buffers.RecordFails = false;
+            case FaultKind.BufferWritebackFails:
+                return machine.Buffers.FailWriteback(dice);
+            case FaultKind.RemountedAfterStop when machine.IsRunning:
+                Stop(machine, () => machine.RemountAfterStop(dice));
+                return Nothing;
             case FaultKind.DiskSlow:
                 disk.Slowness = fault.Chance * TimeSpan.FromMilliseconds(700);
                 return () => disk.Slowness = TimeSpan.Zero;

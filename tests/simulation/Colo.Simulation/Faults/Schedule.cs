@@ -47,7 +47,8 @@ internal static class Schedule
         FaultKind.PoolDetachedOverOlderCopy, FaultKind.AcceptedCopyReverted, .. Reverts,
     ];
 
-    private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate, .. SingleLoss.OwnKinds])];
+    private static readonly FaultKind[] Kinds =
+        [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate, .. SingleLoss.OwnKinds, .. BufferLoss.OwnKinds])];
 
     /// <summary>The faults of a seed with fronts. Their users expect no disk error, and the other faults command a local guest.</summary>
     private static readonly FaultKind[] WithFronts =

@@ -74,6 +74,8 @@ internal static class Planted
         ["fenced-goes-on"] = () => new OnGuest((replica, parts) => new Devices.RefusalIgnored(replica, parts)),
         ["hidden-forgets"] = () => new OnEpochs(pair => pair with { Hidden = new Overlays.Forgets(pair.Hidden) }),
         ["adopted-holes-are-data"] = () => new OnEpochs(pair => pair with { Hidden = new Overlays.AllHeld(pair.Hidden) }),
+        ["failed-buffer-flush-ignored"] = () => new OnBuffersInPool(store => new(store, pair => pair) { IgnoresFailedFlush = true }),
+        ["buffers-closed-unflushed"] = () => new OnBuffersInPool(store => new(store, pair => pair) { IsInPool = false }),
         ["forward-answered-early"] = () => new OnLink((link, parts) => new Links.AnsweredEarly(link, parts)),
         ["forward-lost"] = () => new OnLink((link, parts) => new Links.NowAndThenLost(link, parts)),
         ["zeroes-not-forwarded"] = () => new OnLink((link, _) => new Links.NoZeroes(link)),
@@ -230,6 +232,15 @@ internal static class Planted
     private sealed class OnEpochs(Func<EpochOverlays, EpochOverlays> plant) : Mutant
     {
         public override IBufferStore Wrap(IBufferStore epochs, AgentParts parts) => new WrappedEpochs(epochs, plant);
+    }
+
+    private sealed class OnBuffersInPool : Mutant
+    {
+        private readonly Func<IBufferStore, WrappedEpochs> plant;
+
+        public OnBuffersInPool(Func<IBufferStore, WrappedEpochs> plant) => (this.plant, FirstSeed) = (plant, Profile.FirstBufferLossSeed);
+
+        public override IBufferStore Wrap(IBufferStore epochs, AgentParts parts) => plant(epochs);
     }
 
     private sealed class OnLineage(Func<ILineageStore, AgentParts, ILineageStore> plant) : Mutant

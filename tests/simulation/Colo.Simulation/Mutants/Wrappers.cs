@@ -75,6 +75,12 @@ internal abstract class WrappedOverlay(IOverlayDevice inner) : WrappedDevice(inn
 
 internal sealed class WrappedEpochs(IBufferStore inner, Func<EpochOverlays, EpochOverlays> wrap) : IBufferStore
 {
+    public bool IsInPool { get; init; } = inner.IsInPool;
+
+    public bool IgnoresFailedFlush { get; init; }
+
+    public async Task<bool> TryFlushAsync(EpochOverlays pair) => await inner.TryFlushAsync(pair) || IgnoresFailedFlush;
+
     public EpochRecord Read() => inner.Read();
 
     public void Clear() => inner.Clear();

@@ -20,7 +20,7 @@ internal sealed class Machine(string node)
     /// <summary>The disk file that an agent opened last.</summary>
     public SimDisk? OpenDisk { get; set; }
 
-    public BufferMemory Buffers { get; } = new();
+    public BufferMemory Buffers { get; init; } = new();
 
     public LineageFiles? Lineage { get; set; }
 
@@ -109,6 +109,14 @@ internal sealed class Machine(string node)
         CacheLosses++;
         HasLostWrites |= Medium?.LosePower(dice) > 0;
         Lineage?.LosePower(dice);
+        Buffers.Remount(dice);
+    }
+
+    /// <summary>After a clean close, the agent cannot tell that the pool was mounted again.</summary>
+    public void RemountAfterStop(Dice dice)
+    {
+        Remount(dice);
+        CacheLosses -= State is { Clean: true } ? 1 : 0;
     }
 
     /// <summary>If a flush has failed, the agent drops the disk's page cache and continues as after a power loss.</summary>

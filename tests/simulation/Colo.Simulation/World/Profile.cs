@@ -39,11 +39,16 @@ internal sealed record Profile
     /// <summary>The seeds from here to <see cref="FirstLockstepSeed"/> have the faults of <see cref="Faults.SingleLoss"/>.</summary>
     public const int FirstSingleLossSeed = 50_000;
 
+    /// <summary>The seeds from here to <see cref="FirstSingleLossSeed"/> have the faults of <see cref="Faults.BufferLoss"/>.</summary>
+    public const int FirstBufferLossSeed = 40_000;
+
     public const long PacedWindowBytes = 32 << 10;
 
     public required UserKind Users { get; init; }
 
     public bool HasSingleLoss { get; init; }
+
+    public bool HasBuffersInPool { get; init; }
 
     public required bool FreezesGuests { get; init; }
 
@@ -146,6 +151,11 @@ internal sealed record Profile
             HasSingleLoss = true, Users = UserKind.LocalGuests, KeepsLineage = true, CarriesCheckpoints = true, HasThirdNode = false,
             DiskBytes = 512 << 10, GuestPause = TimeSpan.FromSeconds(1),
             Grows = drawn.Grows || Faults.SingleLoss.FaultWithoutOperator(seed) == Faults.FaultKind.GrowthMissed,
+        };
+        drawn = seed is < FirstBufferLossSeed or >= FirstSingleLossSeed ? drawn : drawn with
+        {
+            HasBuffersInPool = true, Users = UserKind.LocalGuests, IsLatestWrite = false, HasThirdNode = false, DiskBytes = 512 << 10,
+            GuestPause = TimeSpan.FromMilliseconds(500),
         };
         drawn = drawn.Users == UserKind.LocalGuests ? drawn : drawn with { KeepsLineage = true, Grows = false };
         drawn = drawn.Users == UserKind.Lockstep

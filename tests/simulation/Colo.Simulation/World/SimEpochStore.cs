@@ -6,15 +6,6 @@ using Colo.Simulation.Engine;
 
 namespace Colo.Simulation.World;
 
-/// <summary>The grains of one buffer. They survive a crash of the process, but not a power loss.</summary>
-internal sealed class OverlayFile
-{
-    public Dictionary<long, byte[]> Grains { get; } = [];
-
-    /// <summary>Number of grains that take space.</summary>
-    public long DataGrains { get; set; }
-}
-
 /// <summary>A machine's checkpoint buffers, and the record that names the current pair.</summary>
 internal sealed class BufferMemory
 {
@@ -25,6 +16,14 @@ internal sealed class BufferMemory
     public const int ScarceGrains = 32;
 
     public SortedDictionary<long, (OverlayFile Hidden, OverlayFile Active)> Pairs { get; } = [];
+
+    public IEnumerable<OverlayFile> Files => Pairs.Values.SelectMany(pair => new[] { pair.Hidden, pair.Active });
+
+    /// <summary>The buffers are files in the pool, so they can lose unflushed writes.</summary>
+    public bool IsInPool { get; init; }
+
+    /// <summary>See <see cref="Faults.FaultKind.BufferWritebackFails"/>.</summary>
+    public bool WritebackFails { get; private set; }
 
     public EpochRecord Record { get; set; } = EpochRecord.None;
 
@@ -50,6 +49,28 @@ internal sealed class BufferMemory
     public bool HasRoomFor(int grains) => !IsFull
         && (RoomGrains is not { } room || grains + Pairs.Values.Sum(p => PairGrains + p.Hidden.DataGrains + p.Active.DataGrains) <= room);
 
+    /// <returns>The action that ends the fault.</returns>
+    public Action FailWriteback(Dice dice)
+    {
+        WritebackFails = true;
+        Files.ToList().ForEach(file => file.FailWriteback(dice));
+        return RepairWriteback;
+    }
+
+    public void RepairWriteback() => WritebackFails = false;
+
+    public bool TryFlush(OverlayFile file, Dice dice)
+    {
+        if (WritebackFails)
+        {
+            file.FailWriteback(dice);
+        }
+
+        return file.TryFlush();
+    }
+
+    public void Remount(Dice dice) => Files.ToList().ForEach(file => file.Remount(dice));
+
     public void LosePower() => Pairs.Clear();
 
     public void Clear()
@@ -63,6 +84,8 @@ internal sealed class BufferMemory
 internal sealed class SimEpochStore(SimProcess process, BufferMemory memory, Medium? disk, string boot, long lengthBytes, Dice dice)
     : IBufferStore
 {
+    public bool IsInPool => memory.IsInPool;
+
     public EpochRecord Read() =>
         memory.IsRotten ? throw new StateFileException(StateFileError.Torn, "epoch", "its checksum is wrong")
         : memory.RecordDisk == disk
@@ -75,7 +98,7 @@ internal sealed class SimEpochStore(SimProcess process, BufferMemory memory, Med
     public ValueTask<EpochOverlays?> OpenAsync(long epoch)
     {
         RemoveAllBut(epoch);
-        return new(memory.Pairs.TryGetValue(epoch, out (OverlayFile Hidden, OverlayFile Active) pair)
+        return new(memory.Pairs.TryGetValue(epoch, out (OverlayFile Hidden, OverlayFile Active) pair) && IsComplete(pair.Hidden, pair.Active)
             ? new EpochOverlays(epoch, Open(pair.Hidden), Open(pair.Active))
             : null);
     }
@@ -118,6 +141,18 @@ internal sealed class SimEpochStore(SimProcess process, BufferMemory memory, Med
 
     public void Clear() => memory.Clear();
 
+    private bool IsComplete(OverlayFile hidden, OverlayFile active)
+    {
+        if (memory.Record.Phase != EpochPhase.Committing)
+        {
+            return memory.TryFlush(hidden, dice) && memory.TryFlush(active, dice);
+        }
+
+        // A commit flushes each write, so an earlier failure has lost none that was acknowledged.
+        active.HasFailedFlush = false;
+        return memory.TryFlush(active, dice) ? true : throw new StateFileException(StateFileError.Io, "active", "cannot be flushed");
+    }
+
     private void RemoveAllBut(long epoch)
     {
         foreach (long other in memory.Pairs.Keys.Where(e => e != epoch).ToArray())
@@ -132,9 +167,6 @@ internal sealed class SimEpochStore(SimProcess process, BufferMemory memory, Med
 internal sealed class SimOverlay(SimProcess process, OverlayFile file, BufferMemory memory, long lengthBytes, Dice dice) : IOverlayDevice
 {
     public const int Grain = 4096;
-
-    /// <summary>A grain of zeroes takes no space, as in a qcow2 image.</summary>
-    private static readonly byte[] Zeroes = new byte[Grain];
 
     public int GrainBytes => Grain;
 
@@ -169,15 +201,23 @@ internal sealed class SimOverlay(SimProcess process, OverlayFile file, BufferMem
     public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
     {
         byte[] content = source.ToArray();
-        return DoAsync(() => Put(offsetBytes, content));
+        return FlushIfAskedAsync(DoAsync(() => Put(offsetBytes, content)), flags);
     }
 
     public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
-        DoAsync(() => Put(range.Offset, new byte[range.Length], isZero: true));
+        FlushIfAskedAsync(DoAsync(() => Put(range.Offset, new byte[range.Length], isZero: true)), flags);
 
     public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) => new(BlockStatus.Ok);
 
-    public ValueTask<BlockStatus> FlushAsync() => new(BlockStatus.Ok);
+    public async ValueTask<BlockStatus> FlushAsync()
+    {
+        if (memory.IsInPool)
+        {
+            await process.Time.DelayAsync(TimeSpan.FromMicroseconds(100 + dice.Below(3000)));
+        }
+
+        return memory.TryFlush(file, dice) ? BlockStatus.Ok : BlockStatus.IoError;
+    }
 
     public ValueTask<BlockStatus> MakeEmptyAsync()
     {
@@ -207,6 +247,15 @@ internal sealed class SimOverlay(SimProcess process, OverlayFile file, BufferMem
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
+    private ValueTask<BlockStatus> FlushIfAskedAsync(ValueTask<BlockStatus> write, RequestFlags flags) =>
+        memory.IsInPool && flags.HasFlag(RequestFlags.ForceUnitAccess) ? FlushAfterAsync(write) : write;
+
+    private async ValueTask<BlockStatus> FlushAfterAsync(ValueTask<BlockStatus> write)
+    {
+        BlockStatus status = await write;
+        return status == BlockStatus.Ok ? await FlushAsync() : status;
+    }
+
     private BlockStatus Put(long offset, ReadOnlySpan<byte> content, bool isZero = false)
     {
         if (!memory.HasRoomFor(isZero ? 0 : content.Length / Grain))
@@ -218,14 +267,19 @@ internal sealed class SimOverlay(SimProcess process, OverlayFile file, BufferMem
         {
             int within = (int)(offset % Grain);
             int length = Math.Min(content.Length, Grain - within);
+            if (memory.IsInPool)
+            {
+                file.MarkUnflushed(offset / Grain);
+            }
+
             if (isZero && length == Grain)
             {
-                file.DataGrains -= file.Grains.GetValueOrDefault(offset / Grain, Zeroes) == Zeroes ? 0 : 1;
-                file.Grains[offset / Grain] = Zeroes;
+                file.DataGrains -= file.Grains.GetValueOrDefault(offset / Grain, OverlayFile.Zeroes) == OverlayFile.Zeroes ? 0 : 1;
+                file.Grains[offset / Grain] = OverlayFile.Zeroes;
             }
             else
             {
-                if (!file.Grains.TryGetValue(offset / Grain, out byte[]? grain) || grain == Zeroes)
+                if (!file.Grains.TryGetValue(offset / Grain, out byte[]? grain) || grain == OverlayFile.Zeroes)
                 {
                     file.Grains[offset / Grain] = grain = new byte[Grain];
                     file.DataGrains++;

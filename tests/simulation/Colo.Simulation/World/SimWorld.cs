@@ -41,7 +41,7 @@ internal sealed class SimWorld : IDisposable
         (Acknowledgements, Clearing, Ancestry) = (new(this), new(this), new(this));
         (CallDice, RepeatsCalls) = (NewDice("calls"), Profile.RepeatsCalls);
         Promotions = new(this, Registers, Checkpoints);
-        Machines = [.. Profile.Nodes.Select(n => new Machine(n))];
+        Machines = [.. Profile.Nodes.Select(n => new Machine(n) { Buffers = new() { IsInPool = Profile.HasBuffersInPool } })];
         Guests = [.. Machines.Select(m => new Guest(this, m))];
         (Users, Vms) = (new(this), new(this));
         Volume = new ReplicatedVolume

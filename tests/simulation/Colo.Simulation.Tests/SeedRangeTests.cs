@@ -1,0 +1,62 @@
+using Colo.Testing;
+
+namespace Colo.Simulation.Tests;
+
+/// <summary>Runs the first seeds of each range that has its own users or its own schedule.</summary>
+public sealed class SeedRangeTests
+{
+    [Theory]
+    [InlineData(World.Profile.FirstPodSeed)]
+    [InlineData(World.Profile.FirstFollowingSeed)]
+    [InlineData(World.Profile.FirstLockstepSeed)]
+    public async Task The_first_seed_with_fronts_keeps_every_promise(int first) =>
+        (await Simulator.RunAsync("--first", $"{first}", "--seeds", "1")).EnsureSuccess();
+
+    [Theory, Trait("Run", "faults")]
+    [InlineData(World.Profile.FirstPodSeed, "case:a consumer is replaced while it runs")]
+    [InlineData(World.Profile.FirstFollowingSeed, "case:a request of FollowingGuests waits for a promotion")]
+    [InlineData(World.Profile.FirstFreezingSeed + 10, "case:a replaced guest wakes with requests in flight")]
+    [InlineData(World.Profile.FirstLockstepSeed, "case:a VM takes over across a restart of its agent")]
+    public async Task More_seeds_with_fronts_keep_every_promise(int first, string exercised) =>
+        (await Simulator.RunAsync("--first", $"{first}", "--seeds", "20", "--coverage")).EnsureSuccess().ShouldContain(exercised);
+
+    [Fact, Trait("Run", "faults")]
+    public async Task No_acknowledged_write_is_lost_if_only_one_disk_loses_its_cache()
+    {
+        string coverage =
+            (await Simulator.RunAsync("--first", $"{World.Profile.FirstSingleLossSeed}", "--seeds", "300", "--coverage")).EnsureSuccess();
+
+        Faults.SingleLoss.OwnKinds.Except(Faults.SingleLoss.LongKinds).ShouldAllBe(kind => coverage.Contains($"fault:{kind}\n"));
+    }
+
+    [Fact, Trait("Run", "faults")]
+    public async Task No_acknowledged_write_is_lost_if_the_complete_copy_is_unusable_for_minutes()
+    {
+        ToolResult result = await Simulator.RunAsync("--first", $"{Faults.SingleLoss.FirstUnusableSeed}", "--seeds", "120", "--coverage");
+        string coverage = result.EnsureSuccess();
+
+        Faults.SingleLoss.LongKinds.ShouldAllBe(kind => coverage.Contains($"fault:{kind}\n"));
+    }
+
+    /// <summary>Each of these seeds has found a bug.</summary>
+    [Theory, Trait("Run", "faults")]
+    [InlineData(50522)]
+    [InlineData(50672)]
+    [InlineData(51034)]
+    [InlineData(51229)]
+    [InlineData(51894)]
+    [InlineData(52322)]
+    [InlineData(60152)]
+    public async Task A_rare_order_of_faults_loses_no_write(int seed) => (await Simulator.RunAsync("--seed", $"{seed}")).EnsureSuccess();
+
+    [Fact, Trait("Run", "faults")]
+    public async Task A_checkpoint_is_never_served_from_buffers_that_have_lost_writes()
+    {
+        string coverage =
+            (await Simulator.RunAsync("--first", $"{World.Profile.FirstBufferLossSeed}", "--seeds", "100", "--coverage")).EnsureSuccess();
+
+        Faults.BufferLoss.OwnKinds.ShouldAllBe(kind => coverage.Contains($"fault:{kind}\n"));
+        coverage.ShouldContain("event:Promoted LastCheckpoint");
+        coverage.ShouldContain("end:last checkpoint given up");
+    }
+}
