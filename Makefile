@@ -36,7 +36,7 @@ export CONFIGURATION TESTS FILTER JOBS SCENARIO FROM
 export DOTNET_CLI_TELEMETRY_OPTOUT := 1
 export DOTNET_NOLOGO := 1
 
-.PHONY: help deps build run run-vm vm test verify faults bench format fuzz simulate powercut stages chaos memory upgrade kubevirt scale images manifests crds e2e clean
+.PHONY: help deps build run run-vm vm test verify seeds faults bench format fuzz simulate powercut stages chaos memory upgrade kubevirt scale images manifests crds e2e clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-9s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -56,9 +56,12 @@ deps: ## Install the Debian packages that tests need (root or sudo)
 test: deps build ## Run the unit, integration and simulation tests
 	@eng/test.sh
 
-verify: faults vm e2e upgrade kubevirt memory simulate powercut stages fuzz chaos ## All long runs except scale and bench (root)
+verify: seeds faults vm e2e upgrade kubevirt memory simulate powercut stages fuzz chaos ## All long runs except scale and bench (root)
 
-faults: deps build ## Short runs of the simulator, power cuts, fuzzing and chaos
+seeds: build ## A short run of the fault simulator, and its search for planted bugs
+	@TESTS=seeds eng/test.sh
+
+faults: deps build ## Short runs of random kills, power cuts, fuzzing and chaos
 	@TESTS=faults JOBS=3 eng/test.sh
 
 vm: deps build ## Kill the nodes of VMs in lockstep 110 times, and measure checkpoints
@@ -86,8 +89,9 @@ fuzz: deps build ## Send damaged input to all parsers
 	@mkdir -p artifacts/fuzz
 	@tests/faults/Colo.Fuzz/bin/$(CONFIGURATION)/net10.0/colo-fuzz --seconds $(FUZZ_SECONDS) --out artifacts/fuzz
 
-simulate: build ## Run 4,000 fixed and 50 random seeds of the fault simulator
+simulate: build ## Run 6,000 fixed and 50 random seeds of the fault simulator
 	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first $(SEED_FIRST) --seeds $(SEEDS) --coverage
+	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first 40000 --seeds $(SEEDS)
 	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first 50000 --seeds $$((3 * $(SEEDS)))
 	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first 60000 --seeds $(SEEDS)
 	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first $$(shuf -i 1000000-2000000000 -n 1) --seeds 50

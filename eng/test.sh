@@ -10,6 +10,8 @@ configuration=${CONFIGURATION:-Release}
 jobs=${JOBS:-4}
 filter=${FILTER:-}
 results=artifacts/test
+# `make seeds` may run beside other tests.
+[[ ${TESTS:-} != seeds ]] || results+=/seeds
 # The tests start hundreds of processes that live for seconds. These settings save the CPU time that their runtimes would spend
 # on optimizing code, on spinning in idle threads and on collecting garbage. The cluster scenarios run with the defaults.
 export DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=0x4000 DOTNET_EnableWriteXorExecute=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
@@ -19,15 +21,16 @@ limit_seconds=${TEST_TIMEOUT_SECONDS:-2400}
 # A hung test fails early enough for the rest of its project to finish.
 export COLO_SECONDS_PER_TEST=${COLO_SECONDS_PER_TEST:-$((limit_seconds / 2))}
 # Limits for all projects together and for all repeats together.
-readonly total_seconds=2700 repeat_seconds=600
+readonly total_seconds=$((limit_seconds > 2700 ? limit_seconds : 2700)) repeat_seconds=600
 # These start first, so that none of them runs alone at the end.
 readonly slowest=(Colo.{Operator,Agent,Control,Cli,EndToEnd,Kubernetes,Kubectl,CsiNode}.Tests)
 
 select_projects() {
   local name selected=()
   for name in ${TESTS:-integration simulation unit}; do
+    [[ $name != seeds ]] || name=Colo.Simulation.Tests
     if [[ -d tests/$name ]]; then selected+=("tests/$name"/*.Tests); else selected+=("$name"); fi
-    [[ $name != faults ]] || selected+=(Colo.{Simulation,Operator,Agent,Control,EndToEnd,CsiNode,Fuse,Vm}.Tests)
+    [[ $name != faults ]] || selected+=(Colo.{Operator,Agent,Control,EndToEnd,CsiNode,Fuse,Vm}.Tests)
   done
   selected=("${selected[@]##*/}")
   for name in "${slowest[@]}"; do [[ " ${selected[*]} " != *" $name "* ]] || echo "$name"; done
@@ -47,9 +50,9 @@ run_project() {
   local name=$1 limit=$2 arguments=() start=$SECONDS code=0 passed=0 failed=0 skipped=0 note=""
   ((limit > 0)) || limit=1
   [[ -n $filter ]] && arguments=(-method "$filter")
-  # Long runs and random kills have this trait, and belong to `make faults`.
+  # Long runs and random kills have this trait, and belong to `make faults` or `make seeds`.
   [[ -n ${TESTS:-}$filter ]] || arguments+=(-trait- Run=faults)
-  [[ ${TESTS:-} != faults || -d tests/faults/$name ]] || arguments+=(-trait Run=faults)
+  [[ ${TESTS:-} != @(faults|seeds) || -d tests/faults/$name ]] || arguments+=(-trait Run=faults)
   # Their tests mostly wait for timeouts. With one test for each of two cores, they would end long after the others.
   [[ $name != Colo.Operator.Tests && $name != Colo.Agent.Tests ]] || arguments+=(-maxThreads 2x)
   rm -f "$results/$name".{json,log,sum}
@@ -103,7 +106,7 @@ main() {
   local names name passed=0 failed=0 skipped=0 p f s running=0 repeats_end
   mapfile -t names < <(select_projects)
   # On a new machine these install Kubernetes and QEMU, and compile an API server. That time must not count against a project's limit.
-  if [[ ${TESTS:-} != unit ]]; then
+  if [[ ${TESTS:-} != @(unit|seeds) ]]; then
     eng/kube.sh >/dev/null
     eng/crdserver/build.sh >/dev/null
     eng/qemu.sh >/dev/null

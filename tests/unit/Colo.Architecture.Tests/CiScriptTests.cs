@@ -11,7 +11,7 @@ public sealed class CiScriptTests
         // That process keeps the step's output open until the test's shell has ended.
         ToolResult result = await RunAsync("""setsid tail --pid="$TEST_SHELL" -f /dev/null & echo '2 passed, 0 failed'""");
 
-        result.EnsureSuccess().TrimEnd().ShouldEndWith("\n4 passed, 0 failed");
+        result.EnsureSuccess().TrimEnd().ShouldEndWith("\n6 passed, 0 failed");
     }
 
     [Fact]
@@ -22,7 +22,17 @@ public sealed class CiScriptTests
         result.ExitCode.ShouldBe(1);
         result.Output.ShouldContain("FAILED make test: ");
         result.Output.ShouldContain("FAILED make faults: no time was left");
-        result.Output.TrimEnd().ShouldEndWith("\n0 passed, 2 failed");
+        result.Output.TrimEnd().ShouldEndWith("\n0 passed, 3 failed");
+    }
+
+    [Fact]
+    public async Task A_failure_of_the_step_in_the_background_fails_the_run()
+    {
+        ToolResult result =
+            await RunAsync("""case $* in *seeds) echo '1 passed, 1 failed'; exit 1;; *) echo '2 passed, 0 failed';; esac""");
+
+        result.ExitCode.ShouldBe(1);
+        result.Output.TrimEnd().ShouldEndWith("\n5 passed, 1 failed");
     }
 
     private static async Task<ToolResult> RunAsync(string make, string variables = "")
