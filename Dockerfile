@@ -12,7 +12,8 @@
 #   buildah bud --build-arg SDK_IMAGE=localhost/dotnet-sdk:10 --build-arg AGENT_RUNTIME_IMAGE=localhost/aspnet:10 --target agent .
 #
 # and where the programs are already built, nothing is compiled: PUBLISHED_FROM=published takes artifacts/publish/{operator,agent,vm}
-# from the build context (`dotnet publish src/Colo.Agent -c Release -o artifacts/publish/agent`, and src/Colo.Keeper into the same folder).
+# from the build context (`dotnet publish src/Colo.Agent -o artifacts/publish/agent` with the PUBLISH_OPTIONS below,
+# and src/Colo.Keeper into the same folder).
 
 ARG SDK_IMAGE=mcr.microsoft.com/dotnet/sdk:10.0
 # Without a shell and without a package manager; a debug container brings both.
@@ -30,10 +31,12 @@ WORKDIR /source
 ENV DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1
 COPY global.json Directory.Build.props Directory.Packages.props ./
 COPY src/ src/
-RUN dotnet publish src/Colo.Operator/Colo.Operator.csproj -c Release -p:RunAnalyzers=false -p:DebugType=none -p:UseAppHost=false -o /publish/operator
-RUN dotnet publish src/Colo.Agent/Colo.Agent.csproj -c Release -p:RunAnalyzers=false -p:DebugType=none -p:UseAppHost=false -o /publish/agent
-RUN dotnet publish src/Colo.Keeper/Colo.Keeper.csproj -c Release -p:RunAnalyzers=false -p:DebugType=none -p:UseAppHost=false -o /publish/agent
-RUN dotnet publish src/Colo.VmKeeper/Colo.VmKeeper.csproj -c Release -p:RunAnalyzers=false -p:DebugType=none -p:UseAppHost=false -o /publish/vm
+# A failover runs code that the process has never run before. Without ReadyToRun, the guest would wait while all of it is compiled.
+ARG PUBLISH_OPTIONS="-c Release -p:PublishReadyToRun=true -p:RunAnalyzers=false -p:DebugType=none -p:UseAppHost=false"
+RUN dotnet publish src/Colo.Operator/Colo.Operator.csproj $PUBLISH_OPTIONS -o /publish/operator
+RUN dotnet publish src/Colo.Agent/Colo.Agent.csproj $PUBLISH_OPTIONS -o /publish/agent
+RUN dotnet publish src/Colo.Keeper/Colo.Keeper.csproj $PUBLISH_OPTIONS -o /publish/agent
+RUN dotnet publish src/Colo.VmKeeper/Colo.VmKeeper.csproj $PUBLISH_OPTIONS -o /publish/vm
 
 FROM scratch AS published
 COPY artifacts/publish/ /publish/
