@@ -49,6 +49,9 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     /// <summary>Monotonic time of the failed primary's last heartbeat.</summary>
     public long? FailoverBegan { get; set; }
 
+    /// <summary>Monotonic time. Null unless the last plan that ran was a successful failover.</summary>
+    public long? TookOverAt { get; set; }
+
     public HashSet<string> Reported { get; } = new(StringComparer.Ordinal);
 
     /// <summary>The current delay because too many workers wait for the same node. Zero: not postponed.</summary>

@@ -23,9 +23,13 @@ internal sealed class VolumeWorker(
     UnreachableAgents unreachable,
     PodChecker pods,
     DataSources sources,
-    WorkerLimit limit) : IReconciler
+    WorkerLimit limit,
+    TimeProvider time) : IReconciler
 {
     private static readonly TimeSpan Soon = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>A new primary usually updates the record within this time.</summary>
+    private static readonly TimeSpan RecordUpdateTime = TimeSpan.FromMilliseconds(500);
 
     private static readonly TimeSpan FirstRetryDelay = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan LongestRetryDelay = TimeSpan.FromSeconds(2);
@@ -72,6 +76,13 @@ internal sealed class VolumeWorker(
         }
 
         pods.Start(session.Volume, session.PodChecks, plan.Consumers);
+        if (plan is { State: VolumeState.PrimaryWaiting, Actions.Count: 0 }
+            && session.TookOverAt is { } tookOver && time.GetElapsedTime(tookOver) < RecordUpdateTime)
+        {
+            // The guest waits for the new primary to update the record. A write of the status would make the API server repeat that update.
+            return Soon;
+        }
+
         using WorkerLimit.Slot slot = limit.Open();
         if (slot.TryTake(plan, session.Volume.Key.Namespace) is { } busy)
         {
@@ -114,6 +125,7 @@ internal sealed class VolumeWorker(
                 && (plan.Actions.Count > 0 || plan.State == VolumeState.LinkBroken
                     || !StatusEvents.IsServed(decision.Status) || !StatusEvents.IsServed(session.Before)));
         VolumeOutcome outcome = await session.Reconciler.ExecuteAsync(request, decision, token);
+        session.TookOverAt = plan.State == VolumeState.TakingOver && outcome.Worked ? time.GetTimestamp() : null;
         if (plan.GrowsToBytes is not null && !outcome.Worked)
         {
             nodes.CancelGrowth(session.Uid);
