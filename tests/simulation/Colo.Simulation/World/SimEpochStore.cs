@@ -98,7 +98,8 @@ internal sealed class SimEpochStore(SimProcess process, BufferMemory memory, Med
     public ValueTask<EpochOverlays?> OpenAsync(long epoch)
     {
         RemoveAllBut(epoch);
-        return new(memory.Pairs.TryGetValue(epoch, out (OverlayFile Hidden, OverlayFile Active) pair) && IsComplete(pair.Hidden, pair.Active)
+        return new(memory.Pairs.TryGetValue(epoch, out (OverlayFile Hidden, OverlayFile Active) pair)
+            && IsComplete(pair.Hidden, pair.Active)
             ? new EpochOverlays(epoch, Open(pair.Hidden), Open(pair.Active))
             : null);
     }
