@@ -121,7 +121,7 @@ public sealed class ThinPoolTests : IAsyncLifetime
         await using RawFile again = RawFile.Open(disk, new() { FlushNote = new(note) });
         byte[] read = new byte[expected.Length];
         (await again.ReadAsync(0, read)).ShouldBe(BlockStatus.Ok);
-        read.AsSpan().SequenceEqual(expected).ShouldBeTrue("only the flushed data remains");
+        read.ShouldBe(expected);
     }
 
     [Fact]
