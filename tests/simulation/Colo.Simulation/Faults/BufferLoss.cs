@@ -18,6 +18,7 @@ internal static class BufferLoss
     /// <summary>The time after which all faults are ended.</summary>
     public static readonly TimeSpan Period = TimeSpan.FromSeconds(25);
 
+    /// <summary>Contains BufferWritebackFails twice, so that half of the seeds draw it.</summary>
     private static readonly FaultKind[] Losses = [.. OwnKinds, FaultKind.BufferWritebackFails, FaultKind.PoolRemounted];
 
     /// <summary>After these, the buffers are opened again.</summary>

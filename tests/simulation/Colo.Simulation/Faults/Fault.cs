@@ -296,7 +296,7 @@ internal enum FaultKind
     /// <summary>Checkpoint buffers in the pool lose unflushed writes. Only their next flush reports that.</summary>
     BufferWritebackFails,
 
-    /// <summary>The agent stops cleanly, and its pool then loses whatever was not flushed.</summary>
+    /// <summary>The agent stops cleanly, and its pool then loses its unflushed writes.</summary>
     RemountedAfterStop,
 }
 

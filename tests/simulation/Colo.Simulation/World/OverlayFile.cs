@@ -8,7 +8,7 @@ internal sealed class OverlayFile
     /// <summary>A grain of zeroes takes no space, as in a qcow2 image.</summary>
     public static readonly byte[] Zeroes = new byte[SimOverlay.Grain];
 
-    /// <summary>What the pool's disk has for each unflushed grain. Null is a hole.</summary>
+    /// <summary>The last flushed content of each changed grain. Null means that it was a hole.</summary>
     private readonly SortedDictionary<long, byte[]?> onDisk = [];
 
     public Dictionary<long, byte[]> Grains { get; } = [];

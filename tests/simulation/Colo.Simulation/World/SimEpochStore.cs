@@ -99,7 +99,7 @@ internal sealed class SimEpochStore(SimProcess process, BufferMemory memory, Med
     {
         RemoveAllBut(epoch);
         return new(memory.Pairs.TryGetValue(epoch, out (OverlayFile Hidden, OverlayFile Active) pair)
-            && IsComplete(pair.Hidden, pair.Active)
+            && TryFlushAtOpen(pair.Hidden, pair.Active)
             ? new EpochOverlays(epoch, Open(pair.Hidden), Open(pair.Active))
             : null);
     }
@@ -142,7 +142,7 @@ internal sealed class SimEpochStore(SimProcess process, BufferMemory memory, Med
 
     public void Clear() => memory.Clear();
 
-    private bool IsComplete(OverlayFile hidden, OverlayFile active)
+    private bool TryFlushAtOpen(OverlayFile hidden, OverlayFile active)
     {
         if (memory.Record.Phase != EpochPhase.Committing)
         {
