@@ -13,6 +13,7 @@ public sealed class StatusBroadcaster
     private readonly ConcurrentDictionary<string, VolumeStatus> latest = new(StringComparer.Ordinal);
     private readonly Lock guard = new();
     private readonly List<Watcher> watchers = [];
+    private long removals;
 
     public bool IsWatched
     {
@@ -34,11 +35,32 @@ public sealed class StatusBroadcaster
         Notify(status.Uid);
     }
 
+    /// <summary>
+    /// Posts what <paramref name="poll"/> returns, unless a replica is removed meanwhile. Its status would be reported for ever, because
+    /// nothing removes it a second time.
+    /// </summary>
+    public void PostPolled(Func<IReadOnlyList<VolumeStatus>> poll)
+    {
+        long removalsBefore = Volatile.Read(ref removals);
+        IReadOnlyList<VolumeStatus> polled = poll();
+        lock (guard)
+        {
+            foreach (VolumeStatus status in removals == removalsBefore ? polled : [])
+            {
+                Post(status);
+            }
+        }
+    }
+
     public void Remove(string uid)
     {
-        if (latest.TryRemove(uid, out _))
+        lock (guard)
         {
-            Notify(uid);
+            removals++;
+            if (latest.TryRemove(uid, out _))
+            {
+                Notify(uid);
+            }
         }
     }
 

@@ -14,21 +14,16 @@ public sealed class StatusPoller(IReplicaRegistry replicas, StatusBroadcaster br
         using PeriodicTimer timer = new(Interval);
         while (await timer.WaitForNextTickAsync(stoppingToken))
         {
-            if (!broadcaster.IsWatched)
+            if (broadcaster.IsWatched)
             {
-                continue;
-            }
-
-            foreach (VolumeStatus status in Poll())
-            {
-                // Compare with the last broadcast, not the last poll. A call may have posted an older status in between.
-                if (broadcaster.Latest(status.Uid) is not { } last || !WithoutCounters(last).Equals(WithoutCounters(status)))
-                {
-                    broadcaster.Post(status);
-                }
+                broadcaster.PostPolled(() => [.. Poll().Where(HasChanged)]);
             }
         }
     }
+
+    /// <summary>Compares with the last broadcast, not the last poll. A call may have posted an older status in between.</summary>
+    private bool HasChanged(VolumeStatus status) =>
+        broadcaster.Latest(status.Uid) is not { } last || !WithoutCounters(last).Equals(WithoutCounters(status));
 
     /// <summary>I/O counters change with every guest request, so they are only sent along with other changes.</summary>
     private static VolumeStatus WithoutCounters(VolumeStatus status)
