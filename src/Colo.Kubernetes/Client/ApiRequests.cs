@@ -19,6 +19,9 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
     private readonly k8s.Kubernetes client = client as k8s.Kubernetes
         ?? throw new ArgumentException("must be a k8s.Kubernetes, which provides the HttpClient", nameof(client));
 
+    /// <summary>A disposed client sets its property to null. This reference throws ObjectDisposedException instead.</summary>
+    private readonly HttpClient http = ((k8s.Kubernetes)client).HttpClient;
+
     public async Task<ResponseBody> ReadAsync(
         HttpMethod method, string path, HttpContent? content, TimeSpan timeout, int maxBytes, CancellationToken token)
     {
@@ -76,7 +79,7 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
             await credentials.ProcessHttpRequestAsync(request, token);
         }
 
-        HttpResponseMessage response = await client.HttpClient.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, token);
+        HttpResponseMessage response = await http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, token);
         if (response.IsSuccessStatusCode)
         {
             return response;

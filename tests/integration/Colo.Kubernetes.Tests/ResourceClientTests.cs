@@ -13,6 +13,15 @@ public sealed class ResourceClientTests(KubeApiServerFixture kube) : IDisposable
     public void Dispose() => client.Dispose();
 
     [Fact]
+    public async Task A_request_after_the_shutdown_of_its_client_fails_as_unreachable()
+    {
+        ResourceClient<V1ConfigMap> maps = Cluster.ConfigMaps(client);
+        client.Dispose();
+
+        (await KindAsync(() => maps.GetAsync(new ObjectKey("default", "one"), default))).ShouldBe(ApiErrorKind.Unreachable);
+    }
+
+    [Fact]
     public async Task Each_refusal_of_the_server_has_its_kind()
     {
         string ns = await kube.NewNamespaceAsync();
