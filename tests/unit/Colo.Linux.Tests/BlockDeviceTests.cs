@@ -99,7 +99,7 @@ public sealed class BlockDeviceTests : IAsyncLifetime
         }
         finally
         {
-            (await Tool.RunAsync("umount", mountPoint.Path)).EnsureSuccess();
+            (await Tool.RunAsync("umount", "--lazy", mountPoint.Path)).EnsureSuccess();
         }
     }
 

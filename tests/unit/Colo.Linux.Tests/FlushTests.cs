@@ -112,7 +112,7 @@ public sealed class FlushTests
                 (await Tool.RunAsync("losetup", "--detach", device)).EnsureSuccess();
             }
 
-            (await Tool.RunAsync("umount", directory.Path)).EnsureSuccess();
+            (await Tool.RunAsync("umount", "--lazy", directory.Path)).EnsureSuccess();
         }
     }
 }

@@ -13,7 +13,7 @@ public sealed class FullDiskTests : IAsyncLifetime
 
     public async ValueTask DisposeAsync()
     {
-        (await Tool.RunAsync("umount", directory.Path)).EnsureSuccess();
+        (await Tool.RunAsync("umount", "--lazy", directory.Path)).EnsureSuccess();
         directory.Dispose();
     }
 

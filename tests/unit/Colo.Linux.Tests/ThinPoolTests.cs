@@ -17,6 +17,7 @@ public sealed class ThinPoolTests : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
         Directory.CreateDirectory(directory.File("room"));
         Directory.CreateDirectory(Pool);
         (await Tool.RunAsync("mount", "-t", "tmpfs", "-o", "size=24M", "colo-test", directory.File("room"))).EnsureSuccess();
@@ -32,13 +33,14 @@ public sealed class ThinPoolTests : IAsyncLifetime
 
     public async ValueTask DisposeAsync()
     {
+        // The loop device closes its image after losetup has returned, and a process that another test forks inherits our open files.
         if (device.Length > 0)
         {
-            await Tool.RunAsync("umount", Pool);
+            await Tool.RunAsync("umount", "--lazy", Pool);
             await Tool.RunAsync("losetup", "--detach", device);
         }
 
-        (await Tool.RunAsync("umount", directory.File("room"))).EnsureSuccess();
+        (await Tool.RunAsync("umount", "--lazy", directory.File("room"))).EnsureSuccess();
         directory.Dispose();
     }
 
