@@ -19,18 +19,40 @@ public sealed class ProgramCommand<T>
         foreach (ProgramOption option in options)
         {
             Root.Add(option.Syntax);
+            if (option.FormerSyntax is { } former)
+            {
+                Root.Add(former);
+            }
         }
     }
 
     public RootCommand Root { get; }
 
-    public T Read(IReadOnlyList<string> arguments, IDictionary? environment = null) => Read(Root.Parse(arguments), environment);
+    /// <summary>The environment variables that are read. A name that ends with * is a prefix.</summary>
+    public IEnumerable<string> Variables => options.SelectMany(option => new[]
+    {
+        VariableOf(option),
+        option.PodVariable,
+        option.FormerSyntax is { } former ? OptionVariable.Of(program, former) : "",
+        option.HadVariablePerName ? VariableOf(option) + "_*" : "",
+    }).Where(name => name.Length > 0);
+
+    /// <summary>Also accepts the hidden --config FILE of older releases.</summary>
+    public ProgramCommand<T> WithFormerConfigFile()
+    {
+        Root.Add(FormerSpellings.ConfigFile);
+        return this;
+    }
+
+    /// <param name="warn">Gets a sentence for each deprecated spelling. By default, it goes to the standard error.</param>
+    public T Read(IReadOnlyList<string> arguments, IDictionary? environment = null, Action<string>? warn = null) =>
+        Read(Root.Parse(arguments), environment, warn);
 
     public async Task<int> RunAsync(string[] arguments, Func<T, Task> run)
     {
         Root.SetAction(async (parsed, _) =>
         {
-            await run(Read(parsed, environment: null));
+            await run(Read(parsed, environment: null, warn: null));
             return Environment.ExitCode;
         });
         try
@@ -49,15 +71,16 @@ public sealed class ProgramCommand<T>
         }
     }
 
-    private T Read(ParseResult parsed, IDictionary? environment)
+    private T Read(ParseResult parsed, IDictionary? environment, Action<string>? warn)
     {
         RequireNoErrors(parsed);
         environment ??= Environment.GetEnvironmentVariables();
+        FormerSpellings former = new(program, parsed, environment, warn ?? (text => Console.Error.WriteLine($"{program}: warning: {text}")));
         T read = new();
         List<string> faults = [];
         foreach (ProgramOption option in options)
         {
-            if (Given(option, parsed, environment) is { } texts && option.Set(read, texts) is { } fault)
+            if (Given(option, parsed, environment, former) is { } texts && option.Set(read, texts) is { } fault)
             {
                 faults.Add(fault);
             }
@@ -67,11 +90,23 @@ public sealed class ProgramCommand<T>
         return faults.Count == 0 ? read : throw new OptionsException(faults);
     }
 
-    private string[]? Given(ProgramOption option, ParseResult parsed, IDictionary environment) =>
-        parsed.GetResult(option.Syntax) is { Implicit: false } result ? [.. result.Tokens.Select(t => t.Value)]
-        : environment[VariableOf(option)] is string { Length: > 0 } set ? option.Split(set)
-        : option.PodVariable.Length > 0 && environment[option.PodVariable] is string { Length: > 0 } fromPod ? option.Split(fromPod)
-        : null;
+    private string[]? Given(ProgramOption option, ParseResult parsed, IDictionary environment, FormerSpellings former)
+    {
+        string[]? Variable(string name) => environment[name] is string { Length: > 0 } set ? option.Split(set) : null;
+
+        // A former spelling causes its warning even if it is overridden.
+        string[]?[] byPrecedence =
+        [
+            parsed.GetResult(option.Syntax) is { Implicit: false } result ? [.. result.Tokens.Select(t => t.Value)] : null,
+            former.OnCommandLine(option),
+            Variable(VariableOf(option)),
+            former.InEnvironment(option),
+            former.InFile(option),
+            option.PodVariable.Length > 0 ? Variable(option.PodVariable) : null,
+        ];
+        string[]? given = Array.Find(byPrecedence, texts => texts is not null);
+        return option.HadVariablePerName ? former.WithPairs(option, given ?? []) : given;
+    }
 
     private void RequireNoErrors(ParseResult parsed)
     {
@@ -85,5 +120,5 @@ public sealed class ProgramCommand<T>
         }
     }
 
-    private string VariableOf(ProgramOption option) => $"{program}-{option.Name}".Replace('-', '_').ToUpperInvariant();
+    private string VariableOf(ProgramOption option) => OptionVariable.Of(program, option.Syntax);
 }

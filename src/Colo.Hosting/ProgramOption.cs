@@ -28,6 +28,9 @@ internal sealed class ProgramOption
             CustomParser = given => [.. given.Tokens.Select(t => t.Value)],
             DefaultValueFactory = standard.Length == 0 ? null : _ => [standard],
         };
+        FormerSyntax = attribute.FormerName.Length == 0
+            ? null
+            : new Option<string[]>("--" + attribute.FormerName) { Hidden = true, Arity = ArgumentArity.OneOrMore };
     }
 
     /// <summary>Without the two dashes.</summary>
@@ -35,7 +38,17 @@ internal sealed class ProgramOption
 
     public Option<string[]> Syntax { get; }
 
+    public Option<string[]>? FormerSyntax { get; }
+
     public string PodVariable => attribute.PodVariable;
+
+    public string FormerUnit => attribute.FormerUnit;
+
+    public bool HadVariablePerName => attribute.HadVariablePerName;
+
+    /// <summary>The key in a file of <see cref="FormerSpellings"/>, such as Tls:KeyFile.</summary>
+    public string FileKey => string.Join(
+        ':', [.. path[..^1].Select(p => p.Name), FormerSyntax?.Name.Replace("-", "", StringComparison.Ordinal) ?? path[^1].Name]);
 
     private Type Type => path[^1].PropertyType;
 

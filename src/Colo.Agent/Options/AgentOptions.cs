@@ -8,7 +8,7 @@ public sealed partial class AgentOptions : IProgramOptions
     [Option("NAME", "name of this node in Kubernetes (required)", PodVariable = "NODE_NAME")]
     public string NodeName { get; init; } = "";
 
-    [Option("NAME=DIR", "a storage pool: a directory for disks (required, can be repeated)", Name = "pool")]
+    [Option("NAME=DIR", "a storage pool: a directory for disks (required, can be repeated)", Name = "pool", HadVariablePerName = true)]
     public Dictionary<string, string> Pools { get; init; } = new(StringComparer.Ordinal);
 
     [Option("DIR", "directory of the guests' NBD sockets, one for each volume")]
@@ -93,7 +93,8 @@ public sealed partial class AgentOptions : IProgramOptions
 
     public bool ServesAllVolumes => GuestNodes == "all";
 
-    public static ProgramCommand<AgentOptions> Command() => new("colo-agent", "Holds the disks of replicated volumes on one node.");
+    public static ProgramCommand<AgentOptions> Command() =>
+        new ProgramCommand<AgentOptions>("colo-agent", "Holds the disks of replicated volumes on one node.").WithFormerConfigFile();
 }
 
 public sealed class AgentTlsOptions : TlsOptions
@@ -129,22 +130,32 @@ public sealed class LimitOptions
     [Option("N", "maximum number of clients that watch the status at the same time", Least = "1", Most = "1024")]
     public int MaxWatchers { get; init; } = 64;
 
-    [Option("TIME", "how long a shutdown waits for requests to finish and for disks to flush", Least = "1s", Most = "10m")]
+    [Option(
+        "TIME", "how long a shutdown waits for requests to finish and for disks to flush", Least = "1s", Most = "10m",
+        FormerName = "shutdown-seconds", FormerUnit = "s")]
     public TimeSpan ShutdownTimeout { get; init; } = TimeSpan.FromSeconds(20);
 
-    [Option("TIME", "interval between health probes of a pool", Least = "1s", Most = "1h")]
+    [Option(
+        "TIME", "interval between health probes of a pool", Least = "1s", Most = "1h",
+        FormerName = "probe-interval-seconds", FormerUnit = "s")]
     public TimeSpan ProbeInterval { get; init; } = TimeSpan.FromSeconds(2);
 
-    [Option("TIME", "how long a health probe may take before the pool counts as unhealthy", Least = "1s", Most = "10m")]
+    [Option(
+        "TIME", "how long a health probe may take before the pool counts as unhealthy", Least = "1s", Most = "10m",
+        FormerName = "probe-timeout-seconds", FormerUnit = "s")]
     public TimeSpan ProbeTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
     [Option("TIME", "pause between the checks of each replica's files", Least = "100ms", Most = "1h")]
     public TimeSpan SelfCheckInterval { get; init; } = TimeSpan.FromSeconds(10);
 
-    [Option("TIME", "pause before retrying an unreachable secondary or volume record", Least = "10ms", Most = "1m")]
+    [Option(
+        "TIME", "pause before retrying an unreachable secondary or volume record", Least = "10ms", Most = "1m",
+        FormerName = "retry-milliseconds", FormerUnit = "ms")]
     public TimeSpan RetryInterval { get; init; } = TimeSpan.FromMilliseconds(500);
 
-    [Option("TIME", "how long a primary waits for a reply before it detaches its secondary", Least = "100ms", Most = "10m")]
+    [Option(
+        "TIME", "how long a primary waits for a reply before it detaches its secondary", Least = "100ms", Most = "10m",
+        FormerName = "peer-timeout-milliseconds", FormerUnit = "ms")]
     public TimeSpan PeerTimeout { get; init; } = TimeSpan.FromSeconds(3);
 
     [Option(
@@ -154,6 +165,8 @@ public sealed class LimitOptions
         Most = "1h")]
     public TimeSpan TakeoverTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
-    [Option("TIME", "how long one request to the Kubernetes API may take", Least = "100ms", Most = "1m")]
+    [Option(
+        "TIME", "how long one request to the Kubernetes API may take", Least = "100ms", Most = "1m",
+        FormerName = "kubernetes-timeout-milliseconds", FormerUnit = "ms")]
     public TimeSpan KubernetesTimeout { get; init; } = TimeSpan.FromSeconds(3);
 }
