@@ -128,6 +128,9 @@ public sealed record ReplicaStatus
     /// <summary>Name of the node.</summary>
     public required string Node { get; init; }
 
+    /// <summary>IP address at which the operator calls the node's agent.</summary>
+    public string? PodIP { get; init; }
+
     /// <summary>Role of the replica.</summary>
     public Role Role { get; init; }
 

@@ -1,4 +1,3 @@
-using System.CommandLine;
 using System.Runtime.InteropServices;
 using Colo.Hosting;
 using Colo.Kubernetes;
@@ -8,15 +7,7 @@ using Colo.Operator.Hosting;
 using Colo.Operator.Options;
 
 ProgramCommand<OperatorOptions> program = OperatorOptions.Command();
-Option<bool> markdown = new("--markdown") { Description = "Prints a reference of the fields instead" };
-Option<bool> vm = new("--vm") { Description = "Describes ProtectedVirtualMachine instead" };
-Command crd = new("crd", "Prints the custom resource definition of ReplicatedVolume") { markdown, vm };
-crd.SetAction(parsed =>
-{
-    CustomResource resource = parsed.GetValue(vm) ? CustomResource.Vm : CustomResource.Volume;
-    Console.Out.Write(parsed.GetValue(markdown) ? FieldReference.ToMarkdown(resource) : resource.ToYaml());
-});
-program.Root.Add(crd);
+program.Root.Add(CrdCommand.Create());
 return await program.RunAsync(args, async options =>
 {
     bool isTerminated = false;

@@ -51,9 +51,9 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
             return answers
                 ? new(node, TimeSpan.Zero, lastSeen, status, volumes.GetValueOrDefault(uid))
                 {
-                    Front = fronts.GetValueOrDefault(uid), AnswersFor = time.GetElapsedTime(answersSince),
+                    Front = fronts.GetValueOrDefault(uid), AnswersFor = time.GetElapsedTime(answersSince), Address = address,
                 }
-                : new(node, Silence, lastSeen, status, null) { WasStopping = stopping };
+                : new(node, Silence, lastSeen, status, null) { WasStopping = stopping, Address = address };
         }
     }
 

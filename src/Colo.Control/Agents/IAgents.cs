@@ -16,6 +16,9 @@ public sealed record ObservedAgent(string Node, TimeSpan SilentFor, DateTimeOffs
 
     public bool WasStopping { get; init; }
 
+    /// <summary>host:port or unix:/path. Null if it is unknown.</summary>
+    public string? Address { get; init; }
+
     /// <summary>Time since the agent became reachable. Null if that is unknown.</summary>
     public TimeSpan? AnswersFor { get; init; }
 

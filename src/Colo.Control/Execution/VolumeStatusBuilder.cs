@@ -1,3 +1,4 @@
+using System.Net;
 using Colo.Contracts;
 
 namespace Colo.Control;
@@ -98,6 +99,9 @@ public static class VolumeStatusBuilder
         return new ReplicaStatus
         {
             Node = view.Node,
+            PodIP = IPEndPoint.TryParse(seen.Agents.GetValueOrDefault(view.Node)?.Address ?? "", out IPEndPoint? agent)
+                ? agent.Address.ToString()
+                : null,
             Role =
                 view.Role != Role.None ? view.Role : isPrimary ? Role.Primary : record?.Secondary == view.Node ? Role.Secondary : Role.None,
             State = view.Answers ? view.State.ToString() : "Unreachable",

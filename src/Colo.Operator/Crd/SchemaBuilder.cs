@@ -52,6 +52,13 @@ internal static class SchemaBuilder
         return root;
     }
 
+    public static JsonObject WithoutRules(JsonObject root)
+    {
+        root.Remove(Validations);
+        root.At("spec").Remove(Validations);
+        return root;
+    }
+
     public static JsonObject With(this JsonObject schema, params IEnumerable<(string Name, object? Value)> keywords)
     {
         foreach ((string name, object? value) in keywords.Where(k => k.Value is not null))

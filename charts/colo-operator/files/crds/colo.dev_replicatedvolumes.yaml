@@ -453,6 +453,9 @@ spec:
                     node:
                       description: Name of the node.
                       type: string
+                    podIP:
+                      description: IP address at which the operator calls the node's agent.
+                      type: string
                     role:
                       description: Role of the replica.
                       type: string
