@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Colo.Cli.Commands;
 using Colo.Contracts;
 
 namespace Colo.Cli.Cluster;
@@ -68,7 +69,7 @@ internal static class ClusterOptions
         {
             command.Validators.Add(result =>
             {
-                if (result.GetValue(AllNamespaces) && result.GetValue(Namespace) is not null)
+                if (result.IsOn(AllNamespaces) && result.GetResult(Namespace) is not null)
                 {
                     result.AddError("--namespace and --all-namespaces exclude each other");
                 }

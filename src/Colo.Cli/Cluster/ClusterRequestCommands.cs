@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Diagnostics;
+using System.Text.Json.Nodes;
 using Colo.Cli.Commands;
 using Colo.Contracts;
 
@@ -12,7 +13,7 @@ internal static class ClusterRequestCommands
 
     public static Command Checkpoint()
     {
-        Command command = new("checkpoint", "Take a checkpoint now") { Volume, ClusterOptions.Wait };
+        Command command = new("checkpoint", CheckpointsOnRequest.Help) { Volume, ClusterOptions.Wait };
         command.SetAction((parsed, token) => RequestAsync(parsed, _ => VolumeRequest.Checkpoint(), token));
         return command.OnCluster();
     }
@@ -29,29 +30,13 @@ internal static class ClusterRequestCommands
     public static Command FailOver()
     {
         Option<RecoveryPoint?> point = CommonOptions.RecoveryPoint();
-        Option<bool> force = new("--force")
-        {
-            Description = "Promote the newest complete copy that is reachable, even if it lacks writes. Needs --accept-data-loss",
-        };
-        Option<string?> accept = new("--accept-data-loss")
-        {
-            Description = "UID of the volume (see status). You accept that writes which only the lost copy has are gone",
-            HelpName = "UID",
-        };
         Command command = new("failover", "Promote the secondary if it is in sync. If both nodes are up, use switchover")
         {
-            Volume, point, force, accept, ClusterOptions.Wait,
+            Volume, point, ClusterOptions.Wait,
         };
-        command.Validators.Add(result =>
-        {
-            if (result.GetValue(force) != (result.GetValue(accept) is not null))
-            {
-                result.AddError(
-                    "--force and --accept-data-loss UID must be used together. They discard acknowledged writes of that volume");
-            }
-        });
+        ForcedFailoverOptions forced = new(command);
         command.SetAction(
-            (parsed, token) => RequestAsync(parsed, volume => FailOver(volume, parsed.GetValue(accept), parsed.GetValue(point)), token));
+            (parsed, token) => RequestAsync(parsed, volume => FailOver(volume, forced.ReadUid(parsed), parsed.GetValue(point)), token));
         return command.OnCluster();
     }
 
@@ -108,6 +93,11 @@ internal static class ClusterRequestCommands
         string what = $"{request.Verb} of {volume.Namespace}/{volume.Name}";
         bool wait = parsed.GetValue(ClusterOptions.Wait);
         OperatorLease? lease = wait ? await OperatorLease.LookAsync(cluster, token) : null;
+        if (request.Verb == "checkpoint" && CheckpointsOnRequest.AreOff(volume.Readable()))
+        {
+            await TurnOnCheckpointsAsync(client, volume, token);
+        }
+
         ClusterVolume patched = await client.PatchAsync(volume, request.MergePatch(volume.Uid), token);
         if (lease is null)
         {
@@ -134,6 +124,32 @@ internal static class ClusterRequestCommands
         return follow is not null && outcome is { Outcome: RequestOutcome.Fulfilled }
             ? await follow(client, volume, request)
             : Report(what, outcome, Stopwatch.GetElapsedTime(start));
+    }
+
+    private static async Task TurnOnCheckpointsAsync(VolumeClient client, ClusterVolume volume, CancellationToken token)
+    {
+        IReadOnlyList<ProtectedVirtualMachine> vms = [];
+        try
+        {
+            vms = await new VmClient(client.Cluster).ListAsync(volume.Namespace, token);
+        }
+        catch (CommandException)
+        {
+            // The cluster has no VMs, or the user's role covers only volumes.
+        }
+
+        if (CheckpointsOnRequest.Obstacle(volume.Readable(), vms) is { } obstacle)
+        {
+            throw new CommandException(ExitCode.Failed, obstacle);
+        }
+
+        JsonObject patch = new()
+        {
+            ["metadata"] = new JsonObject { ["uid"] = volume.Uid },
+            ["spec"] = new JsonObject { ["checkpoint"] = new JsonObject { ["interval"] = CheckpointsOnRequest.Interval.ToString() } },
+        };
+        await client.PatchAsync(volume, patch, token);
+        await Console.Error.WriteLineAsync(CheckpointsOnRequest.Notice(volume.Name));
     }
 
     private static int Report(string what, RequestStatus? outcome, TimeSpan took) => outcome switch

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.ComponentModel;
 using System.Diagnostics;
+using Colo.Cli.Commands;
 using Colo.Cli.Status;
 using Colo.Contracts;
 using Colo.Control;
@@ -38,7 +39,7 @@ internal static class ClusterVmCommands
         Command command = new("status", "Show whether the VMs are protected, and where they run") { name, ClusterOptions.AllNamespaces };
         command.Validators.Add(result =>
         {
-            if (result.GetValue(ClusterOptions.AllNamespaces) && result.GetValue(name) is not null)
+            if (result.IsOn(ClusterOptions.AllNamespaces) && result.GetResult(name)?.Tokens.Count > 0)
             {
                 result.AddError("a name and --all-namespaces exclude each other");
             }

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.CommandLine.Parsing;
 using Colo.Contracts;
 using Colo.Cli.Local;
 
@@ -57,6 +58,10 @@ internal static class CommonOptions
 
     public static Option<RecoveryPoint?> RecoveryPoint() => Choice<RecoveryPoint>(
         "Recover the latest write or the last checkpoint (default: as in the spec)", "--recovery-point");
+
+    /// <summary>For validators. They also run after a syntax error, and GetValue would throw then.</summary>
+    public static bool IsOn(this CommandResult result, Option option) => result.GetResult(option) is { Implicit: false } given
+        && !given.Tokens.Any(token => token.Value.Equals("false", StringComparison.OrdinalIgnoreCase));
 
     public static LocalLayout Layout(this ParseResult parsed) => new(parsed.GetValue(Dir)!.FullName);
 }

@@ -13,7 +13,7 @@ internal static class RequestCommands
     {
         Argument<string?> volume = CommonOptions.Volume();
         Option<Duration> timeout = CommonOptions.Timeout("How long to wait for the result", 60);
-        Command command = new("checkpoint", "Take a checkpoint now") { volume, timeout };
+        Command command = new("checkpoint", CheckpointsOnRequest.Help) { volume, timeout };
         command.SetAction((parsed, token) =>
             RequestAsync(parsed.Layout(), new ControlRequest("checkpoint", parsed.GetValue(volume)), parsed.GetValue(timeout), token));
         return command;
@@ -35,33 +35,20 @@ internal static class RequestCommands
     {
         Argument<string?> volume = CommonOptions.Volume();
         Option<RecoveryPoint?> point = CommonOptions.RecoveryPoint();
-        Option<bool> force = new("--force")
-        {
-            Description = "Promote the newest complete copy that is reachable, even if it lacks writes. Needs --accept-data-loss",
-        };
-        Option<string?> accept = new("--accept-data-loss")
-        {
-            Description = "UID of the volume (see status). You accept that writes which only the lost copy has are gone",
-            HelpName = "UID",
-        };
         Option<Duration> timeout = CommonOptions.Timeout("How long to wait for the result", 60);
         Command command = new("failover", "Promote the secondary if it is in sync. If both nodes are up, use switchover")
         {
-            volume, point, force, accept, timeout,
+            volume, point, timeout,
         };
-        command.Validators.Add(result =>
-        {
-            if (result.GetValue(force) != (result.GetValue(accept) is not null))
-            {
-                result.AddError(
-                    "--force and --accept-data-loss UID must be used together. They discard acknowledged writes of that volume");
-            }
-        });
+        ForcedFailoverOptions forced = new(command);
         command.SetAction((parsed, token) =>
         {
-            FailoverRequest failover = new(0, parsed.GetValue(point), parsed.GetValue(accept), parsed.GetValue(accept) is not null);
-            return RequestAsync(parsed.Layout(), new ControlRequest("failover", parsed.GetValue(volume)) { Failover = failover },
-                parsed.GetValue(timeout), token);
+            string? uid = forced.ReadUid(parsed);
+            ControlRequest request = new("failover", parsed.GetValue(volume) ?? forced.TrailingVolume(parsed))
+            {
+                Failover = new(0, parsed.GetValue(point), uid, uid is not null),
+            };
+            return RequestAsync(parsed.Layout(), request, parsed.GetValue(timeout), token);
         });
         return command;
     }
@@ -143,6 +130,11 @@ internal static class RequestCommands
         try
         {
             ControlReply reply = await new ControlClient(layout).SendAsync(request, limit.Token);
+            if (reply.Notice is { } notice)
+            {
+                await Console.Error.WriteLineAsync(notice);
+            }
+
             return reply.Done ? reply : throw new CommandException(ExitCode.Failed, $"{request.Verb} failed: {reply.Message}");
         }
         catch (OperationCanceledException) when (!token.IsCancellationRequested)

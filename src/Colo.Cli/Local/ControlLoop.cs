@@ -120,6 +120,17 @@ public sealed class ControlLoop : IDisposable
             return new ControlReply(false, fault);
         }
 
+        string? notice = null;
+        if (request.Verb == "checkpoint" && CheckpointsOnRequest.AreOff(loop.Latest))
+        {
+            if (TryTurnOnCheckpoints(loop) is { } obstacle)
+            {
+                return new ControlReply(false, obstacle);
+            }
+
+            notice = CheckpointsOnRequest.Notice(loop.Name);
+        }
+
         Task<SettledRequest> RequestAsync(RequestVerb verb, Func<VolumeIntent, ReplicatedVolumeStatus, VolumeIntent> change) =>
             loop.RequestAsync(verb, (intent, status) => change(intent, status) with { RequestedAt = request.SentAt }, token);
 
@@ -136,7 +147,27 @@ public sealed class ControlLoop : IDisposable
         };
         return outcome is null
             ? new ControlReply(false, $"unknown request '{request.Verb}'")
-            : new ControlReply(outcome.Done, outcome.Message) { Volumes = [new VolumeReport(loop.Latest, loop.Events.Latest)] };
+            : new ControlReply(outcome.Done, outcome.Message) { Notice = notice, Volumes = [new(loop.Latest, loop.Events.Latest)] };
+    }
+
+    /// <returns>The reason for a failure, or null.</returns>
+    private string? TryTurnOnCheckpoints(VolumeLoop loop)
+    {
+        if (CheckpointsOnRequest.Obstacle(loop.Latest, state.Vms.Select(vm => vm.Manifest)) is { } obstacle)
+        {
+            return obstacle;
+        }
+
+        try
+        {
+            Save(loop.Name, volume => volume with { Manifest = CheckpointsOnRequest.TurnOn(volume.Manifest) });
+            loop.ChangeManifest(CheckpointsOnRequest.TurnOn);
+            return null;
+        }
+        catch (IOException e)
+        {
+            return $"the spec could not be saved: {e.Message}";
+        }
     }
 
     private ControlReply AnswerForVm(ControlRequest request)

@@ -25,6 +25,9 @@ public sealed record ControlRequest(string Verb, string? Volume = null)
 
 public sealed record ControlReply(bool Done, string Message)
 {
+    /// <summary>A side effect of the request, of which the user should know.</summary>
+    public string? Notice { get; init; }
+
     public IReadOnlyList<VolumeReport> Volumes { get; init; } = [];
 
     public IReadOnlyList<ProtectedVirtualMachine> Vms { get; init; } = [];

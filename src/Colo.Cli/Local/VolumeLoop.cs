@@ -111,11 +111,23 @@ public sealed class VolumeLoop
         return await answer.Task.WaitAsync(token);
     }
 
+    /// <summary>The next reconcile uses the changed manifest. The caller saves it.</summary>
+    public void ChangeManifest(Func<ReplicatedVolume, ReplicatedVolume> change)
+    {
+        lock (requestLock)
+        {
+            volume = volume with { Manifest = change(volume.Manifest) };
+        }
+    }
+
     /// <summary>Observes, plans and executes like the operator's VolumeWorker. A local volume has no finalizers.</summary>
     internal async Task<VolumeOutcome> ReconcileAsync(CancellationToken token)
     {
         RetrySave();
-        ReconcileRequest request = new(Latest, volume.Intent)
+
+        // Read the intent first, so that a request is never planned with a spec from before it.
+        VolumeIntent intent = volume.Intent;
+        ReconcileRequest request = new(Describe(Latest.Status!), intent)
         {
             GuestSocket = layout.GuestSocket(Name), SourceVolume = Source, Holders = volume.Holders ?? [],
         };

@@ -30,6 +30,25 @@ public sealed class RequestTests(ColoCluster cluster)
     }
 
     [Theory]
+    [InlineData(false, "0s", "spec.checkpoint.interval is now 0s")]
+    [InlineData(true, null, "db is the volume of a claim")]
+    public async Task A_checkpoint_turns_on_checkpoints_unless_a_claim_uses_the_volume(bool isClaim, string? interval, string says)
+    {
+        Coloctl coloctl = await cluster.AsAdminAsync();
+        await cluster.CreateVolumeAsync(coloctl.Namespace, "db");
+        string label = isClaim ? "colo.dev/provisioned-by=csi.colo.dev" : "team=a";
+        await cluster.Admin.OutputAsync("label", "-n", coloctl.Namespace, "rvol", "db", label);
+
+        ToolResult result = await coloctl.RunAsync("checkpoint", "db", "--wait=false");
+
+        result.Error.ShouldContain(says);
+        result.ExitCode.ShouldBe(isClaim ? 1 : 0);
+        JsonNode volume = await cluster.Admin.JsonAsync("get", "-n", coloctl.Namespace, "rvol", "db");
+        ((string?)volume["spec"]!["checkpoint"]?["interval"]).ShouldBe(interval);
+        (volume["metadata"]!["annotations"]?["colo.dev/checkpoint"] is null).ShouldBe(isClaim);
+    }
+
+    [Theory]
     [InlineData("Refused", "switchover of NS/db was refused: node-b is not in sync")]
     [InlineData("Failed", "switchover of NS/db failed: node-b is not in sync")]
     public async Task What_was_not_done_ends_with_an_error(string outcome, string sentence)

@@ -1,0 +1,36 @@
+using Colo.Contracts;
+
+namespace Colo.Cli;
+
+/// <summary>A volume keeps no checkpoints by default, because they slow down writes. The command `checkpoint` turns them on.</summary>
+internal static class CheckpointsOnRequest
+{
+    public const string Help = "Take a checkpoint now. If the volume takes none, set spec.checkpoint.interval to 0s first";
+
+    /// <summary>The CSI driver gives this label to the volumes that it creates for claims.</summary>
+    private const string ProvisionerLabel = "colo.dev/provisioned-by";
+
+    public static Duration Interval { get; } = new(TimeSpan.Zero);
+
+    public static bool AreOff(ReplicatedVolume volume) => volume.Spec.EffectiveCheckpointInterval is null;
+
+    /// <summary>Why the volume must stay without checkpoints, or null.</summary>
+    public static string? Obstacle(ReplicatedVolume volume, IEnumerable<ProtectedVirtualMachine> vms)
+    {
+        string name = volume.Metadata.Name;
+        if (vms.FirstOrDefault(vm => vm.Spec.Disks.Any(disk => disk.Volume == name)) is { } owner)
+        {
+            return $"{name} is a disk of the VM {owner.Metadata.Name}, and the volumes of a VM take no checkpoints";
+        }
+
+        return volume.Metadata.Labels?.ContainsKey(ProvisionerLabel) == true || volume.Status?.Consumers is [_, ..]
+            ? $"{name} is the volume of a claim, which keeps every acknowledged write and takes no checkpoints"
+            : null;
+    }
+
+    public static ReplicatedVolume TurnOn(ReplicatedVolume volume) =>
+        volume with { Spec = volume.Spec with { Checkpoint = volume.Spec.Checkpoint with { Interval = Interval } } };
+
+    public static string Notice(string name) =>
+        $"{name} took no checkpoints, so spec.checkpoint.interval is now {Interval} (only on request). Add that to its manifest to keep it";
+}
