@@ -6,6 +6,7 @@
 #
 # Programs in $KUBEBUILDER_ASSETS come first. etcd is otherwise the machine's own (eng/deps.sh installs it). micromamba installs the others
 # once from conda-forge into the cache (COLO_KUBE_CACHE, default ~/.cache/colo-operator/kube).
+# The exit status is 3 if a program is missing and there is no micromamba to install it.
 set -euo pipefail
 
 readonly kubernetes=1.34.3 helm=4.2.0
@@ -21,8 +22,10 @@ die() { say "error: $*"; exit 1; }
 install_packages() {
   local needed=$1
   [[ ! -e $installed/complete ]] || return 0
-  command -v micromamba >/dev/null ||
-    die "$needed is missing. Install micromamba, which fetches it from conda-forge, or set KUBEBUILDER_ASSETS to a folder that contains it."
+  if ! command -v micromamba >/dev/null; then
+    say "$needed is missing. Install micromamba, which fetches it from conda-forge, or set KUBEBUILDER_ASSETS to a folder that contains it."
+    exit 3
+  fi
   say "installing Kubernetes $kubernetes and Helm $helm from conda-forge (once)"
   rm -rf "$installed"
   micromamba create --quiet --yes --prefix "$installed" --override-channels --channel conda-forge "${packages[@]}" >&2 9>&- ||

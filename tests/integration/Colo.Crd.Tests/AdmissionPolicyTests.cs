@@ -1,3 +1,6 @@
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using System.Text;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Testing;
@@ -7,9 +10,11 @@ using k8s;
 namespace Colo.Crd.Tests;
 
 /// <summary>With config/admission, a stolen agent token cannot change a volume's primary or hide the failure of a node.</summary>
-public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
+public sealed class AdmissionPolicyTests(AdmissionPolicies policies) : IClassFixture<AdmissionPolicies>
 {
     private static readonly CancellationToken None = CancellationToken.None;
+
+    private readonly CrdFixture crd = policies.Crd;
 
     [Fact]
     public async Task Each_write_of_a_volumes_life_is_admitted()
@@ -189,7 +194,6 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
     [Fact]
     public async Task An_agent_writes_the_Lease_of_its_own_node_only()
     {
-        await DefineAsync("coordination.k8s.io", "Lease", "leases", "Namespaced");
         Task<KubeAnswer> Create(string name, KubeUser? user) => crd.Server.SendAsync(
             HttpMethod.Post,
             "/apis/coordination.k8s.io/v1/namespaces/colo-system/leases",
@@ -232,14 +236,13 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
         (await Take("colo-agent-node-a", Agent("node-a"))).IsSuccess.ShouldBeTrue();
         (await Take("colo-operator", null)).IsSuccess.ShouldBeTrue();
 
-        take = new() { ["spec"] = new JsonObject { ["preferredHolder"] = new string('x', 10_000) } };
+        take = new() { ["spec"] = new JsonObject { ["preferredHolder"] = new string('x', 10_000), ["strategy"] = "example.com/x" } };
         ((int)(await Take("colo-agent-node-a", Agent("node-a"))).Code).ShouldBe(403);
     }
 
     [Fact]
     public async Task An_agent_requests_small_certificates_of_its_own_signer_only()
     {
-        await DefineAsync("certificates.k8s.io", "CertificateSigningRequest", "certificatesigningrequests", "Cluster");
         int made = 0;
         Task<KubeAnswer> Request(string signer, int length, KubeUser? user, string prefix = "r") => crd.Server.SendAsync(
             HttpMethod.Post,
@@ -249,7 +252,10 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
                 ["apiVersion"] = "certificates.k8s.io/v1",
                 ["kind"] = "CertificateSigningRequest",
                 ["metadata"] = new JsonObject { ["name"] = $"{prefix}{made++}" },
-                ["spec"] = new JsonObject { ["signerName"] = signer, ["request"] = new string('x', length) },
+                ["spec"] = new JsonObject
+                {
+                    ["signerName"] = signer, ["request"] = SigningRequest(length), ["usages"] = new JsonArray("client auth"),
+                },
             },
             user: user);
 
@@ -273,25 +279,12 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
         }
     }
 
-    /// <summary>This server has only custom resources. They can stand in, because a policy matches by group and resource.</summary>
-    private async Task DefineAsync(string group, string kind, string plural, string scope)
+    /// <summary>A valid request, padded to at least this many characters of base64.</summary>
+    private static string SigningRequest(int length)
     {
-        await crd.Admin.ApplyAsync(
-            $$"""
-            apiVersion: apiextensions.k8s.io/v1
-            kind: CustomResourceDefinition
-            metadata:
-              name: {{plural}}.{{group}}
-              annotations: {api-approved.kubernetes.io: "unapproved, for a test"}
-            spec:
-              group: {{group}}
-              names: {kind: {{kind}}, plural: {{plural}}}
-              scope: {{scope}}
-              versions:
-              - {name: v1, served: true, storage: true,
-                 schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true} } }
-            """);
-        await crd.Admin.OutputAsync("wait", "--for=condition=Established", $"crd/{plural}.{group}", "--timeout=60s");
+        using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        string pem = new CertificateRequest("CN=node-a", key, HashAlgorithmName.SHA256).CreateSigningRequestPem();
+        return Convert.ToBase64String(Encoding.ASCII.GetBytes(pem.PadRight((length * 3 / 4) + 1, '\n')));
     }
 
     private static KubeUser Agent(string? node) => KubeUser.ServiceAccount("colo-system", "colo-operator-agent", node);

@@ -8,7 +8,7 @@ using Colo.Testing.Kube;
 namespace Colo.Crd.Tests;
 
 /// <summary>The cases come from the attributes, so a new field is tested without a change here.</summary>
-public sealed class BoundsTests(CurrentKubernetes crd)
+public sealed class BoundsTests(CrdFixture crd)
 {
     public static TheoryData<string, string, bool> Edges => [.. SpecField.All.SelectMany(EdgesOf).Distinct()];
 

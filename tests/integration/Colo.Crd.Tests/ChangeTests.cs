@@ -6,7 +6,7 @@ using Colo.Testing.Kube;
 namespace Colo.Crd.Tests;
 
 /// <summary>Tests the rules for updates of a volume.</summary>
-public abstract class ChangeTests(CrdFixture crd)
+public sealed class ChangeTests(CrdFixture crd)
 {
     public static TheoryData<string, string, string> Forbidden => new()
     {

@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text.Json.Nodes;
 using Colo.Testing;
 using Colo.Testing.Kube;
@@ -6,13 +5,15 @@ using Colo.Testing.Local;
 
 namespace Colo.Crd.Tests;
 
-/// <summary>One API server for all tests of a class, with the committed CRD installed as a user would: kubectl apply.</summary>
-public abstract class CrdFixture : IAsyncLifetime
+/// <summary>One API server for all tests, with the committed CRD installed as a user would: kubectl apply.</summary>
+public sealed class CrdFixture : IAsyncLifetime
 {
     /// <summary>The API server's response contains this text if a rule cannot be evaluated.</summary>
     private const string RuleError = "evaluating rule";
 
-    public abstract KubeApiServer Server { get; }
+    public KubeApiServerFixture Kube { get; init; } = new();
+
+    public KubeApiServer Server => Kube.Server;
 
     public Kubectl Admin => Server.Admin;
 
@@ -20,8 +21,11 @@ public abstract class CrdFixture : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
-        await StartAsync();
-        await InstallAsync(Server, File);
+        if (await KubePrograms.AreAvailableAsync())
+        {
+            await Kube.InitializeAsync();
+            await InstallAsync(Server, File);
+        }
     }
 
     public static async Task InstallAsync(KubeApiServer server, string file)
@@ -36,9 +40,9 @@ public abstract class CrdFixture : IAsyncLifetime
             "the server lists the resource");
     }
 
-    public abstract Task<string> NewNamespaceAsync();
+    public Task<string> NewNamespaceAsync() => Kube.NewNamespaceAsync();
 
-    public abstract Task EnsureNamespaceAsync(string name);
+    public Task EnsureNamespaceAsync(string name) => Admin.ApplyAsync($"{{apiVersion: v1, kind: Namespace, metadata: {{name: {name}}}}}");
 
     public Task<KubeAnswer> CreateAsync(string space, JsonNode volume, bool dryRun = false) =>
         SendAsync(HttpMethod.Post, Volumes(space) + (dryRun ? "?dryRun=All" : ""), volume);
@@ -48,9 +52,7 @@ public abstract class CrdFixture : IAsyncLifetime
     public Task<KubeAnswer> PatchAsync(string space, string name, string patch, string subresource = "", KubeUser? user = null) =>
         SendAsync(HttpMethod.Patch, $"{Volumes(space)}/{name}{subresource}", JsonNode.Parse(patch), "application/merge-patch+json", user);
 
-    public abstract ValueTask DisposeAsync();
-
-    protected abstract Task StartAsync();
+    public ValueTask DisposeAsync() => Kube.DisposeAsync();
 
     /// <summary>Fails the test if a rule ends in an evaluation error, whatever response the test expects.</summary>
     private async Task<KubeAnswer> SendAsync(
@@ -62,52 +64,4 @@ public abstract class CrdFixture : IAsyncLifetime
     }
 
     private static string Volumes(string space) => $"/apis/colo.dev/v1alpha1/namespaces/{space}/replicatedvolumes";
-}
-
-/// <summary>The kube-apiserver that the other integration tests use. eng/kube.sh decides its version.</summary>
-public sealed class PinnedKubernetes : CrdFixture
-{
-    public KubeApiServerFixture Kube { get; } = new();
-
-    public override KubeApiServer Server => Kube.Server;
-
-    public override Task<string> NewNamespaceAsync() => Kube.NewNamespaceAsync();
-
-    public override Task EnsureNamespaceAsync(string name) =>
-        Admin.ApplyAsync($"{{apiVersion: v1, kind: Namespace, metadata: {{name: {name}}}}}");
-
-    public override ValueTask DisposeAsync() => Kube.DisposeAsync();
-
-    protected override Task StartAsync() => Kube.InitializeAsync().AsTask();
-}
-
-/// <summary>An API server for custom resources (1.36 or later) with the policies of config/admission.</summary>
-public sealed class CurrentKubernetes : CrdFixture
-{
-    private readonly TempDirectory policies = new();
-    private KubeApiServer? server;
-    private int namespaces;
-
-    public override KubeApiServer Server => server ?? throw new InvalidOperationException("the runner has not initialized this fixture");
-
-    public override Task<string> NewNamespaceAsync() =>
-        Task.FromResult(string.Create(CultureInfo.InvariantCulture, $"test-{Interlocked.Increment(ref namespaces)}"));
-
-    public override Task EnsureNamespaceAsync(string name) => Task.CompletedTask;
-
-    public override async ValueTask DisposeAsync()
-    {
-        if (server is not null)
-        {
-            await server.DisposeAsync();
-        }
-
-        policies.Dispose();
-    }
-
-    protected override async Task StartAsync()
-    {
-        System.IO.File.Copy(Path.Combine(Built.Repository, "config", "admission", "policy.yaml"), policies.File("policy.yaml"));
-        server = await KubeApiServer.StartForCustomResourcesAsync(policies.Path);
-    }
 }

@@ -1,2 +1,1 @@
-[assembly: AssemblyFixture(typeof(Colo.Crd.Tests.PinnedKubernetes))]
-[assembly: AssemblyFixture(typeof(Colo.Crd.Tests.CurrentKubernetes))]
+[assembly: AssemblyFixture(typeof(Colo.Crd.Tests.CrdFixture))]

@@ -2,7 +2,7 @@ using System.Text.Json.Nodes;
 
 namespace Colo.Crd.Tests;
 
-public abstract class InstallTests(CrdFixture crd)
+public sealed class InstallTests(CrdFixture crd)
 {
     [Fact]
     public async Task The_CRD_is_established_and_its_schema_is_structural()

@@ -5,7 +5,7 @@ using Colo.Testing.Kube;
 
 namespace Colo.Crd.Tests;
 
-public abstract class InvalidManifestTests(CrdFixture crd)
+public sealed class InvalidManifestTests(CrdFixture crd)
 {
     [Theory]
     [InlineData("{}", "spec.size: Required value")]

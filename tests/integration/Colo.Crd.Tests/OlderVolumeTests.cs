@@ -15,11 +15,10 @@ public sealed class OlderVolumeTests
     [Fact]
     public async Task A_volume_that_breaks_a_younger_rule_still_gets_its_status_and_loses_its_finalizers()
     {
-        using TempDirectory policies = new();
-        await using KubeApiServer server = await KubeApiServer.StartForCustomResourcesAsync(policies.Path);
+        await using KubeApiServer server = await KubeApiServer.StartAsync();
         using TempDirectory older = new();
-        await File.WriteAllTextAsync(older.File("crd.json"), CrdWithoutRules());
-        await CrdFixture.InstallAsync(server, older.File("crd.json"));
+        await File.WriteAllTextAsync(older.File("crd.yaml"), CustomResource.Volume.WithoutRules().ToYaml());
+        await CrdFixture.InstallAsync(server, older.File("crd.yaml"));
         string[] specs = [.. InvalidManifestTests.OnlyRules.Select(row => row.Data.Item1).Append("{'size': '1.5Gi'}")];
         for (int i = 0; i < specs.Length; i++)
         {
@@ -45,14 +44,5 @@ public sealed class OlderVolumeTests
                 written.IsSuccess.ShouldBeTrue($"{specs[i]}: {written.Body.ToJsonString()}");
             }
         }
-    }
-
-    private static string CrdWithoutRules()
-    {
-        JsonObject crd = CustomResource.Volume.ToJson();
-        JsonObject schema = crd["spec"]!["versions"]![0]!["schema"]!["openAPIV3Schema"]!.AsObject();
-        schema.Remove("x-kubernetes-validations");
-        schema["properties"]!["spec"]!.AsObject().Remove("x-kubernetes-validations");
-        return crd.ToJsonString();
     }
 }

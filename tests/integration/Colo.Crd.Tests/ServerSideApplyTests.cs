@@ -3,7 +3,7 @@ using Colo.Testing;
 
 namespace Colo.Crd.Tests;
 
-public abstract class ServerSideApplyTests(CrdFixture crd)
+public sealed class ServerSideApplyTests(CrdFixture crd)
 {
     [Fact]
     public async Task Two_managers_share_a_volume_and_a_conflict_names_the_field_and_the_other()

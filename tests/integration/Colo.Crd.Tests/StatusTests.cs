@@ -12,7 +12,7 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace Colo.Crd.Tests;
 
-public abstract class StatusTests(CrdFixture crd)
+public sealed class StatusTests(CrdFixture crd)
 {
     private static readonly DateTimeOffset SomeTimeAgo = DateTimeOffset.UtcNow - TimeSpan.FromMinutes(2);
 

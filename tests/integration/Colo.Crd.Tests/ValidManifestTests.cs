@@ -7,7 +7,7 @@ using Colo.Testing.Local;
 
 namespace Colo.Crd.Tests;
 
-public abstract class ValidManifestTests(CrdFixture crd)
+public sealed class ValidManifestTests(CrdFixture crd)
 {
     public static TheoryData<string> Samples =>
         [.. Directory.EnumerateFiles(Path.Combine(Built.Repository, "config", "samples"), "*.yaml")

@@ -7,7 +7,7 @@ using Colo.Testing.Local;
 namespace Colo.Crd.Tests;
 
 /// <summary>The API server and <see cref="VmRules"/> agree on the spec of a ProtectedVirtualMachine.</summary>
-public abstract class VmSpecTests(CrdFixture crd) : IAsyncLifetime
+public sealed class VmSpecTests(CrdFixture crd) : IAsyncLifetime
 {
     private const string Minimal = "{'memory': '1Gi', 'disks': [{'name': 'root', 'volume': 'a'}]}";
     private const string Lockstep = "'protection': {'mode': 'Lockstep'}";

@@ -9,11 +9,12 @@ public sealed class AgentCluster : IAsyncLifetime
     internal const string Namespace = "csi-node";
 
     private readonly KubeApiServerFixture api = new();
+    private ColoCluster? cluster;
     private OperatorProcess? @operator;
 
     internal TestNode Node { get; } = new();
 
-    internal ColoCluster Cluster { get; private set; } = null!;
+    internal ColoCluster Cluster => cluster ?? throw KubePrograms.Skip();
 
     internal AgentUnderTest Agent => Cluster["a"];
 
@@ -25,6 +26,11 @@ public sealed class AgentCluster : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
+        if (!await KubePrograms.AreAvailableAsync())
+        {
+            return;
+        }
+
         await api.InitializeAsync();
         await api.Server.CreateAsync("/api/v1/namespaces", Namespace);
         if (Launcher.Count == 0)
@@ -33,7 +39,7 @@ public sealed class AgentCluster : IAsyncLifetime
             await Node.StartToolsAsync();
         }
 
-        Cluster = await ColoCluster.StartAsync(api.Server, Namespace, "b");
+        cluster = await ColoCluster.StartAsync(api.Server, Namespace, "b");
         Cluster.Launcher = Launcher;
         await Cluster.AddNodeAsync(
             "a", "--csi-kubelet-directory", Node.Options.KubeletDirectory, "--csi-run-directory", Node.Options.RunDirectory,
@@ -44,7 +50,7 @@ public sealed class AgentCluster : IAsyncLifetime
     public async ValueTask DisposeAsync()
     {
         await (@operator?.DisposeAsync() ?? ValueTask.CompletedTask);
-        await (Cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
+        await (cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
         await Node.DisposeAsync();
         await api.DisposeAsync();
     }

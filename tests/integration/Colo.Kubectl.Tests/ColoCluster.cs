@@ -21,6 +21,11 @@ public sealed class ColoCluster : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
+        if (!await KubePrograms.AreAvailableAsync())
+        {
+            return;
+        }
+
         await fixture.InitializeAsync();
         await Server.InstallCrdAsync();
     }

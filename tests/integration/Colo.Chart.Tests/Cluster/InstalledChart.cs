@@ -9,12 +9,17 @@ public sealed class InstalledChart : IAsyncLifetime
 {
     private KubeApiServer? server;
 
-    public KubeApiServer Server => server ?? throw new InvalidOperationException("the runner has not initialized this fixture");
+    public KubeApiServer Server => server ?? throw KubePrograms.Skip();
 
     public Kubectl Admin => Server.Admin;
 
     public async ValueTask InitializeAsync()
     {
+        if (!await KubePrograms.AreAvailableAsync())
+        {
+            return;
+        }
+
         server = await KubeApiServer.StartAsync();
         await Admin.ApplyAsync(StandInCrds.Yaml);
         (await InstallAsync("install", "--create-namespace")).EnsureSuccess();

@@ -4,7 +4,7 @@ using Colo.Testing.Kube;
 namespace Colo.Crd.Tests.Kit;
 
 /// <summary>Tests the API server fixture that all Kubernetes tests use.</summary>
-public sealed class KubeApiServerTests(PinnedKubernetes pinned)
+public sealed class KubeApiServerTests(CrdFixture pinned)
 {
     private readonly KubeApiServerFixture kube = pinned.Kube;
 

@@ -20,23 +20,29 @@ public sealed class StorageCluster : IAsyncLifetime
     private readonly TempDirectory directory = new(onTmpfs: true);
     private KubeApiServer? server;
     private IAsyncDisposable? controllers;
+    private ColoCluster? colo;
     private MortalOperator? running;
 
     /// <summary>Null if the running operator is set to crash, or if none runs.</summary>
     private bool? servesSocket;
     private int names;
 
-    public ColoCluster Colo { get; private set; } = null!;
+    public ColoCluster Colo => colo ?? throw KubePrograms.Skip();
 
     public string Socket => directory.File("csi.sock");
 
     public async ValueTask InitializeAsync()
     {
+        if (!await KubePrograms.AreAvailableAsync())
+        {
+            return;
+        }
+
         server = await KubeApiServer.StartAsync();
         controllers = await server.StartControllersAsync(
             "persistentvolume-binder-controller", "persistentvolume-protection-controller", "persistentvolumeclaim-protection-controller");
         await server.CreateAsync("/api/v1/namespaces", Namespace);
-        Colo = await ColoCluster.StartAsync(server, Namespace);
+        colo = await ColoCluster.StartAsync(server, Namespace);
         await Colo.HostNodeAsync(Hosted.Agent, "a", "--source-allow", "127.0.0.1/32");
         await Colo.HostNodeAsync(Hosted.Agent, "b", "--source-allow", "127.0.0.1/32");
         await Colo.Admin.OutputAsync("apply", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_imagesources.yaml"));
@@ -102,7 +108,7 @@ public sealed class StorageCluster : IAsyncLifetime
     public async ValueTask DisposeAsync()
     {
         await StopOperatorAsync();
-        foreach (IAsyncDisposable? part in new[] { Colo, controllers, server })
+        foreach (IAsyncDisposable? part in new[] { colo, controllers, server })
         {
             await (part?.DisposeAsync() ?? ValueTask.CompletedTask);
         }

@@ -10,7 +10,9 @@ namespace Colo.Operator.Tests.Vms;
 /// <summary>Two agents and an operator with the chart's roles and policy for VMs. The tests act as kubelets.</summary>
 public sealed class VmCluster(KubeApiServerFixture kube) : IAsyncLifetime
 {
-    public ColoCluster Cluster { get; private set; } = null!;
+    private ColoCluster? cluster;
+
+    public ColoCluster Cluster => cluster ?? throw KubePrograms.Skip();
 
     public OperatorProcess Operator { get; private set; } = null!;
 
@@ -20,8 +22,13 @@ public sealed class VmCluster(KubeApiServerFixture kube) : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
+        if (!await KubePrograms.AreAvailableAsync())
+        {
+            return;
+        }
+
         await kube.Admin.OutputAsync("apply", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_protectedvirtualmachines.yaml"));
-        Cluster = await ColoCluster.StartAsync(kube.Server, await kube.NewNamespaceAsync());
+        cluster = await ColoCluster.StartAsync(kube.Server, await kube.NewNamespaceAsync());
         await Cluster.HostNodeAsync(Hosted.Agent, "a");
         await Cluster.HostNodeAsync(Hosted.Agent, "b");
         await Cluster.InstallAsync(["rbac-vm.yaml", "vm-policy.yaml"], "--set", "vm.enabled=true");
@@ -76,7 +83,7 @@ public sealed class VmCluster(KubeApiServerFixture kube) : IAsyncLifetime
 
     public async ValueTask DisposeAsync()
     {
-        await Operator.DisposeAsync();
-        await Cluster.DisposeAsync();
+        await (Operator?.DisposeAsync() ?? ValueTask.CompletedTask);
+        await (cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
     }
 }

@@ -11,9 +11,6 @@ namespace Colo.Testing.Kube;
 /// A real etcd and kube-apiserver on the loopback, with RBAC. Nothing runs pods, collects garbage or creates service accounts. The server
 /// can restart with the same data and port. Disposing it removes everything.
 /// </summary>
-/// <remarks>
-/// <see cref="StartForCustomResourcesAsync"/> starts a newer Kubernetes that serves custom resources only.
-/// </remarks>
 public sealed class KubeApiServer : IAsyncDisposable
 {
     /// <summary>A port that was free a moment ago may be taken by another test's server before ours has it.</summary>
@@ -23,18 +20,16 @@ public sealed class KubeApiServer : IAsyncDisposable
     private readonly KubeCertificates certificates = new();
     private readonly IPAddress bind;
     private readonly IReadOnlyList<string> extraArguments;
-    private readonly bool onlyCustomResources;
     private readonly Lazy<Task> crd;
     private HttpClient? adminHttp;
     private EtcdServer? etcd;
     private KubeProcess? process;
     private int issued;
 
-    private KubeApiServer(IPAddress bind, IReadOnlyList<string> extraArguments, bool onlyCustomResources = false)
+    private KubeApiServer(IPAddress bind, IReadOnlyList<string> extraArguments)
     {
         this.bind = bind;
         this.extraArguments = extraArguments;
-        this.onlyCustomResources = onlyCustomResources;
         AdminKubeconfig = directory.File("admin.kubeconfig");
         Admin = KubectlFor(AdminKubeconfig);
         crd = new(ApplyCrdAsync);
@@ -57,19 +52,9 @@ public sealed class KubeApiServer : IAsyncDisposable
 
     /// <param name="bind">The address to listen on, for example one that other network namespaces can reach.</param>
     /// <param name="extraArguments">As above.</param>
-    public static Task<KubeApiServer> StartAsync(IPAddress bind, IReadOnlyList<string> extraArguments) =>
-        StartAsync(new KubeApiServer(bind, extraArguments));
-
-    /// <summary>
-    /// The API server of eng/crdserver. It has no other resources than custom ones. Every namespace exists, and every user may do
-    /// everything that the policies admit.
-    /// </summary>
-    /// <param name="policiesDirectory">Manifests (*.yaml) of ValidatingAdmissionPolicies and their bindings.</param>
-    public static Task<KubeApiServer> StartForCustomResourcesAsync(string policiesDirectory) =>
-        StartAsync(new KubeApiServer(IPAddress.Loopback, ["--policies=" + policiesDirectory], onlyCustomResources: true));
-
-    private static async Task<KubeApiServer> StartAsync(KubeApiServer server)
+    public static async Task<KubeApiServer> StartAsync(IPAddress bind, IReadOnlyList<string> extraArguments)
     {
+        KubeApiServer server = new(bind, extraArguments);
         try
         {
             await server.StartFirstAsync();
@@ -235,8 +220,7 @@ public sealed class KubeApiServer : IAsyncDisposable
     /// <returns>False if the server exited, most likely because its port was taken.</returns>
     private async Task<bool> TryStartAsync(bool lastAttempt = true)
     {
-        string program = onlyCustomResources
-            ? await KubePrograms.CustomResourceServerAsync() : await KubePrograms.PathOfAsync("kube-apiserver");
+        string program = await KubePrograms.PathOfAsync("kube-apiserver");
         KubeProcess started = KubeProcess.Start(program, Arguments());
         bool ready = false;
         try
@@ -267,12 +251,7 @@ public sealed class KubeApiServer : IAsyncDisposable
         "--tls-cert-file=" + directory.File("server.crt"), "--tls-private-key-file=" + directory.File("server.key"),
         "--client-ca-file=" + directory.File("ca.crt"),
         "--cert-dir=" + directory.Path,
-        .. onlyCustomResources ? CustomResourceArguments() : KubernetesArguments(),
-        .. extraArguments,
-    ];
 
-    private IEnumerable<string> KubernetesArguments() =>
-    [
         // The `kubernetes` service would need an address of the machine that is no loopback.
         "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none",
         "--authorization-mode=Node,RBAC",
@@ -284,14 +263,7 @@ public sealed class KubeApiServer : IAsyncDisposable
         "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
         "--service-account-signing-key-file=" + directory.File("tokens.key"),
         "--service-account-key-file=" + directory.File("tokens.key"),
-    ];
-
-    private static IEnumerable<string> CustomResourceArguments() =>
-    [
-        "--etcd-prefix=/custom-resources",
-        // Both would look for a core API.
-        "--authentication-skip-lookup",
-        "--disable-admission-plugins=MutatingAdmissionPolicy,MutatingAdmissionWebhook,ValidatingAdmissionWebhook,NamespaceLifecycle",
+        .. extraArguments,
     ];
 
     private async Task WriteServerFilesAsync()
@@ -310,9 +282,9 @@ public sealed class KubeApiServer : IAsyncDisposable
         try
         {
             using HttpResponseMessage answer = await adminHttp!.GetAsync(new Uri(Address, "/readyz"));
-            if (!answer.IsSuccessStatusCode || onlyCustomResources)
+            if (!answer.IsSuccessStatusCode)
             {
-                return answer.IsSuccessStatusCode;
+                return false;
             }
 
             using HttpResponseMessage space = await adminHttp.GetAsync(new Uri(Address, "/api/v1/namespaces/default"));

@@ -11,11 +11,15 @@ public sealed class KubeApiServerFixture : IAsyncLifetime
     private KubeApiServer? server;
     private int namespaces;
 
-    public KubeApiServer Server => server ?? throw new InvalidOperationException("the runner has not initialized this fixture");
+    /// <summary>More arguments of kube-apiserver.</summary>
+    public IReadOnlyList<string> Arguments { get; init; } = [];
+
+    public KubeApiServer Server => server ?? throw KubePrograms.Skip();
 
     public Kubectl Admin => Server.Admin;
 
-    public async ValueTask InitializeAsync() => server = await KubeApiServer.StartAsync();
+    public async ValueTask InitializeAsync() =>
+        server = await KubePrograms.AreAvailableAsync() ? await KubeApiServer.StartAsync(Arguments) : null;
 
     /// <summary>A namespace that no other test has.</summary>
     public async Task<string> NewNamespaceAsync()

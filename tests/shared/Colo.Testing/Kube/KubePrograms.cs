@@ -3,30 +3,32 @@ using Colo.Testing.Local;
 namespace Colo.Testing.Kube;
 
 /// <summary>
-/// The Kubernetes programs of eng/kube.sh and eng/crdserver. The first call on a new machine installs or compiles them, so `make test` runs
-/// the scripts in advance.
+/// The Kubernetes programs of eng/kube.sh. The first call on a new machine installs them, so `make test` runs the script in advance.
+/// If the machine has no way to get them, each test that needs one is skipped.
 /// </summary>
 public static class KubePrograms
 {
-    /// <summary>Above a cold build on a busy two-core machine; the script itself says what it is doing.</summary>
-    private static readonly TimeSpan BuildTimeout = TimeSpan.FromMinutes(40);
+    /// <summary>The exit status of eng/kube.sh if it has neither the programs nor micromamba.</summary>
+    private const int UnavailableExitCode = 3;
 
-    private static readonly Lazy<Task<string>> Folder = new(() => RunScriptAsync("kube.sh"));
-    private static readonly Lazy<Task<string>> CustomResourceServer = new(() => RunScriptAsync("crdserver", "build.sh"));
+    private static readonly TimeSpan InstallTimeout = TimeSpan.FromMinutes(20);
+
+    private static readonly Lazy<Task<ToolResult>> Script =
+        new(() => Tool.RunAsync(Path.Combine(Built.Repository, "eng", "kube.sh"), [], InstallTimeout));
+
+    /// <summary>xunit fails all tests of a fixture that throws. So a fixture checks this, and throws <see cref="Skip"/> on use.</summary>
+    public static async Task<bool> AreAvailableAsync() => (await Script.Value).ExitCode != UnavailableExitCode;
 
     /// <summary>kube-apiserver, kube-controller-manager, etcd, kubectl, helm.</summary>
     /// <exception cref="InvalidOperationException">The script failed.</exception>
     /// <exception cref="FileNotFoundException">The script does not provide this program.</exception>
     public static async Task<string> PathOfAsync(string program)
     {
-        string path = Path.Combine(await Folder.Value, program);
+        string path = await AreAvailableAsync() ? Path.Combine((await Script.Value).EnsureSuccess().Trim(), program) : throw Skip();
         return File.Exists(path) ? path : throw new FileNotFoundException($"eng/kube.sh does not provide {program}", path);
     }
 
-    /// <summary>The API server of eng/crdserver.</summary>
-    /// <exception cref="InvalidOperationException">The build failed.</exception>
-    public static Task<string> CustomResourceServerAsync() => CustomResourceServer.Value;
-
-    private static async Task<string> RunScriptAsync(params string[] path) =>
-        (await Tool.RunAsync(Path.Combine([Built.Repository, "eng", .. path]), [], BuildTimeout)).EnsureSuccess().Trim();
+    /// <summary>A test that ends with this exception counts as skipped.</summary>
+    public static Exception Skip() =>
+        new NotSupportedException(Xunit.v3.DynamicSkipToken.Value + "needs Kubernetes: install micromamba, or set KUBEBUILDER_ASSETS");
 }
