@@ -13,10 +13,7 @@ PATH=$PATH:/usr/sbin:/sbin
 if [[ ${1:-} != --inside ]]; then
   eng/deps.sh
   COLO_QEMU=$(eng/qemu.sh)
-  for project in Colo.Agent Colo.VmKeeper Colo.Cli; do
-    echo "Building $project"
-    output=$(dotnet build "src/$project" -c "${CONFIGURATION:-Release}" -v quiet -nologo 2>&1) || { echo "$output" >&2; exit 1; }
-  done
+  eng/build.sh programs
   # All processes of the demo end with the first one of their PID namespace.
   namespaces=(--net --pid --mount-proc --kill-child)
   [[ $(id -u) == 0 ]] || namespaces+=(--map-root-user)
@@ -27,6 +24,8 @@ fi
 export COLO_VM_ACCELERATOR=${COLO_VM_ACCELERATOR:-tcg}
 work=$(mktemp -d "${TMPDIR:-/var/tmp}/colo-vm.XXXX")
 readonly work rounds=${ROUNDS:-1} guest=10.77.0.10 coloctl=src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl
+# The waits below end by progress, so coloctl needs no limit of its own.
+readonly no_limit=(--timeout 24h)
 current=Start records=0 table=()
 
 local_() { "$coloctl" local "$@" --dir "$work/state"; }
@@ -87,13 +86,22 @@ under_load() {
   wait $! || fail "$1 failed"
 }
 
-# Prints the time of an answer, and requires that 30 of them take at least $1 checkpoints.
+# Prints the time of an answer, and requires that 30 of them take at least $1 checkpoints. A busy machine can cost the VM its secondary,
+# and answers need no checkpoint then. So the measurement is repeated if the secondary has changed.
 time_answers() {
-  local before start
-  before=$(vm checkpoint.sequence) start=$(now_ms)
-  store_while fewer_than $((records + 30))
-  echo "  an answer takes $((($(now_ms) - start) / 30)) ms"
-  wait_until "checkpoint.sequence >= $((before + $1))" 30 || fail "30 answers have left with fewer than $1 checkpoints"
+  local before secondary start took
+  for _ in {1..5}; do
+    under_load wait_until 'phase == "Protected"'
+    secondary=$(vm record.secondary.token) before=$(vm 'checkpoint.sequence // 0') start=$(now_ms)
+    store_while fewer_than $((records + 30))
+    took=$(($(now_ms) - start))
+    patience=30 wait_until "checkpoint.sequence >= $((before + $1)) or .status.record.secondary.token != $secondary" ||
+      fail "30 answers have left with fewer than $1 checkpoints"
+    [[ $(vm record.secondary.token) == "$secondary" ]] || continue
+    echo "  an answer takes $((took / 30)) ms"
+    return
+  done
+  fail "the VM has lost its secondary during each of five measurements"
 }
 
 measure() {
@@ -103,15 +111,45 @@ measure() {
 
 # Nothing listens on port 9, so the guest's answer is a refusal. The address follows from its MAC address.
 answers_ipv6() { [[ $(LC_ALL=C timeout 4 bash -c ': </dev/tcp/fe80::5054:ff:fe77:10%lan/9' 2>&1) == *refused* ]]; }
-require_ipv6() {
-  local end=$((SECONDS + 60))
-  until answers_ipv6; do ((SECONDS < end)) && sleep 0.5 || fail "the guest has no secondary, but does not answer over IPv6"; done
+require_ipv6() { wait_for answers_ipv6 || fail "the guest has no secondary, but does not answer over IPv6"; }
+
+# Prints the states of the volumes and the VM, and how much the guest has written to its console.
+progress() {
+  local pid
+  for kind in "" vm; do
+    local_ $kind status -o json | jq -c '.. | objects | select(has("phase")) | [.phase, .reason, .resync.percent]' || true
+  done
+  for pid in $(pgrep -f -- '-accel '); do stat -c %s "/proc/$pid/cwd/console.log" || true; done
 }
 
-wait_until() {
-  local end=$((SECONDS + ${2:-180}))
-  until [[ $(vm "$1") == true ]]; do ((SECONDS < end)) && sleep 1 || return 1; done
+# wait_for COMMAND...: polls until it succeeds. It gives up after $patience polls without a new state. The limit counts polls instead of
+# seconds, because they slow down with everything else on a busy machine.
+wait_for() {
+  local left=${patience:-120} state
+  local -A seen=()
+  until "$@"; do
+    sleep 1
+    state="state $(progress 2>/dev/null)"
+    [[ -n ${seen[$state]:-} ]] || left=${patience:-120}
+    seen[$state]=1
+    ((--left > 0)) || return 1
+  done
 }
+
+holds() { [[ $(vm "$1") == true ]]; }
+wait_until() { wait_for holds "$1"; }
+
+has_ended() { ! runs "$1"; }
+
+# Runs a command of coloctl for as long as there is progress.
+while_progressing() {
+  local_ "$@" "${no_limit[@]}" &
+  local pid=$!
+  wait_for has_ended $pid || { echo "coloctl local $* makes no progress" >&2; return 1; }
+  wait $pid
+}
+
+connect() { { exec 3<>"/dev/tcp/$guest/7"; } 2>/dev/null; }
 
 trap clean_up EXIT
 trap 'fail interrupted' INT TERM
@@ -124,7 +162,7 @@ eng/vm-guest/make.sh "$work"
 for disk in boot data; do
   echo "--- {apiVersion: colo.dev/v1alpha1, kind: ReplicatedVolume, metadata: {name: $disk}, spec: {size: 32Mi, buffer: {sizeLimit: 64Mi}}}"
 done >"$work/volumes.yaml"
-local_ up -f "$work/volumes.yaml" >/dev/null
+while_progressing up -f "$work/volumes.yaml" >/dev/null
 for disk in boot data; do qemu-img convert -n -f raw -O raw "$work/$disk.img" "$(uri_of "$disk")"; done
 done_ "both volumes are Protected"
 
@@ -139,8 +177,8 @@ spec:
   networks: [{name: lan, bridge: lan, mac: "52:54:00:77:00:10"}]
   protection: {mode: Restart, checkpointInterval: 10s, comparePackets: false}
 YAML
-local_ vm up -f "$work/vm.yaml" --timeout 3m >/dev/null
-until { exec 3<>"/dev/tcp/$guest/7"; } 2>/dev/null; do (($(now_ms) - started < 300000)) && sleep 0.5 || fail "the guest does not answer"; done
+while_progressing vm up -f "$work/vm.yaml" >/dev/null
+wait_for connect || fail "the guest does not answer"
 ask boot
 boot=$answer
 require_ipv6
@@ -149,7 +187,7 @@ done_ "a client has a TCP connection to the guest"
 # An emulated guest must not boot in lockstep. See the limits in docs/vms.md.
 step "Start the secondary VM, and store records"
 sed -i s/Restart/Lockstep/ "$work/vm.yaml"
-under_load local_ vm up -f "$work/vm.yaml" --timeout 3m
+under_load while_progressing vm up -f "$work/vm.yaml"
 time_answers 30
 ! answers_ipv6 || fail "an IPv6 packet has left the guest, although the lockstep cannot hold it"
 done_ "$records records, each answered after an fsync in the guest"
@@ -180,16 +218,16 @@ done
 step "Compare the packets of both VMs instead of holding them"
 secondary=$(vm record.secondary.token)
 sed -i 's/comparePackets: false/comparePackets: true/' "$work/vm.yaml"
-under_load local_ vm up -f "$work/vm.yaml" --timeout 3m
+under_load while_progressing vm up -f "$work/vm.yaml"
 under_load wait_until "record.secondary.token != $secondary and .status.phase == \"Protected\""
 time_answers 0
-under_load local_ vm failover
+under_load while_progressing vm failover
 store_while fewer_than $((records + 20))
 done_ "the same connection continues after a failover"
 
 step "Shut the guest down, and check its disk"
 local_ vm status
-local_ vm down --timeout 50s
+while_progressing vm down
 qemu-img convert -f raw -O raw "$(uri_of data)" "$work/after.img"
 e2fsck -fn "$work/after.img" >"$work/e2fsck.out" 2>&1 || fail "e2fsck found errors (see $work/e2fsck.out)"
 cmp -s <(debugfs -R 'cat /records' "$work/after.img" 2>/dev/null) <(seq -f 'records %.0f' "$records") || fail "records are missing or repeated"

@@ -13,7 +13,7 @@ repo=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 echo "Checking for the .NET SDK and the NBD clients"
 "$repo/eng/deps.sh" demo
 work=$(mktemp -d "${TMPDIR:-/var/tmp}/colo-demo.XXXX")
-coloctl=$work/bin/coloctl
+coloctl=$repo/src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl
 state=$work/state
 files_mib=${DEMO_FILES_MIB:-256}
 python=/usr/bin/python3
@@ -98,16 +98,6 @@ clean_up() {
   exit "$status"
 }
 
-# Builds only the two programs of the demo, outside the repository.
-build() {
-  local project
-  for project in Colo.Agent Colo.Cli; do
-    echo "Building $project"
-    dotnet publish "$repo/src/$project" -p:RunAnalyzers=false --artifacts-path "$work/build" -o "$work/bin" -v quiet -nologo \
-      >"$work/build.log" 2>&1 || { cat "$work/build.log" >&2; fail "$project does not build"; }
-  done
-}
-
 # Real files of this machine, up to the wanted size, as the content of an ext4 file system.
 make_image() {
   mkdir -p "$work/files"
@@ -154,7 +144,7 @@ fio_job() {
 trap clean_up EXIT
 PATH=$PATH:/usr/sbin:/sbin
 current=Build
-build
+"$repo/eng/build.sh" programs
 
 step "Make an ext4 image from files of this machine"
 make_image
@@ -259,7 +249,7 @@ if [[ ${KEEP:-} != 1 ]]; then
   exit
 fi
 cat <<TEXT
-  export PATH=$work/bin:\$PATH
+  export PATH=${coloctl%/*}:\$PATH
   coloctl local status --dir $state --watch
   coloctl local stop-agent $primary --kill --dir $state
   nbdinfo '$uri'
