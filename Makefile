@@ -4,11 +4,12 @@
 #   TESTS='unit Colo.Cli.Tests'   test: only these folders of tests/, or these projects
 #   FILTER='*Checkpoint*'     test: only these methods
 #   JOBS=4                    test: number of projects that run at the same time
+#   PARTS='rare chaos'        verify: only these parts
 #   SEEDS=1000 SEED_FIRST=1   simulate
 #   POINTS=2000               powercut: random power cuts for each recording
 #   FUZZ_SECONDS=60           fuzz
 #   ROUNDS=20 SEED=7          chaos
-#   FROM=COMMIT               upgrade, e2e: the older version
+#   FROM=COMMIT               upgrade, e2e: the older version (upgrade: default is each release)
 #   SCENARIO='*drained*'      e2e: only these scenarios
 #   BENCH='--full'            bench: arguments
 #   SCALE='--volumes 200'     scale: arguments
@@ -31,15 +32,21 @@ SEEDS ?= 1000
 SEED_FIRST ?= 1
 ROUNDS ?= 20
 SEED ?=
+# Each takes less than an hour on two cores.
+PARTS ?= rare faults seeds upgrade kubevirt e2e-volumes e2e-claims e2e-vms vm memory stages powercut fuzz chaos \
+	simulate-mixed simulate-buffers simulate-loss simulate-unusable
+
+SIMULATOR = tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation
 
 export CONFIGURATION TESTS FILTER JOBS SCENARIO FROM
 export DOTNET_CLI_TELEMETRY_OPTOUT := 1
 export DOTNET_NOLOGO := 1
 
-.PHONY: help deps build run run-vm vm test verify seeds faults bench format fuzz simulate powercut stages chaos memory upgrade kubevirt scale images manifests crds e2e clean
+.PHONY: help deps build run run-vm vm test lint verify rare seeds faults bench format fuzz powercut stages chaos memory upgrade kubevirt scale
+.PHONY: simulate simulate-mixed simulate-buffers simulate-loss simulate-unusable e2e e2e-volumes e2e-claims e2e-vms images manifests crds clean
 
 help: ## Show this list
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-9s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 run: ## Demo: a disk loses its node, fails over and is verified
 	@eng/demo.sh
@@ -56,7 +63,13 @@ deps: ## Install the Debian packages that tests need (root or sudo)
 test: deps build ## Run the unit, integration and simulation tests
 	@eng/test.sh
 
-verify: seeds faults vm e2e upgrade kubevirt memory simulate powercut stages fuzz chaos ## All long runs except scale and bench (root)
+lint: build ## Check the format and lint the files that were added after the release 3640cc10
+	@eng/lint.sh
+
+verify: $(PARTS) ## All long runs except scale and bench, in parts (root)
+
+rare: deps build ## Costly tests of rare combinations of faults
+	@TESTS=rare eng/test.sh
 
 seeds: build ## A short run of the fault simulator, and its search for planted bugs
 	@TESTS=seeds eng/test.sh
@@ -72,6 +85,15 @@ vm: deps build ## Kill the nodes of VMs in lockstep 110 times, and measure check
 e2e: ## Run scenarios on a three-node cluster on this machine (root)
 	@eng/e2e.sh
 
+e2e-volumes: ## The scenarios of e2e without claims and VMs
+	@SCENARIO='-*Claim* -*.VmTests.*' eng/e2e.sh
+
+e2e-claims: ## The scenarios of e2e with claims
+	@SCENARIO='*Claim*' eng/e2e.sh
+
+e2e-vms: ## The scenarios of e2e with protected VMs
+	@SCENARIO='*.VmTests.*' eng/e2e.sh
+
 bench: deps build ## Compare the speed with QEMU, qemu-nbd and nbdkit
 	@tests/perf/Colo.Benchmarks/bin/$(CONFIGURATION)/net10.0/Colo.Benchmarks $(BENCH)
 
@@ -82,19 +104,27 @@ crds: build ## Generate the CRDs, their copies in the chart and docs/api*.md fro
 	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd --vm --markdown >docs/api-vm.md
 	@cp crds/colo.dev_*.yaml charts/colo-operator/files/crds/
 
-format: ## Format the code
-	@dotnet format ColoOperator.sln
+format: build ## Format the files that lint checks
+	@eng/lint.sh --fix
 
 fuzz: deps build ## Send damaged input to all parsers
 	@mkdir -p artifacts/fuzz
 	@tests/faults/Colo.Fuzz/bin/$(CONFIGURATION)/net10.0/colo-fuzz --seconds $(FUZZ_SECONDS) --out artifacts/fuzz
 
-simulate: build ## Run 6,000 fixed and 50 random seeds of the fault simulator
-	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first $(SEED_FIRST) --seeds $(SEEDS) --coverage
-	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first 40000 --seeds $(SEEDS)
-	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first 50000 --seeds $$((3 * $(SEEDS)))
-	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first 60000 --seeds $(SEEDS)
-	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first $$(shuf -i 1000000-2000000000 -n 1) --seeds 50
+simulate: simulate-mixed simulate-buffers simulate-loss simulate-unusable ## Run 6,000 fixed and 50 random seeds of the fault simulator
+
+simulate-mixed: build ## The seeds of simulate with all kinds of faults
+	@$(SIMULATOR) --first $(SEED_FIRST) --seeds $(SEEDS) --coverage
+	@$(SIMULATOR) --first $$(shuf -i 1000000-2000000000 -n 1) --seeds 50
+
+simulate-buffers: build ## ... in which checkpoint buffers lose writes
+	@$(SIMULATOR) --first 40000 --seeds $(SEEDS)
+
+simulate-loss: build ## ... in which one disk loses its cache
+	@$(SIMULATOR) --first 50000 --seeds $$((3 * $(SEEDS)))
+
+simulate-unusable: build ## ... in which the complete copy is unusable for minutes
+	@$(SIMULATOR) --first 60000 --seeds $(SEEDS)
 
 chaos: deps build ## Kill, freeze and isolate real processes under load (root)
 	@tests/faults/Colo.Chaos/bin/$(CONFIGURATION)/net10.0/colo-chaos --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED))
@@ -107,7 +137,7 @@ memory: build ## Use claims on an emulated node: without free memory, and on an 
 	@DOTNET_ROOT=$$PWD/artifacts/runtime tests/integration/Colo.CsiNode.Tests/bin/$(CONFIGURATION)/net10.0/Colo.CsiNode.Tests \
 		-noColor -noLogo -showLiveOutput -explicit only
 
-upgrade: deps build ## Let this version adopt a volume that an older commit has created
+upgrade: deps build ## Let this version adopt the volumes that each release has left
 	@eng/upgrade.sh $(FROM)
 
 kubevirt: ## Check the documented VirtualMachine against KubeVirt's API (needs npm)

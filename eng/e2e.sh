@@ -9,9 +9,10 @@
 #   eng/e2e.sh publish    only builds what goes into the images, and the scenarios
 #   eng/e2e.sh run        only runs them, on what was built before
 #   eng/e2e.sh possible   says what this machine lacks for it, if anything
+#   eng/e2e.sh count      prints the number of selected scenarios
 #   eng/e2e.sh again      runs them on the cluster that KEEP=1 left, and leaves it again
 #
-#   SCENARIO='*Drain*'    only these (repeatable patterns, separated by spaces)
+#   SCENARIO='*Drain*'    only these (patterns, separated by spaces; a leading - excludes)
 #   FROM=COMMIT           starts with the images of that commit, so that an upgrade scenario changes between two builds
 #   KEEP=1                leaves the cluster as it is at the end (tests/cluster/down.sh removes it)
 #   CONFIGURATION         Release (default) or Debug
@@ -28,7 +29,9 @@ export COLO_RESULTS=$results COLO_STATE=${COLO_STATE:-$results/cluster} COLO_PRO
 
 selection=()
 read -ra patterns <<<"${SCENARIO:-}"
-for pattern in "${patterns[@]}"; do selection+=(-method "$pattern"); done
+for pattern in "${patterns[@]}"; do
+  if [[ $pattern == -* ]]; then selection+=(-method- "${pattern#-}"); else selection+=(-method "$pattern"); fi
+done
 
 # The VMs' image is large, so only the scenarios that need it pay for it.
 needs_vms() { [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *.VmTests.* ]]; }
@@ -206,6 +209,7 @@ case ${1:-all} in
   run) run ;;
   again) again ;;
   possible) possible ;;
+  count) "$program" -noColor -noLogo -list methods "${selection[@]}" | grep -c '^Colo\.' ;;
   all) possible && eng/deps.sh cluster && publish && run ;;
-  *) echo "usage: eng/e2e.sh [publish|run|again|possible]" >&2; exit 2 ;;
+  *) echo "usage: eng/e2e.sh [publish|run|again|possible|count]" >&2; exit 2 ;;
 esac

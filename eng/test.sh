@@ -2,6 +2,14 @@
 # Runs test projects, JOBS at a time. TESTS selects them by name or by folder of tests/. Logs and results go to artifacts/test.
 # The last line of output is the sum: "N passed, N failed[, N skipped]". A project that crashes, hangs or runs no test counts as one failure.
 #
+# Tests with the trait Run are long, and `make test` leaves them out. These values of TESTS select by trait:
+#
+#   rare            Run=rare: costly tests of rare combinations of faults
+#   faults          Run=faults: random kills and long series of faults; also all of tests/faults
+#   seeds           Run=faults in the simulator
+#   sample          Sample=ci: the part of rare and faults that CI runs
+#   sample-seeds    Sample=ci in the simulator
+#
 # At the end each failed test is repeated once, alone. If it passes then, it counts as passed and is listed as "flaky: NAME".
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -10,27 +18,41 @@ configuration=${CONFIGURATION:-Release}
 jobs=${JOBS:-4}
 filter=${FILTER:-}
 results=artifacts/test
-# `make seeds` may run beside other tests.
-[[ ${TESTS:-} != seeds ]] || results+=/seeds
+selection=${TESTS:-integration simulation unit} trait=""
+case $selection in
+  rare) selection="integration unit" trait=Run=rare ;;
+  faults) selection="faults integration unit" trait=Run=faults ;;
+  seeds) selection=simulation trait=Run=faults ;;
+  sample) selection="faults integration unit" trait=Sample=ci ;;
+  sample-seeds) selection=simulation trait=Sample=ci ;;
+esac
+# These may run beside other tests.
+[[ -z $trait ]] || results+=/$TESTS
 # The tests start hundreds of processes that live for seconds. These settings save the CPU time that their runtimes would spend
 # on optimizing code, on spinning in idle threads and on collecting garbage. The cluster scenarios run with the defaults.
 export DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=0x4000 DOTNET_EnableWriteXorExecute=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
 export DOTNET_EnableDiagnostics=0 GOGC=400
 # Detects a hang. It is far above what the slowest project needs on a busy two-core machine.
-limit_seconds=${TEST_TIMEOUT_SECONDS:-2400}
+limit_seconds=${TEST_TIMEOUT_SECONDS:-3000}
 # A hung test fails early enough for the rest of its project to finish.
 export COLO_SECONDS_PER_TEST=${COLO_SECONDS_PER_TEST:-$((limit_seconds / 2))}
 # Limits for all projects together and for all repeats together.
-readonly total_seconds=$((limit_seconds > 2700 ? limit_seconds : 2700)) repeat_seconds=600
+readonly total_seconds=$limit_seconds repeat_seconds=600
 # These start first, so that none of them runs alone at the end.
 readonly slowest=(Colo.{Operator,Agent,Control,Cli,EndToEnd,Kubernetes,Kubectl,CsiNode}.Tests)
 
+# needs_trait PROJECT: succeeds if only its tests with $trait run.
+needs_trait() { [[ -n $trait ]] && ! [[ $TESTS == faults && -d tests/faults/$1 ]]; }
+
+has_tests() { ! needs_trait "$1" || grep -rqF --include='*.cs' "Trait(\"${trait/=/\", \"}\")" tests/*/"$1"; }
+
 select_projects() {
-  local name selected=()
-  for name in ${TESTS:-integration simulation unit}; do
-    [[ $name != seeds ]] || name=Colo.Simulation.Tests
-    if [[ -d tests/$name ]]; then selected+=("tests/$name"/*.Tests); else selected+=("$name"); fi
-    [[ $name != faults ]] || selected+=(Colo.{Operator,Agent,Control,EndToEnd,CsiNode,Fuse,Vm}.Tests)
+  local name project selected=()
+  for name in $selection; do
+    [[ -d tests/$name ]] || selected+=("$name")
+    for project in "tests/$name"/*.Tests; do
+      if [[ -d $project ]] && has_tests "${project##*/}"; then selected+=("$project"); fi
+    done
   done
   selected=("${selected[@]##*/}")
   for name in "${slowest[@]}"; do [[ " ${selected[*]} " != *" $name "* ]] || echo "$name"; done
@@ -50,9 +72,8 @@ run_project() {
   local name=$1 limit=$2 arguments=() start=$SECONDS code=0 passed=0 failed=0 skipped=0 note=""
   ((limit > 0)) || limit=1
   [[ -n $filter ]] && arguments=(-method "$filter")
-  # Long runs and random kills have this trait, and belong to `make faults` or `make seeds`.
-  [[ -n ${TESTS:-}$filter ]] || arguments+=(-trait- Run=faults)
-  [[ ${TESTS:-} != @(faults|seeds) || -d tests/faults/$name ]] || arguments+=(-trait Run=faults)
+  [[ -n ${TESTS:-}$filter ]] || arguments+=(-trait- 'Run=*')
+  ! needs_trait "$name" || arguments+=(-trait "$trait")
   # Their tests mostly wait for timeouts. With one test for each of two cores, they would end long after the others.
   [[ $name != Colo.Operator.Tests && $name != Colo.Agent.Tests ]] || arguments+=(-maxThreads 2x)
   rm -f "$results/$name".{json,log,sum}
@@ -101,22 +122,35 @@ repeat_failed() {
 # The time limit of a project that starts now.
 limit_now() { echo $((total_seconds - SECONDS < limit_seconds ? total_seconds - SECONDS : limit_seconds)); }
 
+# Without Kubernetes, its tests skip themselves. CI must not pass that way.
+require_kubernetes() {
+  local code=0
+  eng/kube.sh >/dev/null 2>"$results/kube.log" || code=$?
+  if ((code == 3)) && [[ ${CI:-} != true ]]; then
+    notice="Tests that need Kubernetes were skipped. To run them, install micromamba (https://mamba.readthedocs.io) or set KUBEBUILDER_ASSETS."
+  elif ((code != 0)); then
+    cat "$results/kube.log" >&2
+    echo "FAILED eng/kube.sh: Kubernetes is not available"
+    echo "0 passed, 1 failed"
+    exit 1
+  fi
+}
+
 main() {
   mkdir -p "$results"
-  local names name passed=0 failed=0 skipped=0 p f s running=0 repeats_end
+  local names name passed=0 failed=0 skipped=0 p f s running=0 repeats_end notice=""
   mapfile -t names < <(select_projects)
-  # On a new machine these install Kubernetes and QEMU, and compile an API server. That time must not count against a project's limit.
-  if [[ ${TESTS:-} != @(unit|seeds) ]]; then
-    eng/kube.sh >/dev/null
-    eng/crdserver/build.sh >/dev/null
+  # On a new machine these install Kubernetes and QEMU. That time must not count against a project's limit.
+  if [[ $selection != @(unit|simulation) ]]; then
+    require_kubernetes
     eng/qemu.sh >/dev/null
   fi
   # A run of selected tests does not precompile, which would take longer than it saves.
-  [[ ${TESTS:-faults}$filter != faults ]] || eng/precompile.sh || echo "precompiling failed, so the tests will take longer"
+  [[ ${TESTS:-rare}$filter != @(rare|faults) ]] || eng/precompile.sh || echo "precompiling failed, so the tests will take longer"
   if eng/precompile.sh --check; then export DOTNET_ROOT=$PWD/artifacts/runtime; fi
   # The tests bring their own authorities. Each process that uses TLS would parse the machine's.
   export SSL_CERT_FILE=/dev/null SSL_CERT_DIR=/nonexistent
-  # Idle threads of the API server and etcd would spin. This comes late, because it would slow down compiling crdserver.
+  # Idle threads of the API server and etcd would spin.
   export GOMAXPROCS=1
   SECONDS=0
   for name in "${names[@]}"; do
@@ -146,6 +180,7 @@ main() {
   echo "tests took $SECONDS s; logs and results are in $results"
   # The failures first, then what was flaky.
   sort "$results/repeated"
+  [[ -z $notice ]] || echo "$notice"
   echo "$passed passed, $failed failed$([[ $skipped -gt 0 ]] && echo ", $skipped skipped")"
   [[ $failed -eq 0 ]]
 }

@@ -9,6 +9,7 @@ using static Colo.Agent.Tests.AgentPair;
 namespace Colo.Agent.Tests;
 
 /// <summary>One file fails with EIO, while the rest of its pool works.</summary>
+[Trait("Run", "rare")]
 public sealed class BadBlockTests
 {
     [Theory]

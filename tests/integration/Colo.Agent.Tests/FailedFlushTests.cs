@@ -12,7 +12,7 @@ namespace Colo.Agent.Tests;
 /// restart of its agent.</summary>
 public class FailedFlushTests
 {
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_whose_disk_failed_a_flush_says_that_it_cannot_serve_until_it_is_prepared_again()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
@@ -35,7 +35,7 @@ public class FailedFlushTests
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_copy_whose_flush_failed_during_a_resync_reopens_its_files_and_is_resynced_when_the_disk_recovers()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
@@ -61,7 +61,7 @@ public class FailedFlushTests
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_pool_on_which_every_fsync_of_a_file_fails_is_reported_as_failing_and_has_no_candidate()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
@@ -77,7 +77,7 @@ public class FailedFlushTests
             "b reports its pool as failing");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_failed_flush_of_one_volume_also_repairs_the_unflushed_writes_of_another_volume_in_that_pool()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
@@ -97,7 +97,7 @@ public class FailedFlushTests
         await Guest.ExpectDiskAsync(pair.A.DiskPath(other), 0x11, "0", "4k");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_secondary_that_dies_in_a_flush_gets_its_unflushed_writes_again()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
@@ -115,7 +115,7 @@ public class FailedFlushTests
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_restarted_primary_copies_nothing_from_a_secondary_that_died_in_a_flush()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync("--peer-timeout", "1m");
@@ -134,7 +134,7 @@ public class FailedFlushTests
         await Guest.ExpectDiskAsync(pair.B.DiskPath(uid), 0x11, "0", "4k");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_that_died_in_a_flush_says_so_and_may_take_over_again_before_its_recopy()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync("--takeover-timeout", "5m");
@@ -152,7 +152,7 @@ public class FailedFlushTests
             new() { Volume = Ref(uid, 3), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" });
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_candidate_that_died_in_a_flush_after_its_check_is_promoted_only_after_another_check()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync("--takeover-timeout", "5m");
@@ -170,7 +170,7 @@ public class FailedFlushTests
         await pair.B.Client.StopAsync(promote);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_file_system_that_turns_read_only_returns_the_error_that_is_held_for_a_failover()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
@@ -183,7 +183,7 @@ public class FailedFlushTests
         (await guest.FillAsync(0x12)).ShouldBe(BlockStatus.IoError);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_verify_that_meets_a_lost_write_keeps_the_good_copy_and_the_guest_reads_from_that()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
@@ -200,7 +200,7 @@ public class FailedFlushTests
         await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_whose_flush_failed_leaves_a_restarted_secondary_in_sync()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync("--takeover-timeout", "5m");
@@ -217,7 +217,7 @@ public class FailedFlushTests
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_whose_flush_failed_gets_its_writes_back_from_a_restarted_secondary_without_a_control_plane()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync("--takeover-timeout", "0", "--peer-timeout", "1m");
@@ -257,7 +257,7 @@ public class FailedFlushTests
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x12, "0", "4k");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_guest_that_follows_a_reopened_primary_still_gets_the_error_for_a_lost_write()
     {
         // Only an agent that can reach peers keeps its guests while the primary is reopened.
@@ -294,7 +294,7 @@ public class FailedFlushTests
         await guest.ShouldHoldAsync(0x11);
     }
 
-    [Theory, InlineData(false), InlineData(true)]
+    [Theory, InlineData(false), InlineData(true), Trait("Run", "rare")]
     public async Task A_buffer_that_fails_a_flush_is_no_checkpoint_after_a_restart(bool isKilled)
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
@@ -317,7 +317,7 @@ public class FailedFlushTests
         (await pair.B.StatusAsync(uid)).HoldsCheckpoint.ShouldBeFalse();
     }
 
-    [Theory, InlineData(Replication.EpochPhase.Replicating, false), InlineData(Replication.EpochPhase.Committing, true)]
+    [Theory, InlineData(Replication.EpochPhase.Replicating, false), InlineData(Replication.EpochPhase.Committing, true), Trait("Run", "rare")]
     public async Task After_a_failed_flush_of_a_buffer_only_a_commit_opens_it_again(Replication.EpochPhase phase, bool isOpened)
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
@@ -334,7 +334,7 @@ public class FailedFlushTests
         Directory.GetFiles(notes.Path).ShouldBeEmpty();
     }
 
-    [Theory, InlineData(false), InlineData(true)]
+    [Theory, InlineData(false), InlineData(true), Trait("Run", "rare")]
     public async Task An_unreadable_buffer_that_is_unused_or_lost_does_not_prevent_a_growth(bool isInUse)
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
@@ -351,7 +351,7 @@ public class FailedFlushTests
         (await larger.OpenAsync(7)).ShouldBeNull();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_promotion_that_loses_its_checkpoint_at_the_last_flush_can_still_serve_the_latest_write()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
@@ -374,7 +374,7 @@ public class FailedFlushTests
         await Guest.ExpectAsync(pair.B.GuestUri(uid), 0x11, "0", "64k");
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData("rm")]
     [InlineData("truncate --size=1M")]
     public async Task A_secondary_whose_disk_file_was_destroyed_is_not_promoted_and_becomes_stale(string command)

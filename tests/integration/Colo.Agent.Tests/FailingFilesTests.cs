@@ -6,6 +6,7 @@ using static Colo.Agent.Tests.AgentPair;
 namespace Colo.Agent.Tests;
 
 /// <summary>strace makes system calls on one path fail. The error names the file, and other volumes are not affected.</summary>
+[Trait("Run", "rare")]
 public sealed class FailingFilesTests : IDisposable
 {
     private readonly TempDirectory directory = new(onTmpfs: true);

@@ -4,6 +4,7 @@ using Colo.Testing;
 namespace Colo.Agent.Tests;
 
 /// <summary>The record must not say InSync while the primary acknowledges writes without its secondary.</summary>
+[Trait("Run", "rare")]
 public class FalseInSyncTests
 {
     [Fact]

@@ -12,7 +12,7 @@ public class FullPoolTests
     /// <summary>Holds the whole volume, so the buffer never reaches its limit.</summary>
     private const long BufferBytes = SizeBytes + (4 << 20);
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_whose_pool_is_full_goes_on_writing_allocated_blocks_when_it_loses_its_secondary()
     {
         await using AgentPair pair = await AgentPair.StartOnFaultyDisksAsync();
@@ -88,7 +88,7 @@ public class FullPoolTests
         }
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_failover_to_the_last_checkpoint_completes_in_a_pool_that_fits_only_its_result()
     {
         await using AgentPair pair = await AgentPair.StartOnFaultyDisksAsync();
@@ -104,7 +104,7 @@ public class FullPoolTests
         (await Guest.IoAsync(pair.B.GuestUri(uid), [.. halves.Select(half => "read " + half), "read -P 0 7680k 8M"])).EnsureSuccess();
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(BufferMedium.Memory)]
     [InlineData(BufferMedium.Disk)]
     public async Task A_secondary_keeps_its_older_content_if_the_resync_would_not_fit_without_it(BufferMedium medium)
@@ -125,7 +125,7 @@ public class FullPoolTests
         await Guest.ExpectAsync(pair.B.GuestUri(uid), 0, "8M", "8M");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_secondary_drops_its_older_content_if_only_its_buffer_does_not_fit_into_the_pool()
     {
         await using AgentPair pair = await AgentPair.StartOnFaultyDisksAsync();

@@ -100,7 +100,7 @@ public class HungDiskTests
     }
 
     /// <summary>Linux reports lost data only to the waiting flush. If that process dies, the next one must assume a loss.</summary>
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_copy_counts_as_one_that_lost_writes_if_its_agent_died_during_a_long_flush()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
@@ -152,7 +152,7 @@ public class HungDiskTests
         Directory.GetFiles(disk.Directory, ".probe.bad*").ShouldHaveSingleItem();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task An_agent_starts_while_a_pool_hangs_and_opens_its_replicas_when_it_answers()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();

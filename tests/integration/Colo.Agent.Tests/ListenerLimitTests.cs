@@ -64,7 +64,7 @@ public sealed class ListenerLimitTests : IAsyncLifetime
         bait.WasRequested.ShouldBeFalse();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Thousands_of_idle_connections_block_neither_calls_nor_scrapes_nor_the_guest()
     {
         new VolumeRecordFile(agent.ArbiterDirectory, "v").TryCreate(new("v", 1, "a", "", SecondaryState.None)).Done.ShouldBeTrue();
@@ -92,7 +92,7 @@ public sealed class ListenerLimitTests : IAsyncLifetime
         agent.Log.Split('\n').Length.ShouldBeLessThan(200, "a flood of connections is no flood of lines");
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(2)]
     [InlineData(100)]
     public async Task Silent_connections_from_several_addresses_keep_out_no_probe(int addresses)
@@ -110,7 +110,7 @@ public sealed class ListenerLimitTests : IAsyncLifetime
     }
 
     /// <summary>On many networks a pod has the address of its node, and so of an agent or an operator there.</summary>
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Silent_connections_do_not_keep_out_a_peer_with_a_certificate_that_has_the_same_address()
     {
         using X509Certificate2 operators = authority.Issue(TestAuthority.OperatorName);
@@ -140,7 +140,7 @@ public sealed class ListenerLimitTests : IAsyncLifetime
         answer.Message.ShouldContain("the server rejected", Case.Insensitive, "it is heard; there is no such volume");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Refused_certificates_are_all_counted_and_a_bounded_number_is_logged()
     {
         Stopwatch running = Stopwatch.StartNew();

@@ -9,6 +9,7 @@ namespace Colo.Agent.Tests;
 /// The device under a pool disappears briefly and loses its unflushed writes. The pool is mounted again without a reboot. For the
 /// pool that was a power loss.
 /// </summary>
+[Trait("Run", "rare")]
 public class LostCacheTests
 {
     [Fact]

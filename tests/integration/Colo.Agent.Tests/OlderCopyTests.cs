@@ -6,6 +6,7 @@ using static Colo.Agent.Tests.AgentPair;
 namespace Colo.Agent.Tests;
 
 /// <summary>The record names nodes. A node may come back with an older copy than the one that was in sync there.</summary>
+[Trait("Run", "rare")]
 public class OlderCopyTests
 {
     [Fact]

@@ -33,7 +33,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_secondary_without_its_map_still_returns_the_writes_that_the_primary_has_lost()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync();
@@ -46,7 +46,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
     }
 
-    [Theory, InlineData(null), InlineData(ResyncMode.Full), InlineData(ResyncMode.None)]
+    [Theory, InlineData(null), InlineData(ResyncMode.Full), InlineData(ResyncMode.None), Trait("Run", "rare")]
     public async Task A_late_detach_or_attach_does_not_give_up_the_only_copy_of_a_write(ResyncMode? attach)
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync();
@@ -70,7 +70,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_gets_its_lost_writes_back_from_a_secondary_that_has_grown_meanwhile()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync();
@@ -85,7 +85,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_gets_its_lost_writes_back_after_its_own_lineage_was_unwritable_for_the_whole_wait()
     {
         pair = await StartOnFaultyDisksAsync("--takeover-timeout", "1s");
@@ -106,7 +106,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_that_lost_writes_waits_longer_for_an_agent_whose_replica_is_not_open_yet()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync("--takeover-timeout", "3s");
@@ -121,7 +121,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_that_lost_writes_does_not_count_its_own_pause_as_the_absence_of_its_secondary()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync("--takeover-timeout", "15s");
@@ -137,7 +137,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_that_lost_writes_tries_its_secondary_again_if_it_cannot_record_Stale()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync("--takeover-timeout", "10s");
@@ -155,7 +155,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_late_call_with_a_former_secondary_does_not_change_the_peer_of_the_next_restart()
     {
         pair = await StartAsync();
@@ -173,7 +173,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_gets_its_lost_writes_back_from_a_rebooted_secondary_without_a_control_plane()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync();
@@ -187,7 +187,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_that_lost_power_keeps_its_secondary_although_the_connection_breaks_in_several_recopies()
     {
         pair = await StartAsync("--takeover-timeout", "10s");
@@ -211,7 +211,7 @@ public sealed class PowerLossTests : IAsyncDisposable
             $"recopy {number} runs");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_that_lost_power_gets_its_writes_back_from_a_secondary_whose_pool_is_full()
     {
         pair = await StartOnFaultyDisksAsync("--takeover-timeout", "5s");
@@ -227,7 +227,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "12M");
     }
 
-    [Theory, InlineData(false), InlineData(true)]
+    [Theory, InlineData(false), InlineData(true), Trait("Run", "rare")]
     public async Task An_orderly_reboot_of_a_primary_that_holds_IO_does_not_count_as_a_power_loss(bool anOpenFailsFirst)
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync();
@@ -269,7 +269,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).State == ReplicaState.Fenced, "a is fenced");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_that_lost_power_waits_beyond_the_takeover_timeout_for_a_slow_secondary_until_that_dies()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync("--peer-timeout", "10s", "--takeover-timeout", "8s");
@@ -287,7 +287,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).GaveUpWrites, "a reports the loss");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_that_lost_power_keeps_an_unreachable_secondary_while_the_control_plane_says_that_it_answers()
     {
         TimeSpan takeoverTimeout = TimeSpan.FromSeconds(10);
@@ -315,7 +315,7 @@ public sealed class PowerLossTests : IAsyncDisposable
             what);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_that_still_lacks_lost_writes_is_not_promoted_again_after_a_switchover()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync();
@@ -326,7 +326,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         await pair.B.SignalAsync("CONT");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_secondary_that_lost_power_is_not_promoted_while_the_primary_may_come_back()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync();
@@ -350,7 +350,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_disk_that_is_changed_after_a_clean_close_and_a_failed_open_is_rejected()
     {
         pair = await StartAsync();
@@ -364,7 +364,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Fault.Contains("was changed"), "the disk is rejected");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_reboot_after_a_crash_and_a_failed_open_does_not_count_as_a_power_loss()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync();
@@ -391,7 +391,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         (await pair.A.StatusAsync(uid)).MayMissWrites.ShouldBeFalse();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_still_knows_of_a_reboot_after_a_failed_open_and_a_restart()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync();

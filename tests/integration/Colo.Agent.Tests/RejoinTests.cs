@@ -6,6 +6,7 @@ using static Colo.Agent.Tests.AgentPair;
 namespace Colo.Agent.Tests;
 
 /// <summary>A primary opens beside a secondary that is recorded as InSync.</summary>
+[Trait("Run", "rare")]
 public class RejoinTests
 {
     [Fact]

@@ -7,6 +7,7 @@ using Colo.Testing;
 namespace Colo.Agent.Tests;
 
 /// <summary>A replaced or modified disk or state file is rejected with a reason. Other volumes are not affected.</summary>
+[Trait("Run", "rare")]
 public sealed class RestoredFilesTests : IAsyncLifetime
 {
     private readonly TempDirectory directory = new(onTmpfs: true);

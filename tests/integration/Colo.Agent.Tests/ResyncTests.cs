@@ -29,7 +29,7 @@ public class ResyncTests
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_killed_while_degraded_and_again_while_resyncing_still_copies_only_what_differs()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
@@ -92,7 +92,7 @@ public class ResyncTests
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task After_an_old_record_was_restored_the_writes_of_a_degraded_primary_are_not_overwritten()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
@@ -131,7 +131,7 @@ public class ResyncTests
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task After_a_forced_failover_the_former_primary_rejoins_also_if_the_promoted_agent_was_killed()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
@@ -183,7 +183,7 @@ public class ResyncTests
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_restored_old_map_of_a_degraded_primary_is_refused_until_a_user_accepts_it()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
@@ -216,7 +216,7 @@ public class ResyncTests
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_forced_failover_during_a_resync_serves_the_former_content_of_the_copy()
     {
         await using AgentPair pair = await AgentPair.StartAsync();

@@ -7,6 +7,7 @@ using static Colo.Agent.Tests.AgentPair;
 namespace Colo.Agent.Tests;
 
 /// <summary>Damaged or replaced copies are set aside instead of deleted.</summary>
+[Trait("Run", "rare")]
 public sealed class SetAsideTests
 {
     [Fact]

@@ -15,7 +15,7 @@ public class ShutdownTests
     [InlineData("""{"mode":"HighAvailability","checkpoint":{"interval":"1h"}}""")]
     public Task An_orderly_stop_of_the_primary_loses_no_write(string settings) => StopAndFailOverAsync(settings, Latest);
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData("""{"mode":"HighAvailability","checkpoint":{"interval":"0s"}}""")]
     [InlineData("""{"mode":"MicroCheckpoint"}""")]
     [InlineData("""{"mode":"Colo"}""")]
@@ -23,7 +23,7 @@ public class ShutdownTests
     public Task An_orderly_stop_keeps_a_checkpoint_that_may_match_the_state_of_a_VM(string settings) =>
         StopAndFailOverAsync(settings, AtCheckpoint);
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_that_is_stopped_waits_longer_than_the_peer_timeout_for_its_secondary()
     {
         await using AgentPair pair = await StartAsync("--peer-timeout", "2s", "--shutdown-timeout", "60s");
@@ -40,7 +40,7 @@ public class ShutdownTests
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_that_is_stopped_before_it_has_attached_its_secondary_does_not_record_it_as_stale()
     {
         await using AgentPair pair = await StartAsync("--peer-timeout", "10s", "--shutdown-timeout", "12s");

@@ -5,6 +5,7 @@ using static Colo.Agent.Tests.AgentPair;
 namespace Colo.Agent.Tests;
 
 /// <summary>Disks that are healthy but slow must not cost the volume its second copy.</summary>
+[Trait("Run", "rare")]
 public class SlowDiskTests
 {
     private const byte Pattern = 0x11;

@@ -9,6 +9,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Colo.Agent.Tests;
 
+[Trait("Run", "rare")]
 public sealed class ThreadShortageTests
 {
     [Fact]

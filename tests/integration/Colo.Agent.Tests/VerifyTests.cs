@@ -43,7 +43,7 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
         (await A.StatusAsync(uid)).SecondaryState.ShouldBe(SecondaryState.InSync);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Damage_on_the_secondarys_medium_is_repaired_although_its_page_cache_has_the_right_data()
     {
         await using AgentPair pair = await StartOnForgetfulPoolsAsync();
@@ -71,7 +71,7 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
         await Guest.ExpectAsync(Pair.B.GuestUri(uid), 0x61, "0", "128k");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Equal_disks_show_no_difference_however_busy_the_guest_is()
     {
         string uid = await Pair.CreateAsync("busy");

@@ -88,7 +88,7 @@ public sealed class LocalTests
         await local.WaitAsync("--for", "Protected", "--primary", "node-b");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_frozen_primary_is_followed_and_does_no_harm_when_it_wakes()
     {
         await using LocalInstallation local = new();
@@ -106,7 +106,7 @@ public sealed class LocalTests
         await ReplicasShouldBeEqualAsync(local);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Two_up_at_the_same_time_keep_the_volumes_of_both()
     {
         await using LocalInstallation local = new();
@@ -131,7 +131,7 @@ public sealed class LocalTests
         }
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_killed_control_loop_stops_no_guest_and_the_next_one_takes_over_where_it_was()
     {
         await using LocalInstallation local = new();
@@ -150,7 +150,7 @@ public sealed class LocalTests
         await local.ShouldReadAsync(0x55, "0", "1M");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task With_restart_agents_a_dead_agent_is_started_again_and_the_volume_is_protected_by_itself()
     {
         await using LocalInstallation local = new();
@@ -184,7 +184,7 @@ public sealed class LocalTests
         await local.ShouldReadAsync(0x33, "0", "1M");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_stale_secondary_is_not_promoted_unless_forced_with_the_right_UID()
     {
         await using LocalInstallation local = new();
@@ -227,7 +227,7 @@ public sealed class LocalTests
         await local.ShouldReadAsync(0x66, "3M", "2M");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Up_reports_a_node_that_cannot_start_and_the_other_takes_over()
     {
         await using LocalInstallation local = new();
@@ -245,7 +245,7 @@ public sealed class LocalTests
         await local.WaitAsync("--serving", "--primary", "node-b");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task An_agent_starts_on_a_pool_that_is_a_broken_link_and_names_its_target()
     {
         await using LocalInstallation local = new();
@@ -262,7 +262,7 @@ public sealed class LocalTests
             "the agent names the link's target");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task No_empty_volume_replaces_one_whose_state_file_is_lost_or_whose_record_and_pools_are_missing()
     {
         await using LocalInstallation local = new();

@@ -33,7 +33,7 @@ public sealed class SharedLocalTests(SharedLocalTests.Installation shared) : ICl
         reply.Message.ShouldContain("expired before the control loop read it");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task An_up_takes_over_from_one_in_the_foreground()
     {
         LocalLayout layout = new(local.State);

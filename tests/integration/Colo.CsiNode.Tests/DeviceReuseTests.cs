@@ -7,7 +7,7 @@ namespace Colo.CsiNode.Tests;
 
 public sealed class DeviceReuseTests
 {
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_raw_device_stays_pinned_until_its_last_descriptor_is_closed(bool crashes)
@@ -110,7 +110,7 @@ public sealed class DeviceReuseTests
         }
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_container_that_outlives_the_unstage_of_its_raw_volume_reaches_no_volume()
     {
         await using AgentCluster cluster = new() { DeviceReuseDelay = "1h" };

@@ -28,7 +28,7 @@ public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentClus
     public Task Twenty_restarts_under_load_cause_no_error_and_lose_no_block(string kind, string primary) =>
         RestartUnderLoadAsync(kind, primary, times: 20);
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task An_agent_that_is_killed_while_mkfs_waits_for_it_ends_and_the_next_one_finishes_the_stage()
     {
         Claim claim = await cluster.CreateAsync("ext4");
@@ -149,7 +149,7 @@ public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentClus
         await claim.ShouldBeGoneAsync();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_device_survives_the_death_of_the_keeper_and_then_that_of_the_agent()
     {
         Claim claim = await cluster.CreateAsync("block", primary: "b");

@@ -35,7 +35,7 @@ public sealed class TakeoverTests : IDisposable
         await ReplaceUnderLoadAsync(disk, times: 5, kill: false, disk.Device, "--direct=1", "--iodepth=32", "--ioengine=libaio");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Ext4_is_clean_after_kills_under_load()
     {
         await using ServedDisk disk = await ServedDisk.StartAsync(directory.Path, 256 * Mebibyte);

@@ -24,7 +24,7 @@ public sealed class OwnServerTests(KubeApiServerFixture own) : IClassFixture<Kub
         }
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_server_that_restarts_while_a_request_waits_is_waited_out_and_one_that_is_silent_is_named()
     {
         KubeApiServer server = own.Server;

@@ -99,7 +99,7 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
         await running;
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Objects_that_are_too_large_are_not_kept_and_hide_no_other()
     {
         string ns = await kube.NewNamespaceAsync();

@@ -17,7 +17,7 @@ public sealed class ServerRestartTests(KubeApiServerFixture own) : IClassFixture
 
     private string space = "";
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_compaction_and_a_restart_while_the_watch_was_cut_off_leave_nothing_missed_and_no_phantom()
     {
         KubeApiServer server = own.Server;

@@ -106,7 +106,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
     }
 
     /// <summary>A compromised agent creates more requests than fit in one pass or one page.</summary>
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_flood_of_requests_keeps_no_other_agent_from_its_certificate()
     {
         const int Requests = 200;

@@ -13,7 +13,7 @@ public sealed class ApiOutageTests(KubeApiServerFixture own) : ClusterTest(own)
 
     protected override IReadOnlyList<string> Letters => [];
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Without_an_API_server_writes_go_on_until_a_copy_is_lost_then_they_are_held_until_it_is_back()
     {
         await HostNodesAsync("a");

@@ -73,7 +73,7 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await guest.VerifyAsync();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_standby_that_outlives_a_restore_does_not_create_a_used_volume_again()
     {
         AgentUnderTest[] holders = [await Cluster.AddNodeAsync("a"), await Cluster.AddNodeAsync("b")];
@@ -100,7 +100,7 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
             "the status names the wait");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_standby_that_outlives_a_restore_does_not_promote_a_copy_that_it_saw_become_stale()
     {
         AgentUnderTest[] agents = [await Cluster.AddNodeAsync("a"), await Cluster.AddNodeAsync("b")];
@@ -142,7 +142,7 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await Cluster.Admin.OutputAsync("delete", "replicatedvolume", "-n", Cluster.Namespace, "v", "--timeout=60s");
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(0)]
     [InlineData(1)]
     public async Task An_operator_that_is_stopped_in_a_switchover_leaves_no_guest_waiting(int lostStatusWrites)
@@ -170,7 +170,7 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
             && new StreamReader(body.ReadAsStream()).ReadToEnd().Contains("PrimaryServes", StringComparison.Ordinal);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_leader_that_dies_with_its_node_is_replaced_before_its_Lease_is_over()
     {
         await Cluster.AddNodeAsync("a");
@@ -188,7 +188,7 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await Cluster.StatusIsAsync("v", "currentPrimary", Cluster.Node("b"));
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_leader_whose_lease_is_taken_restarts_and_can_lead_again()
     {
         OperatorProcess op = StartCandidate("first");

@@ -11,7 +11,7 @@ namespace Colo.Operator.Tests;
 
 public sealed class LeaseWatchTests(KubeApiServerFixture kube) : ClusterTest(kube)
 {
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_renewal_that_the_watch_has_missed_delays_a_failover_to_the_last_checkpoint()
     {
         string name = AgentLease.NamePrefix + Cluster.Node("a");

@@ -15,6 +15,8 @@ public sealed class LifeTests(KubeApiServerFixture kube, KeptCluster kept) : Sha
         (await Cluster.ConditionAsync(VolumeName, "Protected")).ShouldBe("True");
         (await Cluster.ConditionAsync(VolumeName, "Protected", "lastTransitionTime")).ShouldNotBeNullOrEmpty();
         (await Cluster.StatusAsync(VolumeName, "observedGeneration")).ShouldBe("1");
+        (await Cluster.VolumeAsync(VolumeName))["status"]!["replicas"]!.AsArray().Select(replica => (string?)replica!["podIP"])
+            .ShouldBe(["127.0.0.1", "127.0.0.1"]);
         await Cluster.EventAsync(VolumeName, "Provisioned");
         await Cluster.EventAsync(VolumeName, "Protected");
 
@@ -26,7 +28,7 @@ public sealed class LifeTests(KubeApiServerFixture kube, KeptCluster kept) : Sha
         }
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Volumes_that_are_created_together_are_not_placed_into_the_same_free_space()
     {
         string pools = Path.GetFullPath(Path.Combine(Cluster.Agents.Values.First().PoolDirectory, "../.."));

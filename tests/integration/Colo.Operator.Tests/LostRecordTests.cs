@@ -46,7 +46,7 @@ public sealed class LostRecordTests(KubeApiServerFixture kube) : ClusterTest(kub
         await guest.VerifyAsync();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_volume_that_was_Pending_before_the_operator_started_waits_for_an_agent_that_may_hold_its_data()
     {
         await HostNodesAsync("a", "b");

@@ -23,7 +23,7 @@ public sealed class RemovedNodeTests(KubeApiServerFixture kube) : ClusterTest(ku
         (await Cluster.StatusAsync("v", "phase")).ShouldBe("Pending");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_deletion_continues_without_a_dead_node_and_reports_what_is_left_there()
     {
         await HostNodesAsync("a");

@@ -42,7 +42,7 @@ public sealed class RequestTests(KubeApiServerFixture kube, KeptCluster kept) : 
         }
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_stale_copy_is_promoted_only_for_a_user_who_names_the_uid()
     {
         (string primary, string secondary) = await ProtectedVolumeAsync();

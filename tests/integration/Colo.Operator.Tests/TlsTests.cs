@@ -28,7 +28,7 @@ public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await authority.MountAsync(SecretOf("operator"), TestAuthority.OperatorName);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public Task A_foreign_certificate_and_that_of_another_node_are_named_and_cost_no_write() =>
         An_agents_bad_certificate_is_named_and_costs_no_write("foreign", "another node");
 

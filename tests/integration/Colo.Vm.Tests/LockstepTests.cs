@@ -38,7 +38,7 @@ public sealed class LockstepTests
     }
 
     /// <summary>The control of the test above.</summary>
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task The_guest_notices_if_the_trigger_does_nothing()
     {
         await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync(

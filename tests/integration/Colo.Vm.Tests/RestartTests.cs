@@ -22,7 +22,7 @@ public sealed class RestartTests
         vm.Status.Record.LastFailover.ShouldNotBeNull().Reboots.ShouldBeTrue();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_vm_boots_again_instead_of_reading_an_older_disk_that_a_user_has_accepted()
     {
         await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync("mode: Restart", policy: FailoverMode.Manual);

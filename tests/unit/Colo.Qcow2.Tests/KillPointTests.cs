@@ -3,6 +3,7 @@ using Colo.Testing;
 namespace Colo.Qcow2.Tests;
 
 /// <summary>SIGKILL leaves the changes of the file up to any point, the last of them torn.</summary>
+[Trait("Run", "rare")]
 public class KillPointTests
 {
     private const int DiskBytes = 300_000;

@@ -44,6 +44,7 @@ public readonly record struct Operation(OperationKind Kind, double Position, dou
     }
 }
 
+[Trait("Run", "rare")]
 public class RandomHistoryTests
 {
     private static readonly Gen<Operation> Operations = Gen.Select(

@@ -6,6 +6,7 @@ namespace Colo.Replication.Tests;
 
 /// <summary>Random outages, deaths of processes and machines, interrupted resyncs and failovers, one after another, with writes in flight
 /// at each. A failing seed is printed.</summary>
+[Trait("Run", "rare")]
 public sealed class LineageScheduleTests
 {
     private const int Slots = 256;

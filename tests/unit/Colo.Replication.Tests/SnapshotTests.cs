@@ -7,6 +7,7 @@ using Microsoft.Extensions.Time.Testing;
 namespace Colo.Replication.Tests;
 
 /// <summary>A node is reverted to a snapshot. It lacks one flushed write, to an extent that was not in use at the snapshot.</summary>
+[Trait("Run", "rare")]
 public sealed class SnapshotTests
 {
     private const int Offset = 40 << 20;

@@ -13,7 +13,7 @@ public sealed class VerifyTests
 
     private static readonly Term One = new(1);
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Equal_disks_show_no_difference_while_the_guest_writes()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();

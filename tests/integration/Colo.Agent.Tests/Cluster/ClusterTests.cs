@@ -43,7 +43,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
         await Guest.ExpectDiskAsync(pair.A.DiskPath(uid), 0x11, "0", "4k");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_that_restarts_queries_the_API_server_and_attaches_again_without_a_copy()
     {
         await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync(), hosted: "b");
@@ -123,7 +123,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
         await writer.VerifyAsync();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_that_starts_during_an_API_outage_holds_its_guest_until_the_outage_ends()
     {
         await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync(), hosted: "b");

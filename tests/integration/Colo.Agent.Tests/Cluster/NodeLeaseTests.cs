@@ -53,7 +53,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
         (await pair.A.Client.StatusAsync(new Contracts.StatusRequest())).Node.Node.ShouldBe("a");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_clone_of_the_primarys_node_exits_without_touching_the_record()
     {
         await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync(), hosted: ["a", "b"]);
@@ -72,7 +72,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
         (await pair.Record("cloned", uid).ReadAsync(CancellationToken.None)).ShouldBe(before);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task An_agent_on_new_disks_takes_the_lease_after_the_former_agent_stops_renewing_it()
     {
         await using ClusterPair pair = await ClusterPair.StartOnlyAAsync(kube.Server, await kube.NewNamespaceAsync());
@@ -98,7 +98,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
         File.Exists(pair.A.DiskPath(uid)).ShouldBeTrue();
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(1, true)]
     [InlineData(0, false)]
     public async Task An_agent_exits_if_another_one_has_taken_its_lease_but_not_if_an_old_lease_is_restored(int transitions, bool exits)
@@ -119,7 +119,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
         await Eventually.TrueAsync(async () => Annotation(await LeaseAsync(pair, "a"), "agent-instance") == own, "it has the lease again");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task An_agent_exits_if_another_one_renews_its_lease_whatever_its_count_is()
     {
         await using ClusterPair pair = await ClusterPair.StartOnlyAAsync(kube.Server, await kube.NewNamespaceAsync());

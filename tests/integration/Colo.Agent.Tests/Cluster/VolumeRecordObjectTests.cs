@@ -239,7 +239,7 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
         e.Message.ShouldContain("nobody");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_request_fails_in_time_if_the_API_server_is_down_frozen_or_starting()
     {
         VolumeRecord current = (await store.TryCreateAsync(First, None)).Current!;

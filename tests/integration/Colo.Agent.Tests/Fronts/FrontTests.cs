@@ -276,7 +276,7 @@ public sealed class FrontTests(FrontNodes nodes) : IClassFixture<FrontNodes>
         }
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_forced_failover_fails_the_front_for_good()
     {
         string uid = await nodes.CreateAsync("a", "b");
@@ -290,7 +290,7 @@ public sealed class FrontTests(FrontNodes nodes) : IClassFixture<FrontNodes>
         front.Obstacle.ShouldNotBeNull().ShouldContain("Recreate the pod");
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(false, false, BlockStatus.IoError)]
     [InlineData(false, true, BlockStatus.Ok)]
     [InlineData(true, false, BlockStatus.Ok)]
@@ -314,7 +314,7 @@ public sealed class FrontTests(FrontNodes nodes) : IClassFixture<FrontNodes>
         (await nodes.A.StatusAsync(uid)).Generation.ShouldNotBe(life);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_front_continues_if_the_primary_recovers_its_lost_cache_only_after_a_second_open()
     {
         string uid = await nodes.CreateAsync("a", "b");
@@ -332,7 +332,7 @@ public sealed class FrontTests(FrontNodes nodes) : IClassFixture<FrontNodes>
         await front.ShouldHoldAsync(0xaa);
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(false, false, BlockStatus.IoError)]
     [InlineData(false, true, BlockStatus.Ok)]
     [InlineData(true, false, BlockStatus.Ok)]

@@ -64,7 +64,7 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
             (await (secondary == "a" ? nodes.A : nodes.B).Client.StatusAsync(new StatusRequest())).Node.GuestVolumes.Contains(uid);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_restarted_agent_reports_an_idle_guest_until_that_guest_has_written_and_left()
     {
         string uid = await nodes.CreateAsync("b", "a");
@@ -85,7 +85,7 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
         async Task<bool> IsReportedAsync() => (await nodes.A.Client.StatusAsync(new StatusRequest())).Node.GuestVolumes.Contains(uid);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_guest_reaches_the_primary_after_its_agent_has_restarted_with_an_empty_pool()
     {
         string uid = await nodes.CreateAsync("b", "a");
@@ -98,7 +98,7 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
         (await guest.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_guest_reaches_the_primary_after_its_agent_has_restarted_with_an_unreadable_replica(bool isSetAside)
@@ -170,7 +170,7 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
         await reader.ShouldHoldAsync(0xbb);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_frozen_guest_is_replaced_although_the_clock_of_the_primary_was_set_back()
     {
         await RestartAAsync(new("+2d"));
@@ -226,7 +226,7 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
         (await IsReportedAsync()).ShouldBeFalse();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_restarted_primary_remembers_that_the_guest_of_a_frozen_node_has_a_successor()
     {
         string uid = await nodes.CreateAsync("a", "b");
@@ -431,7 +431,7 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
         await guest.VerifyAsync();
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(true, RecoveryPoint.LatestWrite)]
     [InlineData(false, RecoveryPoint.LastCheckpoint)]
     public async Task After_a_failover_that_may_discard_writes_a_QEMU_that_would_reconnect_gets_only_errors(

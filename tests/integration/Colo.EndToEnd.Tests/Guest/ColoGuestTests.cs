@@ -15,7 +15,7 @@ public sealed class ColoGuestTests : IDisposable
 
     private readonly TempDirectory directory = new(onTmpfs: true);
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_guest_lives_through_the_death_and_restart_of_its_agent_and_finds_all_data()
     {
         await using ColoLocal colo = await UpAsync("Manual");

@@ -259,7 +259,7 @@ public sealed class CsiSocketTests(StorageCluster cluster) : IAsyncLifetime
         await Eventually.TrueAsync(() => SucceedsAsync(CreateAsync(), orFailsWith: StatusCode.Aborted), "the repeated call succeeds");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_DeleteVolume_that_a_crash_interrupts_can_be_repeated()
     {
         await CreateAsync();
@@ -274,7 +274,7 @@ public sealed class CsiSocketTests(StorageCluster cluster) : IAsyncLifetime
         await cluster.GoneAsync($"{VolumesPath}/{name}");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task An_ExpandVolume_that_a_crash_interrupts_can_be_repeated()
     {
         await CreateAsync();

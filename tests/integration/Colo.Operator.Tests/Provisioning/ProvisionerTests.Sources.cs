@@ -90,7 +90,7 @@ public sealed partial class ProvisionerTests
         await NothingIsLeftAsync();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_volume_is_filled_from_a_claim_that_is_deleted_meanwhile()
     {
         await CreateClaimAsync(claim: Block);
@@ -111,7 +111,7 @@ public sealed partial class ProvisionerTests
         await NothingIsLeftAsync();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_volume_that_cannot_copy_its_source_does_not_delay_the_deletion()
     {
         await CreateClaimAsync(claim: Block, size: "32Mi");
@@ -127,7 +127,7 @@ public sealed partial class ProvisionerTests
         await cluster.DeleteAsync(small);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_guest_of_the_source_ends_a_running_copy_and_the_next_one_sees_another_version()
     {
         await CreateClaimAsync(claim: Block, size: "32Mi");

@@ -128,7 +128,7 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
         await BoundAsync();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Operators_that_crash_after_each_write_provision_and_delete_a_volume()
     {
         await cluster.StopOperatorAsync();
@@ -175,7 +175,7 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
         await NothingIsLeftAsync();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_retained_volume_outlives_claim_and_PersistentVolume_even_if_the_operator_never_saw_it_bound()
     {
         await cluster.StopOperatorAsync();
@@ -377,7 +377,7 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
         await EventAsync(volume, "has grown from 16Mi to 32Mi");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_claim_that_lowers_its_request_during_a_growth_is_charged_for_the_larger_size()
     {
         await CreateClaimAsync(Expandable);
@@ -396,7 +396,7 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
         await WaitsForNodeAsync("64Mi");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Volumes_that_grow_at_the_same_moment_do_not_overcommit_a_pool()
     {
         DriveInfo pool = new(cluster.Colo["a"].PoolDirectory);

@@ -5,7 +5,7 @@ namespace Colo.Control.Tests.Execution;
 
 public sealed class BufferSettingsTests
 {
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_raised_limit_takes_no_memory_that_the_node_has_not_granted()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();

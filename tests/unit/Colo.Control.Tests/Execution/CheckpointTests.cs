@@ -72,7 +72,7 @@ public sealed class CheckpointTests
         await Guest.ExpectAsync(uri, 0x5a);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_failover_to_the_last_checkpoint_keeps_that_point_if_its_request_is_gone_before_the_promotion()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
@@ -102,7 +102,7 @@ public sealed class CheckpointTests
         outcome.Status.Checkpoint.ShouldNotBeNull().LastTime.ShouldBeNull();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_requested_checkpoint_and_its_number_survive_a_growth_a_restart_and_a_crash_of_the_primary()
     {
         // A reopened primary waits this long for its secondary. After that, a resync would replace the checkpoint.

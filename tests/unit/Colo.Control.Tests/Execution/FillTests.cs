@@ -23,7 +23,7 @@ public sealed class FillTests : IAsyncLifetime
     public async ValueTask InitializeAsync() =>
         volume = await VolumeFixture.StartAsync();
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_raw_image_resumes_after_a_broken_connection_a_kill_and_a_failover()
     {
         (server.StopsAt, server.Breaks) = ((2 * MiB) + 5, true);
@@ -49,7 +49,7 @@ public sealed class FillTests : IAsyncLifetime
         await ShouldHoldAsync(content);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_qcow2_download_that_a_killed_agent_left_is_not_used_and_the_image_is_the_first_checkpoint()
     {
         ReplicatedVolumeSpec spec = volume.Volume.Spec;

@@ -45,7 +45,7 @@ public sealed class GrowthTests
         await RunAsync(volume, "read -P 2 0 4k", "read -P 0 16M 16M", "read -P 3 47M 4k");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_forced_failover_to_a_copy_that_missed_the_growth_serves_the_new_size()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();

@@ -25,7 +25,7 @@ public sealed class MovedCopyTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a, lengthMebibytes: 8);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task If_the_primary_dies_while_a_copy_is_filled_again_a_forced_failover_serves_every_acknowledged_write()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
@@ -40,7 +40,7 @@ public sealed class MovedCopyTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a, lengthMebibytes: 8);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task If_the_target_of_a_forced_failover_during_a_resync_dies_the_former_primary_serves_again_with_every_write()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
@@ -60,7 +60,7 @@ public sealed class MovedCopyTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x66);
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(true)]
     [InlineData(false)]
     public async Task If_the_primary_dies_while_an_old_copy_is_filled_again_the_copy_that_it_replaces_is_promoted_or_kept(bool isUp)
@@ -97,7 +97,7 @@ public sealed class MovedCopyTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a, lengthMebibytes: 8);
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_record_restored_from_before_a_move_costs_no_current_copy(bool isNewCopyUp)
@@ -130,7 +130,7 @@ public sealed class MovedCopyTests
             r => r.Status.Message.Contains($"{primary} is refused: it was in use", StringComparison.Ordinal), "the status names the copy");
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_record_restored_from_before_a_move_does_not_hide_a_failover_to_the_new_copy(bool isNewCopyUp)
@@ -154,7 +154,7 @@ public sealed class MovedCopyTests
             "the status names the new copy");
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_leftover_is_set_aside_only_if_the_primary_lacks_its_writes(bool isForced)
@@ -183,7 +183,7 @@ public sealed class MovedCopyTests
         volume.Events.Any(e => e.Reason == VolumeEvent.ReplicaSetAside).ShouldBe(isForced);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task The_status_names_a_newer_copy_outside_a_restored_record_whatever_its_revision()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);
@@ -207,7 +207,7 @@ public sealed class MovedCopyTests
             "the status names the copy");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task The_status_names_the_former_copies_of_a_volume_that_a_restore_has_placed_again()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 4);

@@ -6,6 +6,7 @@ using Colo.Testing;
 namespace Colo.Control.Tests.Execution;
 
 /// <summary>The control plane pauses between its observation and its actions.</summary>
+[Trait("Run", "rare")]
 public sealed class OldPlanTests
 {
     [Fact]

@@ -11,7 +11,7 @@ namespace Colo.Control.Tests.Execution;
 /// <summary>The identity of a volume's record, with real agents and a real NBD client.</summary>
 public sealed class RecordTests
 {
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_new_record_has_an_ID_and_says_that_a_guest_may_have_written_as_soon_as_one_can()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
@@ -26,7 +26,7 @@ public sealed class RecordTests
         volume.Record.RecordId.ShouldBe(id);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_record_of_an_older_version_gets_an_ID()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
@@ -45,7 +45,7 @@ public sealed class RecordTests
         volume.Record.ShouldBe(current with { Revision = current.Revision + 2 });
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_record_that_disappears_while_the_guest_writes_is_rebuilt_and_both_copies_stay()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
@@ -69,7 +69,7 @@ public sealed class RecordTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x42);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_lost_record_is_rebuilt_while_the_primary_is_released_or_its_pool_is_mounted_late()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
@@ -94,7 +94,7 @@ public sealed class RecordTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x42);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Edits_of_the_roles_or_the_term_are_undone()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
@@ -116,7 +116,7 @@ public sealed class RecordTests
         }
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_paused_leaders_delete_of_a_copy_that_was_taken_back_is_refused()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);
@@ -167,7 +167,7 @@ public sealed class RecordTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x22);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task If_a_restored_record_promoted_a_stale_copy_the_writes_of_the_former_primary_stay_until_a_user_decides()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
@@ -203,7 +203,7 @@ public sealed class RecordTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x45);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_call_that_waits_for_a_lost_record_is_cancelled_so_that_the_record_is_rebuilt()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
@@ -219,7 +219,7 @@ public sealed class RecordTests
         outcome.Events.ShouldContain(e => e.Message.Contains("the record was lost or restored", StringComparison.Ordinal));
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_restored_record_whose_revision_has_caught_up_is_detected_by_its_term()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
@@ -244,7 +244,7 @@ public sealed class RecordTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x45);
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(true)]
     [InlineData(false)]
     public async Task A_guest_continues_if_the_record_is_lost_or_restored_before_the_promotion_of_a_switchover(bool isLost)
@@ -281,7 +281,7 @@ public sealed class RecordTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x42);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_restore_after_the_promotion_of_a_switchover_needs_no_forced_failover()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
@@ -312,7 +312,7 @@ public sealed class RecordTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x42);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_former_primary_whose_directory_was_deleted_is_rebuilt_at_once()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();

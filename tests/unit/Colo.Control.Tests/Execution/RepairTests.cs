@@ -48,7 +48,7 @@ public sealed class RepairTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task After_a_forced_failover_the_returned_primary_s_own_writes_are_given_up_and_counted()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();

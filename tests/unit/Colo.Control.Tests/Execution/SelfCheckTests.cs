@@ -4,6 +4,7 @@ using Colo.Testing;
 namespace Colo.Control.Tests.Execution;
 
 /// <summary>The files of a replica in sync are damaged while it is open. Only the loss of its peer makes it use them.</summary>
+[Trait("Run", "rare")]
 public sealed class SelfCheckTests
 {
     private static readonly string[] StateFiles = ["replica.seen", "replica.state", "lineage.state", "epoch"];

@@ -4,6 +4,7 @@ using Colo.Testing;
 namespace Colo.Control.Tests.Execution;
 
 /// <summary>A node's pool is reverted to a snapshot, with real agents and a real NBD client. No verify helps.</summary>
+[Trait("Run", "rare")]
 public sealed class SnapshotTests
 {
     [Theory]

@@ -9,7 +9,7 @@ namespace Colo.Control.Tests.Execution;
 /// <summary>The new primary dies after the record names it and before it serves, with real agents and a real NBD client.</summary>
 public sealed class TakeoverTests
 {
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task If_the_target_of_a_switchover_dies_before_its_promotion_the_former_primary_serves_again_with_every_write()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
@@ -31,7 +31,7 @@ public sealed class TakeoverTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x66);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task If_the_successor_of_a_dead_primary_dies_before_its_promotion_the_dead_one_serves_again_when_it_returns()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
@@ -73,7 +73,7 @@ public sealed class TakeoverTests
         volume.Record.Primary.ShouldBe(primary);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Checkpoints_continue_while_the_target_refuses_a_switchover()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync(arguments: ["--probe-interval", "10m"]);
@@ -94,7 +94,7 @@ public sealed class TakeoverTests
         volume.Record.Term.ShouldBe(1);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_candidate_that_cannot_write_its_state_refuses_and_the_dead_primary_serves_when_it_returns()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
@@ -131,7 +131,7 @@ public sealed class TakeoverTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task If_the_target_of_a_manual_failover_loses_power_before_its_promotion_no_unflushed_write_is_lost()
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
@@ -157,7 +157,7 @@ public sealed class TakeoverTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_former_primary_that_may_be_a_snapshot_waits_for_the_candidate_that_died_before_its_promotion()
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
@@ -179,7 +179,7 @@ public sealed class TakeoverTests
         (volume.Record.Primary, volume.Record.Term).ShouldBe((target, 2));
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_candidate_that_died_in_a_flush_since_its_last_report_fails_its_check()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();

@@ -8,7 +8,7 @@ public sealed class TakeoverTests
     private static readonly VolumeRecord Switched = new(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync);
     private static readonly ObservedReplica Dead = Given.Silent("node-b", 60);
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public void The_record_is_changed_only_after_the_candidate_said_that_it_can_serve()
     {
         VolumePlan plan = Given.Plan(Given.Record(), Given.Silent("node-a", 60), Given.Secondary() with { Connected = false });
@@ -16,7 +16,7 @@ public sealed class TakeoverTests
         plan.Actions.Select(a => a.GetType().Name).ShouldBe(["CheckCandidate", "ReplaceRecord", "Promote"]);
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(RecoveryPoint.LatestWrite, false, 1)]
     [InlineData(RecoveryPoint.LatestWrite, true, 0)]
     [InlineData(RecoveryPoint.LastCheckpoint, false, 0)]
@@ -28,7 +28,7 @@ public sealed class TakeoverTests
             .OfType<VolumeAction.ReplaceRecord>().ShouldHaveSingleItem().Next.Consumers.Count.ShouldBe(kept);
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(Role.None, ReplicaState.Absent)]
     [InlineData(Role.Primary, ReplicaState.Fenced)]
     [InlineData(Role.Primary, ReplicaState.Running)]
@@ -45,7 +45,7 @@ public sealed class TakeoverTests
             new VolumeAction.PreparePrimary("node-a", 9, MustExist: true)]);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public void The_former_primary_serves_again_if_the_pool_of_its_successor_fails_before_the_promotion()
     {
         ObservedReplica former = new("node-a", TimeSpan.Zero) { Role = Role.Primary, State = ReplicaState.Fenced, Term = 7 };
@@ -57,7 +57,7 @@ public sealed class TakeoverTests
         Given.Plan(Switched, former, unpromoted).Actions.ShouldBe([new VolumeAction.Promote("node-b", 8, RecoveryPoint.LatestWrite)]);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public void The_former_primary_serves_again_if_its_successor_refuses_to_serve()
     {
         ObservedReplica former = new("node-a", TimeSpan.Zero) { Role = Role.Primary, State = ReplicaState.Fenced, Term = 7 };
@@ -68,7 +68,7 @@ public sealed class TakeoverTests
             .ShouldBe("node-a");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public void The_former_primary_serves_again_whatever_recovery_point_a_failover_would_have()
     {
         ReplicatedVolumeSpec toCheckpoint =
@@ -77,7 +77,7 @@ public sealed class TakeoverTests
         Given.Plan(Switched, Given.Empty("node-a"), Dead, toCheckpoint).State.ShouldBe(VolumeState.TakingOver);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public void The_former_primary_stays_out_after_its_successor_acknowledged_a_degraded_write()
     {
         VolumePlan plan = Given.Plan(Switched with { SecondaryState = SecondaryState.Stale }, Given.Empty("node-a"), Dead);
@@ -86,7 +86,7 @@ public sealed class TakeoverTests
         plan.Actions.ShouldBe([new VolumeAction.FindReplica("node-a")]);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public void After_a_failover_to_a_checkpoint_the_former_primary_is_not_an_alternative()
     {
         ReplicatedVolumeSpec toCheckpoint =
@@ -98,7 +98,7 @@ public sealed class TakeoverTests
         plan.Actions.OfType<VolumeAction.ReplaceRecord>().Single().Next.SecondaryState.ShouldBe(SecondaryState.Stale);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public void A_forced_failover_during_a_resync_takes_what_the_copy_held_before_and_keeps_the_former_primary_as_an_alternative()
     {
         VolumeIntent forced = new() { Failover = new FailoverRequest(7, null, Given.Uid, true) };
@@ -110,7 +110,7 @@ public sealed class TakeoverTests
         plan.Actions[^1].ShouldBe(new VolumeAction.Promote("node-b", 8, RecoveryPoint.LastCheckpoint));
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public void A_new_empty_replica_never_passes_for_a_copy_that_is_in_sync()
     {
         ObservedReplica serving = new("node-b", TimeSpan.Zero) { Role = Role.Primary, State = ReplicaState.Running, Term = 8 };
