@@ -3,6 +3,7 @@
 #
 #   eng/deps.sh build      the SDK only
 #   eng/deps.sh demo       the NBD clients of `make run`
+#   eng/deps.sh lint       the linters that Debian has
 #   eng/deps.sh [test]     everything that `make test` needs
 #   eng/deps.sh memory     also the two kernels of `make memory`
 #   eng/deps.sh cluster    also the container runtime for `make e2e`
@@ -19,6 +20,11 @@ python3-libnbd      /usr/lib/python3/dist-packages/nbd.py
 fio                 fio
 e2fsprogs           mke2fs
 LIST
+}
+
+lint_requirements() {
+  echo "shellcheck shellcheck"
+  echo "mypy mypy"
 }
 
 test_requirements() {
@@ -135,8 +141,8 @@ main() {
   require_dotnet
   case $purpose in
     build) return ;;
-    demo | test | memory | cluster) ;;
-    *) echo "usage: eng/deps.sh [build|demo|test|memory|cluster]" >&2; exit 2 ;;
+    demo | lint | test | memory | cluster) ;;
+    *) echo "usage: eng/deps.sh [build|demo|lint|test|memory|cluster]" >&2; exit 2 ;;
   esac
   mapfile -t missing < <(missing_packages)
   if [[ ${#missing[@]} -gt 0 ]]; then

@@ -1,0 +1,70 @@
+#!/usr/bin/env bash
+# Lints the files that were added after the commit $baseline, also those that are not committed yet. Older files keep their formatting.
+#
+#   eng/lint.sh          dotnet format, shellcheck and ruff; mypy for Python outside tests/
+#   eng/lint.sh --fix    formats them instead
+#
+# Debian 12 has no ruff. If it is not on the PATH, micromamba installs it once into ~/.cache/colo-operator.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+readonly baseline=3640cc102474ce676ab4302c82ea56c6fb7e9630 ruff_version=0.16.9
+readonly ruff_prefix=${XDG_CACHE_HOME:-$HOME/.cache}/colo-operator/ruff-$ruff_version
+csharp=() shell=() python=() typed=() failed=()
+
+die() { echo "lint: error: $*" >&2; exit 2; }
+
+find_new_files() {
+  local file
+  git cat-file -e "$baseline^{commit}" 2>/dev/null || die "the history lacks the commit $baseline. Run: git fetch --unshallow"
+  while IFS= read -r -d '' file; do
+    [[ -f $file ]] || continue
+    case $file:$(head -n 1 "$file" | tr -d '\0') in
+      *.cs:*) csharp+=("$file") ;;
+      *.sh:* | *:'#!'*sh) shell+=("$file") ;;
+      *.py:* | *:'#!'*python*)
+        python+=("$file")
+        [[ $file == tests/* ]] || typed+=("$file")
+        ;;
+    esac
+  done < <(git diff -z --name-only --find-renames --diff-filter=A "$baseline" && git ls-files -z --others --exclude-standard)
+}
+
+require_ruff() {
+  PATH=$PATH:$ruff_prefix/bin
+  ! command -v ruff >/dev/null || return 0
+  command -v micromamba >/dev/null || die "ruff is missing. Install it, or install micromamba, which fetches it from conda-forge."
+  micromamba create --quiet --yes --prefix "$ruff_prefix" --override-channels --channel conda-forge "ruff=$ruff_version" >&2
+}
+
+# check NAME COUNT COMMAND...: runs the command if it has any files.
+check() {
+  local name=$1 count=$2
+  shift 2
+  ((count > 0)) || return 0
+  echo "$name: $count file(s)"
+  "$@" || failed+=("$name")
+}
+
+find_new_files
+((${#python[@]} == 0)) || require_ruff
+# The analyzers load the projects as the build has left them.
+export Configuration=${CONFIGURATION:-Release}
+case ${1:-} in
+  --fix)
+    check "dotnet format" ${#csharp[@]} dotnet format ColoOperator.sln --no-restore --include "${csharp[@]}"
+    check "ruff format" ${#python[@]} ruff format --no-cache --line-length 140 -- "${python[@]}"
+    ;;
+  "")
+    eng/deps.sh lint
+    check "dotnet format" ${#csharp[@]} dotnet format ColoOperator.sln --no-restore --verify-no-changes --include "${csharp[@]}"
+    check shellcheck ${#shell[@]} shellcheck --external-sources -- "${shell[@]}"
+    check ruff ${#python[@]} ruff check --no-cache --quiet --line-length 140 -- "${python[@]}"
+    check "ruff format" ${#python[@]} ruff format --no-cache --check --line-length 140 -- "${python[@]}"
+    check mypy ${#typed[@]} mypy --strict --ignore-missing-imports --scripts-are-modules --cache-dir artifacts/mypy -- "${typed[@]}"
+    ;;
+  *) die "usage: eng/lint.sh [--fix]" ;;
+esac
+
+for name in "${failed[@]}"; do echo "FAILED lint: $name"; done
+((${#failed[@]} == 0))
