@@ -12,6 +12,11 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
     /// <summary>The body of an error is one Status object.</summary>
     private const int MaxErrorBytes = 1 << 20;
 
+    /// <summary>STREAM_CLOSED of RFC 9113.</summary>
+    private const long StreamClosed = 5;
+
+    private const int MaxAttemptsAfterStreamClosed = 4;
+
     /// <summary>Shows in audit logs and as field manager.</summary>
     private static readonly ProductInfoHeaderValue UserAgent = new(
         Assembly.GetEntryAssembly()?.GetName().Name ?? "unknown", Assembly.GetEntryAssembly()?.GetName().Version?.ToString() ?? "0");
@@ -27,14 +32,23 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
     {
         using CancellationTokenSource limit = new(timeout, time);
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, token);
-        try
+        for (int attempt = 1; ; attempt++)
         {
-            using HttpResponseMessage response = await SendAsync(method, path, content, either.Token);
-            return await ResponseBody.ReadAsync(response, maxBytes, either.Token);
-        }
-        catch (Exception e) when (IsTransportFailure(e, token))
-        {
-            throw Unreachable(method, path, e);
+            try
+            {
+                using HttpResponseMessage response = await SendAsync(method, path, content, either.Token);
+                return await ResponseBody.ReadAsync(response, maxBytes, either.Token);
+            }
+            catch (Exception e) when (
+                e.GetBaseException() is HttpProtocolException { ErrorCode: StreamClosed } && attempt < MaxAttemptsAfterStreamClosed)
+            {
+                // The server has refused the request before its body arrived, so nothing was written. It answers the late body with this
+                // error, and HttpClient then discards the refusal with its reason.
+            }
+            catch (Exception e) when (IsTransportFailure(e, token))
+            {
+                throw Unreachable(method, path, e);
+            }
         }
     }
 
@@ -66,7 +80,8 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
 
     private async Task<HttpResponseMessage> SendAsync(HttpMethod method, string path, HttpContent? content, CancellationToken token)
     {
-        using HttpRequestMessage request = new(method, new Uri(client.BaseUri, path))
+        // Disposing the request would dispose the content, which the caller owns.
+        HttpRequestMessage request = new(method, new Uri(client.BaseUri, path))
         {
             Content = content,
             Version = HttpVersion.Version20,

@@ -22,6 +22,16 @@ public sealed class ResourceClientTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
+    public async Task A_refusal_that_overtakes_the_body_of_its_request_keeps_its_reason()
+    {
+        using k8s.Kubernetes stranger = KubernetesConnection.Open(
+            Kubeconfig.Find(await kube.Server.KubeconfigForUserAsync("stranger")), new FirstStreamIsClosed());
+
+        (await KindAsync(() => Cluster.ConfigMaps(stranger).CreateAsync("default", Cluster.ConfigMap("one"), default)))
+            .ShouldBe(ApiErrorKind.Forbidden);
+    }
+
+    [Fact]
     public async Task Each_refusal_of_the_server_has_its_kind()
     {
         string ns = await kube.NewNamespaceAsync();
@@ -112,4 +122,15 @@ public sealed class ResourceClientTests(KubeApiServerFixture kube) : IDisposable
     }
 
     private static async Task<ApiErrorKind> KindAsync(Func<Task> call) => (await Should.ThrowAsync<ApiException>(call)).Kind;
+
+    /// <summary>Fails the first request as HttpClient does after RST_STREAM with the code STREAM_CLOSED.</summary>
+    private sealed class FirstStreamIsClosed : DelegatingHandler
+    {
+        private int requests;
+
+        protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken) =>
+            ++requests == 1
+                ? throw new HttpRequestException("the stream was reset", new HttpProtocolException(5, "STREAM_CLOSED", null))
+                : base.SendAsync(request, cancellationToken);
+    }
 }
