@@ -1,67 +1,128 @@
 #!/usr/bin/env bash
-# `make upgrade`: builds an older commit, creates and fills a volume with it, and starts this version on the same directory. The volume must
-# keep its data and become Protected without a full copy. This runs twice: after an orderly stop of the old agents, and after SIGKILL.
+# `make upgrade`: builds each released commit, fills a volume with it, and starts this version on the same directory. The volume must
+# keep every byte and become Protected without a full copy. This runs once for each state in which the old version can leave a volume.
 #
-#   eng/upgrade.sh [COMMIT]     the default is the last commit whose records have no ID
+#   eng/upgrade.sh [COMMIT...]     the default is every release in tests/integration/Colo.Compatibility.Tests/Releases
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-readonly commit=${1:-320686eb}
-readonly old_tree=$PWD/artifacts/upgrade/$commit
-readonly old=$old_tree/bin/coloctl new=$PWD/src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl
+readonly new=$PWD/src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl size=256M timed_out=3
+readonly states=(clean killed degraded degraded-killed checkpoint checkpoint-killed checkpoint-alone)
+releases=(tests/integration/Colo.Compatibility.Tests/Releases/*.txt)
+(($# > 0)) || mapfile -t commits < <(basename --suffix .txt "${releases[@]}")
+(($# == 0)) || commits=("$@")
 work=$(mktemp -d)
+passed=0
 
 build_old() {
+  local tree=$PWD/artifacts/upgrade/$1
+  old=$tree/bin/coloctl
   [[ ! -x $old ]] || return 0
-  echo "building $commit"
-  mkdir -p "$old_tree"
-  git archive "$commit" | tar -x -C "$old_tree"
+  echo "building $1"
+  mkdir -p "$tree"
+  git archive "$1" | tar -x -C "$tree"
   for project in Colo.Agent Colo.Cli; do
-    dotnet publish "$old_tree/src/$project" -p:RunAnalyzers=false -o "$old_tree/bin" -v quiet -nologo
+    dotnet publish "$tree/src/$project" -p:RunAnalyzers=false -o "$tree/bin" -v quiet -nologo
   done
 }
 
-# disk COLOCTL COMMAND: runs a command of qemu-io on the volume.
-disk() {
-  qemu-io -f raw -c "$2" -c flush "$("$1" local status --dir "$state" -o json | jq -r .status.endpoint.uri)" >/dev/null
+# Runs a command of the version that $coloctl names.
+local_() { "$coloctl" local "$@" --dir "$directory/state"; }
+uri() { local_ status -o json | jq -r .status.endpoint.uri; }
+
+# write PATTERN OFFSET LENGTH: writes to the volume, and to the file that says what it must contain.
+write() {
+  for target in "$(uri)" "$directory/expected"; do qemu-io -f raw -c "write -P $*" -c flush "$target" >/dev/null; done
 }
 
-adopt() {
-  state=$work/$1
-  "$old" local up --dir "$state" -f "$work/volume.yaml" >/dev/null
-  disk "$old" 'write -P 0x5a 0 48M'
-  if [[ $1 == killed ]]; then
-    for node in node-b node-a; do "$old" local stop-agent "$node" --kill --dir "$state" >/dev/null; done
-  fi
-  "$old" local down --keep-data --dir "$state" >/dev/null
-  find "$state" -name '*.log' -delete
+expect() { qemu-img compare -q -f raw -F raw "$directory/$1" "$(uri)" || { echo "the volume differs from $directory/$1" >&2; return 1; }; }
 
-  # An automatic verify would block the one below, or repair a difference before it.
-  sed 's/^spec: {/&verify: {interval: 0s}, /' "$work/volume.yaml" >"$work/upgraded.yaml"
-  "$new" local up --timeout 1m --dir "$state" -f "$work/upgraded.yaml" >/dev/null
-  cat "$state"/node-?/agent.log >"$work/log"
-  grep 'attached, resync' "$work/log"
-  if grep -q 'resync Full' "$work/log"; then return 1; fi
-  disk "$new" 'read -P 0x5a 0 48M'
-  "$new" local verify --dir "$state"
-  "$new" local switchover --dir "$state" >/dev/null
-  disk "$new" 'read -P 0x5a 0 48M'
-  "$new" local down --dir "$state" >/dev/null
-  echo "ok: the volume was adopted after the old agents were $1"
+# An automatic verify would block the one below, or repair a difference before it. The oldest release does not know that field.
+manifest() {
+  local spec="size: ${size}i, buffer: {sizeLimit: 128Mi}"
+  [[ $state != checkpoint* ]] || spec+=", checkpoint: {interval: 0s}, failover: {policy: Manual, recoveryPoint: LastCheckpoint}"
+  [[ $coloctl != "$new" ]] || spec+=", verify: {interval: 0s}"
+  echo "{apiVersion: colo.dev/v1alpha1, kind: ReplicatedVolume, metadata: {name: upgraded}, spec: {$spec}}" >"$directory/volume.yaml"
+  echo "$directory/volume.yaml"
+}
+
+kill_agents() { for node in "$@"; do local_ stop-agent "$node" --kill; done; }
+
+leave_volume() {
+  coloctl=$old
+  truncate --size "$size" "$directory/expected"
+  local_ up -f "$(manifest)"
+  write 0x5a 0 48M
+  case $state in
+    degraded*) kill_agents node-b ;;
+    checkpoint*) local_ checkpoint && cp "$directory"/{expected,checkpoint} ;;
+  esac
+  write 0x6b 40M 16M
+  write 0x7c 255M 1M
+  case $state in
+    degraded-killed | *alone) kill_agents node-a ;;
+    *killed) kill_agents node-b node-a ;;
+  esac
+  local_ down --keep-data
+  find "$directory/state" -name '*.log' -delete
+}
+
+adopt_volume() {
+  coloctl=$new
+  local_ up --timeout 2m -f "$(manifest)"
+  cat "$directory"/state/node-?/agent.log >"$directory/log"
+  grep 'attached, resync' "$directory/log"
+  if grep -q 'resync Full' "$directory/log"; then return 1; fi
+  expect expected
+  local_ verify
+  local_ switchover
+  expect expected
+  local_ down
+}
+
+# The primary's disk is gone, so the checkpoint can only come from the buffers that the old secondary has left.
+adopt_checkpoint() {
+  local uid end=$((SECONDS + 60))
+  coloctl=$new
+  rm -r "$directory"/state/node-a/pools
+  local_ up --timeout 0s -f "$(manifest)" || (($? == timed_out))
+  uid=$(jq -r '.volumes[0].uid' "$directory/state/state.json")
+  # The control loop refuses until it has heard from the agents.
+  until local_ failover --recovery-point LastCheckpoint --force --accept-data-loss "$uid"; do
+    ((SECONDS < end)) || return 1
+    sleep 0.2
+  done
+  local_ wait --serving --primary node-b
+  expect checkpoint
+  local_ down
 }
 
 clean_up() {
-  (($? == 0)) || { echo "FAILED; the files are in $work" >&2; "$new" local down --keep-data --dir "${state:-$work}" >/dev/null; exit 1; }
-  rm -rf "$work"
+  local status=$?
+  exec >&3 2>&1
+  if ((status == 0)); then
+    rm -rf "$work"
+  else
+    [[ -z ${directory:-} ]] || coloctl=$new local_ down --keep-data >/dev/null || true
+    tail -n 20 "${directory:-}/output" 2>/dev/null || true
+    echo "FAILED upgrade from $commit (${state:-build}): the files are in $work"
+  fi
+  echo "$passed passed, $((status != 0)) failed"
 }
 
+# The trap may run while the output goes to a file.
+exec 3>&1
 trap clean_up EXIT
-build_old
-cat >"$work/volume.yaml" <<YAML
-apiVersion: colo.dev/v1alpha1
-kind: ReplicatedVolume
-metadata: {name: upgraded}
-spec: {size: 256Mi, buffer: {sizeLimit: 128Mi}}
-YAML
-adopt stopped
-adopt killed
+for commit in "${commits[@]}"; do
+  build_old "$commit"
+  for state in "${states[@]}"; do
+    directory=$work/$passed
+    mkdir "$directory"
+    {
+      leave_volume
+      if [[ $state == *alone ]]; then adopt_checkpoint; else adopt_volume; fi
+    } >"$directory/output" 2>&1
+    echo "ok: a volume of $commit was adopted ($state)"
+    passed=$((passed + 1))
+  done
+done
