@@ -40,7 +40,7 @@ quiet_dotnet() {
   dotnet "$@" -c "$configuration" -v quiet -nologo -clp:NoSummary >"$results/build.log" 2>&1 || { cat "$results/build.log" >&2; exit 1; }
 }
 
-publish_into() { quiet_dotnet publish "src/$2" -p:PublishReadyToRun=true -o "artifacts/publish/$1"; }
+publish_into() { quiet_dotnet publish "src/$2" -p:PublishReadyToRun=true -p:RunAnalyzers=false -o "artifacts/publish/$1"; }
 
 publish() {
   local start=$SECONDS

@@ -7,7 +7,7 @@ public sealed class BoundedRunTests(ITestOutputHelper output)
 {
     private static readonly string Program = Path.Combine(AppContext.BaseDirectory, "colo-chaos.dll");
 
-    [Fact]
+    [Fact, Trait("Sample", "ci")]
     public async Task Whatever_happens_to_agents_operator_arbiter_links_and_disks_no_acknowledged_write_is_lost()
     {
         ToolResult result = await Tool.RunAsync(

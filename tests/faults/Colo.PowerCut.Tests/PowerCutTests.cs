@@ -75,7 +75,7 @@ public sealed class PowerCutTests(ITestOutputHelper output)
             """));
     }
 
-    [Fact]
+    [Fact, Trait("Sample", "ci")]
     public async Task After_an_outage_and_a_power_cut_what_differs_is_known_and_both_disks_become_equal()
     {
         int points = Number(PointsVariable, UsualPoints) / 3;

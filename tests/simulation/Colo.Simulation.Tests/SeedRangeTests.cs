@@ -20,7 +20,7 @@ public sealed class SeedRangeTests
     public async Task More_seeds_with_fronts_keep_every_promise(int first, string exercised) =>
         (await Simulator.RunAsync("--first", $"{first}", "--seeds", "20", "--coverage")).EnsureSuccess().ShouldContain(exercised);
 
-    [Fact, Trait("Run", "faults")]
+    [Fact, Trait("Run", "faults"), Trait("Sample", "ci")]
     public async Task No_acknowledged_write_is_lost_if_only_one_disk_loses_its_cache()
     {
         string coverage =
@@ -39,7 +39,13 @@ public sealed class SeedRangeTests
     }
 
     /// <summary>Each of these seeds has found a bug.</summary>
-    [Theory, Trait("Run", "faults")]
+    [Theory, Trait("Run", "faults"), Trait("Sample", "ci")]
+    [InlineData(13)]
+    [InlineData(35)]
+    [InlineData(115)]
+    [InlineData(352)]
+    [InlineData(464)]
+    [InlineData(839)]
     [InlineData(50522)]
     [InlineData(50672)]
     [InlineData(51034)]

@@ -2,7 +2,7 @@ using Colo.Testing;
 
 namespace Colo.Architecture.Tests;
 
-/// <summary>Runs a copy of .ci/run with a script in place of make, on a machine that cannot run a cluster.</summary>
+/// <summary>Runs a copy of .ci/run with a script in place of make and eng/test.sh, on a machine that cannot run a cluster.</summary>
 public sealed class CiScriptTests
 {
     [Fact]
@@ -11,7 +11,7 @@ public sealed class CiScriptTests
         // That process keeps the step's output open until the test's shell has ended.
         ToolResult result = await RunAsync("""setsid tail --pid="$TEST_SHELL" -f /dev/null & echo '2 passed, 0 failed'""");
 
-        result.EnsureSuccess().TrimEnd().ShouldEndWith("\n6 passed, 0 failed");
+        result.EnsureSuccess().TrimEnd().ShouldEndWith("\n7 passed, 0 failed, 6 skipped");
     }
 
     [Fact]
@@ -21,32 +21,44 @@ public sealed class CiScriptTests
 
         result.ExitCode.ShouldBe(1);
         result.Output.ShouldContain("FAILED make test: ");
-        result.Output.ShouldContain("FAILED make faults: no time was left");
-        result.Output.TrimEnd().ShouldEndWith("\n0 passed, 3 failed");
+        result.Output.ShouldContain("FAILED make lint: no time was left");
+        result.Output.TrimEnd().ShouldEndWith("\n0 passed, 4 failed, 6 skipped");
     }
 
     [Fact]
     public async Task A_failure_of_the_step_in_the_background_fails_the_run()
     {
         ToolResult result =
-            await RunAsync("""case $* in *seeds) echo '1 passed, 1 failed'; exit 1;; *) echo '2 passed, 0 failed';; esac""");
+            await RunAsync("""case $TESTS in *seeds) echo '1 passed, 1 failed'; exit 1;; *) echo '2 passed, 0 failed';; esac""");
 
         result.ExitCode.ShouldBe(1);
-        result.Output.TrimEnd().ShouldEndWith("\n5 passed, 1 failed");
+        result.Output.TrimEnd().ShouldEndWith("\n6 passed, 1 failed, 6 skipped");
+    }
+
+    [Fact]
+    public async Task The_last_lines_count_the_scenarios_that_cannot_run_as_skipped_and_say_why()
+    {
+        ToolResult result = await RunAsync("""[ "$CI" = true ] && echo '2 passed, 0 failed, 1 skipped'""", "CI=");
+
+        result.EnsureSuccess().TrimEnd().ShouldEndWith(
+            "\nskipped: 5 cluster scenarios and the VM demo, because make e2e needs root\n7 passed, 0 failed, 9 skipped");
     }
 
     private static async Task<ToolResult> RunAsync(string make, string variables = "")
     {
         using TempDirectory checkout = new();
         await File.WriteAllTextAsync(checkout.File("make"), $"#!/bin/sh\n{make}\n");
+        await File.WriteAllTextAsync(
+            checkout.File("e2e.sh"), "#!/bin/sh\n[ $1 = count ] && echo 5 || { echo 'make e2e needs root' >&2; exit 1; }\n");
         return await Tool.BashAsync(
             $"""
             cd '{checkout.Path}'
             mkdir .ci eng bin
             cp '{Repository.Root}/.ci/run' .ci
             install make bin
-            ln -s /bin/false eng/e2e.sh
-            PATH=$PWD/bin:$PATH TEST_SHELL=$$ {variables} bash .ci/run
+            install make eng/test.sh
+            install e2e.sh eng
+            PATH=$PWD/bin:$PATH TEST_SHELL=$$ TESTS= {variables} bash .ci/run
             """);
     }
 }

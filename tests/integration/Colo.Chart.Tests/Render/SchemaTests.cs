@@ -66,7 +66,9 @@ public sealed class SchemaTests
         JsonObject schema = (JsonObject)JsonNode.Parse(await File.ReadAllTextAsync(Path.Combine(ColoChart.Folder, "values.schema.json")))!;
         List<string> differences = [];
         Compare((JsonObject)Manifest.ToJson(values.Documents[0].RootNode)!, schema, schema, "", differences);
-        differences.ShouldBe(["/global: no default"]);
+
+        // The last two are deprecated.
+        differences.ShouldBe(["/global: no default", "/agent/memoryBuffer/type: no default", "/agent/memoryBuffer/sizeLimit: no default"]);
     }
 
     private static void Compare(JsonObject values, JsonObject schema, JsonObject root, string path, List<string> differences)

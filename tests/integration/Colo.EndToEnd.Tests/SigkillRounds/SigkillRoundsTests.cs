@@ -20,7 +20,7 @@ public sealed class SigkillRoundsTests : IDisposable
     private readonly KillKind[] firstTurns = Enum.GetValues<KillKind>();
     private readonly int seed = Number("COLO_SEED") ?? Random.Shared.Next(1_000_000);
 
-    [Fact, Trait("Run", "faults")]
+    [Fact, Trait("Run", "faults"), Trait("Sample", "ci")]
     public async Task Nothing_acknowledged_is_lost_and_images_are_clean_after_random_kills()
     {
         // The resync is throttled so that kills hit it. Frequent checkpoints keep replacing the buffers.

@@ -142,7 +142,7 @@ public sealed class SnapshotTests
         (await File.ReadAllBytesAsync(Path.Combine(kept, "disk.raw")))[..(8 << 20)].Distinct().ShouldBe([(byte)0x22]);
     }
 
-    [Fact]
+    [Fact, Trait("Sample", "ci")]
     public async Task A_rebuilt_record_still_rejects_a_reverted_primary()
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "mounting a pool needs root");
