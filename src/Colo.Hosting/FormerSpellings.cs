@@ -37,20 +37,32 @@ internal sealed class FormerSpellings
             ? Translate(variable, value + option.FormerUnit, OptionVariable.Of(program, option.Syntax))
             : null;
 
-    public string[]? InFile(ProgramOption option) => file?[option.FileKey] is { Length: > 0 } value ? [value + option.FormerUnit] : null;
+    /// <summary>True if the last use of the option on the command line has the former spelling.</summary>
+    public bool IsLastOnCommandLine(ProgramOption option) => option.FormerSyntax is { } former
+        && parsed.Tokens.LastOrDefault(token => token.Value == former.Name || token.Value == option.Syntax.Name)?.Value == former.Name;
 
-    /// <summary>Adds the pairs of the environment and of the file to <paramref name="given"/>. The first pair of a name counts.</summary>
+    /// <summary>An empty variable overrides the file too, and so restores the default.</summary>
+    public string[]? InFile(ProgramOption option) =>
+        file?[option.FileKey] is { Length: > 0 } value && environment[OptionVariable.Of(program, option.Syntax)] is null
+            ? [value + option.FormerUnit]
+            : null;
+
+    /// <summary>Adds the pairs of the file and of the environment before <paramref name="given"/>. The last of each name counts.</summary>
     public string[] WithPairs(ProgramOption option, string[] given)
     {
-        string variable = OptionVariable.Of(program, option.Syntax), prefix = variable + "_";
-        List<string> former = [];
+        string prefix = OptionVariable.Of(program, option.Syntax) + "_", flag = option.Syntax.Name;
+        List<string> pairs = [.. file?.GetSection(option.FileKey).GetChildren().Select(pair => $"{pair.Key}={pair.Value}") ?? []];
         foreach (string key in environment.Keys.OfType<string>().Where(key => key.StartsWith(prefix, StringComparison.Ordinal)).Order())
         {
-            former.AddRange(Translate(key, $"{key[prefix.Length..].ToLowerInvariant()}={environment[key]}", variable));
+            pairs.AddRange(Translate(key, $"{key[prefix.Length..].ToLowerInvariant()}={environment[key]}", flag));
         }
 
-        former.AddRange(file?.GetSection(option.FileKey).GetChildren().Select(pair => $"{pair.Key}={pair.Value}") ?? []);
-        return [.. given, .. former.ExceptBy(given.Select(NameOf), NameOf, StringComparer.OrdinalIgnoreCase)];
+        foreach (IGrouping<string, string> repeated in given.GroupBy(NameOf).Where(same => same.Count() > 1))
+        {
+            warn($"{flag} names {repeated.Key} more than once, which is deprecated. Use only {flag}={repeated.Last()}");
+        }
+
+        return [.. pairs.Concat(given).GroupBy(NameOf).Select(same => same.Last())];
 
         static string NameOf(string pair) => pair.Split('=')[0];
     }

@@ -97,7 +97,9 @@ public sealed class ProgramCommand<T>
         // A former spelling causes its warning even if it is overridden.
         string[]?[] byPrecedence =
         [
-            parsed.GetResult(option.Syntax) is { Implicit: false } result ? [.. result.Tokens.Select(t => t.Value)] : null,
+            parsed.GetResult(option.Syntax) is { Implicit: false } result && !former.IsLastOnCommandLine(option)
+                ? [.. result.Tokens.Select(t => t.Value)]
+                : null,
             former.OnCommandLine(option),
             Variable(VariableOf(option)),
             former.InEnvironment(option),

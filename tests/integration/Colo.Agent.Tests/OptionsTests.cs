@@ -48,7 +48,7 @@ public class OptionsTests
     [Theory]
     [InlineData("--node-name: expected 1-242 of [a-zA-Z0-9.-], not 'a b'", "--node-name=a b")]
     [InlineData("--pool fast: expected an absolute path, not 'relative'", "--pool=fast=relative")]
-    [InlineData("--pool: NAME=VALUE, each name once, not 'default=/tmp/p', 'default=/other'", "--pool=default=/other")]
+    [InlineData("--pool: NAME=VALUE, each name once, not 'default=/tmp/p', '/other'", "--pool=/other")]
     [InlineData("--socket-directory: expected an absolute path, not 'relative'", "--socket-directory=relative")]
     [InlineData("--grpc-listen: expected IP:port or unix:/path with a port of 0-65535, not '127.0.0.1'", "--grpc-listen=127.0.0.1")]
     [InlineData("--grpc-listen: expected IP:port or unix:/path with a port of 0-65535, not 'unix:relative'", "--grpc-listen=unix:relative")]

@@ -46,7 +46,28 @@ public sealed class FormerOptionTests : IDisposable
 
         options.Pools.Select(pool => $"{pool.Key}={pool.Value}")
             .ShouldBe(["default=/pool", "fast=/variable/fast", "slow=/file/slow"], ignoreOrder: true);
-        warnings.ShouldContain("COLO_AGENT_POOL_FAST is deprecated. Use COLO_AGENT_POOL=fast=/variable/fast");
+        warnings.ShouldContain("COLO_AGENT_POOL_FAST is deprecated. Use --pool=fast=/variable/fast");
+    }
+
+    [Fact]
+    public void The_last_flag_wins_whatever_its_spelling()
+    {
+        AgentOptions options = Read(
+        [
+            .. Required, "--pool=default=/other", "--shutdown-timeout=5s", "--shutdown-seconds=7", "--probe-timeout-seconds", "8",
+            "--probe-timeout", "9s",
+        ]);
+
+        (options.Pools["default"], options.Limits.ShutdownTimeout.Seconds, options.Limits.ProbeTimeout.Seconds).ShouldBe(("/other", 7, 9));
+        warnings.ShouldContain("--pool names default more than once, which is deprecated. Use only --pool=default=/other");
+    }
+
+    [Fact]
+    public void An_empty_variable_turns_off_what_the_config_file_sets()
+    {
+        environment["COLO_AGENT_GUEST_LISTEN"] = "";
+
+        Read([.. Required, "--config", Save("""{"GuestListen": "127.0.0.1:9542"}""")]).GuestListen.ShouldBeEmpty();
     }
 
     [Theory]
