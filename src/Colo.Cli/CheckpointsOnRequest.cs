@@ -23,9 +23,14 @@ internal static class CheckpointsOnRequest
             return $"{name} is a disk of the VM {owner.Metadata.Name}, and the volumes of a VM take no checkpoints";
         }
 
-        return volume.Metadata.Labels?.ContainsKey(ProvisionerLabel) == true || volume.Status?.Consumers is [_, ..]
-            ? $"{name} is the volume of a claim, which keeps every acknowledged write and takes no checkpoints"
-            : null;
+        ReplicatedVolumeStatus status = volume.Status ?? new();
+        if (volume.Metadata.Labels?.ContainsKey(ProvisionerLabel) == true || status.Consumers is [_, ..])
+        {
+            return $"{name} is the volume of a claim, which keeps every acknowledged write and takes no checkpoints";
+        }
+
+        // The checkpoint would be refused, so the spec stays as it is.
+        return status.Phase == VolumePhase.Protected ? null : $"{name} is {status.Phase}: {Printable.Of(status.Message)}";
     }
 
     public static ReplicatedVolume TurnOn(ReplicatedVolume volume) =>

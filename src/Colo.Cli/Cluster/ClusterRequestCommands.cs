@@ -34,7 +34,7 @@ internal static class ClusterRequestCommands
         {
             Volume, point, ClusterOptions.Wait,
         };
-        ForcedFailoverOptions forced = new(command);
+        ForcedFailoverOptions forced = new(command, Volume);
         command.SetAction(
             (parsed, token) => RequestAsync(parsed, volume => FailOver(volume, forced.ReadUid(parsed), parsed.GetValue(point)), token));
         return command.OnCluster();
@@ -128,14 +128,16 @@ internal static class ClusterRequestCommands
 
     private static async Task TurnOnCheckpointsAsync(VolumeClient client, ClusterVolume volume, CancellationToken token)
     {
-        IReadOnlyList<ProtectedVirtualMachine> vms = [];
+        IReadOnlyList<ProtectedVirtualMachine> vms;
         try
         {
-            vms = await new VmClient(client.Cluster).ListAsync(volume.Namespace, token);
+            vms = await new VmClient(client.Cluster).ListWholeAsync(volume.Namespace, token);
         }
-        catch (CommandException)
+        catch (CommandException e)
         {
-            // The cluster has no VMs, or the user's role covers only volumes.
+            throw new CommandException(e.Code,
+                $"{volume.Name} takes no checkpoints, and it is unknown whether a VM uses it: {e.Message}. "
+                + $"If none does, set its spec.checkpoint.interval to {CheckpointsOnRequest.Interval}");
         }
 
         if (CheckpointsOnRequest.Obstacle(volume.Readable(), vms) is { } obstacle)

@@ -33,6 +33,23 @@ internal sealed class VmClient(ClusterConnection cluster)
         return [.. list.Items.Select(item => item.Value)];
     }
 
+    /// <summary>Fails instead of omitting a VM. A cluster without the CRD has none.</summary>
+    public Task<IReadOnlyList<ProtectedVirtualMachine>> ListWholeAsync(string @namespace, CancellationToken token) =>
+        ClusterFault.ExplainedAsync<IReadOnlyList<ProtectedVirtualMachine>>(cluster, async () =>
+        {
+            try
+            {
+                ResourceList<ProtectedVirtualMachine> list = await resources.ListAsync(new() { Namespace = @namespace }, token);
+                return list.Unreadable is [var vm, ..]
+                    ? throw new CommandException(ExitCode.Failed, $"this version of coloctl cannot read the VM {vm.Key}")
+                    : [.. list.Items.Select(item => item.Value)];
+            }
+            catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
+            {
+                return [];
+            }
+        });
+
     /// <summary>Adds the UID to the patch, so that a recreated VM of the same name is not changed.</summary>
     public async Task<ProtectedVirtualMachine> PatchAsync(ProtectedVirtualMachine vm, JsonObject mergePatch, CancellationToken token)
     {

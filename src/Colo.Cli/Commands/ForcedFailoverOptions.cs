@@ -20,8 +20,11 @@ internal sealed class ForcedFailoverOptions
 
     private readonly Option<string?> formerUid = new("--uid") { Hidden = true };
 
-    public ForcedFailoverOptions(Command failover)
+    private readonly Argument volume;
+
+    public ForcedFailoverOptions(Command failover, Argument volume)
     {
+        this.volume = volume;
         failover.Add(force);
         failover.Add(accept);
         failover.Add(formerUid);
@@ -41,9 +44,12 @@ internal sealed class ForcedFailoverOptions
     }
 
     /// <summary>In the former spelling, a word after --accept-data-loss is the name of the volume.</summary>
-    public string? TrailingVolume(ParseResult parsed) =>
-        parsed.GetValue(formerUid) is { } uid && parsed.GetValue(accept) is { } word && word != uid && !bool.TryParse(word, out _)
-            ? word
+    public string? TrailingVolume(ParseResult parsed) => TrailingVolume(parsed.CommandResult);
+
+    private string? TrailingVolume(CommandResult result) =>
+        result.GetResult(formerUid)?.Tokens is [var uid] && result.GetResult(accept)?.Tokens is [var word]
+        && word.Value != uid.Value && !bool.TryParse(word.Value, out _)
+            ? word.Value
             : null;
 
     private void Validate(CommandResult result)
@@ -52,6 +58,10 @@ internal sealed class ForcedFailoverOptions
         if (result.IsOn(force) != result.IsOn(accept) || result.IsOn(force) != hasUid)
         {
             result.AddError("--force and --accept-data-loss UID must be used together. They discard acknowledged writes of that volume");
+        }
+        else if (TrailingVolume(result) is { } word && result.GetResult(volume)?.Tokens.Count > 0)
+        {
+            result.AddError($"--accept-data-loss: '{word}' differs from --uid. Use --force --accept-data-loss UID, without --uid");
         }
     }
 }

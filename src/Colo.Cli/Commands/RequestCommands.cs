@@ -40,7 +40,7 @@ internal static class RequestCommands
         {
             volume, point, timeout,
         };
-        ForcedFailoverOptions forced = new(command);
+        ForcedFailoverOptions forced = new(command, volume);
         command.SetAction((parsed, token) =>
         {
             string? uid = forced.ReadUid(parsed);

@@ -14,6 +14,8 @@ public sealed class CommandLineTests
     [InlineData(2, "local", "failover", "--force", "--uid", "x")]
     [InlineData(2, "local", "failover", "--force", "--uid", "x", "--accept-data-loss", "false")]
     [InlineData(2, "local", "failover", "--force", "--accept-data-loss", "--uid")]
+    [InlineData(2, "local", "failover", "db", "--force", "--uid", "x", "--accept-data-loss", "y")]
+    [InlineData(2, "failover", "--force", "--uid", "x", "--accept-data-loss=no", "db")]
     [InlineData(2, "status", "-A", "-n")]
     [InlineData(2, "local", "wait", "--timeout", "5")]
     [InlineData(2, "local", "up", "-f", "/nowhere/volume.yaml", "--dir", "/nowhere/colo")]

@@ -73,7 +73,7 @@ public sealed class FaultTests(ColoCluster cluster)
     public async Task A_read_only_user_sees_the_volume_and_that_patching_it_is_forbidden()
     {
         string @namespace = await cluster.NewNamespaceAsync();
-        await cluster.CreateVolumeAsync(@namespace, "db");
+        await CreateWithCheckpointsAsync(@namespace);
         Coloctl reader = await cluster.UserAsync(
             "reader", @namespace, "[{apiGroups: [colo.dev], resources: [replicatedvolumes], verbs: [get, list, watch]}]");
 
@@ -91,7 +91,7 @@ public sealed class FaultTests(ColoCluster cluster)
     public async Task An_editor_can_make_requests_without_access_to_Leases(string user, string verbs)
     {
         string @namespace = await cluster.NewNamespaceAsync();
-        await cluster.CreateVolumeAsync(@namespace, "db");
+        await CreateWithCheckpointsAsync(@namespace);
         Coloctl editor = await cluster.UserAsync(
             user, @namespace, $"[{{apiGroups: [colo.dev], resources: [replicatedvolumes], verbs: [{verbs}]}}]");
 
@@ -163,6 +163,13 @@ public sealed class FaultTests(ColoCluster cluster)
         });
 
         (await tool.WaitAsync()).EnsureSuccess().ShouldContain("db");
+    }
+
+    private async Task CreateWithCheckpointsAsync(string @namespace)
+    {
+        await cluster.CreateVolumeAsync(@namespace, "db");
+        await cluster.Admin.OutputAsync(
+            "patch", "-n", @namespace, "rvol", "db", "--type=merge", "-p", """{"spec": {"checkpoint": {"interval": "30s"}}}""");
     }
 
     private static void ShouldBe(ToolResult result, int code, string beginning)

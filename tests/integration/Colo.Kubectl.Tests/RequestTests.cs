@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Colo.Testing;
+using Colo.Testing.Local;
 
 namespace Colo.KubectlTests;
 
@@ -30,22 +31,46 @@ public sealed class RequestTests(ColoCluster cluster)
     }
 
     [Theory]
-    [InlineData(false, "0s", "spec.checkpoint.interval is now 0s")]
-    [InlineData(true, null, "db is the volume of a claim")]
-    public async Task A_checkpoint_turns_on_checkpoints_unless_a_claim_uses_the_volume(bool isClaim, string? interval, string says)
+    [InlineData("free", "spec.checkpoint.interval is now 0s")]
+    [InlineData("claim", "db is the volume of a claim")]
+    [InlineData("vm", "db is a disk of the VM erp")]
+    [InlineData("hidden vms", "it is unknown whether a VM uses it: no access")]
+    [InlineData("degraded", "db is Degraded: node-b is lost")]
+    public async Task A_checkpoint_turns_on_checkpoints_only_for_a_protected_volume_without_a_claim_or_VM(string use, string says)
     {
         Coloctl coloctl = await cluster.AsAdminAsync();
-        await cluster.CreateVolumeAsync(coloctl.Namespace, "db");
-        string label = isClaim ? "colo.dev/provisioned-by=csi.colo.dev" : "team=a";
-        await cluster.Admin.OutputAsync("label", "-n", coloctl.Namespace, "rvol", "db", label);
+        string space = coloctl.Namespace;
+        JsonObject degraded = new() { ["phase"] = "Degraded", ["message"] = "node-b is lost" };
+        await cluster.CreateVolumeAsync(space, "db", use == "degraded" ? degraded : null);
+        if (use == "claim")
+        {
+            await cluster.Admin.OutputAsync("label", "-n", space, "rvol", "db", "colo.dev/provisioned-by=csi.colo.dev");
+        }
+        else if (use == "vm")
+        {
+            await cluster.Admin.OutputAsync(
+                "apply", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_protectedvirtualmachines.yaml"));
+            await cluster.Admin.OutputAsync("wait", "--for=condition=Established", "crd/protectedvirtualmachines.colo.dev");
+            JsonNode vm = JsonNode.Parse("""
+                {"apiVersion": "colo.dev/v1alpha1", "kind": "ProtectedVirtualMachine", "metadata": {"name": "erp"},
+                 "spec": {"memory": "1Gi", "disks": [{"name": "root", "volume": "db"}]}}
+                """)!;
+            string vms = $"/apis/colo.dev/v1alpha1/namespaces/{space}/protectedvirtualmachines";
+            await Eventually.TrueAsync(async () => (await cluster.Server.SendAsync(HttpMethod.Post, vms, vm)).IsSuccess, "the VM exists");
+        }
+        else if (use == "hidden vms")
+        {
+            coloctl = await cluster.UserAsync(
+                "narrow", space, "[{apiGroups: [colo.dev], resources: [replicatedvolumes], verbs: [get, patch]}]");
+        }
 
         ToolResult result = await coloctl.RunAsync("checkpoint", "db", "--wait=false");
 
         result.Error.ShouldContain(says);
-        result.ExitCode.ShouldBe(isClaim ? 1 : 0);
-        JsonNode volume = await cluster.Admin.JsonAsync("get", "-n", coloctl.Namespace, "rvol", "db");
-        ((string?)volume["spec"]!["checkpoint"]?["interval"]).ShouldBe(interval);
-        (volume["metadata"]!["annotations"]?["colo.dev/checkpoint"] is null).ShouldBe(isClaim);
+        result.ExitCode.ShouldBe(use == "free" ? 0 : 1);
+        JsonNode volume = await cluster.Admin.JsonAsync("get", "-n", space, "rvol", "db");
+        ((string?)volume["spec"]!["checkpoint"]?["interval"]).ShouldBe(use == "free" ? "0s" : null);
+        (volume["metadata"]!["annotations"]?["colo.dev/checkpoint"] is not null).ShouldBe(use == "free");
     }
 
     [Theory]
