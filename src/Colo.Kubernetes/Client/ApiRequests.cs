@@ -32,23 +32,14 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
     {
         using CancellationTokenSource limit = new(timeout, time);
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, token);
-        for (int attempt = 1; ; attempt++)
+        try
         {
-            try
-            {
-                using HttpResponseMessage response = await SendAsync(method, path, content, either.Token);
-                return await ResponseBody.ReadAsync(response, maxBytes, either.Token);
-            }
-            catch (Exception e) when (
-                e.GetBaseException() is HttpProtocolException { ErrorCode: StreamClosed } && attempt < MaxAttemptsAfterStreamClosed)
-            {
-                // The server has refused the request before its body arrived, so nothing was written. It answers the late body with this
-                // error, and HttpClient then discards the refusal with its reason.
-            }
-            catch (Exception e) when (IsTransportFailure(e, token))
-            {
-                throw Unreachable(method, path, e);
-            }
+            using HttpResponseMessage response = await SendAsync(method, path, content, either.Token);
+            return await ResponseBody.ReadAsync(response, maxBytes, either.Token);
+        }
+        catch (Exception e) when (IsTransportFailure(e, token))
+        {
+            throw Unreachable(method, path, e);
         }
     }
 
@@ -79,6 +70,23 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
         cause is OperationCanceledException ? "timed out" : cause.GetBaseException().Message;
 
     private async Task<HttpResponseMessage> SendAsync(HttpMethod method, string path, HttpContent? content, CancellationToken token)
+    {
+        for (int attempt = 1; ; attempt++)
+        {
+            try
+            {
+                return await SendOnceAsync(method, path, content, token);
+            }
+            catch (Exception e) when (
+                e.GetBaseException() is HttpProtocolException { ErrorCode: StreamClosed } && attempt < MaxAttemptsAfterStreamClosed)
+            {
+                // The server has refused the request before its body arrived, so nothing was written. It answers the late body with this
+                // error, and HttpClient then discards the refusal with its reason.
+            }
+        }
+    }
+
+    private async Task<HttpResponseMessage> SendOnceAsync(HttpMethod method, string path, HttpContent? content, CancellationToken token)
     {
         // Disposing the request would dispose the content, which the caller owns.
         HttpRequestMessage request = new(method, new Uri(client.BaseUri, path))
