@@ -97,9 +97,11 @@ time_answers() {
     took=$(($(now_ms) - start))
     patience=30 wait_until "checkpoint.sequence >= $((before + $1)) or .status.record.secondary.token != $secondary" ||
       fail "30 answers have left with fewer than $1 checkpoints"
-    [[ $(vm record.secondary.token) == "$secondary" ]] || continue
-    echo "  an answer takes $((took / 30)) ms"
-    return
+    if [[ $(vm record.secondary.token) == "$secondary" ]]; then
+      echo "  an answer takes $((took / 30)) ms"
+      return
+    fi
+    echo "  the VM has lost its secondary, so the measurement is repeated"
   done
   fail "the VM has lost its secondary during each of five measurements"
 }
@@ -123,7 +125,8 @@ progress() {
 }
 
 # wait_for COMMAND...: polls until it succeeds. It gives up after $patience polls without a new state. The limit counts polls instead of
-# seconds, because they slow down with everything else on a busy machine.
+# seconds, because they slow down with everything else on a busy machine. Endless changes, such as a guest that keeps printing, are no
+# progress either.
 wait_for() {
   local left=${patience:-120} state
   local -A seen=()
@@ -132,7 +135,7 @@ wait_for() {
     state="state $(progress 2>/dev/null)"
     [[ -n ${seen[$state]:-} ]] || left=${patience:-120}
     seen[$state]=1
-    ((--left > 0)) || return 1
+    ((--left > 0 && ${#seen[@]} < 300)) || return 1
   done
 }
 

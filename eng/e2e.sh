@@ -168,6 +168,14 @@ possible() {
   [[ -z $lacks ]] || { echo "make e2e needs $lacks" >&2; return 1; }
 }
 
+# A scenario that was renamed must not drop out of a selection unnoticed.
+require_matches() {
+  local pattern
+  for pattern in "${patterns[@]}"; do
+    [[ $("$program" -noColor -noLogo -list methods -method "${pattern#-}") == *Colo.* ]] || { echo "no scenario matches $pattern" >&2; exit 1; }
+  done
+}
+
 prepare() {
   possible || exit 1
   COLO_PROGRAMS=$(eng/kube.sh cluster)
@@ -178,6 +186,7 @@ prepare() {
 run() {
   local start=$SECONDS with_vms=false
   prepare
+  require_matches
   if needs_vms; then with_vms=true; fi
   tests/cluster/down.sh 2>>"$results/cluster.log"
   trap clean_up EXIT

@@ -84,7 +84,7 @@ run_project() {
     failed=1 note="still ran after $limit s, or was killed"
   elif ! read -r passed failed skipped < <(summary_of "$name"); then
     passed=0 failed=1 skipped=0 note="exit $code without a result"
-  elif [[ $passed -eq 0 && $failed -eq 0 && -z $filter ]]; then
+  elif [[ $((passed + failed + skipped)) -eq 0 && -z $filter ]]; then
     failed=1 note="ran no test"
   elif [[ $code -ne 0 && $failed -eq 0 && -z $filter ]]; then
     failed=1 note="exit $code although no test failed"

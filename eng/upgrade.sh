@@ -55,7 +55,10 @@ leave_volume() {
   write 0x5a 0 48M
   case $state in
     degraded*) kill_agents node-b ;;
-    checkpoint*) local_ checkpoint && cp "$directory"/{expected,checkpoint} ;;
+    checkpoint*)
+      local_ checkpoint
+      cp "$directory"/{expected,checkpoint}
+      ;;
   esac
   write 0x6b 40M 16M
   write 0x7c 255M 1M
@@ -75,8 +78,14 @@ adopt_volume() {
   if grep -q 'resync Full' "$directory/log"; then return 1; fi
   expect expected
   local_ verify
-  local_ switchover
-  expect expected
+  if [[ $state == checkpoint* ]]; then
+    # The oldest release drops its checkpoint when its primary stops, and its kill counts as a power loss. A new one is taken then.
+    local_ failover --recovery-point LastCheckpoint
+    if [[ $commit == 320686eb* ]]; then expect expected; else expect checkpoint; fi
+  else
+    local_ switchover
+    expect expected
+  fi
   local_ down
 }
 
@@ -113,6 +122,7 @@ clean_up() {
 # The trap may run while the output goes to a file.
 exec 3>&1
 trap clean_up EXIT
+trap 'exit 130' INT TERM
 for commit in "${commits[@]}"; do
   build_old "$commit"
   for state in "${states[@]}"; do
