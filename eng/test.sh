@@ -14,6 +14,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+PATH=$PATH:/usr/sbin:/sbin
 configuration=${CONFIGURATION:-Release}
 jobs=${JOBS:-4}
 filter=${FILTER:-}
@@ -180,6 +181,7 @@ main() {
   echo "tests took $SECONDS s; logs and results are in $results"
   # The failures first, then what was flaky.
   sort "$results/repeated"
+  ((skipped == 0 || EUID == 0)) || echo "Tests that need root were skipped."
   [[ -z $notice ]] || echo "$notice"
   echo "$passed passed, $failed failed$([[ $skipped -gt 0 ]] && echo ", $skipped skipped")"
   [[ $failed -eq 0 ]]

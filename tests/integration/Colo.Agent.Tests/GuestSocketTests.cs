@@ -14,7 +14,7 @@ public sealed class GuestSocketTests : IDisposable
     // Other users must be able to reach the socket, so its path is not private.
     private readonly string root = Directory.CreateDirectory($"/tmp/colo-{Guid.NewGuid():N}"[..16]).FullName;
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task The_sockets_group_may_open_the_disk_and_no_other_user()
     {
         await using AgentUnderTest a = await AgentUnderTest.StartAsync(
@@ -27,7 +27,7 @@ public sealed class GuestSocketTests : IDisposable
         (await Tool.RunAsync("stat", "-c", "%a %g", Socket(a))).EnsureSuccess().Trim().ShouldBe($"660 {Qemu}");
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_deleted_socket_is_recreated_with_its_group()
     {
         await using AgentUnderTest a = await AgentUnderTest.StartAsync(
@@ -37,7 +37,7 @@ public sealed class GuestSocketTests : IDisposable
         await Eventually.TrueAsync(async () => (await OpenAsAsync(Qemu, a)).ExitCode == 0, "the guest opens its disk again");
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task By_default_only_root_may_connect_and_the_mode_option_allows_others()
     {
         await using AgentUnderTest a = await AgentUnderTest.StartAsync("a", root, Path.Combine(root, "arb"));
@@ -50,7 +50,7 @@ public sealed class GuestSocketTests : IDisposable
         (await OpenAsAsync(Stranger, b)).EnsureSuccess();
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task Group_membership_is_enough_without_any_capability()
     {
         await using AgentUnderTest a = await AgentUnderTest.StartUnderAsync(

@@ -121,7 +121,7 @@ public class HungDiskTests
         File.Exists(note).ShouldBeFalse();
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_bad_block_in_the_probe_file_does_not_fail_the_pool()
     {
         using TempDirectory directory = new(onTmpfs: true);
@@ -133,7 +133,7 @@ public class HungDiskTests
         Should.NotThrow(() => PoolProbe.Write(disk.Directory));
     }
 
-    [Theory]
+    [Theory(NeedsRoot = true)]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_block_of_the_probe_file_that_cannot_be_flushed_is_replaced_and_stays_allocated(bool isFull)

@@ -9,7 +9,7 @@ public sealed class OtherUserTests
 {
     private const string Stranger = "4321";
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task Another_user_reads_no_buffer_no_disk_and_no_state_also_after_an_upgrade()
     {
         await using AgentPair pair = await StartAsync();
@@ -30,7 +30,7 @@ public sealed class OtherUserTests
         (await pair.B.StatusAsync(uid)).Fault.ShouldBeEmpty();
     }
 
-    [Theory]
+    [Theory(NeedsRoot = true)]
     [InlineData("mkdir -m 777", "belongs to user 4321")]
     [InlineData("ln -s /etc", "is a symbolic link of user 4321")]
     public async Task An_agent_does_not_start_on_a_buffer_directory_that_another_user_made_first(string command, string reason)

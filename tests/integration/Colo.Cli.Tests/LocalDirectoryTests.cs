@@ -6,7 +6,7 @@ namespace Colo.Cli.Tests;
 /// <summary>Another local user created the directories first. Needs root to switch users.</summary>
 public sealed class LocalDirectoryTests
 {
-    [Theory]
+    [Theory(NeedsRoot = true)]
     [InlineData("mkdir -m 777")]
     [InlineData("ln -s /etc")]
     public async Task A_directory_in_dev_shm_or_tmp_that_another_user_made_first_is_refused_by_name(string command)

@@ -14,7 +14,7 @@ public static class LoopbackPort
     private const int First = 10_000;
     private const int End = 21_500;
 
-    private static readonly string Reservations = Path.Combine(Path.GetTempPath(), "colo-test-ports");
+    private static readonly string Reservations = Path.Combine(Path.GetTempPath(), $"colo-test-ports-{Environment.UserName}");
 
     /// <summary>Locked until this process ends.</summary>
     private static readonly ConcurrentBag<FileStream> Reserved = [];

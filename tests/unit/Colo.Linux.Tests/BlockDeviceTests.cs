@@ -25,7 +25,7 @@ public sealed class BlockDeviceTests : IAsyncLifetime
         directory.Dispose();
     }
 
-    [Theory]
+    [Theory(NeedsRoot = true)]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_block_device_is_a_disk(bool direct)
@@ -47,7 +47,7 @@ public sealed class BlockDeviceTests : IAsyncLifetime
         backing.AsSpan(777, bytes.Length).SequenceEqual(bytes).ShouldBeTrue("flushed down to the backing file");
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_discard_frees_the_space_below()
     {
         await using RawFile disk = RawFile.Open(device);
@@ -63,7 +63,7 @@ public sealed class BlockDeviceTests : IAsyncLifetime
         read.AsSpan(512).IsAllZero().ShouldBeTrue();
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task Fast_zeroes_of_parts_of_blocks_change_nothing()
     {
         await using RawFile disk = RawFile.Open(device);
@@ -76,7 +76,7 @@ public sealed class BlockDeviceTests : IAsyncLifetime
         read.ShouldBe(bytes);
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task Its_extents_are_data()
     {
         await using RawFile disk = RawFile.Open(device);
@@ -85,7 +85,7 @@ public sealed class BlockDeviceTests : IAsyncLifetime
         extents.ShouldBe([new BlockExtent(new BlockRange(512, 4096), ExtentKind.Data)]);
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_mounted_device_is_not_opened_for_writing()
     {
         (await Tool.RunAsync("mkfs.ext4", "-q", device)).EnsureSuccess();
@@ -103,7 +103,7 @@ public sealed class BlockDeviceTests : IAsyncLifetime
         }
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task Two_openers_of_one_device_exclude_each_other()
     {
         await using RawFile disk = RawFile.Open(device);

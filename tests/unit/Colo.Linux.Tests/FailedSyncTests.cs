@@ -21,7 +21,7 @@ public sealed class FailedSyncTests : IAsyncLifetime
         directory.Dispose();
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_state_file_whose_own_fsync_fails_is_not_replaced()
     {
         string path = Path.Combine(disk.Directory, "state");
@@ -38,7 +38,7 @@ public sealed class FailedSyncTests : IAsyncLifetime
         new AtomicFile(path, "TERM").Read()!.Bytes.ToArray().ShouldBe([3]);
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_slot_whose_fsync_failed_is_written_again_before_the_other_one_is_overwritten()
     {
         string path = Path.Combine(disk.Directory, "state");
@@ -55,7 +55,7 @@ public sealed class FailedSyncTests : IAsyncLifetime
         new AtomicFile(path, "TERM").Read()!.Bytes.ToArray().ShouldBe([4]);
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task An_open_after_a_slow_flush_drops_dirty_pages_from_the_cache_too()
     {
         const int Pages = 1024;
@@ -71,7 +71,7 @@ public sealed class FailedSyncTests : IAsyncLifetime
         int.Parse(cached, CultureInfo.InvariantCulture).ShouldBeLessThan(Pages / 8);
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_sync_that_fails_in_the_open_after_a_slow_flush_is_noted_for_the_next_open()
     {
         string path = Path.Combine(disk.Directory, "disk");
@@ -88,7 +88,7 @@ public sealed class FailedSyncTests : IAsyncLifetime
         note.HasFailed.ShouldBeFalse();
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public void A_file_with_slots_and_a_bad_block_is_replaced_only_by_a_writer_that_knows_its_content()
     {
         string path = Path.Combine(disk.Directory, "state");
@@ -102,7 +102,7 @@ public sealed class FailedSyncTests : IAsyncLifetime
         new AtomicFile(path, "TERM").Read(minimumSequence: first + 1)!.Bytes.ToArray().ShouldBe([3]);
     }
 
-    [Theory]
+    [Theory(NeedsRoot = true)]
     [InlineData("flush")]
     [InlineData("FUA write")]
     [InlineData("state file")]
@@ -135,7 +135,7 @@ public sealed class FailedSyncTests : IAsyncLifetime
         (await idle.FlushAsync()).ShouldBe(BlockStatus.Ok);
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_failed_writeback_fails_the_other_files_too_because_the_disk_may_have_reset()
     {
         await using FaultyDisk cached = await FaultyDisk.CreateAsync(directory.File("cached"), "colo-test", true, cachesWrites: true);
@@ -150,7 +150,7 @@ public sealed class FailedSyncTests : IAsyncLifetime
         (await other.FlushAsync()).ShouldBe(BlockStatus.IoError);
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_fua_write_to_an_unreadable_block_or_a_truncated_file_does_not_fail_the_other_files_of_that_disk()
     {
         await using RawFile other = RawFile.Create(Path.Combine(disk.Directory, "other"), 4096);
@@ -166,7 +166,7 @@ public sealed class FailedSyncTests : IAsyncLifetime
         (await other.FlushAsync()).ShouldBe(BlockStatus.Ok);
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_fua_write_to_a_part_of_an_unreadable_page_does_not_count_as_a_failed_flush()
     {
         await using RawFile file = RawFile.Create(Path.Combine(disk.Directory, "file"), 4096);
@@ -178,7 +178,7 @@ public sealed class FailedSyncTests : IAsyncLifetime
         (await file.FlushAsync()).ShouldBe(BlockStatus.Ok);
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_failed_fsync_is_reported_with_path_and_errno()
     {
         string path = Path.Combine(disk.Directory, "file");

@@ -64,7 +64,7 @@ public sealed class FlushTests
         written.ShouldBe(BlockStatus.IoError);
     }
 
-    [Theory]
+    [Theory(NeedsRoot = true)]
     [InlineData(RequestFlags.None)]
     [InlineData(RequestFlags.ForceUnitAccess)]
     public async Task After_a_failed_flush_every_flush_fails_until_the_disk_is_reopened(RequestFlags flags)

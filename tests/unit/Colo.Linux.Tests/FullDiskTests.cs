@@ -17,7 +17,7 @@ public sealed class FullDiskTests : IAsyncLifetime
         directory.Dispose();
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_write_to_a_full_file_system_answers_ENOSPC_and_earlier_data_stays()
     {
         await using RawFile file = RawFile.Create(directory.File("disk"), 16 << 20);
@@ -42,7 +42,7 @@ public sealed class FullDiskTests : IAsyncLifetime
         (await file.WriteAsync(8 << 20, block.AsMemory(0, block.Length / 2))).ShouldBe(BlockStatus.Ok);
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_FUA_write_that_finds_no_space_does_not_poison_later_flushes()
     {
         await using RawFile file = RawFile.Create(directory.File("disk"), 16 << 20);
@@ -50,7 +50,7 @@ public sealed class FullDiskTests : IAsyncLifetime
         (await file.FlushAsync()).ShouldBe(BlockStatus.Ok);
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_file_that_was_first_mapped_on_a_full_file_system_reports_its_holes_when_there_is_space_again()
     {
         await using RawFile file = RawFile.Create(directory.File("disk"), 16 << 20);
@@ -66,7 +66,7 @@ public sealed class FullDiskTests : IAsyncLifetime
         afterwards.ShouldHaveSingleItem().Kind.ShouldBe(ExtentKind.Hole | ExtentKind.Zero);
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public void A_state_file_with_slots_can_be_written_on_a_full_disk_for_ever()
     {
         const int SlotBytes = 32 << 10;
@@ -93,7 +93,7 @@ public sealed class FullDiskTests : IAsyncLifetime
         Should.Throw<StateFileException>(() => new AtomicFile(directory.File("other"), "TERM").Write(new byte[4096]));
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public void A_preallocation_that_does_not_fit_leaves_no_file_behind()
     {
         FileOpenException e = Should.Throw<FileOpenException>(() => RawFile.Create(directory.File("disk"), 16 << 20, preallocate: true));
@@ -102,7 +102,7 @@ public sealed class FullDiskTests : IAsyncLifetime
         File.Exists(directory.File("disk")).ShouldBeFalse();
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public void A_state_file_that_cannot_be_replaced_keeps_its_old_content()
     {
         AtomicFile state = new(directory.File("state"), "TERM");

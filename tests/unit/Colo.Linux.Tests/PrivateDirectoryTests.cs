@@ -14,7 +14,7 @@ public sealed class PrivateDirectoryTests : IDisposable
     public PrivateDirectoryTests() =>
         File.SetUnixFileMode(shared.Path, (UnixFileMode)Convert.ToInt32("1777", 8));
 
-    [Theory]
+    [Theory(NeedsRoot = true)]
     [InlineData("mkdir", "belongs to user 4321")]
     [InlineData("ln -s /etc", "is a symbolic link of user 4321")]
     [InlineData("ln -s /nowhere", "is a symbolic link of user 4321")]
@@ -27,7 +27,7 @@ public sealed class PrivateDirectoryTests : IDisposable
         Directory.Exists("/nowhere").ShouldBeFalse();
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_link_of_this_user_to_a_directory_of_another_is_refused()
     {
         await AsStrangerAsync($"mkdir {shared.File("theirs")}");
@@ -44,7 +44,7 @@ public sealed class PrivateDirectoryTests : IDisposable
         Should.NotThrow(() => PrivateDirectory.Require(shared.Path));
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_directory_that_another_group_may_write_to_is_refused()
     {
         string open = Directory.CreateDirectory(shared.File("group")).FullName;
@@ -53,7 +53,7 @@ public sealed class PrivateDirectoryTests : IDisposable
         Should.Throw<UnsafeDirectoryException>(() => PrivateDirectory.Require(open)).Message.ShouldContain("group 4321");
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task An_existing_readable_directory_is_made_private()
     {
         string old = Directory.CreateDirectory(shared.File("old")).FullName;
@@ -73,7 +73,7 @@ public sealed class PrivateDirectoryTests : IDisposable
         File.GetUnixFileMode(shared.File("a/b")).ShouldBe(mode);
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_new_file_replaces_a_planted_link_and_never_writes_through_it()
     {
         string victim = shared.File("victim"), planted = shared.File("planted");

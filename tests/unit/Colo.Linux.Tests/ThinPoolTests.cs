@@ -17,7 +17,6 @@ public sealed class ThinPoolTests : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
-        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
         Directory.CreateDirectory(directory.File("room"));
         Directory.CreateDirectory(Pool);
         (await Tool.RunAsync("mount", "-t", "tmpfs", "-o", "size=24M", "colo-test", directory.File("room"))).EnsureSuccess();
@@ -44,7 +43,7 @@ public sealed class ThinPoolTests : IAsyncLifetime
         directory.Dispose();
     }
 
-    [Theory]
+    [Theory(NeedsRoot = true)]
     [InlineData(RequestFlags.None)]
     [InlineData(RequestFlags.ForceUnitAccess)]
     public async Task What_is_written_again_after_a_failed_flush_is_on_the_disk(RequestFlags flags)
@@ -77,7 +76,7 @@ public sealed class ThinPoolTests : IAsyncLifetime
         read.AsSpan().SequenceEqual(content).ShouldBeTrue("the content after it was read from the disk again");
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task Pages_that_a_dead_process_failed_to_flush_are_not_read_from_the_cache()
     {
         string disk = Path.Combine(Pool, "disk.raw"), marker = directory.File("flush.slow");
@@ -98,7 +97,7 @@ public sealed class ThinPoolTests : IAsyncLifetime
         File.Exists(marker).ShouldBeFalse();
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task New_blocks_whose_flush_failed_read_as_zeroes_after_the_next_open()
     {
         string disk = Path.Combine(Pool, "disk.raw"), note = directory.File("note");
@@ -126,7 +125,7 @@ public sealed class ThinPoolTests : IAsyncLifetime
         read.ShouldBe(expected);
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_fua_write_that_fits_only_partly_does_not_hide_a_failed_writeback()
     {
         string disk = Path.Combine(Pool, "disk.raw");
@@ -146,7 +145,7 @@ public sealed class ThinPoolTests : IAsyncLifetime
     }
 
     /// <summary>dd plays the process that dies when its flush has got the error.</summary>
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_fast_flush_that_was_interrupted_counts_as_a_loss_only_after_a_failed_writeback()
     {
         string disk = Path.Combine(Pool, "disk.raw");

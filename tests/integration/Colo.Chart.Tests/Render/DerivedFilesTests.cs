@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Colo.Testing;
+using Colo.Testing.Kube;
 using Colo.Testing.Local;
 
 namespace Colo.Chart.Tests.Render;
@@ -9,6 +10,7 @@ public sealed class DerivedFilesTests
     [Fact]
     public async Task The_generated_manifests_are_up_to_date()
     {
+        await KubePrograms.PathOfAsync("helm"); // the script needs it
         using TempDirectory root = new();
         string chart = Path.Combine(root.Path, "charts");
         (await Tool.RunAsync("cp", "-r", Path.Combine(Built.Repository, "charts"), chart)).EnsureSuccess();

@@ -126,7 +126,7 @@ public sealed class VmTests(VmCluster vms) : IClassFixture<VmCluster>, IDisposab
             "the policy refuses the write");
     }
 
-    public void Dispose() => TestContext.Current.TestOutputHelper?.WriteLine(vms.Operator.Log);
+    public void Dispose() => TestContext.Current.TestOutputHelper?.WriteLine(vms.Operator?.Log ?? "");
 
     private FakeKeeper StartKeeper(string uid, VmInstance instance) =>
         new(new(vms.Cluster.Agents[instance.Node].SocketDirectory, uid, instance.Token));

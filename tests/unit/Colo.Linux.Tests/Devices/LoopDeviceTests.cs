@@ -41,7 +41,7 @@ public sealed class LoopDeviceTests : IAsyncLifetime
         directory.Dispose();
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_device_on_a_file_that_has_its_name_is_not_its_pin()
     {
         // The kernel shows the file as "/loopN" when its mount namespace has ended.
@@ -64,7 +64,7 @@ public sealed class LoopDeviceTests : IAsyncLifetime
             LoopDevice.FromPath((await Tool.RunAsync(program, arguments)).EnsureSuccess().Trim())!.Value;
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task Its_content_is_the_file_in_the_requested_block_size()
     {
         device.BackingFile.ShouldBe(Image);
@@ -79,21 +79,21 @@ public sealed class LoopDeviceTests : IAsyncLifetime
         (await File.ReadAllBytesAsync(Image)).AsSpan(BlockBytes, BlockBytes).SequenceEqual(block).ShouldBeTrue();
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_free_device_is_not_the_one_that_other_programs_take_next()
     {
         LoopDevice theirs = LoopDevice.FromPath((await Tool.RunAsync("losetup", "--find")).EnsureSuccess().Trim())!.Value;
         LoopDevice.FindFree().Number.ShouldBeGreaterThan(theirs.Number);
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public void A_device_in_use_gets_no_second_file()
     {
         using SafeFileHandle file = File.OpenHandle(Image);
         device.TryAttach(file, BlockBytes, MaxDirtyBytes).ShouldBeFalse();
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task A_device_that_is_open_is_detached_when_it_is_closed()
     {
         using (SafeFileHandle disk = File.OpenHandle(device.Path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite))
@@ -107,7 +107,7 @@ public sealed class LoopDeviceTests : IAsyncLifetime
         await Eventually.TrueAsync(() => device.BackingFile is null, $"{device.Path} is free");
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public void Its_dirty_pages_are_limited_until_it_is_detached()
     {
         Settings().ShouldNotBe(settingsBefore);
@@ -115,7 +115,7 @@ public sealed class LoopDeviceTests : IAsyncLifetime
         Settings().ShouldBe(settingsBefore);
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task Its_queue_is_short_until_it_is_free_again()
     {
         // Other tests take lower numbers. losetup creates this one.
@@ -142,7 +142,7 @@ public sealed class LoopDeviceTests : IAsyncLifetime
         string Queue(string setting) => File.ReadAllText($"/sys/block/loop{own.Number}/queue/{setting}").Trim();
     }
 
-    [Fact]
+    [Fact(NeedsRoot = true)]
     public async Task It_is_writable_although_its_former_user_made_it_read_only()
     {
         LoopDevice own = new(220 + (Environment.ProcessId % 16));
