@@ -172,7 +172,8 @@ possible() {
 require_matches() {
   local pattern
   for pattern in "${patterns[@]}"; do
-    [[ $("$program" -noColor -noLogo -list methods -method "${pattern#-}") == *Colo.* ]] || { echo "no scenario matches $pattern" >&2; exit 1; }
+    [[ $("$program" -noColor -noLogo -list methods -method "${pattern#-}") == *Colo.* ]] ||
+      { echo "no scenario matches $pattern" >&2; exit 1; }
   done
 }
 

@@ -128,7 +128,7 @@ require_kubernetes() {
   local code=0
   eng/kube.sh >/dev/null 2>"$results/kube.log" || code=$?
   if ((code == 3)) && [[ ${CI:-} != true ]]; then
-    notice="Tests that need Kubernetes were skipped. To run them, install micromamba (https://mamba.readthedocs.io) or set KUBEBUILDER_ASSETS."
+    notice="Tests that need Kubernetes were skipped. To run them, install micromamba or set KUBEBUILDER_ASSETS."
   elif ((code != 0)); then
     cat "$results/kube.log" >&2
     echo "FAILED eng/kube.sh: Kubernetes is not available"

@@ -75,7 +75,8 @@ public sealed class ProgramCommand<T>
     {
         RequireNoErrors(parsed);
         environment ??= Environment.GetEnvironmentVariables();
-        FormerSpellings former = new(program, parsed, environment, warn ?? (text => Console.Error.WriteLine($"{program}: warning: {text}")));
+        warn ??= text => Console.Error.WriteLine($"{program}: warning: {text}");
+        FormerSpellings former = new(program, parsed, environment, warn);
         T read = new();
         List<string> faults = [];
         foreach (ProgramOption option in options)

@@ -317,7 +317,8 @@ public class FailedFlushTests
         (await pair.B.StatusAsync(uid)).HoldsCheckpoint.ShouldBeFalse();
     }
 
-    [Theory, InlineData(Replication.EpochPhase.Replicating, false), InlineData(Replication.EpochPhase.Committing, true), Trait("Run", "rare")]
+    [Theory, InlineData(Replication.EpochPhase.Replicating, false), InlineData(Replication.EpochPhase.Committing, true)]
+    [Trait("Run", "rare")]
     public async Task After_a_failed_flush_of_a_buffer_only_a_commit_opens_it_again(Replication.EpochPhase phase, bool isOpened)
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();

@@ -51,7 +51,8 @@ internal static class FileSurface
             .. path.Length > 0 ? [path] : Array.Empty<string>(),
             .. (schema["enum"]?.AsArray() ?? []).Select(value => $"{path}={value}"),
             .. schema["items"] is { } items ? Fields(items, path, root) : [],
-            .. (schema["properties"]?.AsObject() ?? []).SelectMany(field => Fields(field.Value!, $"{path}.{field.Key}".TrimStart('.'), root)),
+            .. (schema["properties"]?.AsObject() ?? [])
+                .SelectMany(field => Fields(field.Value!, $"{path}.{field.Key}".TrimStart('.'), root)),
         ];
     }
 

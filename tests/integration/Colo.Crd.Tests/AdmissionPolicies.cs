@@ -30,7 +30,10 @@ public sealed class AdmissionPolicies : IAsyncLifetime
     /// <summary>Without the feature gate, the server would drop a Lease's preferredHolder before a policy sees it.</summary>
     private readonly CrdFixture crd = new()
     {
-        Kube = new() { Arguments = ["--feature-gates=CoordinatedLeaderElection=true", "--runtime-config=coordination.k8s.io/v1beta1=true"] },
+        Kube = new()
+        {
+            Arguments = ["--feature-gates=CoordinatedLeaderElection=true", "--runtime-config=coordination.k8s.io/v1beta1=true"],
+        },
     };
 
     public CrdFixture Crd => crd;
