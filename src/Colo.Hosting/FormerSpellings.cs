@@ -62,7 +62,13 @@ internal sealed class FormerSpellings
             warn($"{flag} names {repeated.Key} more than once, which is deprecated. Use only {flag}={repeated.Last()}");
         }
 
-        return [.. pairs.Concat(given).GroupBy(NameOf).Select(same => same.Last())];
+        // The former sources ignored the case of a name.
+        StringComparer anyCase = StringComparer.OrdinalIgnoreCase;
+        return
+        [
+            .. pairs.GroupBy(NameOf, anyCase).Select(same => same.Last()).ExceptBy(given.Select(NameOf), NameOf, anyCase),
+            .. given.GroupBy(NameOf).Select(same => same.Last()),
+        ];
 
         static string NameOf(string pair) => pair.Split('=')[0];
     }

@@ -42,7 +42,7 @@ public sealed class FormerOptionTests : IDisposable
         environment["COLO_AGENT_POOL_FAST"] = "/variable/fast";
         environment["COLO_AGENT_POOL_DEFAULT"] = "/variable/default";
 
-        AgentOptions options = Read([.. Required, "--config", Save("""{"Pools": {"fast": "/file/fast", "slow": "/file/slow"}}""")]);
+        AgentOptions options = Read([.. Required, "--config", Save("""{"Pools": {"Fast": "/file/fast", "slow": "/file/slow"}}""")]);
 
         options.Pools.Select(pool => $"{pool.Key}={pool.Value}")
             .ShouldBe(["default=/pool", "fast=/variable/fast", "slow=/file/slow"], ignoreOrder: true);
