@@ -82,9 +82,34 @@ spec:
             - disks
             properties:
               running:
-                description: If true, the VM runs, and boots again whenever it has ended. If you set it to false, the guest gets a minute to shut down.
+                description: If true, the VM runs, and boots again whenever it has ended. If you set it to false, the guest shuts down.
                 type: boolean
                 default: true
+              shutdownTimeout:
+                description: Time that the guest gets to shut down before it is powered off. For evictions, a change applies at the next boot. This field must be from 1s to 1h.
+                type: string
+                maxLength: 64
+                pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
+                default: "1m"
+              hangTimeout:
+                description: Time for which a running guest agent may be silent. The guest then counts as hung, and boots again. 0 means never. This field must be 0 (never) or from 5s to 1h.
+                type: string
+                maxLength: 64
+                pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
+                default: "2m"
+              hardwareVersion:
+                description: The set of virtual devices. Version 2 adds a screen, a guest agent's port, a panic device, a watchdog and network offloads. It is the default if the VM uses cloudInit, UEFI, the pod network, or a disk with a size or another device than Virtio. Otherwise 1 is. This field must be from 1 to 2.
+                type: integer
+                format: int32
+                minimum: 1
+                maximum: 2
+              firmware:
+                description: "The firmware that boots the guest. Bios: SeaBIOS. Uefi: OVMF, without Secure Boot."
+                type: string
+                enum:
+                - Bios
+                - Uefi
+                default: Bios
               cpu:
                 description: The virtual processor. This field cannot be changed while the VM runs, because there is no hot plug. Set running to false first.
                 type: object
@@ -97,11 +122,10 @@ spec:
                     maximum: 64
                     default: 1
                   model:
-                    description: A CPU model of QEMU that both nodes support, such as Skylake-Server-v4 or EPYC-v4. This field must be the name of a CPU model of QEMU. It must be a named model in mode Lockstep, because passthrough of the node's processor makes the two VMs differ.
+                    description: A CPU model of QEMU that both nodes support, such as Skylake-Server-v4 or EPYC-v4. The default is x86-64-v2, or qemu64 for hardware version 1. This field must be the name of a CPU model of QEMU. It must be a named model in mode Lockstep, because passthrough of the node's processor makes the two VMs differ.
                     type: string
                     maxLength: 63
                     pattern: "^[A-Za-z0-9][-A-Za-z0-9_.]*$"
-                    default: qemu64
                 default: {}
               memory:
                 description: Memory of the guest, such as 2Gi. In mode Lockstep, each of the two nodes needs twice as much. This field must be from 16Mi to 1Ti. It cannot be changed while the VM runs, because there is no hot plug. Set running to false first.
@@ -114,7 +138,7 @@ spec:
                 maxLength: 32
                 pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
               disks:
-                description: The disks. The VM boots from the first one. This field must be a list of 1 to 8 entries. It must have different names and different volumes. It cannot be changed while the VM runs, because there is no hot plug. Set running to false first.
+                description: The disks. The VM boots from the first one that is bootable. Hardware version 1 tries only the first. This field must be a list of 1 to 8 entries. It must have different names and different volumes. It cannot be changed while the VM runs, because there is no hot plug. Set running to false first.
                 type: array
                 items:
                   type: object
@@ -132,10 +156,18 @@ spec:
                       type: string
                       maxLength: 63
                       pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
+                    device:
+                      description: "The device that the guest sees. Virtio: The guest needs a driver for virtio-blk. Sata: An emulated SATA disk, for a guest without that driver. Cdrom: A read-only SATA drive, for an ISO image."
+                      type: string
+                      enum:
+                      - Virtio
+                      - Sata
+                      - Cdrom
+                      default: Virtio
                 minItems: 1
                 maxItems: 8
               networks:
-                description: The network interfaces. Each is connected to a layer 2 network that both nodes have. This field must be a list of 0 to 4 entries. It must have different names. It must either all have a bridge or all have a networkAttachmentDefinition. It cannot be changed while the VM runs, because there is no hot plug. Set running to false first.
+                description: The network interfaces. One that names no bridge and no networkAttachmentDefinition is on the pod network. This field must be a list of 0 to 4 entries. It must have different names. It must either all have a bridge or all have a networkAttachmentDefinition. It cannot be changed while the VM runs, because there is no hot plug. Set running to false first.
                 type: array
                 items:
                   type: object
@@ -211,6 +243,12 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 maxItems: 64
             x-kubernetes-validations:
+            - rule: "!self.shutdownTimeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.shutdownTimeout) >= duration('1s') && duration(self.shutdownTimeout) <= duration('1h')"
+              message: must be from 1s to 1h
+              fieldPath: .shutdownTimeout
+            - rule: "!self.hangTimeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.hangTimeout) == duration('0') || duration(self.hangTimeout) >= duration('5s') && duration(self.hangTimeout) <= duration('1h')"
+              message: must be 0 (never) or from 5s to 1h
+              fieldPath: .hangTimeout
             - rule: "type(self.memory) == int || (type(self.memory) == string && isQuantity(self.memory)) ? (type(self.memory) == int ? quantity('0').add(int(self.memory)) : quantity(self.memory)).compareTo(quantity('16Mi')) >= 0 && (type(self.memory) == int ? quantity('0').add(int(self.memory)) : quantity(self.memory)).compareTo(quantity('1Ti')) <= 0 : true"
               message: must be from 16Mi to 1Ti
               fieldPath: .memory
@@ -297,6 +335,19 @@ spec:
                       image:
                         description: The container image with QEMU. Empty without Kubernetes.
                         type: string
+                      hardwareVersion:
+                        description: The set of virtual devices.
+                        type: integer
+                        format: int32
+                      firmware:
+                        description: "The firmware that boots the guest. Bios: SeaBIOS. Uefi: OVMF, without Secure Boot."
+                        type: string
+                        enum:
+                        - Bios
+                        - Uefi
+                      offloads:
+                        description: If true, the network cards use vhost and offloads. Such a VM must boot again before it can run in lockstep.
+                        type: boolean
                       cpu:
                         description: The virtual processor.
                         type: object
@@ -306,7 +357,7 @@ spec:
                             type: integer
                             format: int32
                           model:
-                            description: A CPU model of QEMU that both nodes support, such as Skylake-Server-v4 or EPYC-v4.
+                            description: A CPU model of QEMU that both nodes support, such as Skylake-Server-v4 or EPYC-v4. The default is x86-64-v2, or qemu64 for hardware version 1.
                             type: string
                       memory:
                         description: Memory of the guest.
@@ -333,6 +384,13 @@ spec:
                             uid:
                               description: UID of the volume.
                               type: string
+                            device:
+                              description: "The device that the guest sees. Virtio: The guest needs a driver for virtio-blk. Sata: An emulated SATA disk, for a guest without that driver. Cdrom: A read-only SATA drive, for an ISO image."
+                              type: string
+                              enum:
+                              - Virtio
+                              - Sata
+                              - Cdrom
                             term:
                               description: The volume's last term that the VM has used. If a later one discards writes, the VM boots again.
                               type: integer
@@ -526,6 +584,11 @@ spec:
                   lastPause:
                     description: Time for which the last checkpoint paused the primary VM.
                     type: string
+              addresses:
+                description: The guest's IP addresses. Present only while its guest agent runs.
+                type: array
+                items:
+                  type: string
               conditions:
                 description: The conditions Ready and Protected.
                 type: array

@@ -12,7 +12,7 @@ internal static class QemuArguments
     [
         "-machine", "pc", "-nodefaults", "-no-user-config", "-display", "none",
         "-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny",
-        "-cpu", machine.Cpu.Model, "-smp", $"{machine.Cpu.Cores}", "-m", $"{machine.Memory.Bytes}B",
+        "-cpu", machine.Cpu.Model ?? CpuSpec.Version1Model, "-smp", $"{machine.Cpu.Cores}", "-m", $"{machine.Memory.Bytes}B",
         "-qmp", $"unix:{VmDirectory.MonitorSocketName},server=on,wait=off",
         "-chardev", "socket,id=console,path=console.sock,server=on,wait=off,logfile=console.log,logappend=on",
         "-serial", "chardev:console",
@@ -20,7 +20,7 @@ internal static class QemuArguments
         // The agent serves a secondary's disk only after its trigger is connected.
         .. isSecondary ? machine.Disks.SelectMany((disk, i) => Trigger(disk, i, token)) : [],
         .. machine.Disks.SelectMany((disk, i) => Disk(disk, i, isSecondary ? $"{disk.Uid}/secondary@{token}" : $"{disk.Uid}@{token}")),
-        .. machine.Networks.SelectMany((network, i) => Network(network, i, networks.TapOf(i))),
+        .. networks.QemuArguments,
         .. isSecondary ? ["-incoming", "defer"] : Array.Empty<string>(),
     ];
 
@@ -48,12 +48,5 @@ internal static class QemuArguments
             + $"file.driver=qcow,file.file=trigger-export{index},"
             + $"file.backing.driver=qcow,file.backing.file.driver=file,file.backing.file.filename={VmDisks.ScratchImageOf(index)},"
             + $"file.backing.backing=triggerbase{index}",
-    ];
-
-    /// <summary>QEMU's filters see only packets that pass its own network code, without offloads.</summary>
-    private static string[] Network(VmNetworkSpec network, int index, string tap) =>
-    [
-        "-netdev", $"tap,id=net{index},ifname={tap},script=no,downscript=no,vhost=off,vnet_hdr=off",
-        "-device", $"{(network.Model == NetworkModel.E1000 ? "e1000" : "virtio-net-pci")},netdev=net{index},mac={network.Mac},romfile=",
     ];
 }

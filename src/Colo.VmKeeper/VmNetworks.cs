@@ -13,6 +13,8 @@ internal sealed class VmNetworks(VmMachine machine, string vmUid, long instanceT
     /// </summary>
     private static readonly (string Protocol, int Verdict)[] LockstepFilters = [("ip", 0), ("arp", 0), ("rarp", 0), ("all", 2)];
 
+    public IEnumerable<string> QemuArguments => machine.Networks.SelectMany((network, i) => Network(network, i, TapOf(i)));
+
     /// <summary>The name of an interface has at most 15 characters.</summary>
     public string TapOf(int index) =>
         $"colo{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{vmUid}/{instanceToken}")), 0, 5)}{index}";
@@ -73,6 +75,13 @@ internal sealed class VmNetworks(VmMachine machine, string vmUid, long instanceT
             await Tool.RunAsync("tc", ["qdisc", "del", "dev", TapOf(index), "ingress"], token);
         }
     }
+
+    /// <summary>QEMU's filters see only packets that pass its own network code, without offloads.</summary>
+    private static string[] Network(VmNetworkSpec network, int index, string tap) =>
+    [
+        "-netdev", $"tap,id=net{index},ifname={tap},script=no,downscript=no,vhost=off,vnet_hdr=off",
+        "-device", $"{(network.Model == NetworkModel.E1000 ? "e1000" : "virtio-net-pci")},netdev=net{index},mac={network.Mac},romfile=",
+    ];
 
     private static Task<string> IpAsync(string arguments, CancellationToken token) => Tool.RunAsync("ip", arguments.Split(' '), token);
 

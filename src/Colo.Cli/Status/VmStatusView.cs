@@ -33,7 +33,7 @@ public static class VmStatusView
         yield return ("Checkpoints", status.Checkpoint is { } checkpoint
             ? Invariant($"{checkpoint.Sequence}, last pause {checkpoint.LastPause.Value.TotalMilliseconds:0.0} ms")
             : null);
-        yield return ("Machine", Invariant($"{spec.Cpu.Cores} x {spec.Cpu.Model}, {spec.Memory}"));
+        yield return ("Machine", Invariant($"{spec.Cpu.Cores} x {spec.EffectiveCpuModel}, {spec.Memory}"));
         yield return ("Disks", string.Join(", ", spec.Disks.Select(disk => $"{disk.Name} (volume {disk.Volume})")));
 
         // The record has the MAC addresses that were derived for the running VM.

@@ -19,6 +19,7 @@ public sealed class VmDirectory(string socketDirectory, string vmUid, long token
     public const string KeeperSocketName = "keeper.sock";
     public const string QemuName = "qemu";
     public const string MonitorSocketName = "monitor.sock";
+    public const string VncSocketName = "vnc.sock";
 
     /// <summary>The path of a unix socket has at most 107 bytes, so the name has only the start of the UID.</summary>
     public string Root { get; } = Path.Combine(ParentOf(socketDirectory), NameOf(vmUid, token));

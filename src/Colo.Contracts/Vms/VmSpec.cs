@@ -1,3 +1,5 @@
+using System.Text.Json.Serialization;
+
 namespace Colo.Contracts;
 
 // This file defines the fields of a VM's spec, in the same way as ReplicatedVolumeSpec.cs. Run `make crds` after a change.
@@ -5,10 +7,26 @@ namespace Colo.Contracts;
 /// <summary>Desired state of a VM.</summary>
 public sealed record VmSpec
 {
-    /// <summary>
-    /// If true, the VM runs, and boots again whenever it has ended. If you set it to false, the guest gets a minute to shut down.
-    /// </summary>
+    /// <summary>If true, the VM runs, and boots again whenever it has ended. If you set it to false, the guest shuts down.</summary>
     public bool Running { get; init; } = true;
+
+    /// <summary>Time that the guest gets to shut down before it is powered off. For evictions, a change applies at the next boot.</summary>
+    [Bounds(Min = "1s", Max = "1h")]
+    public Duration ShutdownTimeout { get; init; } = Duration.FromSeconds(60);
+
+    /// <summary>Time for which a running guest agent may be silent. The guest then counts as hung, and boots again. 0 means never.</summary>
+    [Bounds(Min = "5s", Max = "1h", Zero = "never")]
+    public Duration HangTimeout { get; init; } = Duration.FromSeconds(120);
+
+    /// <summary>
+    /// The set of virtual devices. Version 2 adds a screen, a guest agent's port, a panic device, a watchdog and network offloads. It is the
+    /// default if the VM uses cloudInit, UEFI, the pod network, or a disk with a size or another device than Virtio. Otherwise 1 is.
+    /// </summary>
+    [Bounds(Min = "1", Max = "2")]
+    public int? HardwareVersion { get; init; }
+
+    /// <summary>The firmware that boots the guest.</summary>
+    public Firmware Firmware { get; init; } = Firmware.Bios;
 
     /// <summary>The virtual processor.</summary>
     public CpuSpec Cpu { get; init; } = new();
@@ -17,69 +35,54 @@ public sealed record VmSpec
     [Bounds(Min = "16Mi", Max = "1Ti")]
     public required ByteQuantity Memory { get; init; }
 
-    /// <summary>The disks. The VM boots from the first one.</summary>
+    /// <summary>The disks. The VM boots from the first one that is bootable. Hardware version 1 tries only the first.</summary>
     [Items(Min = 1, Max = VmRules.MaxDisks)]
     public required IReadOnlyList<VmDiskSpec> Disks { get; init; }
 
-    /// <summary>The network interfaces. Each is connected to a layer 2 network that both nodes have.</summary>
+    /// <summary>The network interfaces. One that names no bridge and no networkAttachmentDefinition is on the pod network.</summary>
     [Items(Max = 4)]
     public IReadOnlyList<VmNetworkSpec> Networks { get; init; } = [];
 
     /// <summary>Behaviour of the VM if its node is lost.</summary>
     public ProtectionSpec Protection { get; init; } = new();
+
+    /// <summary>The hardware version with its default. A manifest that was written for version 1 keeps its hardware.</summary>
+    [JsonIgnore]
+    public int EffectiveHardwareVersion => HardwareVersion ?? (FitsVersion1 ? 1 : 2);
+
+    [JsonIgnore]
+    public string EffectiveCpuModel => Cpu.Model ?? (EffectiveHardwareVersion == 1 ? CpuSpec.Version1Model : CpuSpec.Version2Model);
+
+    private bool FitsVersion1 =>
+        Firmware == Firmware.Bios && Disks.All(disk => disk.FitsVersion1) && !Networks.Any(network => network.IsPodNetwork);
+}
+
+public enum Firmware
+{
+    /// <summary>SeaBIOS.</summary>
+    Bios,
+
+    /// <summary>OVMF, without Secure Boot.</summary>
+    Uefi,
 }
 
 public sealed record CpuSpec
 {
+    public const string Version1Model = "qemu64";
+
+    /// <summary>The keeper defines this model. It runs on processors of Intel and AMD.</summary>
+    public const string Version2Model = "x86-64-v2";
+
     /// <summary>Number of virtual processors.</summary>
     [Bounds(Min = "1", Max = "64")]
     public int Cores { get; init; } = 1;
 
-    /// <summary>A CPU model of QEMU that both nodes support, such as Skylake-Server-v4 or EPYC-v4.</summary>
+    /// <summary>
+    /// A CPU model of QEMU that both nodes support, such as Skylake-Server-v4 or EPYC-v4. The default is x86-64-v2, or qemu64 for hardware
+    /// version 1.
+    /// </summary>
     [Text(63, Pattern = "^[A-Za-z0-9][-A-Za-z0-9_.]*$", Allowed = "the name of a CPU model of QEMU")]
-    public string Model { get; init; } = "qemu64";
-}
-
-public sealed record VmDiskSpec
-{
-    /// <summary>Name of the disk. The guest sees it as the serial number.</summary>
-    [Text(20, Pattern = VolumeRules.NamePattern, Allowed = VmRules.DeviceNameAllowed)]
-    public required string Name { get; init; }
-
-    /// <summary>Name of a ReplicatedVolume in the same namespace. It must not take checkpoints of its own.</summary>
-    [Text(63, Pattern = VolumeRules.NamePattern, Allowed = "the name of a volume in the same namespace")]
-    public required string Volume { get; init; }
-}
-
-public sealed record VmNetworkSpec
-{
-    /// <summary>Name of the interface.</summary>
-    [Text(20, Pattern = VolumeRules.NamePattern, Allowed = VmRules.DeviceNameAllowed)]
-    public required string Name { get; init; }
-
-    /// <summary>Name of a Linux bridge that exists on the nodes.</summary>
-    [Text(15, Pattern = "^[A-Za-z0-9][-A-Za-z0-9_.]*$", Allowed = "the name of a network interface")]
-    public string? Bridge { get; init; }
-
-    /// <summary>Name of a NetworkAttachmentDefinition of Multus in the same namespace. It must pass frames of any MAC address.</summary>
-    [Text(63, Pattern = VolumeRules.NamePattern, Allowed = "the name of a NetworkAttachmentDefinition in the same namespace")]
-    public string? NetworkAttachmentDefinition { get; init; }
-
-    /// <summary>MAC address of the interface. The default is derived from the VM's UID and the name of the interface.</summary>
-    [Text(17, Pattern = "^[0-9a-f][02468ace](:[0-9a-f]{2}){5}$", Allowed = "a unicast address in lower case, such as 52:54:00:77:00:10")]
-    public string? Mac { get; init; }
-
-    /// <summary>The network card that the guest sees.</summary>
-    public NetworkModel Model { get; init; } = NetworkModel.Virtio;
-}
-
-public enum NetworkModel
-{
-    /// <summary>The guest needs a driver for virtio-net.</summary>
-    Virtio,
-
-    /// <summary>An emulated Intel card.</summary>
-    E1000,
+    public string? Model { get; init; }
 }
 
 public sealed record ProtectionSpec

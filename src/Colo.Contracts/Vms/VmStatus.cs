@@ -18,6 +18,9 @@ public sealed record VmStatus
     /// <summary>The checkpoints of mode Lockstep. Absent without a secondary VM.</summary>
     public VmCheckpointStatus? Checkpoint { get; init; }
 
+    /// <summary>The guest's IP addresses. Present only while its guest agent runs.</summary>
+    public IReadOnlyList<string>? Addresses { get; init; }
+
     /// <summary>The conditions Ready and Protected.</summary>
     public IReadOnlyList<VolumeCondition> Conditions { get; init; } = [];
 
@@ -149,6 +152,15 @@ public sealed record VmMachine
     /// <summary>The container image with QEMU. Empty without Kubernetes.</summary>
     public string Image { get; init; } = "";
 
+    /// <summary>The set of virtual devices.</summary>
+    public int HardwareVersion { get; init; } = 1;
+
+    /// <summary>The firmware that boots the guest.</summary>
+    public Firmware Firmware { get; init; }
+
+    /// <summary>If true, the network cards use vhost and offloads. Such a VM must boot again before it can run in lockstep.</summary>
+    public bool Offloads { get; init; }
+
     /// <summary>The virtual processor.</summary>
     public CpuSpec Cpu { get; init; } = new();
 
@@ -172,6 +184,9 @@ public sealed record VmDisk
 
     /// <summary>UID of the volume.</summary>
     public required string Uid { get; init; }
+
+    /// <summary>The device that the guest sees.</summary>
+    public DiskDevice Device { get; init; }
 
     /// <summary>The volume's last term that the VM has used. If a later one discards writes, the VM boots again.</summary>
     public long Term { get; init; }

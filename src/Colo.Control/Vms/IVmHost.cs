@@ -62,6 +62,9 @@ public sealed record VmRequest(string Verb, DateTimeOffset Time)
     /// <summary>Moves the VM to the other node. In mode Restart, the guest shuts down and boots there.</summary>
     public const string Failover = "failover";
 
+    /// <summary>Shuts the guest down, and boots it again.</summary>
+    public const string Restart = "restart";
+
     /// <summary>Kills the primary VM.</summary>
     public const string TestFailover = "test-failover";
 }

@@ -1,5 +1,3 @@
-using System.Security.Cryptography;
-using System.Text;
 using Colo.Contracts;
 
 namespace Colo.Control;
@@ -399,7 +397,7 @@ public static class VmPlanner
             {
                 Term = record.Term + 1,
                 LastToken = primary.Token,
-                Machine = MachineOf(input),
+                Machine = VmHardware.Of(input),
                 Primary = primary,
                 Secondary = null,
                 SecondaryFailure = null,
@@ -525,24 +523,6 @@ public static class VmPlanner
     /// <summary>The token follows the clock, so that it also exceeds those of an earlier VM with the same volumes.</summary>
     private static VmInstance NewInstance(VmInput input, string node) =>
         new() { Node = node, Token = Math.Max(input.Record.LastToken + 1, input.Now.ToUnixTimeMilliseconds()), CreationTime = input.Now };
-
-    private static VmMachine MachineOf(VmInput input) => new()
-    {
-        Image = input.Image,
-        Cpu = input.Spec.Cpu,
-        Memory = input.Spec.Memory,
-        Disks =
-        [
-            .. input.Spec.Disks.Zip(
-                input.Disks,
-                (d, seen) => new VmDisk { Name = d.Name, Volume = d.Volume, Uid = seen.Uid, Term = seen.Term }),
-        ],
-        Networks = [.. input.Spec.Networks.Select(network => network with { Mac = network.Mac ?? MacOf(input.Uid, network.Name) })],
-    };
-
-    /// <summary>The first byte marks a locally administered unicast address.</summary>
-    private static string MacOf(string uid, string network) =>
-        "52" + string.Concat(SHA256.HashData(Encoding.UTF8.GetBytes($"{uid}/{network}")).Take(5).Select(b => $":{b:x2}"));
 
     private static ObservedDisk? DiskWithoutCopyOn(VmInput input, string node) =>
         input.Disks.FirstOrDefault(disk => disk.Primary != node && disk.Secondary != node);
