@@ -16,6 +16,9 @@ public sealed class VmDirectory(string socketDirectory, string vmUid, long token
         """umask 077; cd "$1" && until [ -e command ]; do sleep 0.05; done && mv command started """
         + "&& { sh started 2>errors; echo $? >exit-code; }";
 
+    /// <summary>The agent connects to it before it fails a request of the VM. The keeper closes the connection when that is safe.</summary>
+    public const string DiskErrorSocketName = "errors.sock";
+
     public const string KeeperSocketName = "keeper.sock";
     public const string QemuName = "qemu";
     public const string MonitorSocketName = "monitor.sock";

@@ -33,6 +33,7 @@ public sealed class PrimaryLinks(
     {
         ServesAllVolumes = options.ServesAllVolumes,
         Notes = GuestNotes,
+        VmErrors = new(options.SocketDirectory),
     };
 
     /// <exception cref="IOException">The primary is unreachable, or refuses the front.</exception>

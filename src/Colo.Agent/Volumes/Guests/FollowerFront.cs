@@ -10,6 +10,8 @@ namespace Colo.Agent.Volumes;
 /// </summary>
 internal sealed class FollowerFront : IClientDevice
 {
+    private readonly GuestEndpoint endpoint;
+    private readonly INbdClientConnection client;
     private readonly Follower follower;
     private readonly IClientDevice view;
     private readonly CancellationTokenSource ending = new(); // never disposed: it holds no timer
@@ -19,8 +21,8 @@ internal sealed class FollowerFront : IClientDevice
 
     public FollowerFront(GuestEndpoint endpoint, INbdClientConnection client, Follower follower)
     {
-        (this.follower, view) = (follower, follower.OpenView());
-        promoted = OpenWhenPromotedAsync(endpoint, client, ending.Token);
+        (this.endpoint, this.client, this.follower, view) = (endpoint, client, follower, follower.OpenView());
+        promoted = OpenWhenPromotedAsync(ending.Token);
     }
 
     public long LengthBytes => view.LengthBytes;
@@ -72,11 +74,11 @@ internal sealed class FollowerFront : IClientDevice
             follower.Leave($"a request to its view failed: {status}");
         }
 
-        return await promoted is { } guest ? await request.SendTo(guest) : BlockStatus.IoError;
+        return await promoted is { } guest ? await request.SendTo(guest) : await endpoint.FailAsync(client, BlockStatus.IoError);
     }
 
     /// <summary>Does not wait for a request, so that the guest notices a rollback that happens while it is idle.</summary>
-    private async Task<GuestFront?> OpenWhenPromotedAsync(GuestEndpoint endpoint, INbdClientConnection client, CancellationToken token)
+    private async Task<GuestFront?> OpenWhenPromotedAsync(CancellationToken token)
     {
         try
         {

@@ -155,6 +155,17 @@ internal sealed class GuestEndpoint
         return link;
     }
 
+    /// <summary>Returns the error of a request when the guest can bear it.</summary>
+    public async ValueTask<BlockStatus> FailAsync(INbdClientConnection client, BlockStatus error)
+    {
+        if (Node.VmErrors is { } vms && GuestExportName.Parse(client.ExportName).Token is > 0 and var token)
+        {
+            await vms.AnnounceAsync(Volume.Uid, token);
+        }
+
+        return error;
+    }
+
     /// <summary>The primary checks the same. This check distinguishes a guest that must leave from one that should wait.</summary>
     public string? RefusalBy(VolumeRecord record) =>
         ConsumerGate.RefusalByConsumers(record) ?? ConsumerGate.RefusalOfGuestNode(record, Node.Name, Node.ServesAllVolumes);
@@ -307,6 +318,8 @@ internal sealed record GuestNode(
 
     /// <summary>Null: a guest that reconnects always counts as a new one.</summary>
     public GuestNotes? Notes { get; init; }
+
+    public VmDiskErrors? VmErrors { get; init; }
 
     /// <summary>Must not repeat the IDs of an earlier agent of this node.</summary>
     public Func<long> NewId { get; init; } = () => Random.Shared.NextInt64(GuestFence.MaxGroup);

@@ -116,6 +116,11 @@ internal sealed partial class GuestFront : IClientDevice
                 return HoldAsync(attempt.Request, attempt.Link, status);
             }
 
+            if (status is not (BlockStatus.Ok or BlockStatus.NotSupported))
+            {
+                return endpoint.FailAsync(client, status);
+            }
+
             // A discard is a hint. The disk of the next primary may lack it.
             return new(status == BlockStatus.NotSupported && attempt.Request.Operation == NbdOperation.Trim ? BlockStatus.Ok : status);
         }
@@ -134,7 +139,7 @@ internal sealed partial class GuestFront : IClientDevice
                 && (request.IsChange || (await WaitForLinkAsync(request.IsChange))?.Cache.Node != failing.Cache.Node));
         ages.End(age);
         request.Extents?.Clear();
-        return isCured ? await SendWhenPreparedAsync(request) : error;
+        return isCured ? await SendWhenPreparedAsync(request) : await endpoint.FailAsync(client, error);
     }
 
     /// <summary>False if a change must be repeated, because the next link may have been checked before the change was counted.</summary>
@@ -166,7 +171,9 @@ internal sealed partial class GuestFront : IClientDevice
         int age = ages.Begin();
         PrimaryLink? link = await WaitForLinkAsync(request.IsChange);
         ages.End(age);
-        return link is not null ? await Send(link, request) : hasFailed ? BlockStatus.IoError : BlockStatus.Shutdown;
+        return link is not null ? await Send(link, request)
+            : hasFailed ? await endpoint.FailAsync(client, BlockStatus.IoError)
+            : BlockStatus.Shutdown;
     }
 
     /// <returns>Null if the connection has ended or failed.</returns>

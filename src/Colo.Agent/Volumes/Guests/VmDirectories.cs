@@ -26,6 +26,11 @@ public sealed class VmDirectories(AgentOptions options, TimeProvider time) : Bac
     private readonly ConcurrentDictionary<string, string[]> disks = new(StringComparer.Ordinal);
     private readonly Lock linking = new();
 
+    /// <summary>The directories of the instances that have this disk and this token.</summary>
+    public static IEnumerable<string> Find(string socketDirectory, string diskUid, long token) => Directory
+        .GetFiles(VmDirectory.ParentOf(socketDirectory), VmDirectory.NameOf("*", token) + DisksSuffix)
+        .Where(file => File.ReadAllLines(file).Contains(diskUid)).Select(file => file[..^DisksSuffix.Length]);
+
     /// <summary>A VM of this node has the volume as a disk, whether it is connected or not.</summary>
     public bool HasDisk(string uid) => disks.Any(instance => instance.Value.Contains(uid));
 
