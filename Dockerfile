@@ -21,7 +21,7 @@ ARG RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet:10.0-noble-chiseled
 # With a package manager, because the keeper runs mkfs and mount from the agent's image.
 ARG AGENT_RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet:10.0-noble
 ARG VM_BASE_IMAGE=docker.io/library/debian:trixie-slim
-# backports, or an image that already has QEMU 11 or later, iproute2, a shell and the .NET runtime
+# backports, or an image that already has QEMU 11 or later, OVMF, iproute2, a shell and the .NET runtime
 ARG QEMU_FROM=backports
 # build | published
 ARG PUBLISHED_FROM=build
@@ -29,6 +29,7 @@ ARG PUBLISHED_FROM=build
 FROM ${SDK_IMAGE} AS build
 WORKDIR /source
 ENV DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1
+RUN command -v cc || { apt-get update && apt-get install -y --no-install-recommends gcc; }
 COPY global.json Directory.Build.props Directory.Packages.props ./
 COPY src/ src/
 # A failover runs code that the process has never run before. Without ReadyToRun, the guest would wait while all of it is compiled.
@@ -69,10 +70,13 @@ FROM ${VM_BASE_IMAGE} AS backports
 ARG QEMU_VERSION=1:11.1.4+ds-1~bpo13+2
 RUN echo 'deb http://deb.debian.org/debian trixie-backports main' >/etc/apt/sources.list.d/backports.list && \
     apt-get update && \
-    apt-get install -y --no-install-recommends iproute2 libssl3t64 libstdc++6 && \
+    apt-get install -y --no-install-recommends iproute2 libssl3t64 libstdc++6 ovmf libtcmalloc-minimal4t64 && \
     { apt-get install -y --no-install-recommends --target-release trixie-backports "qemu-system-x86=$QEMU_VERSION" || \
       { apt-cache madison qemu-system-x86; exit 1; }; } && \
     rm -rf /var/lib/apt/lists/*
+# QEMU makes glibc return free memory to the kernel after each checkpoint, and the next one faults it in again. TCMalloc keeps it.
+RUN printf '#!/bin/sh\nLD_PRELOAD=libtcmalloc_minimal.so.4 exec /usr/bin/qemu-system-x86_64 "$@"\n' >/usr/local/bin/qemu-system-x86_64 && \
+    chmod +x /usr/local/bin/qemu-system-x86_64
 COPY --from=dotnet /usr/share/dotnet/ /usr/share/dotnet/
 RUN ln -s /usr/share/dotnet/dotnet /usr/bin/dotnet
 

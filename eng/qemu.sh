@@ -24,15 +24,16 @@ fetch() {
     -o "Dir::State::lists=$work/apt/lists" -o "Dir::State::status=$work/apt/status" -o "Dir::Cache=$work/apt/cache"
     -o Dir::Etc::parts=/dev/null -o Debug::NoLocking=1 -o APT::Sandbox::User=root)
   apt-get "${apt[@]}" -qq update
-  apt-get "${apt[@]}" -qq --yes --download-only --no-install-recommends --target-release trixie-backports install qemu-system-x86
+  apt-get "${apt[@]}" -qq --yes --download-only --no-install-recommends --target-release trixie-backports install \
+    qemu-system-x86 ovmf libtcmalloc-minimal4t64
   for deb in "$work"/apt/cache/archives/*.deb; do dpkg -x "$deb" "$work/qemu/root"; done
-  rm -rf "$work"/qemu/root/usr/share/{doc,man,locale}
+  rm -rf "$work"/qemu/root/usr/share/{doc,man,locale,OVMF}
   cat >"$work/qemu/qemu-system-x86_64" <<'SCRIPT'
 #!/bin/sh
 usr=${0%/*}/root/usr
 export QEMU_MODULE_DIR="$usr/lib/x86_64-linux-gnu/qemu"
-exec "$usr/lib/x86_64-linux-gnu/ld-linux-x86-64.so.2" --library-path "$usr/lib/x86_64-linux-gnu" "$usr/bin/qemu-system-x86_64" \
-  -L "$usr/share/qemu" -L "$usr/share/seabios" "$@"
+exec "$usr/lib/x86_64-linux-gnu/ld-linux-x86-64.so.2" --library-path "$usr/lib/x86_64-linux-gnu" --preload libtcmalloc_minimal.so.4 \
+  "$usr/bin/qemu-system-x86_64" -L "$usr/share/qemu" -L "$usr/share/seabios" "$@"
 SCRIPT
   chmod +x "$work/qemu/qemu-system-x86_64"
 }
@@ -45,12 +46,13 @@ else
   mkdir -p "${cache%/*}"
   exec 9>"$cache.lock"
   flock 9
-  if [[ ! -x $program ]]; then
+  if [[ ! -x $program || $(cat "$cache/recipe" 2>/dev/null) != "$(declare -f fetch)" ]]; then
     echo "qemu: fetching QEMU from Debian's trixie-backports" >&2
     work=$(mktemp -d "$cache.XXXXXX")
     trap 'rm -rf "$work"' EXIT
     fetch "$work" >&2
     is_new_enough "$work/qemu/qemu-system-x86_64" || { echo "qemu: error: the fetched QEMU does not run, or is older than 11" >&2; exit 1; }
+    declare -f fetch >"$work/qemu/recipe"
     rm -rf "$cache"
     mv "$work/qemu" "$cache"
   fi
