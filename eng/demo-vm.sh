@@ -107,7 +107,7 @@ time_answers() {
 }
 
 measure() {
-  echo "  pauses of checkpoints: $(for _ in {1..9}; do vm checkpoint.lastPause && sleep 1; done | xargs)"
+  echo "  pauses of checkpoints: $(for _ in {1..9}; do vm checkpoint.lastPause && sleep 0.3; done | xargs)"
   ps -e -o rss=,args= | awk '/ -[a]ccel / { printf "  memory of the %s: %d MiB\n", /-incoming/ ? "secondary" : "primary", $1 / 1024 }'
 }
 
@@ -176,9 +176,10 @@ kind: ProtectedVirtualMachine
 metadata: {name: demo}
 spec:
   memory: 128Mi
+  hardwareVersion: 2
   disks: [{name: boot, volume: boot}, {name: data, volume: data}]
   networks: [{name: lan, bridge: lan, mac: "52:54:00:77:00:10"}]
-  protection: {mode: Restart, checkpointInterval: 10s, comparePackets: false}
+  protection: {mode: Lockstep, suspended: true, checkpointInterval: 10s, comparePackets: false}
 YAML
 while_progressing vm up -f "$work/vm.yaml" >/dev/null
 wait_for connect || fail "the guest does not answer"
@@ -187,9 +188,8 @@ boot=$answer
 require_ipv6
 done_ "a client has a TCP connection to the guest"
 
-# An emulated guest must not boot in lockstep. See the limits in docs/vms.md.
 step "Start the secondary VM, and store records"
-sed -i s/Restart/Lockstep/ "$work/vm.yaml"
+sed -i 's/suspended: true/suspended: false/' "$work/vm.yaml"
 under_load while_progressing vm up -f "$work/vm.yaml"
 time_answers 30
 ! answers_ipv6 || fail "an IPv6 packet has left the guest, although the lockstep cannot hold it"
@@ -224,9 +224,14 @@ sed -i 's/comparePackets: false/comparePackets: true/' "$work/vm.yaml"
 under_load while_progressing vm up -f "$work/vm.yaml"
 under_load wait_until "record.secondary.token != $secondary and .status.phase == \"Protected\""
 time_answers 0
-under_load while_progressing vm failover
-store_while fewer_than $((records + 20))
-done_ "the same connection continues after a failover"
+# The two guests choose different sequence numbers for a new connection.
+connect || fail "the guest accepts no new connection"
+for _ in 1 2; do
+  under_load wait_until 'phase == "Protected"'
+  under_load while_progressing vm failover
+  store_while fewer_than $((records + 20))
+done
+done_ "a new connection continues after two failovers"
 
 step "Shut the guest down, and check its disk"
 local_ vm status

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Lints the files that were added after the commit $baseline, also those that are not committed yet. Older files keep their formatting.
 #
-#   eng/lint.sh          dotnet format, shellcheck and ruff; mypy for Python outside tests/
+#   eng/lint.sh          dotnet format, the C compiler's warnings, shellcheck and ruff; mypy for Python outside tests/
 #   eng/lint.sh --fix    formats them instead
 #
 # Debian 12 has no ruff. If it is not on the PATH, micromamba installs it once into ~/.cache/colo-operator.
@@ -10,7 +10,7 @@ cd "$(dirname "$0")/.."
 
 readonly baseline=3640cc102474ce676ab4302c82ea56c6fb7e9630 ruff_version=0.16.9
 readonly ruff_prefix=${XDG_CACHE_HOME:-$HOME/.cache}/colo-operator/ruff-$ruff_version
-csharp=() shell=() python=() typed=() failed=()
+csharp=() c=() shell=() python=() typed=() failed=()
 
 die() { echo "lint: error: $*" >&2; exit 2; }
 
@@ -21,6 +21,7 @@ find_new_files() {
     [[ -f $file ]] || continue
     case $file:$(head -n 1 "$file" | tr -d '\0') in
       *.cs:*) csharp+=("$file") ;;
+      *.c:*) c+=("$file") ;;
       *.sh:* | *:'#!'*sh) shell+=("$file") ;;
       *.py:* | *:'#!'*python*)
         python+=("$file")
@@ -64,6 +65,7 @@ case ${1:-} in
   "")
     eng/deps.sh lint
     check "dotnet format" ${#csharp[@]} format_csharp --verify-no-changes
+    check cc ${#c[@]} cc -fsyntax-only -Wall -Wextra -Wpedantic -Wno-unused-parameter -Werror "${c[@]}"
     check shellcheck ${#shell[@]} shellcheck --external-sources -- "${shell[@]}"
     check ruff ${#python[@]} ruff check --no-cache --quiet --line-length 140 -- "${python[@]}"
     check "ruff format" ${#python[@]} ruff format --no-cache --check --line-length 140 -- "${python[@]}"

@@ -26,7 +26,6 @@ syslinux --install "$target/boot.img"
 mcopy -i "$target/boot.img" "$kernel" ::linux
 (cd "$root" && find . | cpio --quiet --create --format newc --owner 0:0) | mcopy -i "$target/boot.img" - ::initrd
 
-# An emulated guest must not patch its code in lockstep (see the limits in docs/vms.md). Linux does that when it detects a TSC drift.
-echo "DEFAULT linux initrd=initrd console=ttyS0 quiet no_timer_check panic=1 tsc=unstable address=${GUEST_ADDRESS:-10.77.0.10/24}" |
+echo "DEFAULT linux initrd=initrd console=ttyS0 quiet no_timer_check panic=1 address=${GUEST_ADDRESS:-10.77.0.10/24}" |
   mcopy -i "$target/boot.img" - ::syslinux.cfg
 mke2fs -q -t ext4 "$target/data.img" 32M >/dev/null

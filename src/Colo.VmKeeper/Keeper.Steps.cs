@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Net;
 using Colo.Contracts;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
@@ -48,10 +49,16 @@ internal sealed partial class Keeper
                 return;
         }
 
+        if (isGuestHung)
+        {
+            await DisconnectAndEnterAsync(VmState.PoweredOff, "the guest hangs. Its agent has not answered within spec.hangTimeout");
+            return;
+        }
+
         KeepDirectory(step);
         if (own.State == VmState.Starting)
         {
-            qemu.Start(QemuArguments.Of(Machine, own.IsSecondary, options.Token, Networks));
+            qemu.Start(QemuArguments.Of(Machine, own.IsSecondary, options.Token, Networks), own.IsSecondary);
         }
 
         Lockstep lockstep = new(await qemu.ConnectAsync(token), Machine, directory);
@@ -100,7 +107,7 @@ internal sealed partial class Keeper
             Disks.CreateScratchImages();
         }
 
-        Enter(VmState.Starting, change: state => state with { IsSecondary = isSecondary });
+        Enter(VmState.Starting, change: state => state with { IsSecondary = isSecondary, WasInLockstep = isSecondary });
     }
 
     private async Task SuperviseAsync(QmpClient monitor, CancellationToken token)
@@ -165,12 +172,15 @@ internal sealed partial class Keeper
     private async Task ListenAsync(Lockstep lockstep, VmOrder current, CancellationToken token)
     {
         qemu.RequireLockstep();
-        VmEndpoint endpoint = await lockstep.ListenAsync(options.Address, current.ComparePackets, token);
+        VmEndpoint endpoint = await lockstep.ListenAsync(options.Address, current, token);
+        endpoint.MigrationPort = memory.Listen(IPAddress.Parse(options.Address));
         Enter(VmState.Listening, change: state => state with { Endpoint = endpoint.ToByteArray() });
     }
 
     private async Task WaitForPrimaryAsync(Lockstep lockstep, CancellationToken token)
     {
+        // If this keeper has restarted before the primary connected, the primary is refused, and the secondary is replaced.
+        await memory.TryReceiveAsync(lockstep.Monitor, token);
         if (await lockstep.HasBegunAsync(token))
         {
             Enter(VmState.Following, change: state => state with { Endpoint = null });
@@ -192,9 +202,9 @@ internal sealed partial class Keeper
     {
         if (await lockstep.HasBegunAsync(token))
         {
-            Enter(VmState.Protected);
+            Enter(VmState.Protected, change: state => state with { WasInLockstep = true });
         }
-        else if (await lockstep.AdvanceCopyAsync(token) is var copied && copied != copiedBytes)
+        else if (await lockstep.AdvanceCopyAsync(own.ComparesPackets != false, token) is var copied && copied != copiedBytes)
         {
             (copiedBytes, progressAt) = (copied, Stopwatch.GetTimestamp());
         }
@@ -207,9 +217,9 @@ internal sealed partial class Keeper
     /// <summary>Relies on events, because ordinary commands wait while QEMU hangs on a dead peer.</summary>
     private async Task WatchCheckpointsAsync(Lockstep lockstep, VmOrder current, CancellationToken token)
     {
-        if (qemu.HasLostLockstep)
+        if (qemu.HasLostLockstep || qemu.HasDiskError)
         {
-            throw new IOException("a checkpoint has failed");
+            throw new IOException(qemu.HasDiskError ? "a request to a disk has failed" : "a checkpoint has failed");
         }
 
         if (own.IsSecondary || current.Goal != VmGoal.Protect)
@@ -222,10 +232,10 @@ internal sealed partial class Keeper
             throw new IOException("the lockstep began with another setting of protection.comparePackets");
         }
 
-        if (Networks.HasLostBridge || qemu.HasDiskError)
+        if (Networks.HasLostBridge)
         {
-            // Only a VM that runs alone repairs and reports these.
-            throw new IOException(qemu.HasDiskError ? "a disk of the primary VM has failed" : "the primary VM has lost a bridge");
+            // Only a VM that runs alone repairs and reports this.
+            throw new IOException("the primary VM has lost a bridge");
         }
 
         TimeSpan interval = current.CheckpointInterval.ToTimeSpan();

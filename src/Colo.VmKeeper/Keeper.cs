@@ -25,6 +25,7 @@ internal sealed partial class Keeper
     private readonly KeeperOptions options;
     private readonly VmDirectory directory;
     private readonly QemuProcess qemu;
+    private readonly MemoryChannel memory;
     private readonly ILogger log;
     private readonly Lock guard = new();
     private KeeperState own;
@@ -37,9 +38,9 @@ internal sealed partial class Keeper
     private long version = DateTimeOffset.UtcNow.Ticks / TimeSpan.TicksPerMicrosecond;
     private TaskCompletionSource changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    private Keeper(KeeperOptions options, VmDirectory directory, QemuProcess qemu, ILogger log)
+    private Keeper(KeeperOptions options, VmDirectory directory, QemuProcess qemu, MemoryChannel memory, ILogger log)
     {
-        (this.options, this.directory, this.qemu, this.log) = (options, directory, qemu, log);
+        (this.options, this.directory, this.qemu, this.memory, this.log) = (options, directory, qemu, memory, log);
         own = Paths.Exists(StateFile) ? VolumeDocument.FromJson<KeeperState>(File.ReadAllText(StateFile)) : new();
     }
 
@@ -53,20 +54,28 @@ internal sealed partial class Keeper
         // The kubelet creates the directory with mode 0755.
         PrivateDirectory.Close(directory.Root);
         using QemuProcess qemu = new(options, directory);
-        Keeper keeper = new(options, directory, qemu, log);
-
-        File.Delete(directory.KeeperSocket);
-        using Socket listener = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
-        listener.Bind(new UnixDomainSocketEndPoint(directory.KeeperSocket));
-        listener.Listen();
+        using MemoryChannel memory = new();
+        Keeper keeper = new(options, directory, qemu, memory, log);
+        using Socket orders = Listen(directory.KeeperSocket);
+        using Socket errors = Listen(Path.Combine(directory.Root, VmDirectory.DiskErrorSocketName));
         try
         {
-            await await Task.WhenAny(keeper.ServeAsync(listener, stop), keeper.StepAsync(stop));
+            await await Task.WhenAny(
+                keeper.ServeAsync(orders, stop), keeper.StepAsync(stop), keeper.WatchGuestAsync(stop), keeper.WatchDisksAsync(errors, stop));
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
         {
             // QEMU continues. The next keeper finds it.
         }
+    }
+
+    private static Socket Listen(string path)
+    {
+        File.Delete(path);
+        Socket listener = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        listener.Bind(new UnixDomainSocketEndPoint(path));
+        listener.Listen();
+        return listener;
     }
 
     private async Task StepAsync(CancellationToken stop)
@@ -91,7 +100,7 @@ internal sealed partial class Keeper
                 stop.ThrowIfCancellationRequested();
                 continue;
             }
-            catch (Exception e) when (e is IOException or JsonException or UnauthorizedAccessException)
+            catch (Exception e) when (e is IOException or SocketException or JsonException or UnauthorizedAccessException)
             {
                 log.StepFailed(step, Printable.Of(e.Message, MaxMessageLength));
                 await FailAsync(step, e.Message);
@@ -127,6 +136,20 @@ internal sealed partial class Keeper
         }
 
         Enter(state, reason);
+    }
+
+    /// <summary>Ends the checkpoints before QEMU sees a disk error. See <see cref="VmDirectory.DiskErrorSocketName"/>.</summary>
+    private async Task WatchDisksAsync(Socket listener, CancellationToken stop)
+    {
+        while (true)
+        {
+            using Socket agent = await listener.AcceptAsync(stop);
+            if (qemu.Monitor is { } monitor && own.State != VmState.Running)
+            {
+                qemu.NoteDiskError();
+                await Task.WhenAny(new Lockstep(monitor, Machine, directory).CutConnectionsAsync(stop));
+            }
+        }
     }
 
     private async Task ServeAsync(Socket listener, CancellationToken stop)
@@ -172,7 +195,7 @@ internal sealed partial class Keeper
                     sameGoal = new();
                 }
 
-                order = received;
+                (order, orderedAt) = (received, Stopwatch.GetTimestamp());
             }
 
             return received.SeenVersion == version ? changed.Task : Task.CompletedTask;
@@ -207,6 +230,8 @@ internal sealed partial class Keeper
                 State = own.State,
                 Message = own.Message,
                 Qemu = qemu.Build,
+                Processor = qemu.Processor,
+                Addresses = { addresses },
                 Endpoint = own.State == VmState.Listening ? VmEndpoint.Parser.ParseFrom(own.Endpoint) : null,
                 SecondaryToken = own.SecondaryToken,
                 Revision = own.Revision,

@@ -18,6 +18,9 @@ internal sealed record KeeperState
     /// <summary>The secondary with which this primary is in lockstep, or was last.</summary>
     public long SecondaryToken { get; init; }
 
+    /// <summary>Checkpoints may have delayed the guest's clock.</summary>
+    public bool WasInLockstep { get; init; }
+
     /// <summary>The setting with which that lockstep began. Null if an older keeper began it.</summary>
     public bool? ComparesPackets { get; init; }
 

@@ -22,11 +22,20 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     private const string Key = Pair + "key";
     private const int KeyBytes = 32;
 
+    /// <summary>With a pre-shared key, GnuTLS would choose ChaCha20, for which processors have no instructions.</summary>
+    private const string Ciphers = "NORMAL:-CIPHER-ALL:+AES-128-GCM";
+
     /// <summary>QEMU's default of 128 MiB/s would only make the copy longer.</summary>
     private const long CopyBytesPerSecond = 10L << 30;
 
     /// <summary>Without a comparison, a packet causes a checkpoint after this time, or at most twice that.</summary>
     private const int HoldMilliseconds = 10;
+
+    /// <summary>
+    /// A packet waits this long for its twin. The first answer on a new connection has none, because the guests choose different sequence
+    /// numbers. QEMU's filter-rewriter would hide that, but no later secondary inherits its offsets.
+    /// </summary>
+    private const int CompareMilliseconds = 30;
 
     /// <summary>Longer than any interval of checkpoints.</summary>
     private const int NeverMilliseconds = 3_600_000;
@@ -48,11 +57,11 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     public QmpClient Monitor => monitor;
 
     /// <summary>On the secondary.</summary>
-    public async Task<VmEndpoint> ListenAsync(string address, bool comparesPackets, CancellationToken token)
+    public async Task<VmEndpoint> ListenAsync(string address, VmOrder order, CancellationToken token)
     {
         VmEndpoint endpoint = new() { Address = address, Key = RandomNumberGenerator.GetHexString(2 * KeyBytes, lowercase: true) };
-        endpoint.ComparesPackets = comparesPackets;
-        await PrepareMigrationAsync(endpoint.Key, "server", token);
+        (endpoint.ComparesPackets, endpoint.OmitsDescription) = (order.ComparePackets, order.MayOmitDescription);
+        await PrepareMigrationAsync(endpoint, "server", token);
         for (int i = 0; i < machine.Networks.Count; i++)
         {
             foreach (string id in (string[])[$"{Peer}input{i}", $"{Peer}output{i}"])
@@ -66,31 +75,21 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
 
             await AddFilterAsync("filter-redirector", $"{Pair}from-primary{i}", i, "tx", ("indev", $"{Peer}input{i}"), token);
             await AddFilterAsync("filter-redirector", $"{Pair}to-primary{i}", i, "rx", ("outdev", $"{Peer}output{i}"), token);
-
-            // The two guests choose different TCP sequence numbers. The rewriter stays after a takeover, for the open connections.
-            // Without a comparison, a client sees only the numbers that a checkpoint has copied.
-            if (comparesPackets)
-            {
-                await AddObjectAsync("filter-rewriter", $"rewriter{i}", new() { ["netdev"] = $"net{i}", ["queue"] = "all" }, token);
-            }
         }
 
-        await monitor.RunAsync("migrate-incoming", new() { ["uri"] = UriOf(address, 0) }, token);
-        QmpValue migration = await monitor.RunAsync("query-migrate", null, token);
-        endpoint.MigrationPort = migration["socket-address"].First(_ => true)["port"].Port;
         return endpoint;
     }
 
     /// <summary>On the primary. Begins to copy the memory. The guest's packets pass as before.</summary>
     public async Task ProtectAsync(VmEndpoint secondary, TimeSpan interval, CancellationToken token)
     {
-        if (!IPAddress.TryParse(secondary.Address, out _) || secondary.PacketPorts.Count != 2 * machine.Networks.Count
+        if (!IPAddress.TryParse(secondary.Address, out IPAddress? address) || secondary.PacketPorts.Count != 2 * machine.Networks.Count
             || secondary.Key.Length != 2 * KeyBytes || !secondary.Key.All(char.IsAsciiHexDigit))
         {
             throw new IOException("the secondary has not named a valid endpoint");
         }
 
-        await PrepareMigrationAsync(secondary.Key, "client", token);
+        await PrepareMigrationAsync(secondary, "client", token);
         await SetIntervalAsync(interval, token);
         foreach ((int at, int port) in secondary.PacketPorts.Index())
         {
@@ -110,7 +109,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
             await AddComparisonAsync(i, secondary.ComparesPackets, token);
         }
 
-        await monitor.RunAsync("migrate", new() { ["uri"] = UriOf(secondary.Address, secondary.MigrationPort) }, token);
+        await MemoryChannel.SendAsync(monitor, new(address, (ushort)secondary.MigrationPort), token);
     }
 
     public Task SetIntervalAsync(TimeSpan interval, CancellationToken token) =>
@@ -140,14 +139,14 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     /// </summary>
     /// <returns>The number of bytes that were copied so far.</returns>
     /// <exception cref="IOException">The copy has failed.</exception>
-    public async Task<long> AdvanceCopyAsync(CancellationToken token)
+    public async Task<long> AdvanceCopyAsync(bool comparesPackets, CancellationToken token)
     {
         QmpValue migration = await monitor.RunAsync("query-migrate", null, token);
         if (migration["status"].OptionalText == "pre-switchover")
         {
             for (int i = 0; i < machine.Networks.Count; i++)
             {
-                await AddFiltersAsync(i, token);
+                await AddFiltersAsync(i, comparesPackets, token);
             }
 
             await monitor.RunAsync("migrate-continue", new() { ["state"] = "pre-switchover" }, token);
@@ -237,13 +236,19 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         return drives.Length;
     }
 
-    private async Task PrepareMigrationAsync(string key, string side, CancellationToken token)
+    private async Task PrepareMigrationAsync(VmEndpoint endpoint, string side, CancellationToken token)
     {
-        PrivateFile.Replace(Path.Combine(directory.Qemu, "keys.psk"), $"qemu:{key}\n");
-        await AddObjectAsync("tls-creds-psk", Key, new() { ["dir"] = ".", ["endpoint"] = side }, token);
+        // Otherwise each checkpoint appends a description of all devices to a buffer, until the primary runs out of memory.
+        await monitor.RunAsync(
+            "qom-set", new() { ["path"] = "/machine", ["property"] = "suppress-vmdesc", ["value"] = endpoint.OmitsDescription }, token);
+        PrivateFile.Replace(Path.Combine(directory.Qemu, "keys.psk"), $"qemu:{endpoint.Key}\n");
+        await AddObjectAsync("tls-creds-psk", Key, new() { ["dir"] = ".", ["endpoint"] = side, ["priority"] = Ciphers }, token);
         JsonNode[] capabilities = [.. Capabilities.Select(name => new JsonObject { ["capability"] = name, ["state"] = true })];
         await monitor.RunAsync("migrate-set-capabilities", new() { ["capabilities"] = new JsonArray(capabilities) }, token);
-        await monitor.RunAsync("migrate-set-parameters", new() { ["tls-creds"] = Key, ["max-bandwidth"] = CopyBytesPerSecond }, token);
+
+        // QEMU requires a host name, although a pre-shared key needs none.
+        JsonObject parameters = new() { ["tls-creds"] = Key, ["tls-hostname"] = "secondary", ["max-bandwidth"] = CopyBytesPerSecond };
+        await monitor.RunAsync("migrate-set-parameters", parameters, token);
     }
 
     private async Task AddComparisonAsync(int i, bool comparesPackets, CancellationToken token)
@@ -262,6 +267,8 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
             ["secondary_in"] = $"{Peer}output{i}",
             ["outdev"] = $"{Pair}released{i}-client",
             ["iothread"] = $"{Pair}thread{i}",
+            ["compare_timeout"] = CompareMilliseconds,
+            ["expired_scan_cycle"] = HoldMilliseconds,
         };
         if (!comparesPackets)
         {
@@ -296,19 +303,20 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         return Pair + name;
     }
 
-    /// <summary>
-    /// The new filters come after the rewriter of an earlier takeover, on the guest's side. The secondary is a copy of the guest, so it
-    /// must receive what the guest receives.
-    /// </summary>
-    private async Task AddFiltersAsync(int i, CancellationToken token)
+    /// <summary>Without a comparison, the secondary VM gets no requests. The next checkpoint would discard its work on them.</summary>
+    private async Task AddFiltersAsync(int i, bool comparesPackets, CancellationToken token)
     {
-        await AddFilterAsync("filter-mirror", $"{Pair}filter-mirror{i}", i, "tx", ("outdev", $"{Peer}input{i}"), token);
+        if (comparesPackets)
+        {
+            await AddFilterAsync("filter-mirror", $"{Pair}filter-mirror{i}", i, "tx", ("outdev", $"{Peer}input{i}"), token);
+        }
+
         await AddFilterAsync("filter-redirector", $"{Pair}filter-release{i}", i, "rx", ("indev", $"{Pair}released{i}-server"), token);
         await AddFilterAsync("filter-redirector", $"{Pair}filter-hold{i}", i, "rx", ("outdev", $"{Pair}held{i}-server"), token);
     }
 
     /// <summary>QEMU's main loop may hang in a write to the dead node. Only out-of-band commands work then.</summary>
-    private async Task CutConnectionsAsync(CancellationToken token)
+    public async Task CutConnectionsAsync(CancellationToken token)
     {
         foreach (QmpValue instance in (await monitor.RunOutOfBandAsync("query-yank", null, token)).Items)
         {
@@ -421,6 +429,4 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         new() { ["type"] = "inet", ["data"] = new JsonObject { ["host"] = address, ["port"] = $"{port}" } };
 
     private static JsonObject Unix(string name) => new() { ["type"] = "unix", ["data"] = new JsonObject { ["path"] = name + ".sock" } };
-
-    private static string UriOf(string address, int port) => $"tcp:{new IPEndPoint(IPAddress.Parse(address), port)}";
 }

@@ -8,29 +8,76 @@ internal static class QemuArguments
     /// <summary>Requests wait this long for an agent that restarts. Then the VM fails and boots again.</summary>
     private const int ReconnectSeconds = 300;
 
+    /// <summary>The network cards take the slots from 3.</summary>
+    private const int FirstDiskSlot = 8;
+
+    private static readonly string[] Version2Devices =
+    [
+        // Each checkpoint would rebuild the second address space of SMM many times. Only Secure Boot needs it.
+        "-machine", "smm=off",
+        "-device", "VGA,addr=2", "-vnc", $"unix:{VmDirectory.VncSocketName}",
+        "-device", "piix3-usb-uhci,addr=1.2", "-device", "usb-tablet",
+        "-chardev", $"socket,id={GuestAgent.Id},path={GuestAgent.SocketName},server=on,wait=off",
+        "-device", "virtio-serial-pci,addr=10,max_ports=2", "-device", $"virtserialport,chardev={GuestAgent.Id},name=org.qemu.guest_agent.0",
+        "-device", "i6300esb,addr=11",
+
+        // A checkpoint would abort a QEMU that a panic has paused.
+        "-device", "pvpanic", "-action", "panic=exit-failure",
+
+        // Nothing would wake a guest that suspends itself.
+        "-global", "PIIX4_PM.disable_s3=1",
+    ];
+
+    /// <summary>A checkpoint saves and loads 1,024 queues for each device with the interface of virtio 1.0, whatever it uses.</summary>
+    private static readonly string[] LegacyVirtio =
+        [.. new[] { "blk", "net", "serial" }.SelectMany(kind => new[] { "-global", $"virtio-{kind}-pci.disable-modern=on" })];
+
     public static IEnumerable<string> Of(VmMachine machine, bool isSecondary, long token, VmNetworks networks) =>
     [
         "-machine", "pc", "-nodefaults", "-no-user-config", "-display", "none",
         "-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny",
-        "-cpu", machine.Cpu.Model ?? CpuSpec.Version1Model, "-smp", $"{machine.Cpu.Cores}", "-m", $"{machine.Memory.Bytes}B",
+        "-cpu", Processor(machine.Cpu), "-smp", $"{machine.Cpu.Cores}", "-m", $"{machine.Memory.Bytes}B",
         "-qmp", $"unix:{VmDirectory.MonitorSocketName},server=on,wait=off",
         "-chardev", "socket,id=console,path=console.sock,server=on,wait=off,logfile=console.log,logappend=on",
         "-serial", "chardev:console",
+        .. machine.HardwareVersion > 1 ? Version2Devices : [],
+        .. machine is { HardwareVersion: > 1, Offloads: false } ? LegacyVirtio : [],
+
+        // Without a flash device, OVMF keeps its variables in memory and on the EFI partition, so they follow the VM.
+        .. machine.Firmware == Firmware.Uefi ? ["-bios", "OVMF.fd"] : Array.Empty<string>(),
 
         // The agent serves a secondary's disk only after its trigger is connected.
         .. isSecondary ? machine.Disks.SelectMany((disk, i) => Trigger(disk, i, token)) : [],
-        .. machine.Disks.SelectMany((disk, i) => Disk(disk, i, isSecondary ? $"{disk.Uid}/secondary@{token}" : $"{disk.Uid}@{token}")),
+        .. machine.Disks.SelectMany((disk, i) => Drive(disk, i, isSecondary ? $"{disk.Uid}/secondary@{token}" : $"{disk.Uid}@{token}")),
+        .. machine.Disks.SelectMany((disk, i) => DiskDevices(disk, i, machine.HardwareVersion)),
         .. networks.QemuArguments,
         .. isSecondary ? ["-incoming", "defer"] : Array.Empty<string>(),
     ];
 
-    private static string[] Disk(VmDisk disk, int index, string export) =>
+    /// <summary>QEMU has no such model. The two features for AES exceed that level, and QEMU drops them if a node lacks them.</summary>
+    private static string Processor(CpuSpec cpu) => cpu.Model == CpuSpec.Version2Model
+        ? "qemu64,cx16=on,lahf-lm=on,pni=on,popcnt=on,ssse3=on,sse4.1=on,sse4.2=on,aes=on,pclmulqdq=on,svm=off"
+        : cpu.Model ?? CpuSpec.Version1Model;
+
+    private static string[] Drive(VmDisk disk, int index, string export) =>
     [
         "-drive",
-        $"if=none,id=disk-{disk.Name},werror=stop,rerror=stop,driver=raw,file.driver=nbd,file.server.type=unix,"
-            + $"file.server.path={VmDirectory.DiskSocketName(index)},file.export={export},file.reconnect-delay={ReconnectSeconds}",
-        "-device", $"virtio-blk-pci,drive=disk-{disk.Name},serial={disk.Name}" + (index == 0 ? ",bootindex=1" : ""),
+        $"if=none,id=disk-{disk.Name},werror=stop,rerror=stop,discard=unmap,driver=raw,file.driver=nbd,file.server.type=unix,"
+            + $"file.server.path={VmDirectory.DiskSocketName(index)},file.export={export},file.reconnect-delay={ReconnectSeconds}"
+            + (disk.Device == DiskDevice.Cdrom ? ",readonly=on" : ""),
     ];
+
+    /// <summary>From version 2, each disk has its own PCI slot. So a further disk does not rename the guest's network cards.</summary>
+    private static string[] DiskDevices(VmDisk disk, int index, int version)
+    {
+        string slot = version > 1 ? $",addr={FirstDiskSlot + index:x}" : "";
+        string drive = $"drive=disk-{disk.Name},serial={disk.Name}" + (version > 1 || index == 0 ? $",bootindex={index + 1}" : "");
+        return disk.Device == DiskDevice.Virtio ? ["-device", $"virtio-blk-pci,{drive}{slot}"] :
+        [
+            "-device", $"ich9-ahci,id=sata{index}{slot}",
+            "-device", $"{(disk.Device == DiskDevice.Cdrom ? "ide-cd" : "ide-hd")},bus=sata{index}.0,{drive}",
+        ];
+    }
 
     /// <summary>
     /// A replication node that no device uses. QEMU empties its two images in each checkpoint, while both VMs are stopped. The upper image

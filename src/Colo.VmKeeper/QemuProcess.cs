@@ -33,9 +33,16 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     private Task? negotiation;
     private TimeSpan? stoppedAt;
     private volatile bool hasLostLockstep;
+    private volatile bool hasPanicked;
 
     /// <summary>Two instances can run in lockstep only if this is equal. Empty until the monitor is connected.</summary>
     public string Build => version.Length == 0 ? "" : $"{version} with {accelerator}";
+
+    /// <summary>KVM takes the vendor from the node, and QEMU drops the features that the node lacks.</summary>
+    public string Processor { get; private set; } = "";
+
+    /// <summary>Null until the monitor accepts commands.</summary>
+    public QmpClient? Monitor => negotiation is { IsCompletedSuccessfully: true } ? monitor : null;
 
     /// <summary>Completes when the copy changes its state, the lockstep fails, or QEMU ends.</summary>
     public Task News => Task.WhenAny(Volatile.Read(ref news).Task, monitor is { Closed.IsCompleted: false } ? monitor.Closed : news.Task);
@@ -65,14 +72,14 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     }
 
     /// <summary>Does nothing if the script has already taken a command line.</summary>
-    public void Start(IEnumerable<string> arguments)
+    public void Start(IEnumerable<string> arguments, bool isSecondary)
     {
         if (Paths.Exists(PathOf("command")) || Paths.Exists(PathOf("started")))
         {
             return;
         }
 
-        IEnumerable<string> words = arguments.Prepend(accelerator).Prepend("-accel").Prepend(options.Qemu);
+        string[] words = [options.Qemu, "-accel", accelerator, .. isSecondary && accelerator == "tcg" ? Plugin() : [], .. arguments];
         PrivateFile.Replace(PathOf("command"), $"exec {string.Join(' ', words.Select(word => $"'{word.Replace("'", @"'\''")}'"))}\n");
     }
 
@@ -98,7 +105,7 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     {
         if (HasPoweredOff)
         {
-            return "";
+            return hasPanicked ? "the guest's kernel has panicked" : "";
         }
 
         for (long start = Stopwatch.GetTimestamp(); ReadEnd("exit-code").Length == 0 && Stopwatch.GetElapsedTime(start) < ExitCodeTimeout;)
@@ -110,6 +117,8 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
         return (ReadEnd("exit-code") is { Length: > 0 } code ? $"QEMU has exited with code {code}" : "QEMU was killed")
             + (error.Length > 0 ? $" ({error})" : "");
     }
+
+    public void NoteDiskError() => HasDiskError = true;
 
     public void ForgetLockstep() => (hasLostLockstep, HasDiskError, Checkpoints, LastPause) = (false, false, 0, null);
 
@@ -136,6 +145,21 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
         return file is null
             ? ""
             : Encoding.UTF8.GetString(end, 0, RandomAccess.Read(file, end, Math.Max(0, RandomAccess.GetLength(file) - maxBytes)));
+    }
+
+    /// <summary>See tcg-flush.c.</summary>
+    private static string[] Plugin() => Path.Combine(AppContext.BaseDirectory, "tcg-flush.so") is var file && Paths.Exists(file)
+        ? ["-plugin", "file=" + file.Replace(",", ",,", StringComparison.Ordinal)]
+        : throw new IOException($"without KVM, mode Lockstep needs {file}. Install a C compiler, and build the keeper again");
+
+    private static async Task<string> ReadProcessorAsync(QmpClient client)
+    {
+        string path = (await client.RunAsync("query-cpus-fast", null, CancellationToken.None)).First(_ => true)["qom-path"].Text;
+        string lacking = string.Join(", ", (await GetAsync("unavailable-features")).Items.Select(feature => feature.Text));
+        return Printable.Of((await GetAsync("vendor")).Text + (lacking.Length > 0 ? $" without {lacking}" : ""), VolumeStatus.MaxTextLength);
+
+        Task<QmpValue> GetAsync(string name) =>
+            client.RunAsync("qom-get", new() { ["path"] = path, ["property"] = name }, CancellationToken.None);
     }
 
     private static string FindAccelerator()
@@ -177,6 +201,7 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     private async Task NegotiateAsync(QmpClient client)
     {
         await client.RunAsync("qmp_capabilities", new() { ["enable"] = new JsonArray("oob") }, CancellationToken.None);
+        Processor = await ReadProcessorAsync(client);
         QmpValue reply = await client.RunAsync("query-version", null, CancellationToken.None);
         QmpValue number = reply["qemu"];
         version = Printable.Of(
@@ -199,9 +224,9 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
             case "RESUME":
                 (Checkpoints, LastPause) = (Checkpoints + 1, time > stoppedAt ? time - stoppedAt : LastPause);
                 break;
-            case "SHUTDOWN" when reason.OptionalText == "guest-shutdown":
+            case "SHUTDOWN" when reason.OptionalText is "guest-shutdown" or "guest-panic":
                 // The VM has ended now, however long QEMU takes to exit.
-                HasPoweredOff = true;
+                (hasPanicked, HasPoweredOff) = (reason.Text == "guest-panic", true);
                 monitor?.Dispose();
                 break;
             case "COLO_EXIT" when reason.OptionalText == "error":
@@ -212,7 +237,7 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
                 WasLockstepInterrupted = true;
                 break;
             case "BLOCK_IO_ERROR":
-                HasDiskError = true;
+                NoteDiskError();
                 break;
             case "MIGRATION":
                 Announce();

@@ -1,8 +1,10 @@
 using System.Collections.Concurrent;
 using System.Net.Sockets;
+using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Colo.Linux.Devices;
 
 namespace Colo.VmKeeper;
 
@@ -21,7 +23,9 @@ internal sealed class QmpClient : IDisposable
     private readonly Socket socket;
     private readonly Action<string, QmpValue> onEvent;
     private readonly ConcurrentDictionary<long, TaskCompletionSource<QmpValue>> waiting = new();
-    private long lastId;
+
+    /// <summary>Starts at random, because a guest agent may still answer the commands of an earlier connection.</summary>
+    private long lastId = Random.Shared.Next();
 
     /// <param name="onEvent">Gets the name of each event and its whole message.</param>
     public QmpClient(Socket connected, Action<string, QmpValue> onEvent)
@@ -35,15 +39,19 @@ internal sealed class QmpClient : IDisposable
 
     /// <exception cref="IOException">The command was rejected, or QEMU has ended or hangs.</exception>
     public Task<QmpValue> RunAsync(string command, JsonObject? arguments, CancellationToken token) =>
-        SendAsync("execute", command, arguments, token);
+        SendAsync("execute", command, arguments, null, token);
 
     /// <summary>Does not wait for QEMU's main loop.</summary>
     public Task<QmpValue> RunOutOfBandAsync(string command, JsonObject? arguments, CancellationToken token) =>
-        SendAsync("exec-oob", command, arguments, token);
+        SendAsync("exec-oob", command, arguments, null, token);
+
+    /// <summary>Gives QEMU a duplicate of the descriptor.</summary>
+    public Task PassAsync(string name, SafeHandle descriptor, CancellationToken token) =>
+        SendAsync("execute", "getfd", new() { ["fdname"] = name }, descriptor, token);
 
     public void Dispose() => socket.Dispose();
 
-    private async Task<QmpValue> SendAsync(string verb, string command, JsonObject? arguments, CancellationToken token)
+    private async Task<QmpValue> SendAsync(string verb, string command, JsonObject? arguments, SafeHandle? passed, CancellationToken token)
     {
         token.ThrowIfCancellationRequested();
         long id = Interlocked.Increment(ref lastId);
@@ -51,7 +59,16 @@ internal sealed class QmpClient : IDisposable
         try
         {
             JsonObject request = new() { [verb] = command, ["arguments"] = arguments ?? [], ["id"] = id };
-            await socket.SendAsync(Encoding.UTF8.GetBytes(request.ToJsonString() + "\n"), CancellationToken.None);
+            byte[] line = Encoding.UTF8.GetBytes(request.ToJsonString() + "\n");
+            if (passed is null)
+            {
+                await socket.SendAsync(line, CancellationToken.None);
+            }
+            else
+            {
+                DescriptorSocket.Send(socket, line, [passed], command);
+            }
+
             await Task.WhenAny(reply.Task, Closed).WaitAsync(CommandTimeout, token);
             QmpValue answer = reply.Task.IsCompleted
                 ? (await reply.Task).From(command)

@@ -15,6 +15,9 @@ public static class VmRules
 
     public const int MaxDisks = 8;
 
+    /// <summary>The status shows no more. A guest that runs containers can have hundreds.</summary>
+    public const int MaxAddresses = 16;
+
     /// <summary>A virtio disk has a serial number of 20 characters.</summary>
     internal const string DeviceNameAllowed = "1 to 20 lower-case letters, digits or '-'";
 
@@ -25,7 +28,7 @@ public static class VmRules
         new("cpu.cores", $"{IsRestart} || self.cpu.cores <= {MaxLockstepCores}",
             $"must be at most {MaxLockstepCores} in mode Lockstep",
             s => !IsLockstep(s) || s.Cpu.Cores <= MaxLockstepCores),
-        new("cpu.model", $"{IsRestart} || !(self.cpu.model in ['host', 'max'])",
+        new("cpu.model", $"{IsRestart} || !({ModelOf("self")} in ['host', 'max'])",
             "must be a named model in mode Lockstep, because passthrough of the node's processor makes the two VMs differ",
             s => !IsLockstep(s) || s.Cpu.Model is not ("host" or "max")),
         .. VmDiskRules.All,
@@ -37,7 +40,11 @@ public static class VmRules
 
     public static IReadOnlyList<VmChangeRule> Changes { get; } =
     [
-        WhileRunning("cpu", (old, now) => old.Cpu == now.Cpu),
+        // The API server has stored the model qemu64 in older VMs whose manifests name none.
+        WhileRunning(
+            "cpu", (old, now) => old.Cpu.Cores == now.Cpu.Cores && ModelOf(old) == ModelOf(now),
+            $"self.cpu.cores == oldSelf.cpu.cores && {ModelOf("self")} == {ModelOf("oldSelf")}"),
+        WhileRunning("firmware", (old, now) => old.Firmware == now.Firmware),
         WhileRunning("memory", (old, now) => old.Memory == now.Memory),
         WhileRunning("disks", (old, now) => old.Disks.SequenceEqual(now.Disks)),
         WhileRunning("networks", (old, now) => old.Networks.SequenceEqual(now.Networks)),
@@ -63,11 +70,15 @@ public static class VmRules
         : field.Limits.Where(limit => !limit.Holds(value)).Select(limit => $"spec.{field.Path} {limit.Message}")
             .Concat((value as IEnumerable<object> ?? [value]).SelectMany(inner => FaultsOf(inner, field.Fields))));
 
+    private static string ModelOf(VmSpec spec) => spec.Cpu.Model ?? CpuSpec.Version1Model;
+
+    private static string ModelOf(string spec) => $"(has({spec}.cpu.model) ? {spec}.cpu.model : '{CpuSpec.Version1Model}')";
+
     private static bool IsLockstep(VmSpec spec) => spec.Protection.Mode == ProtectionMode.Lockstep;
 
-    private static VmChangeRule WhileRunning(string field, Func<VmSpec, VmSpec, bool> isSame) => new(
+    private static VmChangeRule WhileRunning(string field, Func<VmSpec, VmSpec, bool> isSame, string? isSameCel = null) => new(
         field,
-        $"!self.running || !oldSelf.running || self.{field} == oldSelf.{field}",
+        "!self.running || !oldSelf.running || " + (isSameCel ?? $"self.{field} == oldSelf.{field}"),
         "cannot be changed while the VM runs, because there is no hot plug. Set running to false first",
         (old, now) => !old.Running || !now.Running || isSame(old, now));
 }

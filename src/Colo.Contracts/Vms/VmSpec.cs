@@ -15,7 +15,7 @@ public sealed record VmSpec
     public Duration ShutdownTimeout { get; init; } = Duration.FromSeconds(60);
 
     /// <summary>Time for which a running guest agent may be silent. The guest then counts as hung, and boots again. 0 means never.</summary>
-    [Bounds(Min = "5s", Max = "1h", Zero = "never")]
+    [Bounds(Min = "15s", Max = "1h", Zero = "never")]
     public Duration HangTimeout { get; init; } = Duration.FromSeconds(120);
 
     /// <summary>

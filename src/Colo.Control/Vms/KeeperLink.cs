@@ -1,3 +1,4 @@
+using System.Net;
 using Colo.Contracts;
 using Grpc.Core;
 
@@ -42,6 +43,13 @@ internal sealed class KeeperLink : IAsyncDisposable
         if (answer.Endpoint?.CalculateSize() > MaxEndpointBytes)
         {
             throw new InvalidDataException($"it reports an endpoint of more than {MaxEndpointBytes} bytes");
+        }
+
+        // Users pass these to other programs.
+        if (answer.Addresses.Count > VmRules.MaxAddresses
+            || !answer.Addresses.All(text => IPAddress.TryParse(text, out IPAddress? address) && address.ToString() == text))
+        {
+            answer.Addresses.Clear();
         }
 
         ReportCheck.Require(answer);

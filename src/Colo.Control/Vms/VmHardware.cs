@@ -4,7 +4,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>Fixes the hardware of a VM when it boots.</summary>
+/// <summary>Fixes the hardware of a VM when it boots, and compares what its two nodes make of it.</summary>
 internal static class VmHardware
 {
     public static VmMachine Of(VmInput input) => new()
@@ -24,6 +24,17 @@ internal static class VmHardware
         ],
         Networks = [.. input.Spec.Networks.Select(network => network with { Mac = network.Mac ?? MacOf(input.Uid, network.Name) })],
     };
+
+    /// <summary>Returns why the two instances cannot form a pair, or null. A keeper that has not reported a fact is not compared.</summary>
+    public static string? DifferenceOfNodes(VmInput input)
+    {
+        return Compare("QEMU builds", input.Primary.Report?.Qemu, input.Secondary.Report?.Qemu)
+            ?? Compare("processors", input.Primary.Report?.Processor, input.Secondary.Report?.Processor);
+
+        string? Compare(string what, string? first, string? second) => (first, second) is ([_, ..], [_, ..]) && first != second
+            ? $"the nodes have different {what}: {first} on {input.Record.Primary!.Node}, {second} on {input.Record.Secondary!.Node}"
+            : null;
+    }
 
     /// <summary>The first byte marks a locally administered unicast address.</summary>
     private static string MacOf(string uid, string network) =>

@@ -17,8 +17,6 @@ public static class VmPlanner
     /// <summary>A switchover takes a second. An agent waits as long for a secondary VM before it promotes the disk without it.</summary>
     public static readonly TimeSpan MoveTimeout = TimeSpan.FromSeconds(30);
 
-    public static readonly TimeSpan ShutdownTimeout = TimeSpan.FromMinutes(1);
-
     /// <summary>A node that can reach a new primary connects to it within seconds. This leaves time for a slow API server.</summary>
     public static readonly TimeSpan CutOffTimeout = TimeSpan.FromSeconds(30);
 
@@ -47,8 +45,8 @@ public static class VmPlanner
     {
         { Secondary.Stage: InstanceStage.InSync } => VmGoal.Protect,
         { Secondary: { } secondary } when input.Primary.Report?.SecondaryToken == secondary.Token => VmGoal.Protect,
-        { Secondary: not null } when input.Secondary.Report is { State: VmState.Listening } listening
-            && listening.Qemu == input.Primary.Report?.Qemu => VmGoal.Protect,
+        { Secondary: not null } when input.Secondary.Report is { State: VmState.Listening }
+            && input.Primary.Report is { Qemu.Length: > 0 } && VmHardware.DifferenceOfNodes(input) is null => VmGoal.Protect,
 
         // The lockstep may have begun, and the reports may not show it yet.
         { Secondary: not null } => VmGoal.Unspecified,
@@ -212,10 +210,7 @@ public static class VmPlanner
             : primary.State == VmState.Isolated && primary.Report!.SecondaryToken == secondary.Token
                 && !input.Disks.Any(d => d.Primary == node)
                 ? $"the primary VM cannot reach the secondary VM on {node}: {primary.Report.Message}"
-            : seen.Report is { Qemu.Length: > 0 } && primary.Report is { Qemu.Length: > 0 } && seen.Report.Qemu != primary.Report.Qemu
-                ? $"the nodes have different QEMU builds: {primary.Report.Qemu} on {input.Record.Primary!.Node}, "
-                    + $"{seen.Report.Qemu} on {node}"
-            : null;
+            : VmHardware.DifferenceOfNodes(input);
     }
 
     private static VmPlan? DropPrimary(VmInput input)
@@ -228,7 +223,7 @@ public static class VmPlanner
         VmRecord next = record with { Primary = null, ShutdownTime = null };
         string? end = EndOf(primary, input.Primary, input.Now)
             ?? (RolledBack(input) is { } disk ? $"a forced failover has discarded writes of the volume {disk.Volume}" : null);
-        if (record.ShutdownTime is { } since && (end is not null || input.Now - since > ShutdownTimeout))
+        if (record.ShutdownTime is { } since && (end is not null || input.Now - since > input.Spec.ShutdownTimeout))
         {
             // The disks of a requested failover begin to move only now.
             return Change(
@@ -286,17 +281,24 @@ public static class VmPlanner
         }
 
         string? refusal =
-            request.Verb is not (VmRequest.Failover or VmRequest.TestFailover)
-                ? $"the verb must be {VmRequest.Failover} or {VmRequest.TestFailover}"
+            request.Verb is not (VmRequest.Failover or VmRequest.TestFailover or VmRequest.Restart)
+                ? $"the verb must be {VmRequest.Failover}, {VmRequest.TestFailover} or {VmRequest.Restart}"
             : input.Now - request.Time > VolumeIntent.RequestLifetime ? "the request has expired"
-            : state.Phase != VmPhase.Protected ? state.Reason.Message
-            : null;
+            : (state.Phase, request.Verb) is (VmPhase.Protected, _) or (VmPhase.NotProtected, VmRequest.Restart) ? null
+            : state.Reason.Message;
         RequestStatus answer = new() { Verb = request.Verb, Time = request.Time };
         if (refusal is not null)
         {
             return Change(
                 record with { LastRequest = answer with { Outcome = RequestOutcome.Refused, Message = refusal } },
                 new("RequestRefused", $"The {request.Verb} was refused: {refusal}", IsWarning: true));
+        }
+
+        if (request.Verb == VmRequest.Restart)
+        {
+            answer = answer with { Outcome = RequestOutcome.Accepted, Message = "The guest shuts down, and boots again" };
+            return Change(
+                record with { LastRequest = answer, ShutdownTime = input.Now, Secondary = null }, new("RequestAccepted", answer.Message));
         }
 
         string node = record.Secondary?.Node ?? OtherNode(input.Disks[0], record.Primary!.Node);
@@ -475,6 +477,11 @@ public static class VmPlanner
                 : Protected(input, $"runs on {node}, and boots again on {other} if {node} is lost");
         }
 
+        if (record.Machine is { Offloads: true })
+        {
+            return NotProtected("RestartRequired", "the VM has booted with network offloads, which lockstep cannot hold. Run `vm restart`");
+        }
+
         if (!input.AcceptsVms(other))
         {
             return NotProtected("NeedsSecondNode", $"needs a second node. {other} is cordoned or excluded");
@@ -504,7 +511,7 @@ public static class VmPlanner
     /// <summary>Returns why the instance cannot run any more, or null.</summary>
     private static string? EndOf(VmInstance instance, ObservedInstance seen, DateTimeOffset now) =>
         seen.State == VmState.Failed ? seen.Report!.Message
-        : seen.State == VmState.PoweredOff ? "the guest has shut down"
+        : seen.State == VmState.PoweredOff ? seen.Report!.Message is { Length: > 0 } crash ? crash : "the guest has shut down"
         : seen.Hosted is { State: HostedState.Ended } ended ? ended.Message
         : instance.Stage == InstanceStage.Launching
             ? now - instance.CreationTime > LaunchTimeout ? $"it did not start{Detail(seen.Hosted?.Message)}" : null

@@ -143,6 +143,10 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
                 CheckpointInterval = Wire.Duration.FromTimeSpan(input.Spec.Protection.CheckpointInterval),
                 HeartbeatTimeout = Wire.Duration.FromTimeSpan(input.Spec.Protection.HeartbeatTimeout),
                 ComparePackets = input.Spec.Protection.ComparePackets,
+
+                // Only an older keeper reports no processor.
+                MayOmitDescription = input.Primary.Report is not { Qemu.Length: > 0, Processor.Length: 0 },
+                HangTimeout = input.StalledDisk is null ? Wire.Duration.FromTimeSpan(input.Spec.HangTimeout) : null,
             };
             if (links.TryGetValue(instance.Token, out KeeperLink? link))
             {
@@ -205,6 +209,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
                 && input.Primary.Report is { State: VmState.Protected, LastPause: { } pause } seen
                 ? new() { Sequence = seen.Checkpoints, LastPause = new(pause.ToTimeSpan()) }
                 : null,
+            Addresses = input.Primary.Report?.Addresses is [_, ..] addresses ? [.. addresses] : null,
             Conditions =
             [
                 Condition(ConditionType.Ready, isReady, isReady ? new("Running", $"Runs on {input.Record.Primary!.Node}") : plan.Reason),

@@ -55,17 +55,25 @@ public sealed unsafe class DescriptorSocket(Socket socket) : IDisposable
     /// <summary>The receiver gets duplicates: the sender keeps its own.</summary>
     public void Send(NamedDescriptors message)
     {
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(message.Descriptors.Count, MaxDescriptors);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(Encoding.UTF8.GetByteCount(message.Name), MaxNameBytes);
 
         // Terminate the name with NUL, because an empty message would look like the end of the stream.
         byte* name = stackalloc byte[MaxNameBytes + 1];
         int length = Encoding.UTF8.GetBytes(message.Name, new Span<byte>(name, MaxNameBytes));
         name[length] = 0;
+        Send(socket, new(name, length + 1), message.Descriptors, message.Name);
+    }
+
+    /// <summary>Sends a short message of any protocol, with duplicates of the descriptors. The name appears only in errors.</summary>
+    public static void Send(Socket socket, ReadOnlySpan<byte> message, IReadOnlyList<SafeHandle> descriptors, string name)
+    {
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(descriptors.Count, MaxDescriptors);
+        byte* bytes = stackalloc byte[MaxNameBytes + 1];
+        message.CopyTo(new(bytes, MaxNameBytes + 1));
         byte* control = stackalloc byte[ControlBytes];
-        IoVector vector = new() { Base = name, Length = (nuint)length + 1 };
+        IoVector vector = new() { Base = bytes, Length = (nuint)message.Length };
         MessageHeader header = new() { Vectors = &vector, VectorCount = 1 };
-        int count = message.Descriptors.Count;
+        int count = descriptors.Count;
         if (count > 0)
         {
             *(ControlHeader*)control = new()
@@ -74,7 +82,7 @@ public sealed unsafe class DescriptorSocket(Socket socket) : IDisposable
             };
             for (int i = 0; i < count; i++)
             {
-                ((int*)(control + sizeof(ControlHeader)))[i] = (int)message.Descriptors[i].DangerousGetHandle();
+                ((int*)(control + sizeof(ControlHeader)))[i] = (int)descriptors[i].DangerousGetHandle();
             }
 
             header.Control = control;
@@ -83,10 +91,10 @@ public sealed unsafe class DescriptorSocket(Socket socket) : IDisposable
 
         if (Libc.SendMessage(socket.SafeHandle, &header, Constants.MSG_NOSIGNAL) < 0)
         {
-            throw Errno.LastError($"the descriptors of '{message.Name}' cannot be sent");
+            throw Errno.LastError($"the descriptors of '{name}' cannot be sent");
         }
 
-        GC.KeepAlive(message);
+        GC.KeepAlive(descriptors);
     }
 
     /// <summary>Waits for a message. Null: the other side has closed the socket, or has died.</summary>

@@ -16,7 +16,7 @@ internal sealed record VmPod(VmPodSpec Spec, VmPodStatus? Status = null)
     public ContainerStatus? Qemu => Status?.ContainerStatuses?.FirstOrDefault(c => c.Name == VmPods.Qemu);
 }
 
-internal sealed record VmPodSpec(IReadOnlyList<ContainerSpec>? InitContainers);
+internal sealed record VmPodSpec(IReadOnlyList<ContainerSpec>? InitContainers, string NodeName = "");
 
 internal sealed record ContainerSpec(string Name, string? Image);
 
@@ -39,6 +39,9 @@ internal static class VmPods
 
     /// <summary>The ID of the keeper's former container. It is present from a change of the image until the new keeper runs.</summary>
     public const string ReplacedKeeperAnnotation = "colo.dev/replaced-keeper";
+
+    /// <summary>The reason with which a kubelet rejects a pod.</summary>
+    public const string OutOfCpu = "OutOfcpu";
 
     public const string Keeper = "keeper";
     public const string Qemu = "qemu";
@@ -73,6 +76,8 @@ internal static class VmPods
     private static string? EndOf(VmPod pod) => pod switch
     {
         { Status: { Phase: "Failed", Reason: "OutOfmemory" } status } => $"the node has too little free memory ({status.Message})",
+        { Status: { Phase: "Failed", Reason: OutOfCpu } status } =>
+            $"the node has too little free CPU ({status.Message}). The next pod there requests only a tenth of each core, and may be slow",
         { Status: { Phase: "Failed", Reason.Length: > 0 } status } => $"the kubelet ended its pod ({Join(status.Reason, status.Message)})",
         { Qemu.State.Terminated.Reason: "OOMKilled" } => "QEMU ran out of memory",
         { Qemu.State.Terminated: { } qemu } => Join($"QEMU exited with code {qemu.ExitCode}", qemu.Message),

@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
-using Colo.Control;
 using Colo.Operator.Options;
 
 namespace Colo.Operator.Vms;
@@ -31,10 +30,19 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
     private const string Script =
         $"trap '' TERM; {VmDirectory.QemuScript}; tail -c 400 errors >&2; code=1; read -r code <exit-code; exit $code";
 
-    /// <summary>An evicted VM that cannot switch over needs the time for its shutdown.</summary>
-    private static readonly TimeSpan GracePeriod = VmPlanner.ShutdownTimeout + TimeSpan.FromSeconds(10);
+    /// <summary>Time for the operator to notice an eviction.</summary>
+    private static readonly TimeSpan EvictionDelay = TimeSpan.FromSeconds(10);
 
     private readonly VmDirectory directory = new(options.SocketDirectory, vm.Uid!, instance.Token);
+
+    /// <summary>An evicted VM that cannot switch over needs this time.</summary>
+    public TimeSpan ShutdownTimeout { get; init; }
+
+    /// <summary>For mode Lockstep, in which a starved instance also stalls the other one.</summary>
+    public bool ReservesCores { get; init; }
+
+    /// <summary>The device plugin gives /dev/kvm only to QEMU, so the keeper cannot look for it.</summary>
+    private string Accelerator => options is { Accelerator: "auto", KvmResource: not "" } ? "kvm" : options.Accelerator;
 
     /// <summary>Without a device plugin, only a privileged container may open /dev/kvm.</summary>
     private bool IsPrivileged => options is { Accelerator: not "tcg", KvmResource: "" };
@@ -71,7 +79,7 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
                 automountServiceAccountToken = false,
                 enableServiceLinks = false,
                 hostNetwork = machine.Networks.Any(network => network.Bridge is not null),
-                terminationGracePeriodSeconds = (int)GracePeriod.TotalSeconds,
+                terminationGracePeriodSeconds = (int)(ShutdownTimeout + EvictionDelay).TotalSeconds,
                 priorityClassName = options.PriorityClass,
                 imagePullSecrets = options.ImagePullSecrets.Select(name => new { name }),
                 tolerations = new[] { new { @operator = "Exists" } },
@@ -107,19 +115,20 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
         args = (string[])
         [
             "--socket-directory", options.SocketDirectory, "--vm-uid", vm.Uid!, "--token", Token, "--address", "$(POD_IP)",
-            "--accelerator", options.Accelerator, "--machine", VolumeDocument.ToJson(machine),
+            "--accelerator", Accelerator, "--machine", VolumeDocument.ToJson(machine),
         ],
         env = new[] { new { name = "POD_IP", valueFrom = new { fieldRef = new { fieldPath = "status.podIP" } } } },
         securityContext = SecurityContext(),
-        resources = Resources(milliCpus: 10, requestBytes: 64 << 20, limitBytes: 256 << 20),
+        resources = Resources(milliCpus: 10, requestBytes: 64 << 20, limitBytes: 256 << 20, options.TunResource),
         volumeMounts = Mounts("keeper", directory.Root),
     };
 
     private object Qemu(bool isSecondary)
     {
+        int milliCpus = machine.Cpu.Cores * (ReservesCores ? 1000 : MilliCpusPerCore);
         long guestBytes = machine.Memory.Bytes * (isSecondary ? 2 : 1);
         long requestBytes = guestBytes + (guestBytes / MappingOverheadDivisor) + QemuOverheadBytes;
-        long limitBytes = requestBytes + (options.Accelerator == "kvm" ? 0 : TranslationCacheBytes);
+        long limitBytes = requestBytes + (Accelerator == "kvm" ? 0 : TranslationCacheBytes);
         return new
         {
             name = VmPods.Qemu,
@@ -128,7 +137,7 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
             command = (string[])["sh", "-c", Script, "sh", directory.Qemu],
             terminationMessagePolicy = "FallbackToLogsOnError",
             securityContext = SecurityContext(),
-            resources = Resources(machine.Cpu.Cores * MilliCpusPerCore, requestBytes, limitBytes),
+            resources = Resources(milliCpus, requestBytes, limitBytes, options.KvmResource, options.TunResource),
             volumeMounts = Mounts("qemu", directory.Qemu),
         };
     }
@@ -142,10 +151,10 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
             capabilities = new { drop = (string[])["ALL"], add = (string[])(machine.Networks.Count > 0 ? ["NET_ADMIN"] : []) },
         };
 
-    private object Resources(int milliCpus, long requestBytes, long limitBytes)
+    private static object Resources(int milliCpus, long requestBytes, long limitBytes, params string[] devices)
     {
         JsonObject limits = new() { ["memory"] = limitBytes };
-        foreach (string device in ((string[])[options.KvmResource, options.TunResource]).Where(name => name.Length > 0))
+        foreach (string device in devices.Where(name => name.Length > 0))
         {
             limits[device] = 1;
         }

@@ -30,6 +30,9 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     private readonly StatusBudget budget = new(time);
     private readonly VmReconciler reconciler = new(watch.Cluster.Agents, time, () => watch.Queue.Add(first.Key));
     private readonly long? adoptedAt = first.Value.Status?.Record.Primary is null ? null : time.GetTimestamp();
+
+    /// <summary>Their kubelets have rejected a pod of this VM for its CPU request. A slow VM is better than none.</summary>
+    private readonly HashSet<string> crowdedNodes = new(StringComparer.Ordinal);
     private IReadOnlyList<Resource<VmPod>> pods = [];
     private long writtenAt = time.GetTimestamp();
     private string? refusedRequest;
@@ -48,6 +51,7 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     {
         newest.Begin(informed);
         await ReadPodsAsync(token);
+        crowdedNodes.UnionWith(pods.Where(pod => pod.Value.Status?.Reason == VmPods.OutOfCpu).Select(pod => pod.Value.Spec.NodeName));
         if (!Vm.IsBeingDeleted)
         {
             if (await objects.Finalizers.AddAsync(Vm, Finalizer, token) is not { } kept)
@@ -119,7 +123,11 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
     public Task LaunchAsync(VmInstance instance, VmMachine machine, bool isSecondary, CancellationToken token)
     {
-        VmPodManifest pod = new(objects.Options, Vm.Value.Metadata, instance, machine);
+        VmPodManifest pod = new(objects.Options, Vm.Value.Metadata, instance, machine)
+        {
+            ShutdownTimeout = Vm.Value.Spec.ShutdownTimeout,
+            ReservesCores = Vm.Value.Spec.Protection.Mode == ProtectionMode.Lockstep && !crowdedNodes.Contains(instance.Node),
+        };
         return objects.CreatePodAsync(pod.ToJson(isSecondary, watch.Cluster.Node(instance.Node)?.Uid), token);
     }
 

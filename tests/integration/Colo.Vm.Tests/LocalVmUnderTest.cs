@@ -1,4 +1,6 @@
 using System.Diagnostics;
+using System.Net.Sockets;
+using System.Text;
 using Colo.Cli.Local;
 using Colo.Contracts;
 using Colo.Testing;
@@ -6,7 +8,10 @@ using Colo.Testing.Local;
 
 namespace Colo.Vm.Tests;
 
-/// <summary>A VM of `coloctl local` with real agents, keepers and QEMUs. Its guest is the boot sector of counter.s.</summary>
+/// <param name="Source">The assembler file of a boot sector.</param>
+internal sealed record TestGuest(string Source = "counter.s", int HardwareVersion = 1);
+
+/// <summary>A VM of `coloctl local` with real agents, keepers and QEMUs. Its guest is a boot sector.</summary>
 internal sealed class LocalVmUnderTest : IAsyncDisposable
 {
     private static readonly Lazy<Task<string>> Qemu = new(async () =>
@@ -14,6 +19,7 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
 
     private readonly TempDirectory directory = new();
     private readonly LocalLayout layout;
+    private TestGuest guest = new();
     private string uid = "";
 
     private LocalVmUnderTest() => layout = new(Path.Combine(directory.Path, "local"));
@@ -27,9 +33,10 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
 
     /// <param name="changeArguments">Bash code that may change QEMU's arguments, "$@", before it runs.</param>
     public static async Task<LocalVmUnderTest> StartAsync(
-        string protection, string changeArguments = "", string networks = "[]", FailoverMode policy = FailoverMode.Automatic)
+        string protection, string changeArguments = "", string networks = "[]", FailoverMode policy = FailoverMode.Automatic,
+        TestGuest? guest = null)
     {
-        LocalVmUnderTest vm = new();
+        LocalVmUnderTest vm = new() { guest = guest ?? new() };
         try
         {
             await vm.CreateAsync(changeArguments, policy);
@@ -54,6 +61,7 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
             metadata: {name: counter}
             spec:
               memory: 16Mi
+              {{(guest.HardwareVersion > 1 ? $"hardwareVersion: {guest.HardwareVersion}" : "")}}
               disks: [{name: boot, volume: boot}]
               networks: {{networks}}
               protection: {heartbeatTimeout: {{heartbeatTimeout}}, {{protection}}}
@@ -102,6 +110,18 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
 
     public string DiskOn(string node) => Path.Combine(layout.Pool(node, "default"), Status.Record.Machine!.Disks[0].Uid, "disk.raw");
 
+    public string DiskUriFor(long token) =>
+        $"nbd+unix:///{Status.Record.Machine!.Disks[0].Uid}@{token}?socket={layout.GuestSocket("boot")}";
+
+    /// <returns>The connection to the primary's serial port. QEMU drops unread input when it is closed.</returns>
+    public async Task<IDisposable> TypeAsync(string keys)
+    {
+        Socket console = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        await console.ConnectAsync(new UnixDomainSocketEndPoint(ProcessesOf(Primary).Files.ConsoleSocket));
+        await console.SendAsync(Encoding.ASCII.GetBytes(keys));
+        return console;
+    }
+
     public void KillNode(string node)
     {
         LocalState state = LocalState.LoadRequired(layout);
@@ -147,7 +167,7 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
         (await Tool.BashAsync(
             $"""
             cd '{directory.Path}' && chmod +x qemu
-            as --32 -o counter.o '{Built.Repository}/tests/integration/Colo.Vm.Tests/counter.s'
+            as --32 -o counter.o '{Built.Repository}/tests/integration/Colo.Vm.Tests/{guest.Source}'
             ld -m elf_i386 -Ttext 0x7c00 -e 0x7c00 --oformat binary -o counter.img counter.o
             nbdcopy --flush counter.img 'nbd+unix:///?socket={layout.GuestSocket("boot")}'
             """)).EnsureSuccess();

@@ -60,7 +60,12 @@ internal static class ScriptedQemu
         while (await reader.ReadLineAsync() is { } line)
         {
             JsonNode request = JsonNode.Parse(line)!;
-            (string reply, string? happened) = answer((string)(request["execute"] ?? request["exec-oob"])!);
+            (string reply, string? happened) = ((string)(request["execute"] ?? request["exec-oob"])!) switch
+            {
+                "query-cpus-fast" => (""" "return": [{"qom-path": "cpu"}] """, null),
+                "qom-get" => ((string?)request["arguments"]!["property"] == "vendor" ? """ "return": "AMD" """ : """ "return": [] """, null),
+                var command => answer(command),
+            };
             await writer.WriteAsync(happened is null ? "" : happened + "\n");
             await writer.WriteLineAsync($$"""{"id": {{request["id"]}}, {{reply}}}""");
         }

@@ -22,7 +22,7 @@ public sealed class VmPodManifestTests
             ((bool?)container["securityContext"]!["privileged"] ?? false).ShouldBe(isPrivileged);
             container["volumeMounts"]!.AsArray().Any(mount => (string?)mount!["mountPath"] == "/dev/net/tun").ShouldBe(mountsTun);
             container["resources"]!["limits"]!.AsObject().Select(limit => limit.Key)
-                .ShouldBe(new[] { "memory", kvm, tun }.Where(name => name.Length > 0));
+                .ShouldBe(new[] { "memory", (string?)container["name"] == "qemu" ? kvm : "", tun }.Where(name => name.Length > 0));
         }
     }
 

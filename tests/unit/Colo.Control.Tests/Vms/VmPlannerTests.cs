@@ -242,7 +242,7 @@ public sealed class VmPlannerTests
     {
         VmInput restart = Alone with { Spec = Spec with { Protection = new() }, Request = new(VmRequest.Failover, Now) };
 
-        VmPlanner.Plan(Settle(Settle(restart) with { Now = Now + (2 * VmPlanner.ShutdownTimeout) })).Switchovers.Count.ShouldBe(2);
+        VmPlanner.Plan(Settle(Settle(restart) with { Now = Now + TimeSpan.FromMinutes(2) })).Switchovers.Count.ShouldBe(2);
     }
 
     [Fact]
@@ -326,7 +326,7 @@ public sealed class VmPlannerTests
         VmInput deleted = Settle(Pair with { IsDeleted = true });
 
         VmPlanner.PrimaryGoal(deleted).ShouldBe(VmGoal.ShutDown);
-        VmPlanner.Plan(Settle(deleted with { Now = Now + (2 * VmPlanner.ShutdownTimeout) })).Phase.ShouldBe(VmPhase.Stopped);
+        VmPlanner.Plan(Settle(deleted with { Now = Now + TimeSpan.FromMinutes(2) })).Phase.ShouldBe(VmPhase.Stopped);
     }
 
     [Fact]

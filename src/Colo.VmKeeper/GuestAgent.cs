@@ -1,0 +1,100 @@
+using System.Diagnostics;
+using System.Net;
+using System.Net.Sockets;
+using System.Text.Json.Nodes;
+using Colo.Contracts;
+using Colo.Linux;
+
+namespace Colo.VmKeeper;
+
+/// <summary>The connection to qemu-guest-agent, which speaks QMP over a virtio port. The guest chooses all answers.</summary>
+internal sealed class GuestAgent(string qemuDirectory) : IDisposable
+{
+    public const string Id = "guest-agent";
+    public const string SocketName = "agent.sock";
+
+    private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(10);
+
+    /// <summary>Smaller errors are left to the guest's own time service.</summary>
+    private static readonly TimeSpan ClockTolerance = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>The agent also runs hwclock, which keeps a processor busy for up to a second.</summary>
+    private static readonly TimeSpan ClockStepGap = TimeSpan.FromSeconds(10);
+
+    private QmpClient? client;
+    private long steppedAt;
+
+    /// <summary>True if a process of the guest has the port open. It stays open if the guest's kernel hangs.</summary>
+    public static async Task<bool> IsStartedAsync(QmpClient monitor, CancellationToken token) =>
+        (await monitor.RunAsync("query-chardev", null, token)).First(device => device["label"].Text == Id)["frontend-open"].IsTrue;
+
+    /// <summary>The addresses with which other machines may reach the guest, IPv4 first.</summary>
+    public static IReadOnlyList<string> AddressesIn(QmpValue interfaces) =>
+    [
+        .. interfaces.Items.Select(card => card["ip-addresses"]).Where(list => list.Exists).SelectMany(list => list.Items)
+            .Select(entry => IPAddress.TryParse(entry["ip-address"].Text, out IPAddress? address) ? address : null).OfType<IPAddress>()
+            .Where(address => !IPAddress.IsLoopback(address) && !address.IsIPv6LinkLocal)
+            .Distinct().OrderBy(address => address.AddressFamily).Take(VmRules.MaxAddresses).Select(address => address.ToString()),
+    ];
+
+    /// <exception cref="QmpException">The agent rejects the command, for example while its filesystems are frozen.</exception>
+    /// <exception cref="IOException">The agent does not answer.</exception>
+    public async Task<IReadOnlyList<string>> ReadAddressesAsync(CancellationToken token) =>
+        AddressesIn(await RunAsync("guest-network-get-interfaces", null, token));
+
+    /// <summary>The guest's clock stands still in each checkpoint. This sets it forward to the node's time, and never back.</summary>
+    public async Task CorrectClockAsync(CancellationToken token)
+    {
+        long earliest = NanosecondsOf(DateTimeOffset.UtcNow - ClockTolerance);
+        if (Stopwatch.GetElapsedTime(steppedAt) > ClockStepGap && (await RunAsync("guest-get-time", null, token)).OptionalNumber < earliest)
+        {
+            steppedAt = Stopwatch.GetTimestamp();
+            await RunAsync("guest-set-time", new() { ["time"] = NanosecondsOf(DateTimeOffset.UtcNow) }, token);
+        }
+    }
+
+    public void Dispose()
+    {
+        client?.Dispose();
+        client = null;
+    }
+
+    private static long NanosecondsOf(DateTimeOffset time) => (time - DateTimeOffset.UnixEpoch).Ticks * TimeSpan.NanosecondsPerTick;
+
+    private async Task<QmpValue> RunAsync(string command, JsonObject? arguments, CancellationToken token)
+    {
+        try
+        {
+            if (client is not { Closed.IsCompleted: false })
+            {
+                await ConnectAsync(token);
+            }
+
+            return await client!.RunAsync(command, arguments, token).WaitAsync(AnswerTimeout, token);
+        }
+        catch (Exception e) when (e is TimeoutException or SocketException)
+        {
+            Dispose();
+            throw new IOException("the guest agent does not answer", e);
+        }
+    }
+
+    private async Task ConnectAsync(CancellationToken token)
+    {
+        Dispose();
+        Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        try
+        {
+            await PrivateFile.ConnectAsync(socket, Path.Combine(qemuDirectory, SocketName), token);
+
+            // This byte resets the agent's parser, which may hold half a command of the former primary's keeper.
+            await socket.SendAsync(new byte[] { 0xff }, token);
+            client = new(socket, (_, _) => { });
+        }
+        catch
+        {
+            socket.Dispose();
+            throw;
+        }
+    }
+}

@@ -1,0 +1,80 @@
+using System.Diagnostics;
+using Colo.Contracts;
+
+namespace Colo.VmKeeper;
+
+// Polls the guest's agent. This runs beside the steps, because they must not wait for a guest.
+internal sealed partial class Keeper
+{
+    private static readonly TimeSpan GuestPoll = TimeSpan.FromSeconds(2);
+
+    private IReadOnlyList<string> addresses = [];
+    private volatile bool isGuestHung;
+    private long orderedAt;
+
+    /// <summary>The last time at which the agent has answered, or at which its silence proved nothing.</summary>
+    private long guestExcusedAt = Stopwatch.GetTimestamp();
+
+    private bool IsLive => own is { IsSecondary: false, State: VmState.Running or VmState.Copying or VmState.Protected, Message: "" };
+
+    private async Task WatchGuestAsync(CancellationToken stop)
+    {
+        using GuestAgent agent = new(directory.Qemu);
+        while (true)
+        {
+            await Task.Delay(GuestPoll, stop);
+            bool isSilent = await IsAgentExpectedAsync(stop) && !await AnswersAsync(agent, stop);
+            lock (guard)
+            {
+                // A guest also falls silent while a disk stalls. Only a recent order says whether one does.
+                TimeSpan limit = order.HangTimeout?.ToTimeSpan() ?? TimeSpan.Zero;
+                if (!isSilent || limit == TimeSpan.Zero || Stopwatch.GetElapsedTime(orderedAt) > CallTimeout)
+                {
+                    guestExcusedAt = Stopwatch.GetTimestamp();
+                }
+                else
+                {
+                    isGuestHung = Stopwatch.GetElapsedTime(guestExcusedAt) > limit;
+                }
+            }
+        }
+    }
+
+    private async Task<bool> IsAgentExpectedAsync(CancellationToken stop)
+    {
+        if (Machine.HardwareVersion == 1 || !IsLive || qemu.Monitor is not { } monitor)
+        {
+            return false;
+        }
+
+        try
+        {
+            bool isStarted = await GuestAgent.IsStartedAsync(monitor, stop).WaitAsync(CallTimeout, stop);
+            addresses = isStarted ? addresses : [];
+            return isStarted;
+        }
+        catch (Exception e) when (e is IOException or TimeoutException)
+        {
+            // The steps deal with a QEMU that fails.
+            return false;
+        }
+    }
+
+    private async Task<bool> AnswersAsync(GuestAgent agent, CancellationToken stop)
+    {
+        try
+        {
+            addresses = await agent.ReadAddressesAsync(stop);
+            if (own.WasInLockstep)
+            {
+                await agent.CorrectClockAsync(stop);
+            }
+
+            return true;
+        }
+        catch (IOException e)
+        {
+            return e.InnerException is not TimeoutException;
+        }
+    }
+}
