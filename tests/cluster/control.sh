@@ -34,6 +34,11 @@ start_kube-apiserver() {
     --service-account-signing-key-file="$c/accounts.key" --service-account-key-file="$c/accounts.pub"
     --kubelet-client-certificate="$c/apiserver-kubelet.crt" --kubelet-client-key="$c/apiserver-kubelet.key"
     --kubelet-certificate-authority="$c/ca.crt" --kubelet-preferred-address-types=InternalIP
+    --proxy-client-cert-file="$c/front-proxy.crt" --proxy-client-key-file="$c/front-proxy.key"
+    --requestheader-client-ca-file="$c/front-proxy-ca.crt" --requestheader-allowed-names=front-proxy-client
+    --requestheader-username-headers=X-Remote-User --requestheader-group-headers=X-Remote-Group
+    --requestheader-extra-headers-prefix=X-Remote-Extra-
+    --enable-aggregator-routing=true   # calls webhooks and aggregated APIs at their pods, so they need no kube-proxy
     --default-not-ready-toleration-seconds="$eviction_seconds" --default-unreachable-toleration-seconds="$eviction_seconds"
   )
   launch kube-apiserver "$programs/kube-apiserver" "${arguments[@]}"

@@ -32,7 +32,11 @@ make_switch() {
 }
 
 make_identities() {
-  make_authority
+  make_authority ca /CN=colo-e2e
+  make_account_key
+  # The API server presents this certificate to aggregated APIs. It needs an authority that signs no user's certificate.
+  make_authority front-proxy-ca /CN=front-proxy-ca
+  make_certificate front-proxy /CN=front-proxy-client "" front-proxy-ca
   make_certificate apiserver /CN=kube-apiserver "IP:$switch_ip,IP:$api_service_ip,IP:127.0.0.1,DNS:kubernetes.default.svc"
   make_certificate apiserver-kubelet /O=system:masters/CN=kube-apiserver-kubelet-client    # kubectl logs and exec
   make_certificate admin /O=system:masters/CN=e2e-admin
