@@ -62,7 +62,7 @@ internal sealed class LostNodeController(
 
     private async Task FreeAsync(NodeHeartbeats lost, CancellationToken token)
     {
-        IReadOnlyList<StrandedPod> found = await stranded.OnAsync(lost.Node, token);
+        IReadOnlyList<StrandedWorkload> found = await stranded.OnAsync(lost.Node, token);
         bool isAlive = NodeLoss.KubeletRenews(lost);
         string cause = isAlive ? $"the agent of {lost.Node} stays away" : $"{lost.Node} is lost";
         if (found.Count == 0 || !(isAlive || await kubelets.IsUnchangedAsync(lost.Node, lost.Kubelet!, token))
@@ -71,31 +71,37 @@ internal sealed class LostNodeController(
             return;
         }
 
-        foreach (StrandedPod kept in found.Where(p => p.Obstacle is not null && losses[lost.Node].Reported.Add(p.Pod.Uid)))
+        foreach (StrandedWorkload kept in found.Where(w => w.Obstacle is not null))
         {
-            Report(kept.Pod, EventReason.KeptOnLostNode, $"{cause}, but the pod is not deleted: {kept.Obstacle}");
+            foreach (Resource<Pod> pod in kept.Pods.Where(p => losses[lost.Node].Reported.Add(p.Uid)))
+            {
+                Report(pod, EventReason.KeptOnLostNode, $"{cause}, but the pod is not deleted: {kept.Obstacle}");
+            }
         }
 
-        Resource<Pod>[] movable = [.. found.Where(p => p.Obstacle is null).Select(p => p.Pod)];
+        StrandedWorkload[] movable = [.. found.Where(w => w.Obstacle is null)];
         if (movable.Length > 0 && await nodes.GetAsync(new("", lost.Node), token) is var node && !LostNodeTaint.IsOn(node.Value))
         {
             await LostNodeTaint.AddAsync(nodes, node, token);
             log.NodeTainted(lost.Node, LostNodeTaint.Key);
         }
 
-        foreach (Resource<Pod> pod in movable)
+        foreach (StrandedWorkload workload in movable)
         {
-            // A webhook may protect one pod. That must not keep the others.
-            await TryAsync(lost.Node, () => DeleteAsync(pod, lost.Node, cause, token));
+            // A webhook may protect one pod. That must not keep other workloads.
+            await TryAsync(lost.Node, () => DeleteAsync(workload, lost.Node, cause, token));
         }
     }
 
-    private async Task DeleteAsync(Resource<Pod> pod, string node, string cause, CancellationToken token)
+    private async Task DeleteAsync(StrandedWorkload workload, string node, string cause, CancellationToken token)
     {
-        if (await pods.DeleteAtOnceAsync(pod.Key, pod.Uid, token))
+        foreach (Resource<Pod> pod in workload.Pods)
         {
-            log.PodFreed(pod.Key.ToString(), node);
-            Report(pod, EventReason.DeletedFromLostNode, $"{cause}. The pod is deleted, so that it starts on another node");
+            if (await pods.DeleteAtOnceAsync(pod.Key, pod.Uid, token))
+            {
+                log.PodFreed(pod.Key.ToString(), node);
+                Report(pod, EventReason.DeletedFromLostNode, $"{cause}. The pod is deleted, so that it starts on another node");
+            }
         }
     }
 

@@ -9,8 +9,10 @@ using k8s.Models;
 
 namespace Colo.Operator.LostNodes;
 
-/// <param name="Obstacle">The reason why the pod must stay. Null: it may be deleted.</param>
-internal sealed record StrandedPod(Resource<Pod> Pod, string? Obstacle);
+/// <summary>One pod, or all pods of a KubeVirt VM. They stay or leave together.</summary>
+/// <param name="Pods">In the order of their deletion.</param>
+/// <param name="Obstacle">The reason why the pods must stay. Null: they may be deleted.</param>
+internal sealed record StrandedWorkload(IReadOnlyList<Resource<Pod>> Pods, string? Obstacle);
 
 /// <summary>Finds the pods of a lost node that use our volumes. It reads them on demand and caches nothing.</summary>
 internal sealed class StrandedPods(IKubernetes api, ClusterWatch cluster, OperatorOptions options, TimeProvider time)
@@ -23,12 +25,15 @@ internal sealed class StrandedPods(IKubernetes api, ClusterWatch cluster, Operat
     private readonly ResourceClient<V1PersistentVolume> volumes = new(api, StorageResources.PersistentVolumes, time);
     private readonly ResourceClient<V1CSIDriver> drivers = new(api, new("storage.k8s.io", "v1", "csidrivers"), time);
 
-    public async Task<IReadOnlyList<StrandedPod>> OnAsync(string node, CancellationToken token)
+    public async Task<IReadOnlyList<StrandedWorkload>> OnAsync(string node, CancellationToken token)
     {
-        List<StrandedPod> found = [];
-        await foreach (Resource<Pod> pod in pods.EnumerateAsync(Pods.OnNode(node, inNamespace: null), PageSize, token))
+        List<Resource<Pod>> listed = await pods.EnumerateAsync(Pods.OnNode(node, inNamespace: null), PageSize, token)
+            .Where(pod => WaitsForKubelet(pod) || (pod.IsLauncher() && !pod.IsBeingDeleted))
+            .ToListAsync(token);
+        List<StrandedWorkload> found = [];
+        foreach (Resource<Pod>[] workload in KubeVirtPods.ByInstance(listed).SelectMany(g => g.Key is null ? g.Chunk(1) : [InOrder(g)]))
         {
-            if (WaitsForKubelet(pod) && await ExamineAsync(pod, node, token) is { } stranded)
+            if (await ExamineAsync(workload, node, token) is { } stranded)
             {
                 found.Add(stranded);
             }
@@ -38,20 +43,29 @@ internal sealed class StrandedPods(IKubernetes api, ClusterWatch cluster, Operat
     }
 
     /// <summary>
+    /// KubeVirt restarts a VM only when no launcher is left on its node, not even a finished one. The hotplug pod goes last. Otherwise
+    /// KubeVirt creates another one, cannot trace it to the VM without the launcher, and ignores the VM while it waits for that pod.
+    /// </summary>
+    private static Resource<Pod>[] InOrder(IEnumerable<Resource<Pod>> vm) =>
+        [.. vm.OrderByDescending(pod => pod.IsLauncher()).ThenByDescending(pod => pod.Value.HasFinished)];
+
+    /// <summary>
     /// A pod that is being deleted waits until its volumes are unmounted, even if it has finished. Without a grace period, only finalizers
     /// keep it.
     /// </summary>
     private static bool WaitsForKubelet(Resource<Pod> pod) =>
         pod.Metadata.DeletionGracePeriodSeconds is { } seconds ? seconds > 0 : !pod.Value.HasFinished;
 
-    /// <summary>Null: the pod uses none of our volumes.</summary>
-    private async Task<StrandedPod?> ExamineAsync(Resource<Pod> pod, string node, CancellationToken token)
+    /// <summary>Null: the pods use none of our volumes.</summary>
+    private async Task<StrandedWorkload?> ExamineAsync(Resource<Pod>[] workload, string node, CancellationToken token)
     {
-        string? obstacle = PodMobility.Obstacle(pod);
+        // A finished launcher may name claims that its VM no longer has.
+        Resource<Pod>[] current = Array.FindAll(workload, WaitsForKubelet) is [_, ..] waiting ? waiting : workload;
+        string? obstacle = current.Select(PodMobility.Obstacle).FirstOrDefault(o => o is not null);
         bool usesOurs = false;
-        foreach (string claim in pod.Claims())
+        foreach (string claim in current.SelectMany(pod => pod.Claims()).Distinct(StringComparer.Ordinal))
         {
-            V1PersistentVolumeSpec? volume = await VolumeOfAsync(new(pod.Key.Namespace, claim), token);
+            V1PersistentVolumeSpec? volume = await VolumeOfAsync(new(workload[0].Key.Namespace, claim), token);
             if (volume is { Csi: { Driver: CsiDriver.Name, VolumeHandle: var name } })
             {
                 // If the volume cannot fail over, the pod is best off where its data is.
@@ -66,7 +80,7 @@ internal sealed class StrandedPods(IKubernetes api, ClusterWatch cluster, Operat
             }
         }
 
-        return usesOurs ? new(pod, obstacle) : null;
+        return usesOurs ? new(workload, obstacle) : null;
     }
 
     private async Task<V1PersistentVolumeSpec?> VolumeOfAsync(ObjectKey claim, CancellationToken token) =>

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Net;
 using System.Text.Json.Nodes;
 using Colo.Operator.Tests.Kit;
@@ -11,6 +12,9 @@ public sealed class LostNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
     private const string Leases = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
     private const string MergePatch = "application/merge-patch+json";
     private const string Taint = "colo.dev/node-lost";
+
+    private readonly ConcurrentQueue<string> deleted = new();
+    private readonly ConcurrentQueue<string> log = new();
 
     protected override IReadOnlyList<string> Letters => [];
 
@@ -34,7 +38,10 @@ public sealed class LostNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
         Task kubelets = Task.WhenAll(RenewAsync(dead, death.Token), RenewAsync(crashed, end.Token));
         try
         {
-            await HostCsiOperatorAsync("--free-pods-of-lost-nodes=true");
+            await using MortalOperator leader = await MortalOperator.StartAsync(
+                Cluster, steps: int.MaxValue, isStep: request => request.StartsWith("DELETE ", StringComparison.Ordinal), log: log.Enqueue,
+                more: ["--csi=true", $"--csi-socket={Cluster.File("csi.sock")}", "--free-pods-of-lost-nodes=true"]);
+            leader.Mortality.AfterStep = request => deleted.Enqueue(request.Split('/')[^1]);
             await Eventually.TrueAsync(async () => await CountAgentLeasesAsync() == 2, "both agents run");
             await Cluster.CreateVolumeAsync(volume, $"size: 16Mi, placement: {{primaryNode: {dead}, secondaryNode: {Cluster.Node("b")}}}");
             await Cluster.PhaseAsync(volume, "Protected");
@@ -58,6 +65,15 @@ public sealed class LostNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
                     HttpMethod.Patch, Cluster.PodPath(pod) + "/status", JsonNode.Parse("""{"status": {"phase": "Failed"}}"""), MergePatch);
             }
 
+            KubeVirtObjects vms = new(Cluster, dead, Cluster.Namespace);
+            await vms.LaunchAsync("returned", "data");
+            await vms.LaunchAsync("returned", "foreign", suffix: "b", phase: "Succeeded");
+            await vms.LaunchAsync("plugged", "data", hotplugged: "data");
+            await vms.LaunchAsync("diskless", claim: null, hotplugged: "data");
+            await vms.LaunchAsync("foreign-root", "foreign", hotplugged: "data");
+            await vms.LaunchAsync("foreign-plug", "data", hotplugged: "foreign");
+            await vms.LaunchAsync("unrelated", "foreign", phase: "Succeeded");
+
             await Cluster["x"].KillAsync();
             await Cluster["a"].KillAsync();
             await death.CancelAsync();
@@ -65,6 +81,9 @@ public sealed class LostNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
             await Cluster.EventAsync("db", "DeletedFromLostNode");
             await Cluster.EventAsync("unmounting", "DeletedFromLostNode");
             await Cluster.EventAsync("attached", "KeptOnLostNode");
+            await Cluster.EventAsync("virt-launcher-foreign-root-a", "KeptOnLostNode");
+            await Cluster.EventAsync("virt-launcher-foreign-plug-a", "KeptOnLostNode");
+            await Cluster.EventAsync("virt-launcher-returned-a", "DeletedFromLostNode");
             (await ExistsAsync("db")).ShouldBeFalse();
             (await TaintsAsync(dead)).ShouldContain(Taint);
             (await Cluster.StatusAsync(volume, "currentPrimary")).ShouldBe(Cluster.Node("b"));
@@ -74,10 +93,16 @@ public sealed class LostNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
             await Eventually.TrueAsync(async () => !(await TaintsAsync(dead)).Contains(Taint), "the taint is removed");
             (await Task.WhenAll(ExistsAsync("attached"), ExistsAsync("unrelated"), ExistsAsync("running"))).ShouldBe([true, true, true]);
             (await ExistsAsync("finished")).ShouldBeTrue();
+            DeletedPodsOf("returned").ShouldBe(["virt-launcher-returned-b", "virt-launcher-returned-a"]);
+            DeletedPodsOf("plugged").ShouldBe(["virt-launcher-plugged-a", "hp-volume-plugged"]);
+            DeletedPodsOf("diskless").ShouldBe(["virt-launcher-diskless-a", "hp-volume-diskless"]);
+            DeletedPodsOf("foreign").ShouldBeEmpty();
+            DeletedPodsOf("unrelated").ShouldBeEmpty();
             (await TaintsAsync(crashed)).ShouldNotContain(Taint);
         }
         finally
         {
+            Say(string.Join('\n', log));
             await end.CancelAsync();
             await kubelets;
         }
@@ -106,6 +131,8 @@ public sealed class LostNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
 
         await Cluster.Server.SendAsync(HttpMethod.Delete, $"/api/v1/nodes/{node}");
     }
+
+    private string[] DeletedPodsOf(string vm) => [.. deleted.Where(pod => pod.Contains(vm, StringComparison.Ordinal))];
 
     private Task CreateKubeletLeaseAsync(string node, int seconds) =>
         Cluster.CreateAsync(Leases, $$"""{"metadata": {"name": "{{node}}"}, "spec": {"leaseDurationSeconds": {{seconds}} } }""");
