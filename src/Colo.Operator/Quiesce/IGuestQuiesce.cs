@@ -1,11 +1,11 @@
-using Colo.Contracts;
+using Colo.Kubernetes;
 
 namespace Colo.Operator.Quiesce;
 
 public interface IGuestQuiesce
 {
-    /// <summary>Freezes the volume's guest. Disposing the result always thaws it.</summary>
-    Task<IAsyncDisposable> FreezeAsync(ReplicatedVolume volume, CancellationToken token);
+    /// <summary>Freezes the guest's filesystems. Disposing the result always thaws them.</summary>
+    Task<IAsyncDisposable> FreezeAsync(ObjectKey guest, CancellationToken token);
 }
 
 public sealed class QuiesceException(string message, Exception? cause = null) : Exception(message, cause);

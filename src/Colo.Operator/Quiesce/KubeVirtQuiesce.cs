@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Net;
 using System.Text;
 using Colo.Contracts;
+using Colo.Kubernetes;
 using k8s;
 
 namespace Colo.Operator.Quiesce;
@@ -9,9 +10,6 @@ namespace Colo.Operator.Quiesce;
 /// <summary>The guest thaws itself after <see cref="ThawsItself"/>, so a crash of the operator cannot leave it frozen.</summary>
 public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> log) : IGuestQuiesce
 {
-    /// <summary>Label or annotation of a ReplicatedVolume: its VirtualMachineInstance, in the same namespace.</summary>
-    public const string InstanceKey = "colo.dev/vmi";
-
     public static readonly TimeSpan ThawsItself = TimeSpan.FromSeconds(30);
 
     /// <summary>The limit for a Kubernetes object name (RFC 1123 subdomain).</summary>
@@ -21,19 +19,17 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
 
     private readonly ConcurrentDictionary<string, TaskCompletionSource> turns = new(StringComparer.Ordinal);
 
-    public async Task<IAsyncDisposable> FreezeAsync(ReplicatedVolume volume, CancellationToken token)
+    public async Task<IAsyncDisposable> FreezeAsync(ObjectKey guest, CancellationToken token)
     {
-        string instance = InstanceOf(volume.Metadata)
-            ?? throw new QuiesceException(
-                $"checkpoint.quiesce is GuestAgent, but neither a label nor an annotation {InstanceKey} names the virtual machine");
+        string instance = guest.Name;
 
         // The name becomes part of a path, in which ".." would address another resource.
         if (instance.Length > MaxNameLength || !instance.Split('.').All(VolumeRules.IsName))
         {
-            throw new QuiesceException($"{InstanceKey}: '{instance}' is not a name of a virtual machine");
+            throw new QuiesceException($"'{instance}' is not a name of a virtual machine");
         }
 
-        string path = $"apis/subresources.kubevirt.io/v1/namespaces/{Uri.EscapeDataString(volume.Metadata.Namespace)}"
+        string path = $"apis/subresources.kubevirt.io/v1/namespaces/{Uri.EscapeDataString(guest.Namespace)}"
             + $"/virtualmachineinstances/{Uri.EscapeDataString(instance)}";
         Action endTurn = await TakeTurnAsync(path, instance, token);
         Frozen frozen = new(this, log, $"{path}/unfreeze", instance, endTurn);
@@ -54,9 +50,6 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
             throw;
         }
     }
-
-    public static string? InstanceOf(ObjectMetadata metadata) =>
-        metadata.Labels?.GetValueOrDefault(InstanceKey) ?? metadata.Annotations?.GetValueOrDefault(InstanceKey);
 
     /// <summary>The volumes of one VM freeze it in turn. Otherwise one would thaw it during the checkpoint of another.</summary>
     private async Task<Action> TakeTurnAsync(string path, string instance, CancellationToken token)

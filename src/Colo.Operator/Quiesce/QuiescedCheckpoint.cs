@@ -6,7 +6,7 @@ using Colo.Operator.Events;
 namespace Colo.Operator.Quiesce;
 
 /// <summary>If the freeze fails, the checkpoint is only crash-consistent, and an Event reports it.</summary>
-internal sealed class QuiescedCheckpoint(IGuestQuiesce guests, VolumeEventSender events)
+internal sealed class QuiescedCheckpoint(IGuestQuiesce guests, GuestFinder finder, VolumeEventSender events)
 {
     public async Task<IAsyncDisposable?> FreezeIfNeededAsync(Resource<ReplicatedVolume> volume, VolumePlan plan, CancellationToken token)
     {
@@ -19,7 +19,7 @@ internal sealed class QuiescedCheckpoint(IGuestQuiesce guests, VolumeEventSender
 
         try
         {
-            return await guests.FreezeAsync(volume.Value, token);
+            return await guests.FreezeAsync(await finder.FindAsync(volume, token), token);
         }
         catch (QuiesceException e)
         {

@@ -1,5 +1,4 @@
 using System.Net;
-using Colo.Contracts;
 using Colo.Operator.Quiesce;
 using k8s;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -18,7 +17,7 @@ public sealed class KubeVirtQuiesceTests
     {
         using RecordedRequests requests = new();
         QuiesceException refused = await Should.ThrowAsync<QuiesceException>(() => FreezeAsync(requests, name));
-        refused.Message.ShouldBe($"colo.dev/vmi: '{name}' is not a name of a virtual machine");
+        refused.Message.ShouldBe($"'{name}' is not a name of a virtual machine");
         requests.Paths.ShouldBeEmpty();
     }
 
@@ -28,13 +27,10 @@ public sealed class KubeVirtQuiesceTests
         using RecordedRequests requests = new();
         using k8s.Kubernetes api = new(new KubernetesClientConfiguration { Host = "http://127.0.0.1:1" }, requests);
         KubeVirtQuiesce quiesce = new(api, NullLogger<KubeVirtQuiesce>.Instance);
-        Dictionary<string, string> labels = new() { [KubeVirtQuiesce.InstanceKey] = "vm" };
-        Task<IAsyncDisposable> Freeze(string name) => quiesce.FreezeAsync(
-            new() { Metadata = new() { Name = name, Namespace = "team", Labels = labels }, Spec = new() { Size = new(1 << 20) } },
-            CancellationToken.None);
+        Task<IAsyncDisposable> Freeze() => quiesce.FreezeAsync(new("team", "vm"), CancellationToken.None);
 
-        IAsyncDisposable first = await Freeze("system");
-        Task<IAsyncDisposable> second = Freeze("data");
+        IAsyncDisposable first = await Freeze();
+        Task<IAsyncDisposable> second = Freeze();
         await first.DisposeAsync();
         await (await second).DisposeAsync();
 
@@ -53,17 +49,7 @@ public sealed class KubeVirtQuiesceTests
     private static async Task<IAsyncDisposable> FreezeAsync(RecordedRequests requests, string name)
     {
         k8s.Kubernetes api = new(new KubernetesClientConfiguration { Host = "http://127.0.0.1:1" }, requests);
-        ReplicatedVolume volume = new()
-        {
-            Metadata = new()
-            {
-                Name = "disk",
-                Namespace = "team",
-                Annotations = new Dictionary<string, string> { [KubeVirtQuiesce.InstanceKey] = name },
-            },
-            Spec = new() { Size = new(1 << 20) },
-        };
-        return await new KubeVirtQuiesce(api, NullLogger<KubeVirtQuiesce>.Instance).FreezeAsync(volume, CancellationToken.None);
+        return await new KubeVirtQuiesce(api, NullLogger<KubeVirtQuiesce>.Instance).FreezeAsync(new("team", name), CancellationToken.None);
     }
 
     private sealed class RecordedRequests : DelegatingHandler
