@@ -21,6 +21,6 @@ errors_of() {
 manifest=$(sed -n '/^apiVersion: kubevirt.io/,/^```/p' docs/kubevirt.md | sed '$d')
 errors=$(errors_of <<<"$manifest")
 [[ -z $errors ]] || { echo "$errors"; echo "0 passed, 1 failed"; exit 1; }
-errors_of <<<"${manifest/storageClassName/storageClass}" | grep -q storageClass ||
+errors_of <<<"${manifest/evictionStrategy/evictStrategy}" | grep -q evictStrategy ||
   { echo "a misspelled field was accepted"; echo "1 passed, 1 failed"; exit 1; }
 echo "2 passed, 0 failed"
