@@ -11,6 +11,7 @@
 #   ROUNDS=20 SEED=7          chaos
 #   FROM=COMMIT               upgrade, e2e: the older version (upgrade: default is each release)
 #   SCENARIO='*drained*'      e2e: only these scenarios
+#   KUBEVIRT=FOLDER           e2e-kubevirt: KubeVirt's manifest and image archives (docs/kubevirt.md)
 #   BENCH='--full'            bench: arguments
 #   SCALE='--volumes 200'     scale: arguments
 #   REPOSITORY=... TAG=0.1.0  images
@@ -43,7 +44,7 @@ export DOTNET_CLI_TELEMETRY_OPTOUT := 1
 export DOTNET_NOLOGO := 1
 
 .PHONY: help deps build run run-vm vm test lint verify rare seeds faults bench format fuzz powercut stages chaos memory upgrade kubevirt scale
-.PHONY: simulate simulate-mixed simulate-buffers simulate-loss simulate-unusable e2e e2e-volumes e2e-claims e2e-ipv6 e2e-vms images manifests crds clean
+.PHONY: simulate simulate-mixed simulate-buffers simulate-loss simulate-unusable e2e e2e-volumes e2e-claims e2e-ipv6 e2e-vms e2e-kubevirt images manifests crds clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -86,7 +87,7 @@ e2e: ## Run scenarios on a three-node cluster on this machine (root)
 	@eng/e2e.sh
 
 e2e-volumes: ## The scenarios of e2e without claims and VMs
-	@SCENARIO='-*Claim* -*.VmTests.*' eng/e2e.sh
+	@SCENARIO='-*Claim* -*.VmTests.* -*.KubeVirtTests.*' eng/e2e.sh
 
 e2e-claims: ## The scenarios of e2e with claims
 	@SCENARIO='*Claim*' eng/e2e.sh
@@ -96,6 +97,9 @@ e2e-ipv6: ## Three scenarios of e2e on nodes whose primary family is IPv6
 
 e2e-vms: ## The scenarios of e2e with protected VMs
 	@SCENARIO='*.VmTests.*' eng/e2e.sh
+
+e2e-kubevirt: ## Run real KubeVirt on that cluster (root; needs KUBEVIRT=FOLDER)
+	@eng/e2e-kubevirt.sh
 
 bench: deps build ## Compare the speed with QEMU, qemu-nbd and nbdkit
 	@tests/perf/Colo.Benchmarks/bin/$(CONFIGURATION)/net10.0/Colo.Benchmarks $(BENCH)

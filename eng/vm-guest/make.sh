@@ -4,6 +4,7 @@
 #   eng/vm-guest/make.sh DIR    writes DIR/boot.img (the first disk) and DIR/data.img (the second disk, ext4), 32 MiB each
 #
 # GUEST_ADDRESS is the address on its first network (default 10.77.0.10/24). The file `serve` describes its protocol.
+# GUEST_ARGUMENTS extends its kernel command line: gateway=ADDRESS adds a default route, and hotplug=1 waits for the second disk.
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
 readonly source=${0%/*} target=${1:?usage: eng/vm-guest/make.sh DIR}
@@ -26,6 +27,7 @@ syslinux --install "$target/boot.img"
 mcopy -i "$target/boot.img" "$kernel" ::linux
 (cd "$root" && find . | cpio --quiet --create --format newc --owner 0:0) | mcopy -i "$target/boot.img" - ::initrd
 
-echo "DEFAULT linux initrd=initrd console=ttyS0 quiet no_timer_check panic=1 address=${GUEST_ADDRESS:-10.77.0.10/24}" |
+echo "DEFAULT linux initrd=initrd console=ttyS0 quiet no_timer_check panic=1 address=${GUEST_ADDRESS:-10.77.0.10/24}" \
+  "${GUEST_ARGUMENTS:-}" |
   mcopy -i "$target/boot.img" - ::syslinux.cfg
 mke2fs -q -t ext4 "$target/data.img" 32M >/dev/null

@@ -131,7 +131,7 @@ public enum QuiesceMode
     None,
 
     /// <summary>
-    /// The QEMU guest agent freezes them. This needs KubeVirt, the chart value kubevirt.freeze, and the label colo.dev/vmi.
+    /// The QEMU guest agent freezes them. This needs KubeVirt, the chart value kubevirt.freeze, and a claim or the label colo.dev/vmi.
     /// </summary>
     GuestAgent,
 }

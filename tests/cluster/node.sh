@@ -120,6 +120,7 @@ version = 2
   sandbox_image = "$pause_image"                # the default is in a registry
   # Without CAP_SYS_RESOURCE no process may lower its own oom_score_adj, and runc fails with "can't get final child's PID".
   restrict_oom_score_adj = true
+  device_ownership_from_security_context = true # KubeVirt opens block claims without root
   disable_apparmor = true
   tolerate_missing_hugetlb_controller = true
   [plugins."io.containerd.grpc.v1.cri".cni]

@@ -119,6 +119,7 @@ public static class OperatorHost
         services.AddSingleton<StatusPublisher>();
         services.AddSingleton<RequestHandler>();
         services.AddSingleton<IGuestQuiesce, KubeVirtQuiesce>();
+        services.AddSingleton<GuestFinder>();
         services.AddSingleton<QuiescedCheckpoint>();
         services.AddSingleton<EventReporter>();
         services.AddSingleton<UnreachableAgents>();
