@@ -12,7 +12,10 @@ public sealed record FieldLimit(string Allowed, Func<object, bool> Holds, Func<o
     /// <summary>Keywords for the OpenAPI schema of the field. A keyword with a null value is left out.</summary>
     public IReadOnlyList<(string Name, object? Value)> Keywords { get; init; } = [];
 
-    /// <summary>The CEL rule, in which <c>self</c> is the spec. Null if <see cref="Keywords"/> express the limit.</summary>
+    /// <summary>The keywords belong to the schema of the list's items.</summary>
+    public bool IsForItems { get; init; }
+
+    /// <summary>The CEL rule, in which <c>self</c> is the field's scope. Null if <see cref="Keywords"/> express the limit.</summary>
     public string? Cel { get; init; }
 }
 
@@ -66,6 +69,7 @@ public sealed class BoundsAttribute : LimitAttribute
 }
 
 /// <summary>Length and form of a string. Every string needs a maximum length, or the API server finds CEL rules too costly.</summary>
+/// <remarks>On a list of strings, the limit applies to each item.</remarks>
 [AttributeUsage(AttributeTargets.Property)]
 public sealed class TextAttribute(int maxLength) : LimitAttribute
 {
@@ -83,13 +87,15 @@ public sealed class TextAttribute(int maxLength) : LimitAttribute
     {
         // In .NET, $ also matches before a final line break.
         Lazy<Regex> pattern = new(() => new(Pattern + @"\z", RegexOptions.ExplicitCapture));
-        return new(Allowed ?? $"{MinLength} to {MaxLength} characters long", Holds, _ => field.Default, ForNewVolumes)
+        string allowed = Allowed ?? $"{MinLength} to {MaxLength} characters long";
+        return new(field.IsTextList ? "a list in which each entry is " + allowed : allowed, Holds, _ => field.Default, ForNewVolumes)
         {
+            IsForItems = field.IsTextList,
             Keywords = [("minLength", MinLength > 0 ? MinLength : null), ("maxLength", MaxLength), ("pattern", Pattern)],
         };
 
-        bool Holds(object value) =>
-            CountCharacters((string)value) is int count && count >= MinLength && count <= MaxLength && pattern.Value.IsMatch((string)value);
+        bool Holds(object value) => (value as IEnumerable<string> ?? [(string)value]).All(text =>
+            CountCharacters(text) is int count && count >= MinLength && count <= MaxLength && pattern.Value.IsMatch(text));
     }
 
     /// <summary>Counts code points, as the API server does.</summary>

@@ -8,12 +8,12 @@ internal static class Cel
 {
     public static string InBounds(SpecField field, string? min, string? max, bool orZero)
     {
-        string self = "self." + field.Path;
+        string self = "self." + field.PathInScope;
         (bool isQuantity, bool isDuration) = (field.Type == typeof(ByteQuantity), field.Type == typeof(Duration));
         string rule = string.Join(" && ", new[] { Compare(">=", min), Compare("<=", max) }.OfType<string>());
         rule = orZero ? $"{Compare("==", "0")} || {rule}" : rule;
         rule = isQuantity ? IfQuantity(self, rule) : isDuration ? IfDuration(self, rule) : rule;
-        return MayBeAbsent(field) ? $"!has({self}) || ({rule})" : rule;
+        return field.MayBeAbsent ? $"!has({self}) || ({rule})" : rule;
 
         string? Compare(string comparison, string? bound) =>
             bound is null ? null
@@ -25,7 +25,7 @@ internal static class Cel
     public static string Unchanged(SpecField field)
     {
         (string now, string old) = ("self.spec." + field.Path, "oldSelf.spec." + field.Path);
-        return MayBeAbsent(field) ? $"has({now}) ? has({old}) && {now} == {old} : !has({old})" : $"{now} == {old}";
+        return field.MayBeAbsent ? $"has({now}) ? has({old}) && {now} == {old} : !has({old})" : $"{now} == {old}";
     }
 
     /// <summary>
@@ -40,6 +40,4 @@ internal static class Cel
         $"type({field}) == int || (type({field}) == string && isQuantity({field})) ? {rule} : true";
 
     public static string IfDuration(string field, string rule) => $"!{field}.matches(r'{Duration.Pattern}') || {rule}";
-
-    private static bool MayBeAbsent(SpecField field) => field is { IsRequired: false, Default: null };
 }

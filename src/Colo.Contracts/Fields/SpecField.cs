@@ -22,7 +22,7 @@ public sealed class SpecField
         Path = parent is null ? Name : $"{parent.Path}.{Name}";
         Type = Nullable.GetUnderlyingType(property.PropertyType) ?? property.PropertyType;
         Default = IsRequired ? null : property.GetValue(Activator.CreateInstance(property.DeclaringType!));
-        Fields = IsSection ? FieldsOf(Type, this) : ItemType is { } item ? FieldsOf(item, this) : [];
+        Fields = IsSection ? FieldsOf(Type, this) : ItemType is { } item && !IsTextList ? FieldsOf(item, this) : [];
         Limits = [.. property.GetCustomAttributes<LimitAttribute>().Select(limit => limit.ApplyTo(this))];
     }
 
@@ -40,6 +40,14 @@ public sealed class SpecField
     /// <summary>The path below <c>spec</c>, such as <c>failover.heartbeatTimeout</c>.</summary>
     public string Path { get; }
 
+    /// <summary>
+    /// The nearest list or optional section above this field. The CEL rules of the field's limits are attached to it, so the API server
+    /// evaluates them for each item, or if the section is present. Null stands for the spec.
+    /// </summary>
+    public SpecField? Scope => parent is { ItemType: null, MayBeAbsent: false } ? parent.Scope : parent;
+
+    public string PathInScope => Scope is { } scope ? Path[(scope.Path.Length + 1)..] : Path;
+
     public Type Type { get; }
 
     /// <summary>The initial value of the property. Null if the field is required or has no default.</summary>
@@ -55,6 +63,12 @@ public sealed class SpecField
     public bool IsImmutable => Property.IsDefined(typeof(ImmutableAttribute));
 
     public bool IsSection => Type.IsClass && Type != typeof(string);
+
+    public bool MayBeAbsent => !IsRequired && Default is null;
+
+    public bool IsInList => parent is { ItemType: not null } or { IsInList: true };
+
+    public bool IsTextList => ItemType == typeof(string);
 
     public bool IsMap => Type == typeof(IReadOnlyDictionary<string, string>);
 

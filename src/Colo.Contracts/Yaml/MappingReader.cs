@@ -38,15 +38,31 @@ internal sealed class MappingReader
         new(file, PathOf(field), Take(field)?.Value ?? new SourceScalar(start, "", IsPlain: true), errors);
 
     /// <summary>Returns null if the field is absent or is no list.</summary>
-    public IReadOnlyList<MappingReader>? Items(string field)
+    public IReadOnlyList<MappingReader>? Items(string field) =>
+        List(field)?.Items.Select((item, i) => new MappingReader(file, $"{PathOf(field)}[{i}]", item, errors)).ToList();
+
+    /// <summary>Returns null if the field is absent or is no list.</summary>
+    public IReadOnlyList<string>? TextList(string field)
     {
-        SourceNode? node = Take(field)?.Value;
-        if (node is not (null or SourceList) && !node.IsNull)
+        if (List(field) is not { } list)
         {
-            AddError(field, "must be a list");
+            return null;
         }
 
-        return (node as SourceList)?.Items.Select((item, i) => new MappingReader(file, $"{PathOf(field)}[{i}]", item, errors)).ToList();
+        List<string> texts = [];
+        foreach ((int i, SourceNode item) in list.Items.Index())
+        {
+            if (item is SourceScalar { IsNull: false } scalar)
+            {
+                texts.Add(scalar.Text);
+            }
+            else
+            {
+                AddError(item.Start, $"{PathOf(field)}[{i}]", "must be a single value");
+            }
+        }
+
+        return texts;
     }
 
     public string Text(string field, string defaultValue) => Scalar(field)?.Text ?? defaultValue;
@@ -148,6 +164,17 @@ internal sealed class MappingReader
     {
         known.Add(field);
         return fields.TryGetValue(field, out (Mark Mark, SourceNode Value) found) ? found : null;
+    }
+
+    private SourceList? List(string field)
+    {
+        SourceNode? node = Take(field)?.Value;
+        if (node is not (null or SourceList) && !node.IsNull)
+        {
+            AddError(field, "must be a list");
+        }
+
+        return node as SourceList;
     }
 
     private SourceScalar? Scalar(string field)

@@ -31,13 +31,17 @@ internal sealed class SpecReader(List<ManifestError> errors)
         {
             foreach ((string path, string message) in brokenRules(spec))
             {
-                (MappingReader section, string name) = locations[path];
+                (MappingReader section, string name) = Locate(path);
                 section.AddError(name, message);
             }
         }
 
         return spec;
     }
+
+    /// <summary>A field of an absent section is reported at the section, and a field of a list's items at the list.</summary>
+    private (MappingReader Section, string Name) Locate(string path) =>
+        locations.TryGetValue(path, out (MappingReader, string) found) ? found : Locate(path[..path.LastIndexOf('.')]);
 
     private Array? ReadList(Type itemType, SpecField field, MappingReader yaml)
     {
@@ -56,7 +60,17 @@ internal sealed class SpecReader(List<ManifestError> errors)
         object section = Activator.CreateInstance(type)!;
         foreach (SpecField field in fields)
         {
-            locations[field.Path] = (yaml, field.Name);
+            if (!field.IsInList)
+            {
+                locations[field.Path] = (yaml, field.Name);
+            }
+
+            if (field.IsSection && field.MayBeAbsent && !yaml.Has(field.Name))
+            {
+                yaml.Ignore(field.Name);
+                continue;
+            }
+
             if (field.IsRequired && !yaml.Has(field.Name))
             {
                 yaml.AddError(field.Name, "is required");
@@ -64,6 +78,7 @@ internal sealed class SpecReader(List<ManifestError> errors)
 
             object? value = field.IsSection ? ReadSection(field.Type, field.Fields, yaml.Mapping(field.Name))
                 : field.IsMap ? yaml.TextMap(field.Name)
+                : field.IsTextList ? yaml.TextList(field.Name)
                 : field.ItemType is { } itemType ? ReadList(itemType, field, yaml)
                 : yaml.Value(field);
             if (value is not null)

@@ -37,25 +37,41 @@ internal static class SchemaBuilder
         SpecField[] fields = [.. SpecField.OfVm.SelectMany(top => top.WithDescendants())];
         (string Path, string? Cel, string Message)[] rules =
         [
-            .. fields.SelectMany(field => field.Limits.Select(limit => (field.Path, limit.Cel, limit.Message))),
+            .. fields.SelectMany(field => field.Limits.Select(limit => (field.Path, field.Scope is null ? limit.Cel : null, limit.Message))),
             .. VmRules.All.Select(r => (r.Path, r.Cel, r.Message)),
             .. VmRules.Changes.Select(r => (r.Path, r.Cel, r.Message)),
             ("hostDevices", "!has(self.hostDevices)", noPassthrough),
         ];
         JsonObject root = Build(typeof(ProtectedVirtualMachine), fields, [.. rules.Select(r => (r.Path, r.Message))]);
-        root.At("spec").With((Validations, rules.Where(r => r.Cel is not null).Select(r => Rule(r.Cel!, r.Message, r.Path))));
+        root.At("spec").With((Validations, rules.Where(r => r.Cel is not null).Select(r => Rule(r.Cel!, r.Message, UpToList(r.Path)))));
+        foreach (SpecField field in fields.Where(field => field.Scope is not null))
+        {
+            JsonObject scope = root.At("spec." + field.Scope!.Path);
+            foreach (FieldLimit limit in field.Limits.Where(limit => limit.Cel is not null))
+            {
+                ((scope["items"] ?? scope)[Validations] ??= new JsonArray()).AsArray()
+                    .Add(Rule(limit.Cel!, limit.Message, field.PathInScope));
+            }
+        }
 
         // The field exists only so that its rule can give the reason. The API server would drop an unknown field.
         JsonObject device = new() { ["type"] = "object", ["x-kubernetes-preserve-unknown-fields"] = true };
         root.At("spec")["properties"]!["hostDevices"] =
             new JsonObject().With(("description", $"This field {noPassthrough}."), ("type", "array"), ("items", device), ("maxItems", 64));
         return root;
+
+        // The fieldPath of a rule cannot lead into a list.
+        string UpToList(string path) => fields.Any(f => f.Path == path && f.IsInList) ? UpToList(path[..path.LastIndexOf('.')]) : path;
     }
 
     public static JsonObject WithoutRules(JsonObject root)
     {
         root.Remove(Validations);
-        root.At("spec").Remove(Validations);
+        foreach (JsonObject inner in root.Select(keyword => keyword.Value).OfType<JsonObject>())
+        {
+            WithoutRules(inner);
+        }
+
         return root;
     }
 
@@ -137,10 +153,13 @@ internal static class SchemaBuilder
             schema.With(("maxLength", 64), ("pattern", Duration.Pattern));
         }
 
-        schema.With(field.Limits.SelectMany(limit => limit.Keywords));
+        foreach (FieldLimit limit in field.Limits)
+        {
+            (limit.IsForItems ? schema["items"]!.AsObject() : schema).With(limit.Keywords);
+        }
 
         // The default of a section is {}. The API server then fills in the defaults of its fields.
-        schema.With(("default", field.IsSection ? new JsonObject() : field.Default));
+        schema.With(("default", field is { IsSection: true, Default: not null } ? new JsonObject() : field.Default));
 
         // `kubectl explain` shows no rules, so the description repeats them.
         if ((string?)schema["description"] is { } description)
