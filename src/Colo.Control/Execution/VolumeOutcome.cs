@@ -25,6 +25,9 @@ public sealed record ReconcileRequest(ReplicatedVolume Volume, VolumeIntent Inte
     /// <inheritdoc cref="VolumeInput.UnfinishedCopy"/>
     public string? UnfinishedCopy { get; init; }
 
+    /// <inheritdoc cref="VolumeInput.Group"/>
+    public DiskGroup? Group { get; init; }
+
     /// <summary>The socket path to show in the status. Null: the agent's own path.</summary>
     public string? GuestSocket { get; init; }
 }

@@ -150,6 +150,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             SourceVolume = request.SourceVolume,
             SourceSecret = request.SourceSecret,
             UnfinishedCopy = request.UnfinishedCopy,
+            Group = request.Group,
             Stalls = observer.Stalls,
             NewestRecord = observer.NewestRecord,
             IsRecordConfirmed = observer.IsRecordConfirmed,

@@ -38,6 +38,11 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
                 record.Secondary, false, $"{record.Primary} is {(input.Facts(record.Primary)!.Schedulable ? "excluded" : "cordoned")}");
         }
 
+        if (Gathering.Of(input, record) is { SwitchesOver: true } gathering)
+        {
+            return new(record.Secondary, false, gathering.Message);
+        }
+
         // Only a change of the field moves the primary. Switching back after a failover would interrupt the guest a second time.
         string wanted = input.Spec.Placement.PrimaryNode;
         if (input.PrimaryNodeBefore is { } before && before != wanted && wanted == record.Secondary)

@@ -20,8 +20,7 @@ public static class Replacement
 
     public static string? Due(VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary)
     {
-        if (input.Candidates is null || !primary.IsPrimaryOf(record.Term) || primary.State is not (
-            ReplicaState.Prepared or ReplicaState.Degraded or ReplicaState.Done or ReplicaState.Running or ReplicaState.Syncing))
+        if (input.Candidates is null || !MayLeaveSecondary(record, primary))
         {
             return null;
         }
@@ -51,6 +50,10 @@ public static class Replacement
         secondary is not null && input.Facts(secondary.Node) is { Excluded: false } node
         && secondary.SinceGuest < (node.Schedulable ? input.Spec.Failover.ReplaceAfter.Value : GoneGrace);
 
+    internal static bool MayLeaveSecondary(VolumeRecord record, ObservedReplica primary) => primary.IsPrimaryOf(record.Term)
+        && primary.State is
+            ReplicaState.Prepared or ReplicaState.Degraded or ReplicaState.Done or ReplicaState.Running or ReplicaState.Syncing;
+
     /// <summary>For example, its pool is full or its port is blocked. A copy that may have writes of its own waits for the user.</summary>
     internal static bool StaysUnfilled(VolumeInput input, ObservedReplica primary, ObservedReplica? secondary) =>
         input.Spec.Failover.ReplaceAfter.Value is var limit && limit > TimeSpan.Zero
@@ -61,13 +64,18 @@ public static class Replacement
         replaceAfter > TimeSpan.Zero && secondary is not null
         && (secondary.PoolFailingFor >= replaceAfter || secondary.SilentFor >= replaceAfter || stalls.SecondaryUnreachable >= replaceAfter);
 
-    public static string? Target(VolumeInput input, VolumeRecord record, out string refusal)
+    public static string? Target(VolumeInput input, VolumeRecord record, out string refusal) =>
+        Target(input, record, Gathering.Successor(input, record) ?? input.Spec.Placement.SecondaryNode, out refusal);
+
+    /// <summary>If the preferred node does not fit, returns another one. A second copy matters more than its place.</summary>
+    internal static string? Target(VolumeInput input, VolumeRecord record, string preferred, out string refusal)
     {
+        ReplicatedVolumeSpec spec = input.SpecWithDiskSize with { Placement = input.Spec.Placement with { SecondaryNode = preferred } };
         try
         {
             refusal = "";
             NodeFacts[] nodes = [.. input.Candidates!.Select(node => WithoutOwnCopy(input, node))];
-            return Placement.ChooseSecondary(input.Uid, input.SpecWithDiskSize, record.Primary, record.Secondary, nodes);
+            return Placement.ChooseSecondary(input.Uid, spec, record.Primary, record.Secondary, nodes);
         }
         catch (PlacementException e)
         {

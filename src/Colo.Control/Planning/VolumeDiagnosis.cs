@@ -180,7 +180,13 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
 
         if (Replacement.Due(input, record, Primary, Secondary) is not { } reason)
         {
-            return WithRebuild(input, record);
+            return Gathering.Of(input, record) switch
+            {
+                null => WithRebuild(input, record),
+                { NewSecondary: { } node } move =>
+                    this with { State = VolumeState.Replacing, ReplacementReason = move.Message, ReplacementNode = node },
+                var wait => WithRebuild(input, record) with { ReplacementRefusal = $". The disks are apart: {wait.Message}" },
+            };
         }
 
         string? target = Replacement.Target(input, record, out string refusal);

@@ -242,6 +242,8 @@ public static class VolumePlanner
                 ? Placement.Choose(input.Uid, input.Spec, candidates)
                 : Placement.Choose(input.Spec.Placement, [.. input.Nodes.Select(n => n.Node)]);
 
+            // The volume's own obstacles come first, because their messages are more precise.
+            (primary, secondary) = input.Group?.Place(input.Metadata.Name, input.Candidates!) ?? (primary, secondary);
             if (ReasonNotToCreate(input) is { } obstacle)
             {
                 return Unplaced(VolumeState.Unplaced, obstacle, UnappliedSpec.NoPlacement);

@@ -1,0 +1,108 @@
+using Colo.Contracts;
+
+namespace Colo.Control;
+
+/// <param name="Primary">Empty until the volume is placed.</param>
+public sealed record GroupDisk(string Name, ReplicatedVolumeSpec Spec, string Primary = "", string Secondary = "")
+{
+    /// <summary>False if the volume is still to be created. It needs room all the same.</summary>
+    public bool Exists { get; init; } = true;
+
+    public bool IsInSync { get; init; }
+
+    public bool IsPlaced => Primary.Length > 0;
+
+    public bool IsOn(string node) => Primary == node || Secondary == node;
+}
+
+/// <summary>
+/// The volumes of one VM, which need the same two nodes. Each volume's planner computes that pair by itself, and nothing is stored.
+/// They agree because the nodes that hold the most data rank first, so each move confirms the choice.
+/// </summary>
+/// <param name="VmNode">The node on which the VM runs, or null.</param>
+public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string? VmNode = null)
+{
+    public bool IsApart => Disks.SelectMany(disk => new[] { disk.Primary, disk.Secondary })
+        .Where(node => node.Length > 0).Distinct(StringComparer.Ordinal).Skip(2).Any();
+
+    private bool IsNew => !Disks.Any(disk => disk.IsPlaced);
+
+    /// <summary>Chooses the nodes of a new volume of the group.</summary>
+    /// <exception cref="PlacementException">The volume must wait.</exception>
+    public (string Primary, string Secondary) Place(string volume, IReadOnlyList<NodeFacts> nodes)
+    {
+        // The first choice depends on the load of the nodes, which changes. So only one volume makes it.
+        if (IsNew && Disks.First(disk => disk.Exists).Name is var leader && leader != volume)
+        {
+            throw new PlacementException($"it gets the nodes of {leader}, another disk of the VM {Vm}, which is not placed yet");
+        }
+
+        return ChoosePair(nodes, out string refusal) is not [var first, var second] ? throw new PlacementException(refusal)
+            : Disks.FirstOrDefault(disk => disk.IsPlaced)?.Primary == second ? (second, first)
+            : (first, second);
+    }
+
+    /// <summary>The two nodes to which the placed volumes move, or none. A new volume that fits nowhere does not hold them up.</summary>
+    public IReadOnlyList<string> Destination(IReadOnlyList<NodeFacts> nodes, out string refusal) =>
+        ChoosePair(nodes, out refusal) is [_, _] pair
+            ? pair
+            : (this with { Disks = [.. Disks.Where(disk => disk.IsPlaced)] }).ChoosePair(nodes, out refusal);
+
+    /// <summary>The group comes from a cache, which may be older than the record that a planner has.</summary>
+    public DiskGroup With(string volume, VolumeRecord record) => this with
+    {
+        Disks = [.. Disks.Select(d => d.Name == volume ? d with { Primary = record.Primary, Secondary = record.Secondary } : d)],
+    };
+
+    private string[] ChoosePair(IReadOnlyList<NodeFacts> nodes, out string refusal)
+    {
+        refusal = "";
+        NodeFilter filter = new();
+        NodeFacts[] usable = [.. nodes.Where(node => Fits(node, filter))];
+        foreach (NodeFacts first in Ranked(usable, partner: null))
+        {
+            if (Ranked(usable.Where(node => MayPair(first, node)), first).FirstOrDefault() is { } second)
+            {
+                return [first.Name, second.Name];
+            }
+        }
+
+        refusal = $"no two nodes can hold all disks of the VM {Vm} ({new ByteQuantity(Disks.Sum(disk => disk.Spec.Size.Bytes))})"
+            + (filter.Count > 0 ? $". {filter}" : "")
+            + (usable.Length > 1 ? ". The usable nodes do not differ in placement.topologyKey" : "");
+        return [];
+    }
+
+    private bool Fits(NodeFacts node, NodeFilter filter)
+    {
+        // An ignored copy is known only to the planner of its own volume.
+        NodeFacts left = node with { HasIgnoredCopy = false };
+        foreach (GroupDisk disk in Disks.Where(disk => !disk.IsOn(node.Name)))
+        {
+            if (!filter.Admits(left, disk.Spec))
+            {
+                return false;
+            }
+
+            left = left.WithCopyOf(disk.Spec);
+        }
+
+        return node is { AgentAnswers: true, Excluded: false, IsRemoved: false } && (node.Schedulable || node.Name == VmNode)
+            && Disks.All(disk => node.Pools.GetValueOrDefault(disk.Spec.StoragePool) is { Healthy: true });
+    }
+
+    private bool MayPair(NodeFacts first, NodeFacts second) => first.Name != second.Name
+        && Disks.Select(d => d.Spec.Placement.TopologyKey).All(key => NodeFilter.Domain(first, key) != NodeFilter.Domain(second, key));
+
+    private IOrderedEnumerable<NodeFacts> Ranked(IEnumerable<NodeFacts> nodes, NodeFacts? partner) => nodes
+        .OrderByDescending(node => node.Name == VmNode)
+        .ThenByDescending(node => Disks.Where(disk => disk.IsOn(node.Name)).Sum(disk => disk.Spec.Size.Bytes))
+        .ThenBy(node => Disks.TakeWhile(disk => !disk.IsOn(node.Name)).Count())
+        .ThenByDescending(node => partner is null && Disks.Any(disk => disk.Spec.Placement.PrimaryNode == node.Name))
+        .ThenBy(node => Disks.Any(disk => disk.Spec.Placement.SecondaryNode == node.Name) == (partner is null && IsNew))
+        .ThenBy(node => node.IsAvoided)
+        .ThenBy(node => partner is not null && node.Label(Placement.ZoneLabel) == partner.Label(Placement.ZoneLabel))
+        .ThenBy(node => IsNew && partner is null ? node.Primaries : 0)
+        .ThenBy(node => IsNew ? node.Primaries + node.Secondaries : 0)
+        .ThenBy(node => Placement.StableHash(Vm, node.Name));
+}

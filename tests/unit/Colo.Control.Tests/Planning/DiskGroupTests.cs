@@ -1,0 +1,126 @@
+using Colo.Contracts;
+
+namespace Colo.Control.Tests.Planning;
+
+public sealed class DiskGroupTests
+{
+    private static readonly NodeFacts[] Nodes = [.. "abcde".Select(letter => Node($"{letter}", freeGiB: 100))];
+
+    [Fact]
+    public void The_first_disk_gets_nodes_with_room_for_the_disks_that_do_not_exist_yet()
+    {
+        DiskGroup group = new("vm", [Disk("root", 2), Disk("data", 9) with { Exists = false }]);
+        NodeFacts[] nodes = [Node("a", 10), Node("b", 10), Node("c", 11) with { Primaries = 5 }, Node("d", 11) with { Primaries = 4 }];
+
+        group.Place("root", nodes).ShouldBe(("d", "c"));
+        Should.Throw<PlacementException>(() => group.Place("root", nodes[..3])).Message.ShouldContain("all disks of the VM vm (11Gi)");
+    }
+
+    [Fact]
+    public void A_further_disk_waits_for_the_first_and_gets_its_nodes_in_the_same_roles()
+    {
+        Should.Throw<PlacementException>(() => new DiskGroup("vm", [Disk("root", 1), Disk("data", 1)]).Place("data", Nodes));
+        new DiskGroup("vm", [Disk("root", 1, "e", "b"), Disk("data", 1)]).Place("data", Nodes).ShouldBe(("e", "b"));
+        new DiskGroup("vm", [Disk("root", 1, "b", "e"), Disk("data", 1)]).Place("data", Nodes).ShouldBe(("b", "e"));
+    }
+
+    [Theory]
+    [InlineData(100, "d")]
+    [InlineData(1, "c")]
+    public void A_replacement_prefers_a_node_with_room_for_all_disks_but_does_not_wait_for_one(int freeOnD, string expected)
+    {
+        DiskGroup group = new("vm", [Disk("root", 2, "a", "b"), Disk("data", 9, "a", "b")]);
+        NodeFacts[] nodes = [Nodes[0], Nodes[1] with { Excluded = true }, Node("c", 10), Node("d", freeOnD) with { Secondaries = 9 }];
+
+        Step(group, group.Disks[0], nodes).Secondary.ShouldBe(expected);
+    }
+
+    [Fact]
+    public void Disks_come_together_from_any_nodes_with_at_most_two_copies_each_and_never_leave_the_VM()
+    {
+        Random random = new(1);
+        for (int round = 0; round < 200; round++)
+        {
+            string? vmNode = round % 2 == 0 ? "a" : null;
+            GroupDisk[] disks = [.. Enumerable.Range(0, random.Next(2, 6)).Select(i => RandomDisk(random, $"disk{i}", vmNode))];
+            int[] copies = new int[disks.Length];
+            for (int pass = 0; pass < 3; pass++)
+            {
+                // In half of the rounds, each planner sees the others as they were before this pass.
+                DiskGroup seen = new("vm", round % 4 < 2 ? disks : disks.ToList(), vmNode);
+                for (int i = 0; i < disks.Length; i++)
+                {
+                    GroupDisk next = Step(seen, disks[i], Nodes);
+                    copies[i] += disks[i].IsOn(next.Secondary) ? 0 : 1;
+                    (vmNode is null || next.IsOn(vmNode)).ShouldBeTrue();
+                    disks[i] = next;
+                }
+            }
+
+            new DiskGroup("vm", disks).IsApart.ShouldBeFalse($"round {round}");
+            copies.ShouldAllBe(count => count <= 2);
+        }
+    }
+
+    [Fact]
+    public void A_copy_stays_while_a_guest_or_its_primary_needs_it_or_the_new_node_has_not_proved_to_work()
+    {
+        DiskGroup group = new("vm", [Disk("root", 1, "a", "b"), Disk("data", 9, "a", "c")]);
+        VolumeInput input = Input(group, group.Disks[0], Nodes);
+        VolumePlanner.Plan(input).Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.DetachSecondary>();
+
+        Waits(input with { Nodes = [input.Nodes[0], input.Nodes[1] with { SinceGuest = TimeSpan.Zero }] }, "a guest uses it on b");
+        Waits(input with { Nodes = [input.Nodes[0] with { RecoversWrites = true }, input.Nodes[1]] }, "may need the copy on b");
+        Waits(input with { Group = new("vm", [group.Disks[0], group.Disks[1] with { IsInSync = false }]) }, "data is not in sync on c");
+        Waits(input with { Candidates = [Node("a", 0), Node("b", 0), Node("c", 0)] }, "no two nodes can hold all disks");
+
+        static void Waits(VolumeInput waiting, string reason)
+        {
+            VolumePlan plan = VolumePlanner.Plan(waiting);
+            plan.IsInSync.ShouldBeTrue(plan.Message);
+            plan.Unapplied.ShouldNotBeNull().Message.ShouldContain(reason);
+        }
+    }
+
+    /// <summary>Completes the switchover or the replacement that the volume's planner begins.</summary>
+    private static GroupDisk Step(DiskGroup group, GroupDisk disk, NodeFacts[] nodes)
+    {
+        VolumeInput input = Input(group, disk, nodes);
+        VolumeInput detached = input with
+        {
+            Record = input.Record! with { SecondaryState = SecondaryState.Stale },
+            Nodes = [input.Nodes[0] with { State = ReplicaState.Degraded, Connected = false }, input.Nodes[1]],
+        };
+        return VolumePlanner.Plan(input).State switch
+        {
+            VolumeState.SwitchingOver => disk with { Primary = disk.Secondary, Secondary = disk.Primary },
+            VolumeState.Replacing => disk with { Secondary = VolumePlanner.Plan(detached).NewCopies.Single() },
+            _ => disk,
+        };
+    }
+
+    private static VolumeInput Input(DiskGroup group, GroupDisk disk, NodeFacts[] nodes) => Given.Input(
+        Given.Record() with { Primary = disk.Primary, Secondary = disk.Secondary },
+        Given.Primary() with { Node = disk.Primary }, Given.Secondary() with { Node = disk.Secondary }, disk.Spec) with
+    {
+        Metadata = new() { Name = disk.Name },
+        Candidates = nodes,
+        Group = group,
+    };
+
+    private static GroupDisk RandomDisk(Random random, string name, string? vmNode)
+    {
+        string[] pair = [.. Nodes.Select(node => node.Name).OrderBy(node => node == vmNode ? -1 : random.Next()).Take(2)];
+        random.Shuffle(pair);
+        return Disk(name, random.Next(1, 4), pair[0], pair[1]);
+    }
+
+    private static GroupDisk Disk(string name, int sizeGiB, string primary = "", string secondary = "") =>
+        new(name, new() { Size = ByteQuantity.FromGibibytes(sizeGiB) }, primary, secondary) { IsInSync = true };
+
+    private static NodeFacts Node(string name, long freeGiB) => new(name)
+    {
+        AgentAnswers = true,
+        Pools = new Dictionary<string, PoolFacts>(StringComparer.Ordinal) { ["default"] = new(freeGiB << 30) },
+    };
+}
