@@ -15,7 +15,7 @@ internal static class CheckpointsOnRequest
     public static string? Obstacle(ReplicatedVolume volume, IEnumerable<ProtectedVirtualMachine> vms)
     {
         string name = volume.Metadata.Name;
-        if (vms.FirstOrDefault(vm => vm.Spec.Disks.Any(disk => disk.Volume == name)) is { } owner)
+        if (vms.FirstOrDefault(vm => vm.VolumeNames().Contains(name, StringComparer.Ordinal)) is { } owner)
         {
             return $"{name} is a disk of the VM {owner.Metadata.Name}, and the volumes of a VM take no checkpoints";
         }

@@ -35,6 +35,27 @@ public static partial class VolumeRules
     /// <summary>Copy-before-write works in grains of this size. A partial grain at the end would need its own code.</summary>
     public const int GrainBytes = 4096;
 
+    /// <summary>These rules also apply to the source of a VM's disk.</summary>
+    internal static IReadOnlyList<VolumeRule> OfSource { get; } =
+    [
+        new("source",
+            "[has(self.source.url), has(self.source.nbd), has(self.source.volume), has(self.source.pvc)].filter(isSet, isSet).size() <= 1",
+            "must have at most one of url, nbd, volume and pvc",
+            s => new[] { s.Source.Url, s.Source.Nbd, s.Source.Volume, s.Source.Pvc }.Count(value => value is not null) <= 1),
+        new("source.checksum",
+            "!has(self.source.checksum) || has(self.source.url) || has(self.source.nbd)",
+            "needs source.url or source.nbd",
+            s => s.Source.Checksum is null || (s.Source.Url ?? s.Source.Nbd) is not null),
+        new("source.format",
+            "!has(self.source.format) || has(self.source.url)",
+            "needs source.url",
+            s => s.Source.Format is null || s.Source.Url is not null),
+        new("source.secretName",
+            "!has(self.source.secretName) || has(self.source.url)",
+            "needs source.url",
+            s => s.Source.SecretName is null || s.Source.Url is not null),
+    ];
+
     public static IReadOnlyList<VolumeRule> All { get; } =
     [
         new("size",
@@ -55,22 +76,7 @@ public static partial class VolumeRules
                 + Cel.IfDuration("self.checkpoint.interval", "duration(self.checkpoint.interval) > duration('0s')"),
             "must not be 0 unless the mode is HighAvailability, because a failover returns to the last checkpoint",
             s => s.Mode == VolumeMode.HighAvailability || s.Checkpoint.Interval is not { } interval || interval > default(Duration)),
-        new("source",
-            "[has(self.source.url), has(self.source.nbd), has(self.source.volume), has(self.source.pvc)].filter(isSet, isSet).size() <= 1",
-            "must have at most one of url, nbd, volume and pvc",
-            s => new[] { s.Source.Url, s.Source.Nbd, s.Source.Volume, s.Source.Pvc }.Count(value => value is not null) <= 1),
-        new("source.checksum",
-            "!has(self.source.checksum) || has(self.source.url) || has(self.source.nbd)",
-            "needs source.url or source.nbd",
-            s => s.Source.Checksum is null || (s.Source.Url ?? s.Source.Nbd) is not null),
-        new("source.format",
-            "!has(self.source.format) || has(self.source.url)",
-            "needs source.url",
-            s => s.Source.Format is null || s.Source.Url is not null),
-        new("source.secretName",
-            "!has(self.source.secretName) || has(self.source.url)",
-            "needs source.url",
-            s => s.Source.SecretName is null || s.Source.Url is not null),
+        .. OfSource,
     ];
 
     /// <summary>
@@ -118,6 +124,10 @@ public static partial class VolumeRules
             : null;
 
     public static bool IsName(string name) => Label().IsMatch(name);
+
+    /// <summary>Rounds a size up to whole grains, as for a claim. A size above the maximum could overflow, and is rejected later.</summary>
+    internal static ByteQuantity RoundUp(ByteQuantity size) =>
+        size.Bytes > MaxSizeBytes ? size : new((size.Bytes + GrainBytes - 1) / GrainBytes * GrainBytes);
 
     private static VolumeRule RuleOf(SpecField field, FieldLimit limit) =>
         new(field.Path, limit.Cel, limit.Message, spec => field.ValueIn(spec) is not { } value || limit.Holds(value))

@@ -8,6 +8,12 @@ rules:
   - apiGroups: [colo.dev]
     resources: [replicatedvolumes]
     verbs: [get, list, watch, patch, update]
+  {{- if .Values.vm.enabled }}
+  # For the disks of VMs.
+  - apiGroups: [colo.dev]
+    resources: [replicatedvolumes]
+    verbs: [create]
+  {{- end }}
   - apiGroups: [colo.dev]
     resources: [replicatedvolumes/status]
     verbs: [get, patch, update]

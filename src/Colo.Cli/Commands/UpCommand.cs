@@ -90,11 +90,12 @@ internal static class UpCommand
                 + $"coloctl local status --dir {layout.Root}");
         }
 
-        Announce([.. ready.Where(r => !state.Vms.Any(vm => vm.Manifest.Spec.Disks.Any(d => d.Volume == r.Volume.Metadata.Name)))]);
+        HashSet<string> disks = [.. state.Vms.SelectMany(vm => vm.Manifest.VolumeNames())];
+        Announce([.. ready.Where(r => !disks.Contains(r.Volume.Metadata.Name))]);
         string[] refusals =
         [
             .. from report in ready
-               where manifests.Volumes.Any(v => v.Metadata.Name == report.Volume.Metadata.Name)
+               where LocalVmDisks.VolumesOf(manifests, state).Any(v => v.Metadata.Name == report.Volume.Metadata.Name)
                let refusal = Unapplied(report.Volume.Status!, UnappliedSpec.CannotGrow)
                where refusal is not null
                select $"{report.Volume.Metadata.Name}: {refusal.Message}",
@@ -165,7 +166,7 @@ internal static class UpCommand
         HashSet<int> taken = [];
         IReadOnlyList<LocalAgent> agents = known?.Agents ?? [.. LocalState.NodeNames.Select(n => new LocalAgent(n, FreePort.Find(taken)))];
         List<LocalVolume> volumes = [.. known?.Volumes ?? []];
-        foreach (ReplicatedVolume volume in manifests.Volumes)
+        foreach (ReplicatedVolume volume in LocalVmDisks.VolumesOf(manifests, known))
         {
             Check(volume);
             int at = volumes.FindIndex(v => v.Name == volume.Metadata.Name);
@@ -218,9 +219,9 @@ internal static class UpCommand
                 VmRules.Changes.FirstOrDefault(rule => old is not null && !rule.Holds(old.Manifest.Spec, vm.Spec)) is { } broken
                     ? $"spec.{broken.Path} {broken.Message}"
                 : vm.Spec.Networks.Any(network => network.Bridge is null) ? "spec.networks: without Kubernetes, each network needs a bridge"
-                : vm.Spec.Disks.FirstOrDefault(disk => !volumes.Exists(volume => volume.Name == disk.Volume)) is { } missing
-                    ? $"the volume {missing.Volume} does not exist. Add its manifest"
-                : vms.Find(other => other.Manifest.Spec.Disks.Any(a => vm.Spec.Disks.Any(b => a.Volume == b.Volume))) is { } user
+                : vm.VolumeNames().FirstOrDefault(name => !volumes.Exists(volume => volume.Name == name)) is { } missing
+                    ? $"the volume {missing} does not exist. Add its manifest, or give the disk a size"
+                : vms.Find(other => other.Manifest.VolumeNames().Intersect(vm.VolumeNames(), StringComparer.Ordinal).Any()) is { } user
                     ? $"one of its volumes belongs to the VM {user.Name}"
                 : null;
             vms.Add(fault is null

@@ -6,15 +6,29 @@ public sealed record VmDiskSpec
     [Text(20, Pattern = VolumeRules.NamePattern, Allowed = VmRules.DeviceNameAllowed)]
     public required string Name { get; init; }
 
-    /// <summary>Name of a ReplicatedVolume in the same namespace. It must not take checkpoints of its own.</summary>
+    /// <summary>Name of a ReplicatedVolume in the same namespace, which takes no checkpoints. The default is VM-DISK.</summary>
     [Text(63, Pattern = VolumeRules.NamePattern, Allowed = "the name of a volume in the same namespace")]
-    public required string Volume { get; init; }
+    public string? Volume { get; init; }
+
+    /// <summary>
+    /// Size of the disk, such as 20Gi. With a size, the operator creates the volume. It stays if the VM is deleted. You can raise the size
+    /// while the VM runs. The guest sees that at its next boot.
+    /// </summary>
+    [Bounds(Min = "1Mi", Max = VolumeRules.MaxSize)]
+    public ByteQuantity? Size { get; init; }
+
+    /// <summary>Initial content of a new volume. Without it, the disk is empty. You can correct it until the volume is filled.</summary>
+    public SourceSpec? Source { get; init; }
+
+    /// <summary>The storage pool of a new volume. Without it, the volume is in the pool named default.</summary>
+    [Text(63, Pattern = VolumeRules.NamePattern, Allowed = VolumeRules.NameAllowed)]
+    public string? StoragePool { get; init; }
 
     /// <summary>The device that the guest sees.</summary>
     public DiskDevice Device { get; init; } = DiskDevice.Virtio;
 
     /// <summary>The disk uses only the fields that VMs of hardware version 1 had.</summary>
-    internal bool FitsVersion1 => Device == DiskDevice.Virtio;
+    internal bool FitsVersion1 => this is { Device: DiskDevice.Virtio, Volume: not null, Size: null, Source: null, StoragePool: null };
 }
 
 public enum DiskDevice
@@ -33,8 +47,27 @@ internal static class VmDiskRules
 {
     public static IReadOnlyList<VmRule> All { get; } =
     [
-        new("disks", "self.disks.all(a, self.disks.exists_one(b, a.name == b.name || a.volume == b.volume))",
+        new("disks",
+            "self.disks.all(a, self.disks.exists_one(b, a.name == b.name || (has(a.volume) && has(b.volume) && a.volume == b.volume)))",
             "must have different names and different volumes",
-            s => s.Disks.All(a => s.Disks.Count(b => a.Name == b.Name || a.Volume == b.Volume) == 1)),
+            s => s.Disks.All(a => s.Disks.Count(b => a.Name == b.Name || (a.Volume is not null && a.Volume == b.Volume)) == 1)),
+        new("disks", "self.disks.all(d, has(d.size) || (has(d.volume) && !has(d.source) && !has(d.storagePool)))",
+            "must each have a size, or else a volume without source and storagePool",
+            s => s.Disks.All(d => d is { Size: not null } or { Volume: not null, Source: null, StoragePool: null })),
+        .. VolumeRules.OfSource.Select(rule => new VmRule(
+            "disks",
+            $"self.disks.all(d, !has(d.source) || ({rule.Cel!.Replace("self.", "d.", StringComparison.Ordinal)}))",
+            $"must have valid sources: {rule.Path} {rule.Message}",
+            s => s.Disks.All(d => d.Source is null || rule.Holds(new() { Size = default, Source = d.Source })))),
     ];
+
+    /// <summary>The other fields of a disk describe its volume, and not the VM's hardware.</summary>
+    public static VmChangeRule Change { get; } = new(
+        "disks",
+        "!self.running || !oldSelf.running || (self.disks.map(d, d.name) == oldSelf.disks.map(d, d.name)"
+            + " && self.disks.all(a, oldSelf.disks.exists(b, a.name == b.name && a.device == b.device"
+            + " && (has(a.volume) ? has(b.volume) && a.volume == b.volume : !has(b.volume)))))",
+        "must keep their order, names, volumes and devices while the VM runs, because there is no hot plug. Set running to false first",
+        (old, now) => !old.Running || !now.Running
+            || old.Disks.Select(d => (d.Name, d.Volume, d.Device)).SequenceEqual(now.Disks.Select(d => (d.Name, d.Volume, d.Device))));
 }

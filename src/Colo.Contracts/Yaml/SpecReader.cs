@@ -16,10 +16,7 @@ internal sealed class SpecReader(List<ManifestError> errors)
         return Read<VmSpec>(yaml, SpecField.OfVm, s => VmRules.All.Where(r => !r.Holds(s)).Select(r => (r.Path, r.Message)));
     }
 
-    /// <summary>Rounds the size up to whole grains, as for a claim. A size above the maximum could overflow, and is rejected.</summary>
-    private static ReplicatedVolumeSpec RoundUp(ReplicatedVolumeSpec spec) => spec.Size.Bytes > VolumeRules.MaxSizeBytes
-        ? spec
-        : spec with { Size = new((spec.Size.Bytes + VolumeRules.GrainBytes - 1) / VolumeRules.GrainBytes * VolumeRules.GrainBytes) };
+    private static ReplicatedVolumeSpec RoundUp(ReplicatedVolumeSpec spec) => spec with { Size = VolumeRules.RoundUp(spec.Size) };
 
     private T Read<T>(MappingReader yaml, IReadOnlyList<SpecField> fields, Func<T, IEnumerable<(string Path, string Message)>> brokenRules)
     {

@@ -59,6 +59,9 @@ public sealed record ObservedDisk(string Volume)
 
     public long RollbackTerm { get; init; }
 
+    /// <summary>The volume's explanation of a move that has to wait, or null.</summary>
+    public string? PendingMove { get; init; }
+
     public static ObservedDisk Of(string name, ReplicatedVolume? volume, string? otherUser)
     {
         if (volume is null)
@@ -68,8 +71,14 @@ public sealed record ObservedDisk(string Volume)
 
         ReplicatedVolumeStatus status = volume.Status ?? new();
         bool isReady = status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });
+        VolumeCondition? unapplied = status.Conditions.FirstOrDefault(c => c is { Type: ConditionType.SpecApplied, Status: "False" });
+
+        // QEMU reads the size only when it starts. A growth that is refused or waits for a node does not hold up the VM.
+        bool isGrowing = status.Phase == VolumePhase.Protected && status.Size?.Bytes < volume.Spec.Size.Bytes
+            && unapplied?.Reason is null or UnappliedSpec.Growing;
         return new(name)
         {
+            PendingMove = unapplied?.Reason == UnappliedSpec.NoPlacement ? unapplied.Message : null,
             Uid = volume.DataUid,
             Primary = status.CurrentPrimary,
             Secondary = status.CurrentSecondary,
@@ -83,8 +92,11 @@ public sealed record ObservedDisk(string Volume)
                 : status.Consumers is [_, ..] ? new("VolumeInUse", $"a pod uses the volume {name}")
                 : volume.Spec.EffectiveCheckpointInterval is not null
                     ? new("VolumeUnsuitable", $"the volume {name} must have mode HighAvailability and take no checkpoints")
+                : !isReady && status.Fill is { } fill
+                    ? new(fill.Step == FillStep.Failed ? "ImportFailed" : "Importing", $"{name}: {status.Message}")
                 : !isReady || volume.Metadata.DeletionTimestamp is not null
                     ? new("VolumeNotReady", $"the volume {name} is {status.Phase}: {status.Message}")
+                : isGrowing ? new("VolumeNotReady", $"the volume {name} is growing to {volume.Spec.Size}")
                 : null,
         };
     }

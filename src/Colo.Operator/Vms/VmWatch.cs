@@ -21,7 +21,7 @@ internal sealed class VmWatch : IDisposable
     private readonly Informer<VmPod> pods;
     private readonly KeyIndex<VmPod> podsByVm = new(pod => pod.VmKey() is { } vm ? [vm] : []);
     private readonly KeyIndex<ProtectedVirtualMachine> vmsByVolume = new(vm =>
-        vm.Value.Spec.Disks.Select(disk => disk.Volume).Concat(RunningVolumesOf(vm.Value))
+        vm.Value.VolumeNames().Concat(RunningVolumesOf(vm.Value))
             .Select(name => new ObjectKey(vm.Key.Namespace, name)));
 
     public VmWatch(
@@ -36,6 +36,7 @@ internal sealed class VmWatch : IDisposable
         {
             informer.Changed += vmsByVolume.Apply;
             informer.Changed += change => Queue.Add(change.Key);
+            informer.Changed += change => VmChanged?.Invoke(change);
             informer.Unreadable += vm => events.Record(
                 Type.ReferenceTo(new(vm.Metadata, null!)), EventType.Warning, EventReason.InvalidSpec,
                 $"the operator cannot read this VM: {vm.Reason}");
@@ -45,6 +46,8 @@ internal sealed class VmWatch : IDisposable
         pods.Changed += OnPod;
         cluster.VolumeChanged += OnVolume;
     }
+
+    public event Action<ResourceChange<ProtectedVirtualMachine>>? VmChanged;
 
     public static ResourceType<ProtectedVirtualMachine> Type { get; } =
         new(ReplicatedVolume.Group, ReplicatedVolume.Version, ProtectedVirtualMachine.Plural, VolumeDocument.JsonOptions)
@@ -62,8 +65,17 @@ internal sealed class VmWatch : IDisposable
 
     public Resource<ProtectedVirtualMachine>? Vm(ObjectKey key) => vms.Select(v => v.Get(key)).FirstOrDefault(v => v is not null);
 
-    /// <summary>The VMs that name the volume in their spec, or run with it.</summary>
-    public IEnumerable<ProtectedVirtualMachine> UsersOf(ObjectKey volume) => vmsByVolume.ReferrersOf(volume).Select(vm => vm.Value);
+    /// <summary>The VMs that name the volume in their spec, or run with it. A default name that is taken does not count.</summary>
+    public IEnumerable<ProtectedVirtualMachine> UsersOf(ObjectKey volume) => vmsByVolume.ReferrersOf(volume).Select(vm => vm.Value)
+        .Where(vm => RunsWith(vm, volume.Name) || vm.Spec.Disks.Any(
+            disk => vm.VolumeNameOf(disk) == volume.Name && vm.NameConflictOf(disk, Cluster.Volume(volume)?.Value) is null));
+
+    /// <summary>A volume belongs to the VM that runs with it, or else to the oldest.</summary>
+    public static ProtectedVirtualMachine? OwnerAmong(IEnumerable<ProtectedVirtualMachine> users, string volume) => users
+        .OrderByDescending(vm => RunsWith(vm, volume))
+        .ThenBy(vm => vm.Metadata.CreationTimestamp)
+        .ThenBy(vm => vm.Metadata.Name, StringComparer.Ordinal)
+        .FirstOrDefault();
 
     /// <summary>Includes the pods of earlier VMs with this name.</summary>
     public IEnumerable<Resource<VmPod>> PodsOf(ObjectKey vm) => podsByVm.ReferrersOf(vm);

@@ -10,6 +10,7 @@ using Colo.Operator.Quiesce;
 using Colo.Operator.Requests;
 using Colo.Operator.Restores;
 using Colo.Operator.Status;
+using Colo.Operator.Vms.Disks;
 
 namespace Colo.Operator.Volumes;
 
@@ -28,7 +29,8 @@ internal sealed class VolumeWorker(
     DataSources sources,
     Adoption adoption,
     WorkerLimit limit,
-    TimeProvider time) : IReconciler
+    TimeProvider time,
+    DiskGroups? groups = null) : IReconciler
 {
     private static readonly TimeSpan Soon = TimeSpan.FromMilliseconds(50);
 
@@ -160,6 +162,7 @@ internal sealed class VolumeWorker(
             Holders = VolumeFinalizers.NodesOf(
                 volume.Metadata.Finalizers, [.. cluster.KnownNodes, .. NamedIn(volume.Value.Status), .. adoption.AwaitedNodesOf(volume)]),
             Candidates = nodes.Facts(),
+            Group = groups?.Of(volume.Key),
             UnheardNodes = cluster.UnheardNodesFor(volume.Uid),
         };
 

@@ -1,0 +1,70 @@
+using System.Security.Cryptography;
+using System.Text;
+
+namespace Colo.Contracts;
+
+/// <summary>Maps the disks of a VM to their volumes.</summary>
+public static class VmVolumes
+{
+    /// <summary>Marks a volume that was created for a disk. The value is VM/DISK, so a later VM of that name finds it.</summary>
+    public const string DiskAnnotation = ReplicatedVolume.Group + "/vm-disk";
+
+    /// <summary>Selects the volumes that were created for the VM of this name.</summary>
+    public const string VmLabel = ReplicatedVolume.Group + "/disk-of";
+
+    private const int MaxNameLength = 63;
+    private const int HashLength = 8;
+
+    public static IEnumerable<string> VolumeNames(this ProtectedVirtualMachine vm) => vm.Spec.Disks.Select(vm.VolumeNameOf);
+
+    /// <summary>Existing disks are found by this name, so it must never change.</summary>
+    public static string VolumeNameOf(this ProtectedVirtualMachine vm, VmDiskSpec disk)
+    {
+        string name = disk.Volume ?? $"{vm.Metadata.Name}-{disk.Name}";
+        return name.Length <= MaxNameLength
+            ? name
+            : $"{name[..(MaxNameLength - HashLength - 1)]}-"
+                + Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(name)))[..HashLength];
+    }
+
+    /// <summary>Null if the disk only names a volume. The volume has no owner reference, so it stays if the VM is deleted.</summary>
+    public static ReplicatedVolume? NewVolumeFor(this ProtectedVirtualMachine vm, VmDiskSpec disk)
+    {
+        if (disk.Size is not { } size)
+        {
+            return null;
+        }
+
+        ReplicatedVolumeSpec spec = new() { Size = VolumeRules.RoundUp(size), Source = disk.Source ?? new() };
+        return new()
+        {
+            Metadata = new()
+            {
+                Name = vm.VolumeNameOf(disk),
+                Namespace = vm.Metadata.Namespace,
+                Labels = new Dictionary<string, string>(StringComparer.Ordinal) { [VmLabel] = vm.Metadata.Name },
+                Annotations = new Dictionary<string, string>(StringComparer.Ordinal) { [DiskAnnotation] = MarkOf(vm, disk) },
+            },
+            Spec = spec with { StoragePool = disk.StoragePool ?? spec.StoragePool },
+        };
+    }
+
+    public static bool WasCreatedFor(this ReplicatedVolume volume, ProtectedVirtualMachine vm, VmDiskSpec disk) =>
+        volume.Metadata.Annotations?.GetValueOrDefault(DiskAnnotation) == MarkOf(vm, disk);
+
+    /// <summary>Returns why the disk cannot have its default name, or null. A guest must not get a volume by coincidence.</summary>
+    /// <param name="existing">The volume that has this name, or null.</param>
+    public static string? NameConflictOf(this ProtectedVirtualMachine vm, VmDiskSpec disk, ReplicatedVolume? existing)
+    {
+        string name = vm.VolumeNameOf(disk);
+        return disk.Volume is not null ? null
+            : vm.Spec.Disks.FirstOrDefault(other => other.Volume == name) is { } rival
+                ? $"the disks {disk.Name} and {rival.Name} would share the volume {name}. Give one of them another volume"
+            : existing?.WasCreatedFor(vm, disk) == false
+                ? $"the volume {name} exists, but was not created for the disk {disk.Name}. "
+                    + $"Set the disk's field volume to {name} to use it, or to an unused name"
+            : null;
+    }
+
+    private static string MarkOf(ProtectedVirtualMachine vm, VmDiskSpec disk) => $"{vm.Metadata.Name}/{disk.Name}";
+}

@@ -1,0 +1,83 @@
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Kubernetes;
+
+namespace Colo.Operator.Vms.Disks;
+
+/// <summary>Finds the other disks of a volume's VM, and queues them when one of them moves.</summary>
+internal sealed class DiskGroups
+{
+    private readonly VmWatch watch;
+    private readonly WorkQueue volumes;
+
+    public DiskGroups(VmWatch watch, WorkQueue volumes)
+    {
+        (this.watch, this.volumes) = (watch, volumes);
+        watch.VmChanged += OnVm;
+        watch.Cluster.VolumeChanged += OnVolume;
+    }
+
+    /// <summary>Null unless the volume is one of several disks of a VM.</summary>
+    public DiskGroup? Of(ObjectKey volume)
+    {
+        if (OwnerOf(volume) is not { } vm)
+        {
+            return null;
+        }
+
+        GroupDisk[] disks = [.. vm.Spec.Disks.Select(disk => Describe(vm, disk)).OfType<GroupDisk>()];
+        return disks.Length > 1 && disks.Any(disk => disk.Exists && disk.Name == volume.Name)
+            ? new(vm.Metadata.Name, disks, NodeOf(vm))
+            : null;
+    }
+
+    /// <summary>A volume is in one group at most. Otherwise two VMs could move it back and forth.</summary>
+    private ProtectedVirtualMachine? OwnerOf(ObjectKey volume) => VmWatch.OwnerAmong(watch.UsersOf(volume), volume.Name);
+
+    private GroupDisk? Describe(ProtectedVirtualMachine vm, VmDiskSpec disk)
+    {
+        ObjectKey key = new(vm.Metadata.Namespace, vm.VolumeNameOf(disk));
+        if (watch.Cluster.Volume(key) is not { } volume)
+        {
+            return vm.NewVolumeFor(disk) is { } planned ? new(key.Name, planned.Spec) { Exists = false } : null;
+        }
+
+        (ReplicatedVolumeSpec spec, ReplicatedVolumeStatus status) = (volume.Value.Spec, volume.Value.Status ?? new());
+        return volume.IsBeingDeleted || status.Consumers is [_, ..] || OwnerOf(key)?.Metadata.Name != vm.Metadata.Name
+            ? null
+            : new(key.Name, spec with { Size = status.Size ?? spec.Size }, status.CurrentPrimary, status.CurrentSecondary)
+            {
+                IsInSync = status.SecondaryState == SecondaryState.InSync,
+            };
+    }
+
+    private void OnVm(ResourceChange<ProtectedVirtualMachine> change)
+    {
+        (ProtectedVirtualMachine? old, ProtectedVirtualMachine? now) = (change.Old?.Value, change.New?.Value);
+        if (old?.Metadata.Generation != now?.Metadata.Generation || NodeOf(old) != NodeOf(now))
+        {
+            QueueDisksOf(now ?? old!);
+        }
+    }
+
+    private void OnVolume(ResourceChange<ReplicatedVolume> change)
+    {
+        if (PlaceOf(change.Old?.Value.Status) != PlaceOf(change.New?.Value.Status) && OwnerOf(change.Key) is { } vm)
+        {
+            QueueDisksOf(vm);
+        }
+    }
+
+    private void QueueDisksOf(ProtectedVirtualMachine vm)
+    {
+        foreach (string name in vm.VolumeNames())
+        {
+            volumes.Add(new(vm.Metadata.Namespace, name));
+        }
+    }
+
+    private static string? NodeOf(ProtectedVirtualMachine? vm) => (vm?.Status?.Record.Primary ?? vm?.Status?.Record.Secondary)?.Node;
+
+    private static (string? Primary, string? Secondary, SecondaryState? State) PlaceOf(ReplicatedVolumeStatus? status) =>
+        (status?.CurrentPrimary, status?.CurrentSecondary, status?.SecondaryState);
+}

@@ -1,0 +1,248 @@
+using System.Net;
+using System.Text.Json.Nodes;
+using Colo.Contracts;
+using Colo.Contracts.Yaml;
+using Colo.Operator.Tests.Kit;
+using Colo.Testing;
+using Colo.Testing.Kube;
+using Colo.Testing.Local;
+
+namespace Colo.Operator.Tests.Vms;
+
+/// <summary>The volumes of VMs on real agents. No kubelet starts the pods, so qemu-io stands in for the guest.</summary>
+public sealed class VmDiskTests(KubeApiServerFixture kube) : ClusterTest(kube)
+{
+    private const string MergePatch = "application/merge-patch+json";
+
+    protected override IReadOnlyList<string> Letters => [];
+
+    private string Vms => $"/apis/colo.dev/v1alpha1/namespaces/{Cluster.Namespace}/protectedvirtualmachines";
+
+    public override async ValueTask InitializeAsync()
+    {
+        await base.InitializeAsync();
+        await Cluster.Admin.OutputAsync(
+            "apply", "--server-side", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_protectedvirtualmachines.yaml"));
+        await Cluster.InstallAsync(["rbac-operator.yaml", "rbac-vm.yaml", "vm-disk-policy.yaml"], "--set", "vm.enabled=true");
+        await Eventually.TrueAsync(async () => (await Cluster.Server.SendAsync(HttpMethod.Get, Vms)).IsSuccess, "the CRD is served");
+    }
+
+    [Fact]
+    public async Task One_manifest_gives_disks_on_the_same_nodes_that_grow_and_outlive_the_VM()
+    {
+        await using ImageServer images = new();
+        await StartAsync("a", "b", "c", "d");
+        await CreateAsync(Disks(images.UrlOf("typo.img"), "8Mi"));
+        await VmAsync(s => s.Reason == "ImportFailed" && s.Message.Contains("404", StringComparison.Ordinal));
+
+        string url = images.Add("os.img", [.. Enumerable.Repeat((byte)7, 1 << 20)]);
+        await PatchAsync($"{{'spec': {{'disks': {Disks(url, "8Mi")}}}}}");
+        await VmAsync(s => s.Record.Primary is not null);
+        (await NodesAsync("vm-data")).ShouldBe(await NodesAsync("vm-root"));
+        await GuestAsync("vm-root", "read -P 7 0 1M");
+        await GuestAsync("vm-root", "write -f -P 8 0 1M");
+
+        await PatchAsync($"{{'spec': {{'disks': {Disks(url + "?newer", "16Mi")}}}}}");
+        await Cluster.StatusIsAsync("vm-root", "size", "16Mi");
+        await Cluster.EventAsync("vm", "DiskNotApplied");
+
+        await DeleteVmAsync();
+        await CreateAsync(Disks(url, "8Mi"));
+        await VmAsync(s => s.Record.Primary is not null);
+        await GuestAsync("vm-root", "read -P 8 0 1M");
+
+        static string Disks(string url, string size) =>
+            $"[{{'name': 'root', 'size': '{size}', 'source': {{'url': '{url}'}}}}, {{'name': 'data', 'size': '5M'}}]";
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_VM_gets_neither_a_foreign_volume_nor_an_empty_one_in_place_of_its_disk()
+    {
+        await StartAsync("a", "b");
+        await Cluster.CreateVolumeAsync("vm-root");
+        await CreateAsync("[{'name': 'root', 'size': '60Ti'}]");
+        await VmAsync(s => s.Reason == "VolumeNameTaken");
+        ((string?)(await Cluster.VolumeAsync("vm-root"))["spec"]!["size"]).ShouldBe("16Mi");
+
+        await DeleteVolumeAsync();
+        await VmAsync(s => s.Message.Contains("two nodes are needed", StringComparison.Ordinal));
+        await PatchAsync("{'spec': {'disks': [{'name': 'root', 'size': '8Mi'}]}}");
+        await VmAsync(s => s.Record.Primary is not null);
+        await PatchAsync("{'spec': {'running': false}}");
+        await VmAsync(s => s.Phase == VmPhase.Stopped);
+        await DeleteVolumeAsync();
+        JsonNode backup = await PatchAsync("{'spec': {'running': true}}");
+        await VmAsync(s => s.Reason == "VolumeMissing");
+
+        await DeleteVmAsync();
+        backup["metadata"]!["resourceVersion"] = null;
+        (await Cluster.Server.SendAsync(HttpMethod.Post, Vms, backup)).IsSuccess.ShouldBeTrue();
+        string advice = (await VmAsync(s => s.Reason == "VolumeMissing")).Message;
+        (await Cluster.ExistsAsync("vm-root")).ShouldBeFalse();
+
+        await Cluster.Admin.OutputAsync(advice.Split('`')[1].Split(' ')[1..]);
+        await VmAsync(s => s.Record.Primary is not null);
+
+        Task DeleteVolumeAsync() => Cluster.Admin.OutputAsync("delete", "replicatedvolume", "-n", Cluster.Namespace, "vm-root");
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task Volumes_on_four_nodes_come_together_with_their_data_and_leave_excluded_and_cordoned_nodes_together()
+    {
+        await using ImageServer images = new() { StopsAt = 1 << 19 };
+        await StartAsync("a", "b", "c", "d", "e");
+        await Cluster.CreateVolumeAsync("large", $"size: 32Mi, {On("a", "b")}");
+        await Cluster.CreateVolumeAsync("small", $"size: 8Mi, {On("c", "d")}");
+        byte[] content = [.. Enumerable.Repeat((byte)7, 1 << 20)];
+        await Cluster.CreateVolumeAsync("filling", $"size: 8Mi, {On("e", "d")}, source: {{url: '{images.Add("os.img", content)}'}}");
+        string[] volumes = ["small", "large", "filling"];
+        foreach (string volume in volumes[..2])
+        {
+            await Cluster.PhaseAsync(volume, "Protected");
+            await GuestAsync(volume, "write -f -P 7 0 1M");
+        }
+
+        await Eventually.TrueAsync(() => !images.Offsets.IsEmpty, "the import has begun");
+        images.StopsAt = int.MaxValue;
+        await CreateAsync($"[{string.Join(',', volumes.Select(v => $"{{'name': '{v}', 'volume': '{v}'}}"))}], 'running': false");
+        await TogetherAsync(Cluster.Node("c"), Cluster.Node("d"), Cluster.Node("e"));
+
+        await Cluster.Admin.OutputAsync("label", "node", Cluster.Node("a"), "colo.dev/excluded=true");
+        await TogetherAsync(Cluster.Node("a"));
+
+        string[] drained = await NodesAsync("large");
+        await Cluster.Admin.OutputAsync(["cordon", .. drained]);
+        foreach (string volume in volumes)
+        {
+            await Eventually.TrueAsync(
+                async () => await NodesAsync(volume) is [var primary, _] && !drained.Contains(primary, StringComparer.Ordinal),
+                $"the primary of {volume} has left");
+        }
+
+        await TogetherAsync();
+
+        string On(string primary, string secondary) =>
+            $"placement: {{primaryNode: {Cluster.Node(primary)}, secondaryNode: {Cluster.Node(secondary)}}}";
+
+        async Task TogetherAsync(params string[] left)
+        {
+            await Eventually.TrueAsync(
+                async () => (await Task.WhenAll(volumes.Select(NodesAsync))).SelectMany(pair => pair).ToHashSet(StringComparer.Ordinal)
+                    is { Count: 2 } nodes && !nodes.Overlaps(left),
+                "the volumes share two nodes");
+            foreach (string volume in volumes)
+            {
+                await Cluster.PhaseAsync(volume, "Protected");
+                await GuestAsync(volume, "read -P 7 0 1M");
+            }
+        }
+    }
+
+    [Fact]
+    public async Task A_disk_is_admitted_only_if_it_is_valid_and_its_author_may_create_volumes()
+    {
+        foreach ((string fields, string reason) in new[]
+        {
+            ("'device': 'Sata'", "must each have a size"),
+            ("'volume': 'v', 'source': {'pvc': 'p'}", "must each have a size"),
+            ("'size': 20", "from 1Mi to 64Ti"),
+            ("'size': '1Gi', 'source': {'pvc': 'p', 'volume': 'v'}", "at most one of"),
+            ("'size': '1Gi', 'source': {'secretName': 's'}", "needs source.url"),
+            ("'size': '1Gi', 'source': {'url': 'os.img'}", "spec.disks[0].source.url"),
+        })
+        {
+            JsonNode invalid = Manifest($"[{{'name': 'root', {fields}}}]");
+            $"{(await Cluster.Server.SendAsync(HttpMethod.Post, Vms, invalid)).Body["message"]}".ShouldContain(reason);
+            Should.Throw<ManifestException>(() => VolumeManifest.ParseWithVms(invalid.ToJsonString())).Message.ShouldContain(reason);
+        }
+
+        await Cluster.Admin.ApplyAsync($$"""
+            apiVersion: rbac.authorization.k8s.io/v1
+            kind: Role
+            metadata: {name: tenant, namespace: {{Cluster.Namespace}}}
+            rules: [{apiGroups: [colo.dev], resources: [protectedvirtualmachines], verbs: [create, patch]}]
+            ---
+            apiVersion: rbac.authorization.k8s.io/v1
+            kind: RoleBinding
+            metadata: {name: tenant, namespace: {{Cluster.Namespace}}}
+            roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: tenant}
+            subjects: [{kind: ServiceAccount, name: tenant, namespace: {{Cluster.Namespace}}}]
+            """);
+        const string sized = "[{'name': 'root', 'size': '1Gi'}]";
+        await Eventually.TrueAsync(
+            async () => $"{(await AsTenantAsync("", Manifest(sized))).Body}".Contains("you need the rights", StringComparison.Ordinal),
+            "the policy refuses the disk");
+        (await AsTenantAsync("", Manifest("[{'name': 'root', 'volume': 'v'}]"))).IsSuccess.ShouldBeTrue();
+        await CreateAsync(sized);
+        (await AsTenantAsync("/vm", Json("{'spec': {'running': false}}"))).IsSuccess.ShouldBeTrue();
+        (await AsTenantAsync("/vm", Manifest("[{'name': 'root', 'size': '2Gi'}]"))).Code.ShouldBe(HttpStatusCode.Forbidden);
+        $"{(await AsTenantAsync("/vm", Manifest("[{'name': 'root', 'volume': 'v'}]"))).Body}".ShouldContain("there is no hot plug");
+
+        Task<KubeAnswer> AsTenantAsync(string name, JsonNode body) => Cluster.Server.SendAsync(
+            name.Length == 0 ? HttpMethod.Post : HttpMethod.Patch, $"{Vms}{name}?dryRun=All", body,
+            name.Length == 0 ? "application/json" : MergePatch, KubeUser.ServiceAccount(Cluster.Namespace, "tenant", node: null));
+    }
+
+    private async Task StartAsync(params string[] letters)
+    {
+        foreach (string letter in letters)
+        {
+            await Cluster.HostNodeAsync(Hosted.Agent, letter, "--source-allow", "127.0.0.1/32");
+        }
+
+        await HostOperatorAsync("--vm-image=colo-vm:1", "--vm-accelerator=tcg");
+    }
+
+    private async Task CreateAsync(string disks)
+    {
+        KubeAnswer answer = await Cluster.Server.SendAsync(HttpMethod.Post, Vms, Manifest(disks));
+        answer.IsSuccess.ShouldBeTrue($"{answer.Body}");
+    }
+
+    private async Task<JsonNode> PatchAsync(string patch)
+    {
+        KubeAnswer answer = await Cluster.Server.SendAsync(HttpMethod.Patch, $"{Vms}/vm", Json(patch), MergePatch);
+        answer.IsSuccess.ShouldBeTrue($"{answer.Body}");
+        return answer.Body;
+    }
+
+    private Task DeleteVmAsync() => Eventually.TrueAsync(
+        async () =>
+        {
+            await Cluster.Server.SendAsync(HttpMethod.Delete, $"/api/v1/namespaces/{Cluster.Namespace}/pods?gracePeriodSeconds=0");
+            return (await Cluster.Server.SendAsync(HttpMethod.Delete, $"{Vms}/vm")).Code == HttpStatusCode.NotFound;
+        },
+        "the VM is gone");
+
+    private async Task<VmStatus> VmAsync(Func<VmStatus, bool> holds)
+    {
+        VmStatus status = new();
+        try
+        {
+            await Eventually.TrueAsync(
+                async () => holds(status = VolumeDocument.FromJson<ProtectedVirtualMachine>(
+                    $"{(await Cluster.Server.SendAsync(HttpMethod.Get, $"{Vms}/vm")).Body}").Status ?? status),
+                "the VM has the expected status");
+            return status;
+        }
+        finally
+        {
+            Say($"VM {status.Reason}: {status.Message}");
+        }
+    }
+
+    private async Task<string[]> NodesAsync(string volume)
+    {
+        JsonNode status = (await Cluster.VolumeAsync(volume))["status"]!;
+        return [$"{status["currentPrimary"]}", $"{status["currentSecondary"]}"];
+    }
+
+    private async Task GuestAsync(string volume, string command) =>
+        (await Tool.RunAsync("qemu-io", "-f", "raw", "-c", command, (await Cluster.StatusAsync(volume, "endpoint.uri"))!)).EnsureSuccess();
+
+    private static JsonNode Manifest(string disks) => Json(
+        "{'apiVersion': 'colo.dev/v1alpha1', 'kind': 'ProtectedVirtualMachine', 'metadata': {'name': 'vm'}, "
+        + $"'spec': {{'memory': '1Gi', 'disks': {disks}}}}}");
+
+    private static JsonNode Json(string text) => JsonNode.Parse(text.Replace('\'', '"'))!;
+}
