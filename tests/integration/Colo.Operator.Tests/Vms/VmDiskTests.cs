@@ -22,7 +22,8 @@ public sealed class VmDiskTests(KubeApiServerFixture kube) : ClusterTest(kube)
     {
         await base.InitializeAsync();
         await Cluster.Admin.OutputAsync(
-            "apply", "--server-side", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_protectedvirtualmachines.yaml"));
+            "apply", "--server-side", "--force-conflicts",
+            "-f", Path.Combine(Built.Repository, "crds", "colo.dev_protectedvirtualmachines.yaml"));
         await Cluster.InstallAsync(["rbac-operator.yaml", "rbac-vm.yaml", "vm-disk-policy.yaml"], "--set", "vm.enabled=true");
         await Eventually.TrueAsync(async () => (await Cluster.Server.SendAsync(HttpMethod.Get, Vms)).IsSuccess, "the CRD is served");
     }
