@@ -17,12 +17,13 @@ public static class VmStatusView
 
     private static string Paragraph(ProtectedVirtualMachine vm) =>
         Printable.Of($"{vm.Metadata.Namespace}/{vm.Metadata.Name}") + "\n" + string.Concat(
-            Rows(vm.Spec, vm.Status ?? new())
+            Rows(vm)
                 .Where(row => !string.IsNullOrEmpty(row.Value))
                 .Select(row => $"  {row.Label + ":",-LabelWidth}{Printable.Of(row.Value!)}\n"));
 
-    private static IEnumerable<(string Label, string? Value)> Rows(VmSpec spec, VmStatus status)
+    private static IEnumerable<(string Label, string? Value)> Rows(ProtectedVirtualMachine vm)
     {
+        (VmSpec spec, VmStatus status) = (vm.Spec, vm.Status ?? new());
         VmRecord record = status.Record;
         yield return ("State", status.Message.Length > 0 ? status.Message : status.Phase.ToString());
         yield return ("Mode", spec.Protection.Mode + (spec.Protection.Suspended ? ", suspended" : ""));
@@ -34,7 +35,7 @@ public static class VmStatusView
             ? Invariant($"{checkpoint.Sequence}, last pause {checkpoint.LastPause.Value.TotalMilliseconds:0.0} ms")
             : null);
         yield return ("Machine", Invariant($"{spec.Cpu.Cores} x {spec.EffectiveCpuModel}, {spec.Memory}"));
-        yield return ("Disks", string.Join(", ", spec.Disks.Select(disk => $"{disk.Name} (volume {disk.Volume})")));
+        yield return ("Disks", string.Join(", ", spec.Disks.Select(disk => $"{disk.Name} (volume {vm.VolumeNameOf(disk)})")));
 
         // The record has the MAC addresses that were derived for the running VM.
         IReadOnlyList<VmNetworkSpec> networks = record is { Primary: not null, Machine: { } machine } ? machine.Networks : spec.Networks;

@@ -46,7 +46,7 @@ public static class VmRules
             $"self.cpu.cores == oldSelf.cpu.cores && {ModelOf("self")} == {ModelOf("oldSelf")}"),
         WhileRunning("firmware", (old, now) => old.Firmware == now.Firmware),
         WhileRunning("memory", (old, now) => old.Memory == now.Memory),
-        WhileRunning("disks", (old, now) => old.Disks.SequenceEqual(now.Disks)),
+        VmDiskRules.Change,
         WhileRunning("networks", (old, now) => old.Networks.SequenceEqual(now.Networks)),
     ];
 

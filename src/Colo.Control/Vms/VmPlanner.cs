@@ -538,8 +538,7 @@ public static class VmPlanner
 
     private static string Apart(ObservedDisk first, ObservedDisk other) =>
         $"the volume {first.Volume} is on {first.Primary} and {first.Secondary}, but {other.Volume} is on {other.Primary} and "
-        + $"{other.Secondary}. All volumes need the same two nodes. To move a replica, set spec.placement.secondaryNode, "
-        + "and exclude its present node";
+        + $"{other.Secondary}. {other.PendingMove ?? first.PendingMove ?? "The operator is moving them to the same two nodes"}";
 
     private static VmFailover NewFailover(VmInput input, string node, string reason) =>
         new() { Node = node, Reason = reason, StartTime = input.Now };

@@ -89,7 +89,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
     {
         IReadOnlyList<HostedInstance> hosted = host.Instances();
         IEnumerable<ObservedDisk> disks = (record.Primary ?? record.Secondary) is null
-            ? vm.Spec.Disks.Select(disk => ObservedDisk.Of(disk.Volume, host.FindVolume(disk.Volume), host.OtherUserOf(disk.Volume)))
+            ? vm.VolumeNames().Select(name => ObservedDisk.Of(name, host.FindVolume(name), host.OtherUserOf(name)))
             : record.Machine!.Disks.Select(disk => ObservedDisk.Of(
                 disk.Volume, host.FindVolume(disk.Volume) is { } found && found.DataUid == disk.Uid ? found : null, otherUser: null));
         return new(vm.Metadata.Uid!, vm.Spec, record, [.. disks], time.GetUtcNow())

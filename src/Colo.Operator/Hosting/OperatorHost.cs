@@ -18,6 +18,7 @@ using Colo.Operator.Restores;
 using Colo.Operator.Status;
 using Colo.Operator.Tls;
 using Colo.Operator.Vms;
+using Colo.Operator.Vms.Disks;
 using Colo.Operator.Volumes;
 using Microsoft.AspNetCore.Diagnostics.HealthChecks;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
@@ -148,6 +149,7 @@ public static class OperatorHost
         if (options.Vm.IsEnabled)
         {
             services.AddSingleton<VmWatch>();
+            services.AddSingleton<DiskGroups>();
             services.AddSingleton<VmObjects>();
             services.AddSingleton<ILeaderLoop, VmController>();
         }

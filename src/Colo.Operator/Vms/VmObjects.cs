@@ -6,6 +6,7 @@ using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Options;
 using Colo.Operator.Requests;
+using Colo.Operator.Vms.Disks;
 using k8s;
 
 namespace Colo.Operator.Vms;
@@ -31,6 +32,8 @@ internal sealed class VmObjects(IKubernetes api, OperatorOptions options, TimePr
     public FinalizerPatcher<ProtectedVirtualMachine> Finalizers { get; } = new(api, VmWatch.Type, time);
 
     public Task<Resource<ProtectedVirtualMachine>?> FindAsync(ObjectKey vm, CancellationToken token) => vms.FindAsync(vm, token);
+
+    public DiskProvisioner NewDiskProvisioner() => new(vms, volumes, time);
 
     /// <summary>A compare-and-swap. It fails if anything in the object has changed since <paramref name="seen"/>.</summary>
     public Task<Resource<ProtectedVirtualMachine>> ReplaceStatusAsync(

@@ -3,6 +3,7 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
+using Colo.Operator.Vms.Disks;
 using k8s.Models;
 
 namespace Colo.Operator.Vms;
@@ -28,6 +29,7 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     private readonly ObjectKey key = first.Key;
     private readonly NewestVersion<ProtectedVirtualMachine> newest = new();
     private readonly StatusBudget budget = new(time);
+    private readonly DiskProvisioner disks = objects.NewDiskProvisioner();
     private readonly VmReconciler reconciler = new(watch.Cluster.Agents, time, () => watch.Queue.Add(first.Key));
     private readonly long? adoptedAt = first.Value.Status?.Record.Primary is null ? null : time.GetTimestamp();
 
@@ -60,6 +62,7 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
             }
 
             newest.Wrote(kept);
+            newest.Wrote(await disks.EnsureAsync(Vm, this, token));
         }
         else if (Record is { Primary: null, Secondary: null } && await TryReleaseAsync(token))
         {
@@ -68,6 +71,7 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
         VmRequest? request = ReadRequest(out VolumeEvent? refusal);
         VmOutcome outcome = await reconciler.ReconcileAsync(Vm.Value, request, this, token);
+        outcome = outcome with { Events = [.. outcome.Events, .. disks.TakeEvents()] };
         return refusal is null ? outcome : outcome with { Events = [.. outcome.Events, refusal] };
     }
 
@@ -95,20 +99,16 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
     public ReplicatedVolume? FindVolume(string name) => watch.Cluster.Volume(new(key.Namespace, name))?.Value;
 
-    public string? OtherUserOf(string volume) => watch.UsersOf(new(key.Namespace, volume))
-        .Where(vm => vm.Metadata.Name != key.Name)
-        .Append(Vm.Value with { Status = null })
-        .OrderByDescending(vm => VmWatch.RunsWith(vm, volume))
-        .ThenBy(vm => vm.Metadata.CreationTimestamp)
-        .ThenBy(vm => vm.Metadata.Name, StringComparer.Ordinal)
-        .First().Metadata.Name is var owner && owner != key.Name ? owner : null;
+    public string? OtherUserOf(string volume) => VmWatch.OwnerAmong(
+        watch.UsersOf(new(key.Namespace, volume)).Where(vm => vm.Metadata.Name != key.Name).Append(Vm.Value with { Status = null }),
+        volume)!.Metadata.Name is var owner && owner != key.Name ? owner : null;
 
     public VmReason? ObstacleTo(VmSpec spec) =>
         VmRules.FaultsOf(spec).FirstOrDefault() is { } fault ? new("InvalidSpec", fault)
         : spec.Networks.Select(network => network.Bridge).OfType<string>().Except(objects.Options.AllowedBridges, StringComparer.Ordinal)
             .FirstOrDefault() is { } bridge
             ? new("BridgeNotAllowed", $"the bridge {bridge} is not allowed. An administrator can add it to the chart's vm.allowedBridges")
-        : null;
+        : disks.Obstacle;
 
     public bool AcceptsVms(string node) => watch.Cluster.Node(node)?.Value is not { } found
         || !(found.IsDraining() || found.GetLabel(NodeInventory.ExcludedLabel) == "true");

@@ -27,7 +27,9 @@ public sealed class VmCluster(KubeApiServerFixture kube) : IAsyncLifetime
             return;
         }
 
-        await kube.Admin.OutputAsync("apply", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_protectedvirtualmachines.yaml"));
+        await kube.Admin.OutputAsync(
+            "apply", "--server-side", "--force-conflicts",
+            "-f", Path.Combine(Built.Repository, "crds", "colo.dev_protectedvirtualmachines.yaml"));
         cluster = await ColoCluster.StartAsync(kube.Server, await kube.NewNamespaceAsync());
         await Cluster.HostNodeAsync(Hosted.Agent, "a");
         await Cluster.HostNodeAsync(Hosted.Agent, "b");
