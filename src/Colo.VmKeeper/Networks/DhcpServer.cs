@@ -1,0 +1,52 @@
+using System.Net;
+using System.Net.Sockets;
+
+namespace Colo.VmKeeper;
+
+/// <summary>Answers the guest's DHCP in a pod. <see cref="PodFirewall"/> lets only the tap reach it.</summary>
+/// <remarks>The keeper's container may be privileged, so the guest's packets are not left to a daemon that is written in C.</remarks>
+internal static class DhcpServer
+{
+    /// <summary>The firewall maps port 67 to this one, which needs no capability.</summary>
+    public const int Port = 1067;
+
+    private const int ClientPort = 68;
+    private const int MaxRequestBytes = 1500;
+
+    private const int SolSocket = 1;
+    private const int SoNoCheck = 11;
+    private const int SolIp = 0;
+    private const int IpUnicastIf = 50;
+
+    public static async Task RunAsync(string vmNamespace, CancellationToken token)
+    {
+        using Socket socket = new(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp) { EnableBroadcast = true };
+        socket.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.PacketInformation, optionValue: true);
+
+        // With offloads the checksum would stay unfinished, and clients with a raw socket would discard the answer.
+        socket.SetRawSocketOption(SolSocket, SoNoCheck, BitConverter.GetBytes(1));
+        IPEndPoint any = new(IPAddress.Any, Port);
+        socket.Bind(any);
+
+        DhcpLease lease = new(
+            GuestDns.Parse(await File.ReadAllTextAsync("/etc/resolv.conf", token), vmNamespace), await PodInterface.ReadMtuAsync(token));
+        byte[] request = new byte[MaxRequestBytes];
+        while (true)
+        {
+            try
+            {
+                SocketReceiveMessageFromResult received = await socket.ReceiveMessageFromAsync(request, any, token);
+                if (lease.Answer(request.AsSpan(0, received.ReceivedBytes)) is var (message, receiver))
+                {
+                    int tapIndex = IPAddress.HostToNetworkOrder(received.PacketInformation.Interface);
+                    socket.SetRawSocketOption(SolIp, IpUnicastIf, BitConverter.GetBytes(tapIndex));
+                    await socket.SendToAsync(message, new IPEndPoint(receiver, ClientPort), token);
+                }
+            }
+            catch (SocketException)
+            {
+                // The tap has gone down. The guest repeats its request.
+            }
+        }
+    }
+}

@@ -1,0 +1,57 @@
+using Colo.Contracts;
+
+namespace Colo.VmKeeper;
+
+/// <summary>The guest's network cards, and what each leads to. Only those of a live primary are connected.</summary>
+/// <param name="monitor">Connects to this instance's QEMU.</param>
+internal sealed class VmNetworks(VmMachine machine, KeeperOptions options, Func<CancellationToken, Task<QmpClient>> monitor)
+{
+    public IEnumerable<string> QemuArguments => machine.Networks.SelectMany((network, i) => (string[])
+    [
+        .. BackendOf(network, i).QemuArguments,
+        "-device", $"{(network.Model == NetworkModel.E1000 ? "e1000" : "virtio-net-pci")},netdev=net{i},mac={network.Mac},romfile=",
+    ]);
+
+    public bool HasLostBridge => Backends.OfType<BridgedTap>().Any(tap => tap.HasLostBridge);
+
+    private IEnumerable<INetworkBackend> Backends => machine.Networks.Select(BackendOf);
+
+    /// <summary>Serves DHCP if the guest needs that, in every state of the instance. Runs until it is cancelled.</summary>
+    public Task ServeAsync(CancellationToken token) => Backends.OfType<RoutedTap>().Any()
+        ? DhcpServer.RunAsync(options.PodNetwork, token)
+        : Task.Delay(Timeout.Infinite, token);
+
+    /// <summary>Requires that each network exists.</summary>
+    /// <exception cref="IOException">A network is missing.</exception>
+    public Task PrepareAsync(CancellationToken token) => ForEachAsync(backend => backend.PrepareAsync(token));
+
+    /// <summary>Call this only for a VM without a secondary. It also removes the filters of a lockstep.</summary>
+    /// <exception cref="IOException">A network is missing. The others are connected.</exception>
+    public Task ConnectAsync(CancellationToken token) => ForEachAsync(backend => backend.ConnectAsync(token));
+
+    public Task DisconnectAsync() => ForEachAsync(backend => backend.DisconnectAsync());
+
+    /// <summary>QEMU holds only IPv4. Any other answer could confirm a write that the secondary VM has not made.</summary>
+    /// <exception cref="IOException">The kernel lacks the filters.</exception>
+    public Task DropUnheldFramesAsync(CancellationToken token) => ForEachAsync(backend => backend.DropUnheldFramesAsync(token));
+
+    private INetworkBackend BackendOf(VmNetworkSpec network, int index)
+    {
+        TapDevice tap = new(options.VmUid, options.Token, index, machine.Offloads && network.Model == NetworkModel.Virtio);
+        return !network.IsPodNetwork ? new BridgedTap(network, index, tap)
+            : options.PodNetwork.Length > 0 ? new RoutedTap(network, tap)
+            : new UserNetwork(network, index, monitor);
+    }
+
+    private Task ForEachAsync(Func<INetworkBackend, Task> action) => Task.WhenAll(machine.Networks.Select(async (network, index) =>
+    {
+        try
+        {
+            await action(BackendOf(network, index));
+        }
+        catch (IOException e)
+        {
+            throw new IOException($"the network {network.Name} is not available: {e.Message.TrimEnd('.')}", e);
+        }
+    }));
+}
