@@ -24,7 +24,7 @@ spec:
 {{- if .Values.vm.enabled }}
 ---
 # Only the pods of VMs may connect to a VM's pod. This does not apply to a VM with a bridge, whose pod uses the network of its node.
-# The guest's own traffic does not use the pod network.
+# A guest on the pod network has the address of its pod, so those pods are not admitted here.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -33,10 +33,40 @@ metadata:
   {{- include "colo-operator.metadata" (list . "vm") | nindent 2 }}
 spec:
   podSelector:
-    matchExpressions: [{key: colo.dev/vm-uid, operator: Exists}]
+    matchExpressions: [{key: colo.dev/vm-uid, operator: Exists}, {key: colo.dev/pod-network, operator: DoesNotExist}]
   policyTypes: [Ingress]
   ingress:
     - from:
         - podSelector:
-            matchExpressions: [{key: colo.dev/vm-uid, operator: Exists}]
+            matchExpressions: [{key: colo.dev/vm-uid, operator: Exists}, {key: colo.dev/pod-network, operator: DoesNotExist}]
+---
+# The pods of VMs on the pod network. Their own firewall keeps guests away from the ports of the lockstep.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-vm-ports
+  namespace: {{ .Release.Namespace }}
+  {{- include "colo-operator.metadata" (list . "vm") | nindent 2 }}
+spec:
+  podSelector:
+    matchExpressions: [{key: colo.dev/pod-network, operator: Exists}]
+  policyTypes: [Ingress]
+  ingress:
+    # A secondary listens on ephemeral ports.
+    - from:
+        - podSelector:
+            matchExpressions: [{key: colo.dev/pod-network, operator: Exists}]
+      {{- if .Values.networkPolicy.vmPortsFrom }}
+      ports: [{port: 32768, endPort: 60999, protocol: TCP}]
+      {{- end }}
+    # These lead to the declared ports (PodNetwork.cs). Not every network plugin supports endPort.
+    - ports:
+        {{- range untilStep 61000 61032 1 }}
+        - {port: {{ . }}, protocol: TCP}
+        - {port: {{ . }}, protocol: UDP}
+        {{- end }}
+      {{- with .Values.networkPolicy.vmPortsFrom }}
+      from:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
 {{- end }}

@@ -1,0 +1,113 @@
+using System.Text.Json;
+using Colo.Contracts;
+using Colo.Kubernetes;
+using Colo.Operator.Hosting;
+using Colo.Operator.Options;
+using k8s;
+
+namespace Colo.Operator.Vms.Services;
+
+/// <summary>Points the Service of each VM with ports at its primary. It has its own queue, so that no failover waits for it.</summary>
+internal sealed class VmServiceController : IReconciler, ILeaderLoop, IDisposable
+{
+    private const int Workers = 8;
+
+    /// <summary>A tenant can put the label on objects of any size.</summary>
+    private const int MaxObjectBytes = 64 << 10;
+
+    /// <summary>The operator watches neither foreign Services nor quotas.</summary>
+    private static readonly TimeSpan ObstacleRecheck = TimeSpan.FromSeconds(15);
+
+    private readonly VmWatch watch;
+    private readonly EventRecorder events;
+    private readonly WorkQueue queue;
+    private readonly Controller controller;
+    private readonly LabelledObjects services;
+    private readonly LabelledObjects slices;
+
+    public VmServiceController(
+        IKubernetes api, VmWatch watch, EventRecorder events, OperatorOptions options, TimeProvider time, ILogger<VmServiceController> log)
+    {
+        (this.watch, this.events) = (watch, events);
+        queue = new("vmservice", new WorkQueueOptions { MaxDelay = ObstacleRecheck }, time);
+        controller = new(queue, this, new ControllerOptions { Name = queue.Name, Workers = Workers }, time, log);
+        services = new(api, TypeOf("", "services", "Service"), options.WatchNamespaces, time, log);
+        slices = new(api, TypeOf("discovery.k8s.io", "endpointslices", "EndpointSlice"), options.WatchNamespaces, time, log);
+        watch.Changed += queue.Add;
+    }
+
+    public Task RunAsync(CancellationToken token) =>
+        Together.RunAsync(token, stop => services.WatchAsync(queue, stop), stop => slices.WatchAsync(queue, stop), ControlAsync);
+
+    public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
+    {
+        if (watch.Vm(key) is not { } vm)
+        {
+            // The Service is left to the garbage collector. The VM may only be unreadable, and must then keep its address.
+            await DeleteSliceAsync(key, token);
+            return ReconcileResult.Done;
+        }
+
+        if (!PodNetwork.PortsOf(vm.Value.Spec.Networks).Any())
+        {
+            await DeleteSliceAsync(key, token);
+            await services.DeleteAsync(key, key.Name, token);
+            return ReconcileResult.Done;
+        }
+
+        // If a change of the Service is rejected, its endpoint must still follow the VM.
+        Resource<JsonElement>? service = services.Cached(key);
+        bool isDone = vm.IsBeingDeleted || await TryAsync(
+            vm, $"Service {key.Name}", async () => service = await services.ApplyAsync(key, ServiceManifests.Service(vm), token));
+        if (service is not null && ServiceManifests.Slice(vm, service.Uid, watch.PodsOf(key)) is { } slice)
+        {
+            ObjectKey sliceKey = ServiceManifests.SliceKeyOf(key);
+            isDone &= await TryAsync(vm, $"EndpointSlice {sliceKey.Name}", () => slices.ApplyAsync(sliceKey, slice, token));
+        }
+        else
+        {
+            await DeleteSliceAsync(key, token);
+        }
+
+        return isDone ? ReconcileResult.Done : ReconcileResult.After(ObstacleRecheck);
+    }
+
+    public void Dispose()
+    {
+        watch.Changed -= queue.Add;
+        queue.Dispose();
+    }
+
+    private async Task ControlAsync(CancellationToken token)
+    {
+        await watch.Synced.WaitAsync(token);
+        await controller.RunAsync(CancellationToken.None, token);
+    }
+
+    private Task DeleteSliceAsync(ObjectKey vm, CancellationToken token) =>
+        slices.DeleteAsync(ServiceManifests.SliceKeyOf(vm), vm.Name, token);
+
+    /// <summary>Reports an obstacle that a user must remove.</summary>
+    private async Task<bool> TryAsync(Resource<ProtectedVirtualMachine> vm, string what, Func<Task<Resource<JsonElement>?>> apply)
+    {
+        string? obstacle;
+        try
+        {
+            obstacle = await apply() is null ? "exists and does not belong to this VM. Delete it, or rename the VM" : null;
+        }
+        catch (ApiException e) when (!e.IsTransient && e.Kind is not (ApiErrorKind.Conflict or ApiErrorKind.NotFound))
+        {
+            obstacle = $"is rejected: {e.Message}";
+        }
+
+        if (obstacle is not null)
+        {
+            events.Record(VmWatch.Type.ReferenceTo(vm), EventType.Warning, "ServiceFailed", $"the {what} {obstacle}");
+        }
+
+        return obstacle is null;
+    }
+
+    private static ResourceType<JsonElement> TypeOf(string group, string plural, string kind) =>
+        new(group, "v1", plural, JsonSerializerOptions.Web) { Kind = kind, MaxObjectBytes = MaxObjectBytes };
+}
