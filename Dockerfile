@@ -21,7 +21,7 @@ ARG RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet:10.0-noble-chiseled
 # With a package manager, because the keeper runs mkfs and mount from the agent's image.
 ARG AGENT_RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet:10.0-noble
 ARG VM_BASE_IMAGE=docker.io/library/debian:trixie-slim
-# backports, or an image that already has QEMU 11 or later, OVMF, iproute2, a shell and the .NET runtime
+# backports, or an image that already has QEMU 11 or later, OVMF, iproute2, nftables, a shell and the .NET runtime
 ARG QEMU_FROM=backports
 # build | published
 ARG PUBLISHED_FROM=build
@@ -70,7 +70,7 @@ FROM ${VM_BASE_IMAGE} AS backports
 ARG QEMU_VERSION=1:11.1.4+ds-1~bpo13+2
 RUN echo 'deb http://deb.debian.org/debian trixie-backports main' >/etc/apt/sources.list.d/backports.list && \
     apt-get update && \
-    apt-get install -y --no-install-recommends iproute2 libssl3t64 libstdc++6 ovmf libtcmalloc-minimal4t64 && \
+    apt-get install -y --no-install-recommends iproute2 nftables libssl3t64 libstdc++6 ovmf libtcmalloc-minimal4t64 && \
     { apt-get install -y --no-install-recommends --target-release trixie-backports "qemu-system-x86=$QEMU_VERSION" || \
       { apt-cache madison qemu-system-x86; exit 1; }; } && \
     rm -rf /var/lib/apt/lists/*
@@ -87,7 +87,7 @@ LABEL org.opencontainers.image.title="colo-vm" \
       org.opencontainers.image.licenses="Apache-2.0 AND GPL-2.0-only"
 ENV DOTNET_EnableDiagnostics=0 DOTNET_SYSTEM_GLOBALIZATION_INVARIANT=1
 USER 0:0
-RUN qemu-system-x86_64 --version && ip -Version && dotnet --list-runtimes
+RUN qemu-system-x86_64 --version && ip -Version && nft --version && dotnet --list-runtimes
 WORKDIR /
 COPY --from=programs /publish/vm/ /app/
 ENTRYPOINT ["dotnet", "/app/colo-vm-keeper.dll"]

@@ -44,6 +44,7 @@ jq                  jq
 curl                curl
 iproute2            ip
 iptables            iptables
+nftables            nft
 mount               losetup
 util-linux          flock
 strace              strace

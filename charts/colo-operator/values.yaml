@@ -231,5 +231,6 @@ podDisruptionBudget:
 networkPolicy:
   enabled: false                  # for the operator and the VMs; a NetworkPolicy does not apply to pods on the host network
   metricsFrom: []                 # peers that may scrape; empty: all
+  vmPortsFrom: []                 # peers that may reach the declared ports of VMs; empty: all
 
 priorityClassName: ""             # overrides operator.priorityClassName and agent.priorityClassName

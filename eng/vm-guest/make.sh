@@ -3,7 +3,7 @@
 #
 #   eng/vm-guest/make.sh DIR    writes DIR/boot.img (the first disk) and DIR/data.img (the second disk, ext4), 32 MiB each
 #
-# GUEST_ADDRESS is the address on its first network (default 10.77.0.10/24). The file `serve` describes its protocol.
+# GUEST_ADDRESS is the address on its first network (default 10.77.0.10/24), or dhcp. The file `serve` describes its protocol.
 # GUEST_ARGUMENTS extends its kernel command line: gateway=ADDRESS adds a default route, and hotplug=1 waits for the second disk.
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin

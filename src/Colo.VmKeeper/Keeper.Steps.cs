@@ -30,7 +30,7 @@ internal sealed partial class Keeper
 
     private VmDisks Disks => field ??= new(Machine, directory, options.Token);
 
-    private VmNetworks Networks => new(Machine, options.VmUid, options.Token);
+    private VmNetworks Networks => new(Machine, options, qemu.ConnectAsync);
 
     private async Task RunStepAsync(KeeperStep step, VmOrder current, CancellationToken token)
     {

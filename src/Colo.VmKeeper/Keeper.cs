@@ -61,7 +61,8 @@ internal sealed partial class Keeper
         try
         {
             await await Task.WhenAny(
-                keeper.ServeAsync(orders, stop), keeper.StepAsync(stop), keeper.WatchGuestAsync(stop), keeper.WatchDisksAsync(errors, stop));
+                keeper.ServeAsync(orders, stop), keeper.Networks.ServeAsync(stop), keeper.StepAsync(stop), keeper.WatchGuestAsync(stop),
+                keeper.WatchDisksAsync(errors, stop));
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
         {

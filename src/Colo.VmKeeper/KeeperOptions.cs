@@ -22,6 +22,9 @@ public sealed class KeeperOptions : IProgramOptions
     [Option("IP", "The address at which a secondary listens for its primary", PodVariable = "POD_IP")]
     public string Address { get; set; } = "127.0.0.1";
 
+    [Option("NAMESPACE", "The VM's namespace, if this pod routes for a guest on the pod network. Without it, ports go to localhost")]
+    public string PodNetwork { get; set; } = "";
+
     [Option("FILE", "The QEMU program. Mode Lockstep needs version 11 or later", PodVariable = "COLO_QEMU")]
     public string Qemu { get; set; } = "qemu-system-x86_64";
 

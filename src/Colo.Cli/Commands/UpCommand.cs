@@ -108,6 +108,7 @@ internal static class UpCommand
         if (state.Vms.Count > 0)
         {
             Console.Write(VmStatusView.Of(await VmCommands.WaitAsync(layout, null, VmCommands.IsAsSpecified, timeout, token)));
+            Console.Write(LocalNetworks.Describe(state.Vms.Select(vm => vm.Manifest)));
         }
 
         return ExitCode.Ok;
@@ -218,7 +219,7 @@ internal static class UpCommand
             string? fault =
                 VmRules.Changes.FirstOrDefault(rule => old is not null && !rule.Holds(old.Manifest.Spec, vm.Spec)) is { } broken
                     ? $"spec.{broken.Path} {broken.Message}"
-                : vm.Spec.Networks.Any(network => network.Bridge is null) ? "spec.networks: without Kubernetes, each network needs a bridge"
+                : LocalNetworks.FaultOf(vm.Spec, old?.Manifest.Spec, vms.Select(other => other.Manifest)) is { } obstacle ? obstacle
                 : vm.VolumeNames().FirstOrDefault(name => !volumes.Exists(volume => volume.Name == name)) is { } missing
                     ? $"the volume {missing} does not exist. Add its manifest, or give the disk a size"
                 : vms.Find(other => other.Manifest.VolumeNames().Intersect(vm.VolumeNames(), StringComparer.Ordinal).Any()) is { } user

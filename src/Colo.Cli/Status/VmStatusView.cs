@@ -40,7 +40,9 @@ public static class VmStatusView
         // The record has the MAC addresses that were derived for the running VM.
         IReadOnlyList<VmNetworkSpec> networks = record is { Primary: not null, Machine: { } machine } ? machine.Networks : spec.Networks;
         yield return ("Networks", string.Join(", ", networks.Select(network =>
-            $"{network.Name} ({network.Bridge ?? network.NetworkAttachmentDefinition}{(network.Mac is { } mac ? $", {mac}" : "")})")));
+            $"{network.Name} ({network.Bridge ?? network.NetworkAttachmentDefinition ?? "pod network"}"
+            + $"{(network.Mac is { } mac ? $", {mac}" : "")})")));
+        yield return ("Ports", string.Join(", ", networks.SelectMany(n => n.Ports).Select(p => Invariant($"{p.Port}/{p.Protocol}"))));
         yield return ("Last failover", record.LastFailover is { } failover ? $"{failover.StartTime:u} {Describe(failover)}" : null);
         yield return ("Last failure", record.PrimaryFailure is { } failure ? $"{failure.Time:u} {failure.Message}" : null);
         yield return ("Last request", record.LastRequest is { } request

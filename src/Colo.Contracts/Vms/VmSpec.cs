@@ -43,6 +43,9 @@ public sealed record VmSpec
     [Items(Max = 4)]
     public IReadOnlyList<VmNetworkSpec> Networks { get; init; } = [];
 
+    /// <summary>Type of the Service that the VM gets if it has ports. You can change it while the VM runs.</summary>
+    public VmServiceType ServiceType { get; init; } = VmServiceType.ClusterIP;
+
     /// <summary>Behaviour of the VM if its node is lost.</summary>
     public ProtectionSpec Protection { get; init; } = new();
 

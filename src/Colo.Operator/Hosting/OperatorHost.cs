@@ -19,6 +19,7 @@ using Colo.Operator.Status;
 using Colo.Operator.Tls;
 using Colo.Operator.Vms;
 using Colo.Operator.Vms.Disks;
+using Colo.Operator.Vms.Services;
 using Colo.Operator.Volumes;
 using Microsoft.AspNetCore.Diagnostics.HealthChecks;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
@@ -152,6 +153,7 @@ public static class OperatorHost
             services.AddSingleton<DiskGroups>();
             services.AddSingleton<VmObjects>();
             services.AddSingleton<ILeaderLoop, VmController>();
+            services.AddSingleton<ILeaderLoop, VmServiceController>();
         }
     }
 

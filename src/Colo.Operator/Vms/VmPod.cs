@@ -22,7 +22,9 @@ internal sealed record ContainerSpec(string Name, string? Image);
 
 internal sealed record VmPodStatus(
     string? Phase, string? Reason, string? Message, IReadOnlyList<ContainerStatus>? InitContainerStatuses,
-    IReadOnlyList<ContainerStatus>? ContainerStatuses);
+    IReadOnlyList<ContainerStatus>? ContainerStatuses, IReadOnlyList<PodAddress>? PodIPs = null);
+
+internal sealed record PodAddress(string? Ip);
 
 internal sealed record ContainerStatus(string Name, string? ContainerId, ContainerState? State);
 
@@ -36,6 +38,9 @@ internal static class VmPods
     public const string TokenLabel = "colo.dev/vm-token";
     public const string NameLabel = "colo.dev/vm-name";
     public const string NamespaceLabel = "colo.dev/vm-namespace";
+
+    /// <summary>Selects the chart's NetworkPolicy that opens the declared ports.</summary>
+    public const string PodNetworkLabel = "colo.dev/pod-network";
 
     /// <summary>The ID of the keeper's former container. It is present from a change of the image until the new keeper runs.</summary>
     public const string ReplacedKeeperAnnotation = "colo.dev/replaced-keeper";

@@ -49,6 +49,8 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
 
     private bool MountsTun => machine.Networks.Count > 0 && options.TunResource.Length == 0 && !IsPrivileged;
 
+    private bool HasPodNetwork => machine.Networks.Any(network => network.IsPodNetwork);
+
     private string Token => instance.Token.ToString(CultureInfo.InvariantCulture);
 
     /// <param name="nodeUid">Null if the node has no Node object.</param>
@@ -60,7 +62,7 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
             metadata = new
             {
                 name = VmPods.NameOf(vm.Uid!, instance.Token),
-                labels = new JsonObject
+                labels = new JsonObject(HasPodNetwork ? [new(VmPods.PodNetworkLabel, "true")] : [], options: null)
                 {
                     [VmPods.UidLabel] = vm.Uid,
                     [VmPods.TokenLabel] = Token,
@@ -98,8 +100,8 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
         JsonObject annotations = new() { ["kubectl.kubernetes.io/default-container"] = VmPods.Keeper };
         if (machine.Networks.Any(network => network.NetworkAttachmentDefinition is not null))
         {
-            annotations["k8s.v1.cni.cncf.io/networks"] = string.Join(
-                ',', machine.Networks.Select((network, i) => $"{vm.Namespace}/{network.NetworkAttachmentDefinition}@net{i + 1}"));
+            annotations["k8s.v1.cni.cncf.io/networks"] = string.Join(',', machine.Networks.Index().Where(n => !n.Item.IsPodNetwork)
+                .Select(n => $"{vm.Namespace}/{n.Item.NetworkAttachmentDefinition}@net{n.Index + 1}"));
         }
 
         return annotations;
@@ -116,6 +118,7 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
         [
             "--socket-directory", options.SocketDirectory, "--vm-uid", vm.Uid!, "--token", Token, "--address", "$(POD_IP)",
             "--accelerator", Accelerator, "--machine", VolumeDocument.ToJson(machine),
+            .. HasPodNetwork ? ["--pod-network", vm.Namespace] : Array.Empty<string>(),
         ],
         env = new[] { new { name = "POD_IP", valueFrom = new { fieldRef = new { fieldPath = "status.podIP" } } } },
         securityContext = SecurityContext(),

@@ -37,6 +37,7 @@ internal sealed class VmWatch : IDisposable
             informer.Changed += vmsByVolume.Apply;
             informer.Changed += change => Queue.Add(change.Key);
             informer.Changed += change => VmChanged?.Invoke(change);
+            informer.Changed += change => Changed?.Invoke(change.Key);
             informer.Unreadable += vm => events.Record(
                 Type.ReferenceTo(new(vm.Metadata, null!)), EventType.Warning, EventReason.InvalidSpec,
                 $"the operator cannot read this VM: {vm.Reason}");
@@ -48,6 +49,9 @@ internal sealed class VmWatch : IDisposable
     }
 
     public event Action<ResourceChange<ProtectedVirtualMachine>>? VmChanged;
+
+    /// <summary>A VM or one of its pods has changed.</summary>
+    public event Action<ObjectKey>? Changed;
 
     public static ResourceType<ProtectedVirtualMachine> Type { get; } =
         new(ReplicatedVolume.Group, ReplicatedVolume.Version, ProtectedVirtualMachine.Plural, VolumeDocument.JsonOptions)
@@ -101,6 +105,7 @@ internal sealed class VmWatch : IDisposable
         if ((change.New ?? change.Old)!.VmKey() is { } vm)
         {
             Queue.Add(vm);
+            Changed?.Invoke(vm);
         }
     }
 

@@ -31,6 +31,8 @@ public sealed class VmSpecTests(CrdFixture crd) : IAsyncLifetime
     [InlineData("{'memory': 134217728, 'cpu': {'cores': 8}, 'protection': {'mode': 'Lockstep', 'suspended': true}}")]
     [InlineData("{'networks': [{'name': 'a', 'bridge': 'br0', 'mac': '52:54:00:77:00:10'}, {'name': 'b', 'bridge': 'br1'}]}")]
     [InlineData("{'networks': [{'name': 'a', 'networkAttachmentDefinition': 'lan', 'model': 'E1000'}]}")]
+    [InlineData("{'networks': [{'name': 'a'}, {'name': 'b', 'networkAttachmentDefinition': 'lan'}]}")]
+    [InlineData("{'serviceType': 'NodePort', 'networks': [{'name': 'a', 'ports': [{'port': 53}, {'port': 53, 'protocol': 'UDP'}]}]}")]
     public async Task A_valid_spec_is_accepted_with_the_defaults_of_the_code(string fields)
     {
         KubeAnswer created = await CreateAsync(fields);
@@ -47,7 +49,13 @@ public sealed class VmSpecTests(CrdFixture crd) : IAsyncLifetime
     [InlineData("{'memory': '1Mi'}", "memory", "from 16Mi to 1Ti")]
     [InlineData("{'disks': []}", "disks", "at least 1")]
     [InlineData("{'disks': [{'name': 'a', 'volume': 'v'}, {'name': 'b', 'volume': 'v'}]}", "disks", "different volumes")]
-    [InlineData("{'networks': [{'name': 'a'}]}", "networks", "all have a bridge")]
+    [InlineData("{'networks': [{'name': 'a'}, {'name': 'b', 'bridge': 'b'}]}", "networks", "all have a bridge")]
+    [InlineData("{'networks': [{'name': 'a'}, {'name': 'b'}]}", "networks", "at most one")]
+    [InlineData("{'networks': [{'name': 'a', 'bridge': 'b', 'networkAttachmentDefinition': 'c'}]}", "networks", "not have both")]
+    [InlineData("{'networks': [{'name': 'a', 'bridge': 'b', 'ports': [{'port': 22}]}]}", "networks", "only on the pod network")]
+    [InlineData("{'networks': [{'name': 'a', 'ports': [{'port': 22}, {'name': 'x', 'port': 22}]}]}", "networks", "repeat")]
+    [InlineData("{'networks': [{'name': 'a', 'ports': [{'name': 'x', 'port': 1}, {'name': 'x', 'port': 2}]}]}", "networks", "repeat")]
+    [InlineData("{'networks': [{'name': 'a', 'ports': [{'port': 65536}]}]}", "networks", "65535")]
     [InlineData("{'networks': [{'name': 'a', 'bridge': 'b'}, {'name': 'a', 'bridge': 'c'}]}", "networks", "different names")]
     [InlineData("{'networks': [{'name': 'a', 'networkAttachmentDefinition': 'other/lan'}]}", "networks", "should match")]
     [InlineData("{'protection': {'suspended': true}}", "protection.suspended", "needs mode Lockstep")]

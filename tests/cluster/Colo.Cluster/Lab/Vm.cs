@@ -45,9 +45,10 @@ internal sealed class Vm(KubeCluster cluster, Node first, Node second) : IAsyncD
         """);
 
     /// <summary>The agents download the images, so the VM cannot boot from a disk that is still empty.</summary>
-    public async Task ApplyVolumesAsync()
+    public async Task ApplyVolumesAsync(string guestAddress = "")
     {
-        (await Tool.RunAsync(Path.Combine(Built.Repository, "eng", "vm-guest", "make.sh"), files.Path)).EnsureSuccess();
+        string make = Path.Combine(Built.Repository, "eng", "vm-guest", "make.sh");
+        (await Tool.RunAsync("env", $"GUEST_ADDRESS={guestAddress}", make, files.Path)).EnsureSuccess();
         imageServer = RunningTool.Start("busybox", ["httpd", "-f", "-p", ImageServer, "-h", files.Path]);
         await cluster.Kubectl.ApplyAsync(string.Join("\n---\n", Disks.Select(disk =>
             $$"""

@@ -33,7 +33,7 @@ public sealed class VmCluster(KubeApiServerFixture kube) : IAsyncLifetime
         cluster = await ColoCluster.StartAsync(kube.Server, await kube.NewNamespaceAsync());
         await Cluster.HostNodeAsync(Hosted.Agent, "a");
         await Cluster.HostNodeAsync(Hosted.Agent, "b");
-        await Cluster.InstallAsync(["rbac-vm.yaml", "vm-policy.yaml"], "--set", "vm.enabled=true");
+        await Cluster.InstallAsync(["rbac-vm.yaml", "vm-policy.yaml", "vm-services.yaml"], "--set", "vm.enabled=true");
         await Eventually.TrueAsync(async () => (await kube.Server.SendAsync(HttpMethod.Get, Vms)).IsSuccess, "the CRD is served");
         StartOperator("colo-vm:1");
     }
