@@ -152,6 +152,7 @@ vm:
   enabled: false
   accelerator: kvm                # kvm | tcg | auto. The emulator tcg does not isolate guests. auto uses it if the node lacks KVM
   allowedBridges: []              # the bridges of the nodes to which the VMs of all namespaces may connect
+  accessApi: auto                 # auto | true | false. The API for console, vnc and ssh (docs/vms/access.md). auto: if rbac.create
   # Resources of device plugins, such as devices.kubevirt.io/kvm and devices.kubevirt.io/tun.
   kvmResource: ""                 # empty: the pods are privileged, unless the accelerator is tcg
   tunResource: ""                 # empty: the pods mount /dev/net/tun from the node

@@ -133,8 +133,15 @@ spec:
             {{- if include "colo-operator.guardsDrains" . }}
             - {name: COLO_OPERATOR_DRAIN_GUARD, value: {{ include "colo-operator.fullname" . }}-drain-guard}
             {{- end }}
+            {{- if include "colo-operator.servesVmAccess" . }}
+            # Firewalls between the control plane and the nodes usually allow this port, because kubelets use it too.
+            - {name: COLO_OPERATOR_VM_ACCESS_LISTEN, value: "0.0.0.0:10250"}
+            {{- end }}
           ports:
             - {name: metrics, containerPort: {{ .Values.operator.port }}, protocol: TCP}
+            {{- if include "colo-operator.servesVmAccess" . }}
+            - {name: vm-access, containerPort: 10250, protocol: TCP}
+            {{- end }}
           startupProbe:
             httpGet: {path: /healthz, port: metrics}
             periodSeconds: 2

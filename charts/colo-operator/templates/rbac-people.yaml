@@ -29,4 +29,9 @@ rules:
   - apiGroups: [colo.dev]
     resources: [replicatedvolumes, imagesources, protectedvirtualmachines]
     verbs: [create, update, patch, delete]
+  {{- if .Values.vm.enabled }}
+  - apiGroups: [subresources.colo.dev]
+    resources: [protectedvirtualmachines/console, protectedvirtualmachines/vnc, protectedvirtualmachines/ssh]
+    verbs: [get, create]
+  {{- end }}
 {{- end }}

@@ -17,6 +17,7 @@ using Colo.Operator.Requests;
 using Colo.Operator.Restores;
 using Colo.Operator.Status;
 using Colo.Operator.Tls;
+using Colo.Operator.VmAccess;
 using Colo.Operator.Vms;
 using Colo.Operator.Vms.Disks;
 using Colo.Operator.Vms.Services;
@@ -154,6 +155,12 @@ public static class OperatorHost
             services.AddSingleton<VmObjects>();
             services.AddSingleton<ILeaderLoop, VmController>();
             services.AddSingleton<ILeaderLoop, VmServiceController>();
+        }
+
+        if (options.Vm.AccessListen is not null)
+        {
+            services.AddSingleton<ApiRegistration>().AddHostedService(s => s.GetRequiredService<ApiRegistration>());
+            services.AddSingleton<AgentTunnels>().AddSingleton<AccessEndpoint>().AddHostedService<AccessListener>();
         }
     }
 

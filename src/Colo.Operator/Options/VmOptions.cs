@@ -1,3 +1,4 @@
+using System.Net;
 using Colo.Hosting;
 
 namespace Colo.Operator.Options;
@@ -30,6 +31,9 @@ public sealed class VmOptions
 
     [Option("NAME", "priority class of the VMs' pods")]
     public string PriorityClass { get; init; } = "";
+
+    [Option("IP:PORT", "listen address of the aggregated API for the VMs' consoles, screens and SSH (default: none)")]
+    public IPEndPoint? AccessListen { get; init; }
 
     public bool IsEnabled => Image.Length > 0;
 
