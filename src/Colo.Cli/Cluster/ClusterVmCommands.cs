@@ -1,12 +1,10 @@
 using System.CommandLine;
-using System.ComponentModel;
 using System.Diagnostics;
 using Colo.Cli.Commands;
 using Colo.Cli.Status;
+using Colo.Cli.VmAccess;
 using Colo.Contracts;
 using Colo.Control;
-using Colo.Kubernetes;
-using k8s.Models;
 
 namespace Colo.Cli.Cluster;
 
@@ -20,7 +18,12 @@ internal static class ClusterVmCommands
     public static Command Create() => new("vm", "Show and control ProtectedVirtualMachines")
     {
         Status(),
-        SerialConsole(),
+        Change("start", "Boot the VM, and wait until it runs", _ => VmChange.Start()),
+        Change("stop", "Shut the guest down, and wait until the VM has stopped", VmChange.Stop),
+        Change(VmRequest.Restart, "Shut the guest down, and boot it again", vm => VmChange.Restart(vm, DateTimeOffset.UtcNow)),
+        ClusterAccessCommands.SerialConsole(Vm),
+        ClusterAccessCommands.Vnc(Vm),
+        ClusterAccessCommands.Ssh(),
         Change("protect", "Set the mode Lockstep, and start a secondary VM", _ => VmChange.Protect()),
         Change("suspend", "Remove the secondary VM until the next protect", _ => VmChange.Suspend()),
         Change(
@@ -66,65 +69,6 @@ internal static class ClusterVmCommands
         return command.OnCluster();
     }
 
-    private static Command SerialConsole()
-    {
-        Option<string> home = new("--operator-namespace")
-        {
-            Description = "The operator's namespace, in which the VM's pods run",
-            HelpName = "NS",
-            DefaultValueFactory = _ => "colo-system",
-        };
-        Command command = new("console", "Connect to the serial console of the primary VM. Ctrl-] leaves. Needs kubectl") { Vm, home };
-        command.SetAction(async (parsed, token) =>
-        {
-            using ClusterConnection cluster = parsed.Connect(parsed.TimeoutOfReading());
-            ProtectedVirtualMachine vm = await new VmClient(cluster).GetAsync(parsed.GetValue(Vm)!, token);
-            V1Pod pod = await PrimaryPodAsync(cluster, vm, parsed.GetValue(home)!, token);
-
-            // The last argument of the container qemu is VmDirectory.Qemu.
-            V1Container qemu = pod.Spec.Containers.Single(container => container.Name == "qemu");
-            string directory = (qemu.Args ?? qemu.Command)[^1];
-            return await KubectlAsync(
-                [
-                    .. parsed.GetValue(ClusterOptions.Kubeconfig) is { } file ? [$"--kubeconfig={file}"] : (string[])[],
-                    .. parsed.GetValue(ClusterOptions.Context) is { } context ? [$"--context={context}"] : (string[])[],
-                    "exec", Console.IsInputRedirected ? "-i" : "-it", "-n", pod.Metadata.NamespaceProperty, pod.Metadata.Name,
-                    "-c", "keeper", "--", "dotnet", "/app/colo-vm-keeper.dll", "console", directory,
-                ],
-                token);
-        });
-        return command.OnCluster();
-    }
-
-    private static async Task<V1Pod> PrimaryPodAsync(
-        ClusterConnection cluster, ProtectedVirtualMachine vm, string operatorNamespace, CancellationToken token)
-    {
-        VmInstance primary = vm.Status?.Record.Primary
-            ?? throw new CommandException(ExitCode.Failed, Printable.Of($"{vm.Metadata.Name} does not run. {vm.Status?.Message}"));
-        ObjectKey key = new(operatorNamespace, "vm-" + VmDirectory.NameOf(vm.Metadata.Uid!, primary.Token));
-        ResourceClient<V1Pod> pods = new(cluster.Client, ResourceTypes.Pods) { RequestTimeout = cluster.Timeout };
-        return (await ClusterFault.ExplainedAsync(cluster, () => pods.FindAsync(key, token)))?.Value
-            ?? throw new CommandException(ExitCode.Failed, $"the VM's pod {key} does not exist. Check --operator-namespace");
-    }
-
-    private static async Task<int> KubectlAsync(string[] arguments, CancellationToken token)
-    {
-        try
-        {
-            using Process kubectl = Process.Start("kubectl", arguments);
-            await using (token.Register(kubectl.Kill))
-            {
-                await kubectl.WaitForExitAsync(CancellationToken.None);
-            }
-
-            return kubectl.ExitCode == 0 ? ExitCode.Ok : ExitCode.Failed;
-        }
-        catch (Win32Exception e)
-        {
-            throw new CommandException(ExitCode.Failed, $"the console needs kubectl in PATH: {e.Message}");
-        }
-    }
-
     private static Command Change(string verb, string description, Func<ProtectedVirtualMachine, VmChange> makeChange)
     {
         Command command = new(verb, description) { Vm, ClusterOptions.Wait };
@@ -143,7 +87,7 @@ internal static class ClusterVmCommands
                 return ExitCode.Ok;
             }
 
-            TimeSpan timeout = parsed.TimeoutOfRequest();
+            TimeSpan timeout = parsed.GetValue(ClusterOptions.Timeout)?.Value ?? change.Timeout;
             if (await WaitAsync(client, vm, change, timeout, token) is not { } result)
             {
                 (bool? runs, string sentence) = await lease.EvaluateAsync(token);

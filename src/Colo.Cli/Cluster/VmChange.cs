@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.Json.Nodes;
 using Colo.Cli.Status;
 using Colo.Contracts;
+using Colo.Control;
 
 namespace Colo.Cli.Cluster;
 
@@ -13,6 +14,26 @@ internal sealed record VmChangeResult(bool IsSuccess, string Text);
 internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeResult?> ResultIn)
 {
     private const string RequestKey = ReplicatedVolume.Group + "/vm-request";
+
+    /// <summary>The node may have to pull the VM's image first.</summary>
+    private static readonly TimeSpan BootTimeout = TimeSpan.FromMinutes(5);
+
+    /// <summary>How long the command waits without --timeout.</summary>
+    public TimeSpan Timeout { get; private init; } = ClusterOptions.RequestTimeout;
+
+    /// <summary>The request that the patch makes, if any.</summary>
+    public VmRequest? Requested { get; private init; }
+
+    public static VmChange Start() => new(Running(true), ResultOfBoot) { Timeout = BootTimeout };
+
+    public static VmChange Stop(ProtectedVirtualMachine vm) =>
+        new(Running(false), status => status.Phase == VmPhase.Stopped ? new(IsSuccess: true, "is done") : null)
+        {
+            Timeout = vm.Spec.ShutdownTimeout.Value + ClusterOptions.RequestTimeout,
+        };
+
+    public static VmChange Restart(ProtectedVirtualMachine vm, DateTimeOffset now) =>
+        Request(VmRequest.Restart, vm, now) with { Timeout = vm.Spec.ShutdownTimeout.Value + BootTimeout };
 
     public static VmChange Protect() => new(
         Protection(new() { ["mode"] = nameof(ProtectionMode.Lockstep), ["suspended"] = false }),
@@ -36,14 +57,31 @@ internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeRe
         JsonObject annotations = new() { [RequestKey] = string.Create(CultureInfo.InvariantCulture, $"{verb} {time:s}Z") };
         return new(
             new() { ["metadata"] = new JsonObject { ["annotations"] = annotations } },
-            status => status.Record.LastRequest is { } answer && answer.Verb == verb && answer.Time == time
-                ? ResultOfFailover(answer, before, status)
-                : null);
+            status => status.Record.LastRequest switch
+            {
+                var answer when answer?.Verb != verb || answer.Time != time => null,
+                { Outcome: RequestOutcome.Refused } answer => new(IsSuccess: false, $"was refused: {answer.Message}"),
+                _ => verb == VmRequest.Restart ? ResultOfRestart(before, status) : ResultOfFailover(before, status),
+            })
+        {
+            Requested = new(verb, time),
+        };
     }
 
-    private static VmChangeResult? ResultOfFailover(RequestStatus answer, VmRecord before, VmStatus status) => status.Record switch
+    /// <summary>A guest that is shutting down is still Ready.</summary>
+    private static VmChangeResult? ResultOfBoot(VmStatus status) =>
+        status.Record is { Primary: { } primary, ShutdownTime: null }
+        && status.Conditions.Any(condition => condition is { Type: ConditionType.Ready, Status: "True" })
+            ? new(IsSuccess: true, $"is done: the VM runs on {primary.Node}")
+            : null;
+
+    private static VmChangeResult? ResultOfRestart(VmRecord before, VmStatus status) =>
+        status.Phase == VmPhase.Stopped ? new(IsSuccess: false, "failed: the VM was stopped meanwhile")
+        : status.Record.Term > before.Term ? ResultOfBoot(status)
+        : null;
+
+    private static VmChangeResult? ResultOfFailover(VmRecord before, VmStatus status) => status.Record switch
     {
-        _ when answer.Outcome == RequestOutcome.Refused => new(IsSuccess: false, $"was refused: {answer.Message}"),
         { Failover: not null } => null,
         { LastFailover: { } done } when done != before.LastFailover =>
             (done.Reboots && before.Secondary is not null) || done.Node == before.Primary?.Node
@@ -51,6 +89,8 @@ internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeRe
                 : new(IsSuccess: true, $"is done: the VM {VmStatusView.Describe(done)}"),
         _ => new(IsSuccess: false, $"failed. {status.Message}"),
     };
+
+    private static JsonObject Running(bool runs) => new() { ["spec"] = new JsonObject { ["running"] = runs } };
 
     private static JsonObject Protection(JsonObject fields) => new() { ["spec"] = new JsonObject { ["protection"] = fields } };
 }

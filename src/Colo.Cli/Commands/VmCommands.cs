@@ -1,7 +1,9 @@
 using System.CommandLine;
 using System.Diagnostics;
+using Colo.Cli.Cluster;
 using Colo.Cli.Local;
 using Colo.Cli.Status;
+using Colo.Cli.VmAccess;
 using Colo.Contracts;
 using Colo.Control;
 
@@ -16,11 +18,16 @@ internal static class VmCommands
     {
         UpCommand.Create(),
         Status(),
-        Console(),
+        Power("start", "Boot the VM, and wait until it runs", "vm-start", _ => VmChange.Start()),
+        Power("stop", "Shut the guest down. Its volumes stay", "vm-stop", VmChange.Stop),
+        Power(VmRequest.Restart, "Shut the guest down, and boot it again", "vm-request", vm => VmChange.Restart(vm, DateTimeOffset.UtcNow)),
+        LocalAccessCommands.SerialConsole(Name()),
+        LocalAccessCommands.Vnc(Name()),
+        LocalAccessCommands.Ssh(),
         Request(VmRequest.Failover, "Move the VM to the other node. In mode Restart, the guest shuts down and boots there"),
         Request(VmRequest.TestFailover, "Kill the VM's QEMU, and wait until the VM runs on the other node"),
         KillNode(),
-        Down(),
+        Power("down", "The same as stop", "vm-stop", VmChange.Stop),
     };
 
     /// <summary>Prints each change of a message. Throws after the timeout.</summary>
@@ -35,7 +42,7 @@ internal static class VmCommands
             foreach (ProtectedVirtualMachine vm in vms.Where(vm => printed.GetValueOrDefault(vm.Metadata.Name) != vm.Status!.Message))
             {
                 printed[vm.Metadata.Name] = vm.Status!.Message;
-                await System.Console.Error.WriteLineAsync(Printable.Of($"{vm.Metadata.Name}: {vm.Status.Message}"));
+                await Console.Error.WriteLineAsync(Printable.Of($"{vm.Metadata.Name}: {vm.Status.Message}"));
             }
 
             if (vms.All(isDone))
@@ -63,28 +70,12 @@ internal static class VmCommands
         {
             IReadOnlyList<ProtectedVirtualMachine> vms = await SendAsync(parsed.Layout(), new("vm-status", parsed.GetValue(name)), token);
             object shown = vms is [var one] ? one : vms;
-            System.Console.Write(parsed.GetValue(output) switch
+            Console.Write(parsed.GetValue(output) switch
             {
                 OutputFormat.Json => VolumeDocument.ToJson(shown) + "\n",
                 OutputFormat.Yaml => VolumeDocument.ToYaml(shown),
                 _ => vms.Count == 0 ? "There is no VM.\n" : VmStatusView.Of(vms),
             });
-        });
-        return command;
-    }
-
-    private static Command Console()
-    {
-        Argument<string?> name = Name();
-        Command command = new("console", "Connect to the guest's serial port. Ctrl-] leaves") { name };
-        command.SetAction(async (parsed, token) =>
-        {
-            ProtectedVirtualMachine vm = (await SendAsync(parsed.Layout(), new("vm-find", parsed.GetValue(name)), token))[0];
-            VmInstance primary = vm.Status!.Record.Primary ?? throw new CommandException(ExitCode.Failed, vm.Status.Message);
-            string directory = new VmProcesses(parsed.Layout(), primary.Node, vm.Metadata.Uid!, primary.Token).Files.Qemu;
-            using Process console = Process.Start(ProgramPath.VmKeeper(), ["console", directory]);
-            await console.WaitForExitAsync(token);
-            return console.ExitCode;
         });
         return command;
     }
@@ -102,7 +93,7 @@ internal static class VmCommands
             VmRecord record = (await WaitAsync(
                 parsed.Layout(), found, vm => vm.Status!.Record is { Failover: null } now && now.LastRequest?.Time == request.Time,
                 parsed.GetValue(timeout), token))[0].Status!.Record;
-            System.Console.WriteLine(record.LastFailover is { } done && done.StartTime >= request.Time
+            Console.WriteLine(record.LastFailover is { } done && done.StartTime >= request.Time
                 ? $"{found} has {VmStatusView.Describe(done)}"
                 : throw new CommandException(ExitCode.Failed, record.LastRequest!.Outcome == RequestOutcome.Refused
                     ? $"refused: {record.LastRequest.Message}"
@@ -120,21 +111,32 @@ internal static class VmCommands
         {
             (LocalLayout layout, LocalState state, AgentProcess agent) = AgentCommands.Find(parsed, parsed.GetValue(node)!);
             agent.KillWithVms(state);
-            System.Console.WriteLine($"{agent.Node} is dead");
+            Console.WriteLine($"{agent.Node} is dead");
             return Task.CompletedTask;
         });
         return command;
     }
 
-    private static Command Down()
+    private static Command Power(string verb, string description, string controlVerb, Func<ProtectedVirtualMachine, VmChange> makeChange)
     {
         Argument<string?> name = Name();
-        Option<Duration> timeout = CommonOptions.Timeout("How long to wait until the VM has stopped", 90);
-        Command command = new("down", "Shut the guest down. Its volumes stay, and `up -f` boots it again") { name, timeout };
+        Option<Duration?> timeout = new("--timeout")
+        {
+            Description = "How long to wait (default: enough for spec.shutdownTimeout and a boot)",
+            HelpName = "30s",
+            CustomParser = result => CommonOptions.ParseTimeout(result),
+        };
+        Command command = new(verb, description) { name, timeout };
         command.SetAction(async (parsed, token) =>
         {
-            string found = (await SendAsync(parsed.Layout(), new("vm-stop", parsed.GetValue(name)), token))[0].Metadata.Name;
-            await WaitAsync(parsed.Layout(), found, IsAsSpecified, parsed.GetValue(timeout), token);
+            ProtectedVirtualMachine before = (await SendAsync(parsed.Layout(), new("vm-find", parsed.GetValue(name)), token))[0];
+            (string found, VmChange change) = (before.Metadata.Name, makeChange(before));
+            await SendAsync(parsed.Layout(), new(controlVerb, found) { VmRequest = change.Requested }, token);
+            TimeSpan limit = parsed.GetValue(timeout)?.Value ?? change.Timeout;
+            VmChangeResult result = change.ResultIn(
+                (await WaitAsync(parsed.Layout(), found, vm => change.ResultIn(vm.Status!) is not null, limit, token))[0].Status!)!;
+            string text = Printable.Of($"{verb} of {found} {result.Text}");
+            Console.WriteLine(result.IsSuccess ? text : throw new CommandException(ExitCode.Failed, text));
         });
         return command;
     }
@@ -142,7 +144,7 @@ internal static class VmCommands
     private static Argument<string?> Name() =>
         new("vm") { Description = "Name of the VM (optional if there is only one)", Arity = ArgumentArity.ZeroOrOne };
 
-    private static async Task<IReadOnlyList<ProtectedVirtualMachine>> SendAsync(
+    internal static async Task<IReadOnlyList<ProtectedVirtualMachine>> SendAsync(
         LocalLayout layout, ControlRequest request, CancellationToken token) =>
         await new ControlClient(layout).SendAsync(request, token) is var reply && reply.Done
             ? reply.Vms

@@ -6,20 +6,37 @@ namespace Colo.Cli.Status;
 public static class VmStatusView
 {
     private const int LabelWidth = 16;
+    private const int ValueColumn = 2 + LabelWidth;
+    private const int ValueWidth = 80 - ValueColumn;
 
     /// <summary>One paragraph for each VM. Each line ends with a line break.</summary>
-    public static string Of(IReadOnlyList<ProtectedVirtualMachine> vms) => string.Join('\n', vms.Select(Paragraph));
+    /// <param name="wraps">Break lines at 80 columns. The default does so only on a terminal, so that scripts get whole rows.</param>
+    public static string Of(IReadOnlyList<ProtectedVirtualMachine> vms, bool? wraps = null) =>
+        string.Join('\n', vms.Select(vm => Paragraph(vm, (wraps ?? Terminal.IsTerminal) ? ValueWidth : int.MaxValue)));
 
     internal static string Describe(VmFailover failover) =>
         $"{(failover.Reboots ? "booted" : "continued")} on {failover.Node}"
         + (failover.Duration is { } took ? Invariant($" after {took.Value.TotalSeconds:0.0} s") : "")
         + $", because {failover.Reason}";
 
-    private static string Paragraph(ProtectedVirtualMachine vm) =>
+    private static string Paragraph(ProtectedVirtualMachine vm, int width) =>
         Printable.Of($"{vm.Metadata.Namespace}/{vm.Metadata.Name}") + "\n" + string.Concat(
             Rows(vm)
                 .Where(row => !string.IsNullOrEmpty(row.Value))
-                .Select(row => $"  {row.Label + ":",-LabelWidth}{Printable.Of(row.Value!)}\n"));
+                .Select(row => $"  {row.Label + ":",-LabelWidth}{Wrap(Printable.Of(row.Value!), width)}\n"));
+
+    private static string Wrap(string text, int width)
+    {
+        List<string> lines = [];
+        while (text.Length > width)
+        {
+            int end = text.LastIndexOf(' ', width) is > 0 and var space ? space : width;
+            lines.Add(text[..end]);
+            text = text[end..].TrimStart(' ');
+        }
+
+        return string.Join("\n" + new string(' ', ValueColumn), lines.Append(text));
+    }
 
     private static IEnumerable<(string Label, string? Value)> Rows(ProtectedVirtualMachine vm)
     {
@@ -35,6 +52,7 @@ public static class VmStatusView
             ? Invariant($"{checkpoint.Sequence}, last pause {checkpoint.LastPause.Value.TotalMilliseconds:0.0} ms")
             : null);
         yield return ("Machine", Invariant($"{spec.Cpu.Cores} x {spec.EffectiveCpuModel}, {spec.Memory}"));
+        yield return ("Hardware", Invariant($"version {spec.EffectiveHardwareVersion}, {spec.Firmware.ToString().ToUpperInvariant()}"));
         yield return ("Disks", string.Join(", ", spec.Disks.Select(disk => $"{disk.Name} (volume {vm.VolumeNameOf(disk)})")));
 
         // The record has the MAC addresses that were derived for the running VM.
@@ -43,6 +61,7 @@ public static class VmStatusView
             $"{network.Name} ({network.Bridge ?? network.NetworkAttachmentDefinition ?? "pod network"}"
             + $"{(network.Mac is { } mac ? $", {mac}" : "")})")));
         yield return ("Ports", string.Join(", ", networks.SelectMany(n => n.Ports).Select(p => Invariant($"{p.Port}/{p.Protocol}"))));
+        yield return ("Addresses", string.Join(", ", status.Addresses ?? []));
         yield return ("Last failover", record.LastFailover is { } failover ? $"{failover.StartTime:u} {Describe(failover)}" : null);
         yield return ("Last failure", record.PrimaryFailure is { } failure ? $"{failure.Time:u} {failure.Message}" : null);
         yield return ("Last request", record.LastRequest is { } request

@@ -54,6 +54,31 @@ public sealed class VmChangeTests
         text.ShouldNotContain('\e');
     }
 
+    [Fact]
+    public void A_restart_is_done_only_when_a_later_term_is_ready()
+    {
+        VmChange change = VmChange.Restart(Vm(Pair), Now);
+        VmRecord accepted = Pair with { LastRequest = Accepted with { Verb = "restart" } };
+        VolumeCondition[] ready = [new() { Type = ConditionType.Ready, Status = "True", Reason = "Running" }];
+
+        change.ResultIn(new() { Record = accepted, Conditions = ready }).ShouldBeNull();
+        change.ResultIn(new() { Record = accepted with { Term = 1 } }).ShouldBeNull();
+        change.ResultIn(new() { Record = accepted with { Term = 1, ShutdownTime = Now }, Conditions = ready }).ShouldBeNull();
+        change.ResultIn(new() { Record = accepted with { Term = 1 }, Conditions = ready }).ShouldNotBeNull().IsSuccess.ShouldBeTrue();
+    }
+
+    [Fact]
+    public void The_status_shows_the_hardware_and_all_addresses_within_80_columns()
+    {
+        string[] addresses = [.. Enumerable.Range(1, 9).Select(i => $"2001:db8:1234:5678::{i}")];
+
+        string text = VmStatusView.Of([Vm(Pair) with { Status = new() { Addresses = addresses } }], wraps: true);
+
+        text.ShouldContain("version 1, BIOS");
+        addresses.ShouldAllBe(address => text.Contains(address, StringComparison.Ordinal));
+        text.Split('\n').ShouldAllBe(line => line.Length <= 80);
+    }
+
     private static VmChangeResult? ResultOf(VmRecord record) =>
         VmChange.Request("failover", Vm(Pair), Now).ResultIn(new() { Record = record });
 
