@@ -34,7 +34,7 @@ for pattern in "${patterns[@]}"; do
 done
 
 # The VMs' image is large, so only the scenarios that need it pay for it.
-needs_vms() { [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *VmTests.* ]]; }
+needs_vms() { [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *.Scenarios.Vm* ]]; }
 
 quiet_dotnet() {
   dotnet "$@" -c "$configuration" -v quiet -nologo -clp:NoSummary >"$results/build.log" 2>&1 || { cat "$results/build.log" >&2; exit 1; }

@@ -60,9 +60,10 @@ internal sealed partial class Keeper
         using Socket errors = Listen(Path.Combine(directory.Root, VmDirectory.DiskErrorSocketName));
         try
         {
+            AccessServer access = new(directory, AccessServer.SshOf(keeper.Machine));
             await await Task.WhenAny(
                 keeper.ServeAsync(orders, stop), keeper.Networks.ServeAsync(stop), keeper.StepAsync(stop), keeper.WatchGuestAsync(stop),
-                keeper.WatchDisksAsync(errors, stop));
+                keeper.WatchDisksAsync(errors, stop), access.RunAsync(stop));
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
         {

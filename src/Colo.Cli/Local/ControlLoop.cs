@@ -186,10 +186,11 @@ public sealed class ControlLoop : IDisposable
         {
             loop.Request(wanted);
         }
-        else if (request.Verb == "vm-stop")
+        else if (request.Verb is "vm-start" or "vm-stop")
         {
-            Save(known => known with { Vms = [.. known.Vms.Select(vm => vm.Uid == loop.Latest.Metadata.Uid ? vm.Stopped() : vm)] });
-            loop.Stop();
+            (string? uid, bool runs) = (loop.Latest.Metadata.Uid, request.Verb == "vm-start");
+            Save(known => known with { Vms = [.. known.Vms.Select(vm => vm.Uid == uid ? vm.WithRunning(runs) : vm)] });
+            loop.SetRunning(runs);
         }
 
         return new(true, "") { Vms = [loop.Latest] };

@@ -6,7 +6,7 @@ using Colo.Control;
 namespace Colo.Cli.Local;
 
 /// <summary>A request to the control loop's unix socket. Request and reply are one line of JSON each.</summary>
-/// <param name="Verb">status, checkpoint, failover, switchover, resync or verify; vm-status, vm-find, vm-request or vm-stop.</param>
+/// <param name="Verb">status, checkpoint, failover, switchover, resync, verify; vm-status, vm-find, vm-request, vm-start, vm-stop.</param>
 /// <param name="Volume">The name of the volume or VM. Null means all for a status, and otherwise the only one.</param>
 public sealed record ControlRequest(string Verb, string? Volume = null)
 {

@@ -8,7 +8,7 @@ public sealed record LocalVm(string Uid, ProtectedVirtualMachine Manifest)
 {
     public string Name => Manifest.Metadata.Name;
 
-    public LocalVm Stopped() => this with { Manifest = Manifest with { Spec = Manifest.Spec with { Running = false } } };
+    public LocalVm WithRunning(bool runs) => this with { Manifest = Manifest with { Spec = Manifest.Spec with { Running = runs } } };
 
     public VmRecord LoadRecord(LocalLayout layout)
     {

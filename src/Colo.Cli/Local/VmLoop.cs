@@ -60,9 +60,9 @@ public sealed class VmLoop(
         Wake();
     }
 
-    public void Stop()
+    public void SetRunning(bool runs)
     {
-        spec = spec with { Running = false };
+        spec = spec with { Running = runs };
         Wake();
     }
 

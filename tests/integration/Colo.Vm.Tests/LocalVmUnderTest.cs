@@ -177,7 +177,7 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
 
     private string PathOf(string file) => Path.Combine(directory.Path, file);
 
-    private RunningTool Start(params string[] arguments) => RunningTool.Start(
+    public RunningTool Start(params string[] arguments) => RunningTool.Start(
         Built.Program("Colo.Cli", "coloctl"),
         ["local", .. arguments, "--dir", layout.Root],
         new Dictionary<string, string>(StringComparer.Ordinal) { ["COLO_QEMU"] = PathOf("qemu"), ["COLO_VM_ACCELERATOR"] = "tcg" });

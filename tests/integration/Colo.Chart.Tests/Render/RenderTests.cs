@@ -34,7 +34,7 @@ public sealed class RenderTests
             JsonNode labels = manifest.Content["metadata"]!["labels"].ShouldNotBeNull(manifest.Id);
             ((string?)labels["app.kubernetes.io/name"]).ShouldBe("colo-operator", manifest.Id);
             ((string?)labels["team"]).ShouldBe("storage", manifest.Id);
-            bool isClusterWide = manifest.Kind is "ClusterRole" or "ClusterRoleBinding" or "CSIDriver" or "StorageClass"
+            bool isClusterWide = manifest.Kind is "ClusterRole" or "ClusterRoleBinding" or "CSIDriver" or "StorageClass" or "APIService"
                 || manifest.Kind.StartsWith("ValidatingAdmissionPolicy", StringComparison.Ordinal);
             ((string?)manifest.Content["metadata"]!["namespace"]).ShouldBe(isClusterWide ? null : ColoChart.Namespace, manifest.Id);
         }
