@@ -6,6 +6,7 @@
 #   eng/deps.sh lint       the linters that Debian has
 #   eng/deps.sh [test]     everything that `make test` needs
 #   eng/deps.sh memory     also the two kernels of `make memory`
+#   eng/deps.sh guest      also the tools that build the Debian guest, and its clients
 #   eng/deps.sh cluster    also the container runtime for `make e2e`
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -70,8 +71,19 @@ memory_requirements() {
   echo "linux-image-6.12-cloud-amd64 /boot/vmlinuz-6.12.*"
 }
 
-cluster_requirements() {
+guest_requirements() {
   test_requirements
+  cat <<'LIST'
+mmdebstrap      mmdebstrap
+fdisk           sfdisk
+openssh-client  ssh
+postgresql-15   /usr/lib/postgresql/*/bin/postgres
+wrk             wrk
+LIST
+}
+
+cluster_requirements() {
+  guest_requirements
   cat <<'LIST'
 bsdextrautils                column
 containerd                   containerd
@@ -80,9 +92,7 @@ containernetworking-plugins  /usr/lib/cni/bridge
 conntrack                    conntrack
 ethtool                      ethtool
 catatonit                    catatonit
-mmdebstrap                   mmdebstrap
 buildah                      buildah
-postgresql-15                /usr/lib/postgresql/*/bin/postgres
 LIST
 }
 
@@ -145,8 +155,8 @@ main() {
   require_dotnet
   case $purpose in
     build) return ;;
-    demo | lint | test | memory | cluster) ;;
-    *) echo "usage: eng/deps.sh [build|demo|lint|test|memory|cluster]" >&2; exit 2 ;;
+    demo | lint | test | memory | guest | cluster) ;;
+    *) echo "usage: eng/deps.sh [build|demo|lint|test|memory|guest|cluster]" >&2; exit 2 ;;
   esac
   mapfile -t missing < <(missing_packages)
   if [[ ${#missing[@]} -gt 0 ]]; then
