@@ -1,12 +1,23 @@
 using System.Security.Cryptography;
 using System.Text;
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Testing;
 
 namespace Colo.Vm.Tests;
 
 public sealed class SeedTests
 {
+    [Fact]
+    public async Task Linux_finds_the_seed_by_its_label()
+    {
+        using TempDirectory files = new();
+        await File.WriteAllBytesAsync(files.File("seed.gz"), SeedImage.Build("erp", new([], "", [])));
+
+        (await Tool.BashAsync($"cd '{files.Path}' && gunzip seed.gz && /sbin/blkid -p -o value -s LABEL seed")).EnsureSuccess()
+            .Trim().ShouldBe("CIDATA");
+    }
+
     [Fact, Trait("Run", "rare")]
     public async Task A_later_secondary_gets_the_seed_of_its_primary_and_the_next_boot_gets_the_changed_Secret()
     {

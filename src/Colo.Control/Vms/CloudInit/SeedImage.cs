@@ -13,11 +13,14 @@ public static class SeedImage
     /// <summary>Ends the comment of each key in sshKeys, so that a later boot removes these keys and no others.</summary>
     private const string KeyMark = "colo-ssh-key";
 
+    private const int JolietLabelLength = 16;
+
     /// <summary>Returns an ISO 9660 image, compressed with gzip. It contains the time, so two calls give different bytes.</summary>
     /// <exception cref="InvalidDataException">The data is too large.</exception>
     public static byte[] Build(string vmName, CloudInitData data)
     {
-        CDBuilder disk = new() { UseJoliet = true, VolumeIdentifier = "CIDATA" };
+        // The library would pad the label with U+2020 instead of spaces, and cloud-init would not find the disk.
+        CDBuilder disk = new() { UseJoliet = true, VolumeIdentifier = "CIDATA".PadRight(JolietLabelLength) };
         byte[] metaData = MetaData(vmName, data.SshKeys);
         disk.AddFile("meta-data", metaData);
         disk.AddFile("user-data", data.UserData.Length > 0 ? data.UserData : "#cloud-config\n{}\n"u8.ToArray());
