@@ -20,7 +20,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 export PATH=$PATH:/usr/sbin:/sbin LC_ALL=C COLO_VM_ACCELERATOR=${COLO_VM_ACCELERATOR:-tcg}
 readonly self=eng/debian-guest/run.sh coloctl=src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl
-readonly address=10.77.0.10 image_server=10.77.0.1:8077 duration=${DURATION:-10}
+readonly address=10.77.0.10 mac=52:54:00:77:00:10 image_server=10.77.0.1:8077 duration=${DURATION:-10}
 readonly database="host=$address user=postgres sslmode=disable connect_timeout=30"
 
 # This limit only detects a hang. An emulated guest boots slowly on a busy machine.
@@ -63,14 +63,14 @@ spec:
   memory: 512Mi
   firmware: ${FIRMWARE:-Bios}
   disks: [{name: root, size: 4Gi, source: {url: "http://$image_server/debian.qcow2"}}]
-  networks: [{name: lan, bridge: lan}]
+  networks: [{name: lan, bridge: lan, mac: "$mac"}]
   protection: {mode: ${MODE:-Lockstep}}
   cloudInit:
     sshKeys: ["$(cat "$work/key.pub")"]
     networkData: |
       version: 2
       ethernets:
-        lan: {match: {name: "en*"}, addresses: [$address/24]}
+        lan: {match: {macaddress: "$mac"}, set-name: lan, addresses: [$address/24]}
     userData: |
       #cloud-config
       write_files:
