@@ -58,7 +58,7 @@ public sealed class SeedTests
             metadata: {name: counter}
             spec:
               memory: 16Mi
-              cpu: {model: qemu64}
+              hardwareVersion: 1
               disks: [{name: boot, volume: boot}]
               cloudInit: {secretName: init}
               protection: {heartbeatTimeout: 30s, mode: {{mode}}}
