@@ -38,10 +38,10 @@ public static class SeedImage
         }
 
         return packed.Length <= KeeperMessage.MaxSeedBytes ? packed.ToArray() : throw new InvalidDataException(
-            $"the data for cloud-init exceeds {KeeperMessage.MaxSeedBytes >> 10} KiB after compression. Let the guest download large files");
+            $"the data for cloud-init exceeds {KeeperMessage.MaxSeedBytes >> 10} KiB after compression. Download large files instead");
     }
 
-    /// <summary>A new ID would replace the host keys and repeat the user data. A restore changes the UID, and often the namespace.</summary>
+    /// <summary>A new ID would replace the host keys and repeat the user data. A restore may change UID and namespace.</summary>
     private static byte[] MetaData(string vmName, IEnumerable<string> keys) => Encoding.UTF8.GetBytes(new JsonObject
     {
         ["instance-id"] = $"colo-{vmName}",
