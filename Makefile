@@ -80,6 +80,7 @@ faults: deps build ## Short runs of random kills, power cuts, fuzzing and chaos
 
 vm: deps build ## Kill the nodes of VMs in lockstep 110 times, and measure checkpoints
 	@ROUNDS=10 eng/demo-vm.sh
+	@eng/debian-guest/run.sh
 	@COLO_KILL_ROUNDS=100 tests/integration/Colo.Vm.Tests/bin/$(CONFIGURATION)/net10.0/Colo.Vm.Tests -noColor -noLogo -showLiveOutput \
 		-parallel none -explicit on -method '*random_moment' -method '*Figures*'
 
@@ -87,7 +88,7 @@ e2e: ## Run scenarios on a three-node cluster on this machine (root)
 	@eng/e2e.sh
 
 e2e-volumes: ## The scenarios of e2e without claims and VMs
-	@SCENARIO='-*Claim* -*.VmTests.* -*.KubeVirtTests.*' eng/e2e.sh
+	@SCENARIO='-*Claim* -*.Scenarios.Vm* -*.KubeVirtTests.*' eng/e2e.sh
 
 e2e-claims: ## The scenarios of e2e with claims
 	@SCENARIO='*Claim*' eng/e2e.sh
@@ -96,7 +97,7 @@ e2e-ipv6: ## Three scenarios of e2e on nodes whose primary family is IPv6
 	@COLO_IPV6=1 SCENARIO='*Primary_killed *Claim_whose_node_is_killed *Vm_in_lockstep_whose_node_is_emptied*' eng/e2e.sh
 
 e2e-vms: ## The scenarios of e2e with protected VMs
-	@SCENARIO='*.VmTests.*' eng/e2e.sh
+	@SCENARIO='*.Scenarios.Vm*' eng/e2e.sh
 
 e2e-kubevirt: ## Run real KubeVirt on that cluster (root; needs KUBEVIRT=FOLDER)
 	@eng/e2e-kubevirt.sh

@@ -181,6 +181,8 @@ run() {
   prepare
   require_matches
   if needs_vms; then with_vms=true; fi
+  # The network of the scenarios has no route to Debian.
+  [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") != *.VmQuickstartTests.* ]] || eng/debian-guest/make.sh >/dev/null
   tests/cluster/down.sh 2>>"$results/cluster.log"
   trap clean_up EXIT
   trap 'exit 130' INT TERM

@@ -36,7 +36,14 @@ internal sealed partial class Keeper
     {
         switch (step)
         {
+            case KeeperStep.StartPrimary or KeeperStep.StartSecondary when Machine.HasSeed && current.Seed.IsEmpty:
+                return;
             case KeeperStep.StartPrimary or KeeperStep.StartSecondary:
+                if (Machine.HasSeed)
+                {
+                    new SeedDisk(directory).Store(current.Seed);
+                }
+
                 await StartAsync(step == KeeperStep.StartSecondary, token);
                 return;
             case KeeperStep.Abandon:

@@ -174,7 +174,9 @@ internal sealed partial class Keeper
             if (received.VmUid == options.VmUid && received.Token == options.Token)
             {
                 await Accept(received).WaitAsync(HoldTime, limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                await KeeperMessage.SendAsync(socket, Report(), limit.Token);
+                VmReport report = Report();
+                report.Seed = received.WantsSeed ? new SeedDisk(directory).Load() : report.Seed;
+                await KeeperMessage.SendAsync(socket, report, limit.Token);
             }
         }
         catch (Exception e) when (e is IOException or SocketException or OperationCanceledException)

@@ -51,6 +51,7 @@ internal static class QemuArguments
         .. machine.Disks.SelectMany((disk, i) => Drive(disk, i, isSecondary ? $"{disk.Uid}/secondary@{token}" : $"{disk.Uid}@{token}")),
         .. machine.Disks.SelectMany((disk, i) => DiskDevices(disk, i, machine.HardwareVersion)),
         .. networks.QemuArguments,
+        .. machine.HasSeed ? SeedDisk.QemuArguments : [],
         .. isSecondary ? ["-incoming", "defer"] : Array.Empty<string>(),
     ];
 

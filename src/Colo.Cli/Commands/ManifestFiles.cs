@@ -33,6 +33,7 @@ internal static class ManifestFiles
 
         return new([.. all.SelectMany(m => m.Volumes)], [.. all.SelectMany(m => m.Vms)])
         {
+            Secrets = [.. all.SelectMany(m => m.Secrets)],
             Warnings = [.. all.SelectMany(m => m.Warnings)],
         };
     }

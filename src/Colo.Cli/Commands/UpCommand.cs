@@ -207,7 +207,7 @@ internal static class UpCommand
         return new LocalState(agents, volumes, restart || known is { RestartAgents: true })
         {
             Vms = MergeVms([.. known?.Vms ?? []], manifests.Vms, volumes),
-        };
+        }.WithSecrets(known, manifests.Secrets);
     }
 
     private static List<LocalVm> MergeVms(List<LocalVm> vms, IEnumerable<ProtectedVirtualMachine> manifests, List<LocalVolume> volumes)

@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Json;
 using Colo.Contracts;
+using Colo.Contracts.Yaml;
 using Colo.Control;
 using Colo.Linux;
 using Microsoft.Win32.SafeHandles;
@@ -30,6 +31,8 @@ public sealed record LocalState(IReadOnlyList<LocalAgent> Agents, IReadOnlyList<
     public static IReadOnlyList<string> NodeNames { get; } = ["node-a", "node-b"];
 
     public IReadOnlyList<LocalVm> Vms { get; init; } = [];
+
+    public IReadOnlyList<SecretManifest>? Secrets { get; init; }
 
     public IEnumerable<string> Nodes => Agents.Select(a => a.Node);
 

@@ -94,6 +94,9 @@ public sealed class VmLoop(
     /// <summary>`up` rejects a second VM with the same volume.</summary>
     public string? OtherUserOf(string volume) => null;
 
+    public Task<IReadOnlyDictionary<string, byte[]>?> FindSecretAsync(string name, CancellationToken token) =>
+        Task.FromResult(state.FindSecret(vm, name));
+
     public bool AcceptsVms(string node) => true;
 
     public IReadOnlyList<HostedInstance> Instances() =>

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Net.Sockets;
 using Google.Protobuf;
 
@@ -6,8 +7,11 @@ namespace Colo.Contracts;
 /// <summary>Sends and receives the one message of each direction on a connection to a VM's keeper.</summary>
 public static class KeeperMessage
 {
-    /// <summary>An order takes less than 1 KiB, and a report less than 3 KiB.</summary>
-    private const int MaxBytes = 16 << 10;
+    /// <summary>An agent accepts requests of 64 KiB.</summary>
+    public const int MaxSeedBytes = 48 << 10;
+
+    /// <summary>Without a seed, an order takes less than 1 KiB, and a report less than 3 KiB.</summary>
+    private const int MaxBytes = MaxSeedBytes + (16 << 10);
 
     public static async Task SendAsync(Socket socket, IMessage message, CancellationToken token)
     {
@@ -19,15 +23,15 @@ public static class KeeperMessage
     public static async Task<T> ReceiveAsync<T>(Socket socket, MessageParser<T> parser, CancellationToken token)
         where T : IMessage<T>
     {
-        byte[] buffer = new byte[MaxBytes];
+        using IMemoryOwner<byte> buffer = MemoryPool<byte>.Shared.Rent(MaxBytes);
         int length = 0;
-        while (length < MaxBytes && await socket.ReceiveAsync(buffer.AsMemory(length), token) is > 0 and var read)
+        while (length < MaxBytes && await socket.ReceiveAsync(buffer.Memory[length..], token) is > 0 and var read)
         {
             length += read;
         }
 
         return length is > 0 and < MaxBytes
-            ? parser.ParseFrom(buffer, 0, length)
+            ? parser.ParseFrom(buffer.Memory.Span[..length])
             : throw new IOException($"a message must have 1 to {MaxBytes - 1} bytes");
     }
 }

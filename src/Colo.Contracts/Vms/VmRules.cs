@@ -33,6 +33,7 @@ public static class VmRules
             s => !IsLockstep(s) || s.Cpu.Model is not ("host" or "max")),
         .. VmDiskRules.All,
         .. VmNetworkRules.All,
+        .. CloudInitRules.All,
         new("protection.suspended", $"!self.protection.suspended || !({IsRestart})",
             "needs mode Lockstep",
             s => !s.Protection.Suspended || IsLockstep(s)),

@@ -46,6 +46,9 @@ public sealed record VmSpec
     /// <summary>Type of the Service that the VM gets if it has ports. You can change it while the VM runs.</summary>
     public VmServiceType ServiceType { get; init; } = VmServiceType.ClusterIP;
 
+    /// <summary>Data for cloud-init in the guest. A change applies when the VM is started or restarted.</summary>
+    public CloudInitSpec? CloudInit { get; init; }
+
     /// <summary>Behaviour of the VM if its node is lost.</summary>
     public ProtectionSpec Protection { get; init; } = new();
 
@@ -57,7 +60,8 @@ public sealed record VmSpec
     public string EffectiveCpuModel => Cpu.Model ?? (EffectiveHardwareVersion == 1 ? CpuSpec.Version1Model : CpuSpec.Version2Model);
 
     private bool FitsVersion1 =>
-        Firmware == Firmware.Bios && Disks.All(disk => disk.FitsVersion1) && !Networks.Any(network => network.IsPodNetwork);
+        CloudInit is null && Firmware == Firmware.Bios
+        && Disks.All(disk => disk.FitsVersion1) && !Networks.Any(network => network.IsPodNetwork);
 }
 
 public enum Firmware

@@ -161,6 +161,9 @@ public sealed record VmMachine
     /// <summary>If true, the network cards use vhost and offloads. Such a VM must boot again before it can run in lockstep.</summary>
     public bool Offloads { get; init; }
 
+    /// <summary>If true, the VM has a disk with data for cloud-init.</summary>
+    public bool HasSeed { get; init; }
+
     /// <summary>The virtual processor.</summary>
     public CpuSpec Cpu { get; init; } = new();
 

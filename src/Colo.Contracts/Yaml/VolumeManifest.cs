@@ -10,7 +10,7 @@ public static class VolumeManifest
     public static IReadOnlyList<ReplicatedVolume> Parse(string text, string file = "manifest") =>
         Parse(text, file, [ReplicatedVolume.KindName], mayBeEmpty: false).Volumes;
 
-    /// <summary>Also accepts ProtectedVirtualMachines.</summary>
+    /// <summary>Also accepts ProtectedVirtualMachines and their Secrets.</summary>
     public static Manifests ParseWithVms(string text, string file = "manifest", bool mayBeEmpty = false) =>
         Parse(text, file, [ReplicatedVolume.KindName, ProtectedVirtualMachine.KindName], mayBeEmpty);
 
@@ -39,6 +39,7 @@ public static class VolumeManifest
 
         return new([.. read.OfType<ReplicatedVolume>()], [.. read.OfType<ProtectedVirtualMachine>()])
         {
+            Secrets = [.. read.OfType<SecretManifest>()],
             Warnings = [.. repeatedKeys.Take(ManifestError.MaxPerFile).Select(key =>
                 new ManifestError(file, key.Start.Line, key.Start.Column, key.Text, "the key is repeated. Only its last value is used"))],
         };
@@ -65,6 +66,11 @@ public static class VolumeManifest
     private static object ReadObject(
         MappingReader document, string kind, string apiVersion, string[] kinds, HashSet<(string, string)> names, List<ManifestError> errors)
     {
+        if (kind == SecretManifest.KindName && kinds.Contains(ProtectedVirtualMachine.KindName, StringComparer.Ordinal))
+        {
+            return SecretManifest.Read(document, apiVersion);
+        }
+
         if (apiVersion is not ("" or ReplicatedVolume.GroupVersion))
         {
             document.AddError("apiVersion", $"'{apiVersion}' is not {ReplicatedVolume.GroupVersion}");
@@ -125,5 +131,7 @@ public static class VolumeManifest
 
 public sealed record Manifests(IReadOnlyList<ReplicatedVolume> Volumes, IReadOnlyList<ProtectedVirtualMachine> Vms)
 {
+    public IReadOnlyList<SecretManifest> Secrets { get; init; } = [];
+
     public IReadOnlyList<ManifestError> Warnings { get; init; } = [];
 }

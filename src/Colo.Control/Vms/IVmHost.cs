@@ -12,6 +12,9 @@ public interface IVmHost
     /// <summary>The volume of this name in the VM's namespace, or null. Its status must show the latest known record.</summary>
     ReplicatedVolume? FindVolume(string name);
 
+    /// <summary>The data of this Secret in the VM's namespace, or null. Throws <see cref="IOException"/> if it cannot be read.</summary>
+    Task<IReadOnlyDictionary<string, byte[]>?> FindSecretAsync(string name, CancellationToken token);
+
     /// <summary>The name of another VM that uses this volume or has the older claim to it, or null.</summary>
     string? OtherUserOf(string volume);
 

@@ -15,6 +15,7 @@ internal static class VmHardware
         Offloads = input.Spec is { EffectiveHardwareVersion: > 1, Protection.Mode: ProtectionMode.Restart }
             && input.Spec.Networks.Any(network => network.Model == NetworkModel.Virtio),
         Cpu = input.Spec.Cpu with { Model = input.Spec.EffectiveCpuModel },
+        HasSeed = input.Spec.CloudInit is not null,
         Memory = input.Spec.Memory,
         Disks =
         [

@@ -21,6 +21,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
     /// <summary>A failover needs four changes in a row. The rest of a longer series waits for the next reconcile.</summary>
     private const int MaxChanges = 8;
 
+    private readonly SeedDelivery seed = new();
     private readonly Dictionary<long, KeeperLink> links = [];
     private readonly Dictionary<string, (string Node, long At)> switchovers = new(StringComparer.Ordinal);
 
@@ -36,7 +37,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         long now = time.GetTimestamp();
         reconciles = (time.GetElapsedTime(reconciles.Latest, now) > LongestGap ? now : reconciles.First, now);
         VmStatus status = vm.Status ?? new();
-        VmInput input = Observe(vm, status.Record, request, host);
+        VmInput input = await seed.PrepareAsync(vm.Metadata.Name, Observe(vm, status.Record, request, host), host, token);
         VmPlan plan = VmPlanner.Plan(input);
         if (input is { Primary.Answers: true, Record.Primary: { } primary })
         {
@@ -48,7 +49,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         for (int i = 0; i < MaxChanges && plan.Next is { } next; i++)
         {
             events.AddRange(plan.Event is { } happened ? [happened] : []);
-            input = Observe(vm, next, request, host);
+            input = await seed.PrepareAsync(vm.Metadata.Name, Observe(vm, next, request, host), host, token);
             plan = VmPlanner.Plan(input);
         }
 
@@ -148,6 +149,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
                 MayOmitDescription = input.Primary.Report is not { Qemu.Length: > 0, Processor.Length: 0 },
                 HangTimeout = input.StalledDisk is null ? Wire.Duration.FromTimeSpan(input.Spec.HangTimeout) : null,
             };
+            seed.AddTo(order, input);
             if (links.TryGetValue(instance.Token, out KeeperLink? link))
             {
                 link.Send(order);

@@ -29,6 +29,8 @@ internal sealed class VmObjects(IKubernetes api, OperatorOptions options, TimePr
 
     public VmOptions Options => options.Vm;
 
+    public VmSecrets Secrets { get; } = new(api, time);
+
     public FinalizerPatcher<ProtectedVirtualMachine> Finalizers { get; } = new(api, VmWatch.Type, time);
 
     public Task<Resource<ProtectedVirtualMachine>?> FindAsync(ObjectKey vm, CancellationToken token) => vms.FindAsync(vm, token);

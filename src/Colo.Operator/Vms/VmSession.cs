@@ -110,6 +110,9 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
             ? new("BridgeNotAllowed", $"the bridge {bridge} is not allowed. An administrator can add it to the chart's vm.allowedBridges")
         : disks.Obstacle;
 
+    public Task<IReadOnlyDictionary<string, byte[]>?> FindSecretAsync(string name, CancellationToken token) =>
+        objects.Secrets.FindAsync(new(key.Namespace, name), token);
+
     public bool AcceptsVms(string node) => watch.Cluster.Node(node)?.Value is not { } found
         || !(found.IsDraining() || found.GetLabel(NodeInventory.ExcludedLabel) == "true");
 

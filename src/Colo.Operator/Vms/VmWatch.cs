@@ -11,8 +11,8 @@ namespace Colo.Operator.Vms;
 /// <summary>Watches VMs and their pods. It queues a VM when the VM, one of its pods or one of its volumes changes.</summary>
 internal sealed class VmWatch : IDisposable
 {
-    /// <summary>A VM with status and managed fields has about 10 KiB.</summary>
-    private const int MaxObjectBytes = 64 << 10;
+    /// <summary>A VM with status and managed fields has about 10 KiB. kubectl apply stores its data for cloud-init twice.</summary>
+    private const int MaxObjectBytes = 128 << 10;
 
     /// <summary>A failover may be waiting for the retry of a failed reconcile.</summary>
     private static readonly TimeSpan LongestRetryDelay = TimeSpan.FromSeconds(2);

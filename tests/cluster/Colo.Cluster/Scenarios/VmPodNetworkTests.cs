@@ -5,7 +5,7 @@ using Colo.Testing;
 namespace Colo.Cluster.Scenarios;
 
 /// <summary>A guest on the pod network gets its address by DHCP, and a client reaches it through kube-proxy.</summary>
-public sealed class PodNetworkVmTests(KubeCluster cluster) : Scenario(cluster)
+public sealed class VmPodNetworkTests(KubeCluster cluster) : Scenario(cluster)
 {
     [Fact]
     public async Task Vm_behind_its_service_whose_node_is_killed()
