@@ -2,7 +2,7 @@
 # Runs the Debian guest of make.sh through the death of two nodes, and measures what lockstep costs it. Everything runs in a network
 # namespace of its own. It needs root.
 #
-#   eng/debian-guest/run.sh [PART...]            default: boot measure kill crash measure
+#   eng/debian-guest/run.sh [PART...]            default: boot measure kill crash measure trim hang
 #   eng/debian-guest/run.sh --in DIR PART...     runs parts with a VM that KEEP=1 has kept
 #   eng/debian-guest/run.sh --in DIR -- COMMAND  runs a command beside it. `-- guest COMMAND` runs one in the guest
 #
@@ -10,6 +10,8 @@
 #   measure   fills the table's column for the present mode
 #   kill      kills the primary's node twice, under an SSH session and a database client
 #   crash     sets mode Restart, and makes the guest's kernel panic
+#   trim      frees space in the guest, and expects it back in both pools
+#   hang      stops the guest's kernel without a report
 #
 #   KEEP=1          keeps the VM afterwards, also after a failure, until you press Ctrl-C
 #   MODE=Restart    mode in which the VM boots (default Lockstep)
@@ -61,6 +63,7 @@ kind: ProtectedVirtualMachine
 metadata: {name: demo}
 spec:
   memory: 512Mi
+  hangTimeout: 2m
   firmware: ${FIRMWARE:-Bios}
   disks: [{name: root, size: 4Gi, source: {url: "http://$image_server/debian.qcow2"}}]
   networks: [{name: lan, bridge: lan, mac: "$mac"}]
@@ -98,6 +101,7 @@ part_boot() {
   wait_for_services
   [[ $(guest hostname) == demo ]] || fail "the guest does not have the name of the VM"
   (($(guest df --output=size -m / | tail -n 1) > 3500)) || fail "the guest's filesystem has not grown with its disk"
+  [[ $(guest /usr/bin/ld.so --help) == *'x86-64-v2 (supported'* ]] || fail "glibc finds no x86-64-v2 processor"
   holds '.status.record.term == 1' || fail "the VM has failed while it booted"
   within=120 wait_for "the status shows the guest's address" holds "any(.status.addresses[]?; . == \"$address\")"
   guest sync
@@ -273,9 +277,35 @@ part_crash() {
   [[ ! -f $work/rows ]] || check_rows
 }
 
+allocated_mib() { find "$work/state" -name disk.raw -exec du -cm {} + | tail -n 1 | cut -f 1; }
+
+part_trim() {
+  local before freed
+  step "Delete 100 MiB in the guest, and trim"
+  wait_for_protection
+  guest 'sudo fstrim / && yes | head -c 100M >ballast && sync'
+  before=$(allocated_mib)
+  guest 'rm ballast && sync && sudo fstrim / && sync'
+  freed=$((before - $(allocated_mib)))
+  ((freed > 180)) || fail "the two pools have regained only $freed MiB"
+  echo "  ok: the two pools have regained $freed MiB"
+}
+
+part_hang() {
+  local term
+  step "Make the guest's kernel hang"
+  sed -i 's/hangTimeout: 2m/hangTimeout: 20s/' "$work/vm.yaml"
+  local_ vm up -f "$work/vm.yaml" --timeout ${patience}s >/dev/null
+  term=$(vm .status.record.term)
+  guest 'sudo rmmod pvpanic_mmio && sudo sysctl kernel.panic=0 && echo c | sudo tee /proc/sysrq-trigger' >/dev/null 2>&1 &
+  within=120 wait_for "the hang is noticed" holds ".status.record.term > $term"
+  holds '.status.record.primaryFailure.message | contains("hangs")' || fail "the VM has ended for another reason"
+  echo "  ok: it boots again, because $(vm .status.record.primaryFailure.message)"
+}
+
 require_parts() {
   local part
-  for part; do declare -F "part_$part" >/dev/null || fail "'$part' is not boot, measure, kill or crash"; done
+  for part; do declare -F "part_$part" >/dev/null || fail "'$part' is not boot, measure, kill, crash, trim or hang"; done
 }
 
 run_parts() {
@@ -318,7 +348,7 @@ case ${1:-} in
     run_parts "${@:3}"
     ;;
   *)
-    (($# > 0)) || set -- boot measure kill crash measure
+    (($# > 0)) || set -- boot measure kill crash measure trim hang
     [[ $1 == boot ]] || set -- boot "$@"
     require_parts "$@"
     [[ $(id -u) == 0 ]] || fail "the Debian guest needs root"

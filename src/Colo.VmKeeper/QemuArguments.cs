@@ -18,7 +18,8 @@ internal static class QemuArguments
         "-device", "VGA,addr=2", "-vnc", $"unix:{VmDirectory.VncSocketName}",
         "-device", "piix3-usb-uhci,addr=1.2", "-device", "usb-tablet",
         "-chardev", $"socket,id={GuestAgent.Id},path={GuestAgent.SocketName},server=on,wait=off",
-        "-device", "virtio-serial-pci,addr=10,max_ports=2", "-device", $"virtserialport,chardev={GuestAgent.Id},name=org.qemu.guest_agent.0",
+        "-device", "virtio-serial-pci,addr=10,max_ports=2",
+        "-device", $"virtserialport,chardev={GuestAgent.Id},name=org.qemu.guest_agent.0",
         "-device", "i6300esb,addr=11",
 
         // A checkpoint would abort a QEMU that a panic has paused.

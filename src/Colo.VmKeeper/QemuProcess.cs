@@ -156,7 +156,8 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     {
         string path = (await client.RunAsync("query-cpus-fast", null, CancellationToken.None)).First(_ => true)["qom-path"].Text;
         string lacking = string.Join(", ", (await GetAsync("unavailable-features")).Items.Select(feature => feature.Text));
-        return Printable.Of((await GetAsync("vendor")).Text + (lacking.Length > 0 ? $" without {lacking}" : ""), VolumeStatus.MaxTextLength);
+        string vendor = (await GetAsync("vendor")).Text;
+        return Printable.Of(vendor + (lacking.Length > 0 ? $" without {lacking}" : ""), VolumeStatus.MaxTextLength);
 
         Task<QmpValue> GetAsync(string name) =>
             client.RunAsync("qom-get", new() { ["path"] = path, ["property"] = name }, CancellationToken.None);

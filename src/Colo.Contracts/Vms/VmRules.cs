@@ -18,6 +18,14 @@ public static class VmRules
     /// <summary>The status shows no more. A guest that runs containers can have hundreds.</summary>
     public const int MaxAddresses = 16;
 
+    /// <summary>This rule needs the status, so <c>self</c> is the whole VM. The planner reports the same as RestartRequired.</summary>
+    public const string NoLockstepWithOffloadsCel =
+        "self.spec.protection.mode != 'Lockstep' || oldSelf.spec.protection.mode == 'Lockstep' || !self.spec.running"
+        + " || !oldSelf.spec.running || !oldSelf.?status.?record.?machine.?offloads.orValue(false)";
+
+    public const string NoLockstepWithOffloads =
+        "cannot become Lockstep while the VM runs with network offloads, whose packets QEMU cannot hold. Set running to false first";
+
     /// <summary>A virtio disk has a serial number of 20 characters.</summary>
     internal const string DeviceNameAllowed = "1 to 20 lower-case letters, digits or '-'";
 

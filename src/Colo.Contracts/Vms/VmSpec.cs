@@ -14,12 +14,12 @@ public sealed record VmSpec
     [Bounds(Min = "1s", Max = "1h")]
     public Duration ShutdownTimeout { get; init; } = Duration.FromSeconds(60);
 
-    /// <summary>Time for which a running guest agent may be silent. The guest then counts as hung, and boots again. 0 means never.</summary>
+    /// <summary>Time for which a running guest agent may be silent. The guest then boots again. 0 means never.</summary>
     [Bounds(Min = "15s", Max = "1h", Zero = "never")]
     public Duration HangTimeout { get; init; } = Duration.FromSeconds(120);
 
     /// <summary>
-    /// The set of virtual devices. Version 2 adds a screen, a guest agent's port, a panic device, a watchdog and network offloads. It is the
+    /// The set of virtual devices. Version 2 adds a screen, a guest agent's port, a panic device, a watchdog and offloads. It is the
     /// default if the VM uses cloudInit, UEFI, the pod network, or a disk with a size or another device than Virtio. Otherwise 1 is.
     /// </summary>
     [Bounds(Min = "1", Max = "2")]
@@ -94,7 +94,7 @@ public sealed record CpuSpec
 
 public sealed record ProtectionSpec
 {
-    /// <summary>Level of protection. You can change it while the VM runs.</summary>
+    /// <summary>Level of protection. You can change it while the VM runs, unless it has booted with network offloads.</summary>
     public ProtectionMode Mode { get; init; } = ProtectionMode.Restart;
 
     /// <summary>If true, a VM of mode Lockstep runs without its secondary VM. It is restarted if its node is lost.</summary>

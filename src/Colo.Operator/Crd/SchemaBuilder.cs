@@ -37,13 +37,14 @@ internal static class SchemaBuilder
         SpecField[] fields = [.. SpecField.OfVm.SelectMany(top => top.WithDescendants())];
         (string Path, string? Cel, string Message)[] rules =
         [
-            .. fields.SelectMany(field => field.Limits.Select(limit => (field.Path, field.Scope is null ? limit.Cel : null, limit.Message))),
+            .. fields.SelectMany(f => f.Limits.Select(limit => (f.Path, f.Scope is null ? limit.Cel : null, limit.Message))),
             .. VmRules.All.Select(r => (r.Path, r.Cel, r.Message)),
             .. VmRules.Changes.Select(r => (r.Path, r.Cel, r.Message)),
             ("hostDevices", "!has(self.hostDevices)", noPassthrough),
         ];
         JsonObject root = Build(typeof(ProtectedVirtualMachine), fields, [.. rules.Select(r => (r.Path, r.Message))]);
         root.At("spec").With((Validations, rules.Where(r => r.Cel is not null).Select(r => Rule(r.Cel!, r.Message, UpToList(r.Path)))));
+        root.With((Validations, new[] { Rule(VmRules.NoLockstepWithOffloadsCel, VmRules.NoLockstepWithOffloads, "spec.protection.mode") }));
         foreach (SpecField field in fields.Where(field => field.Scope is not null))
         {
             JsonObject scope = root.At("spec." + field.Scope!.Path);

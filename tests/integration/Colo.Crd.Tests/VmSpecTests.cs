@@ -72,6 +72,7 @@ public sealed class VmSpecTests(CrdFixture crd) : IAsyncLifetime
 
     [Theory]
     [InlineData("cpu", "{'cores': 2}")]
+    [InlineData("firmware", "'Uefi'")]
     [InlineData("memory", "'2Gi'")]
     [InlineData("disks", "[{'name': 'root', 'volume': 'a'}, {'name': 'data', 'volume': 'b'}]")]
     [InlineData("networks", "[{'name': 'a', 'bridge': 'br0'}]")]
@@ -81,6 +82,23 @@ public sealed class VmSpecTests(CrdFixture crd) : IAsyncLifetime
         ShouldName(await PatchAsync("", $"{{'spec': {{'{field}': {value}}}}}"), field, "there is no hot plug");
         (await PatchAsync("", $"{{'spec': {{{Lockstep}}}}}")).IsSuccess.ShouldBeTrue();
         (await PatchAsync("", $"{{'spec': {{'running': false, '{field}': {value}}}}}")).IsSuccess.ShouldBeTrue();
+    }
+
+    [Fact]
+    public async Task A_VM_with_offloads_enters_lockstep_only_after_a_stop()
+    {
+        await CreateAsync("{}");
+        await PatchAsync("/status", "{'status': {'record': {'machine': {'offloads': true}}}}");
+        ShouldName(await PatchAsync("", $"{{'spec': {{{Lockstep}}}}}"), "protection.mode", "network offloads");
+        (await PatchAsync("", $"{{'spec': {{'running': false, {Lockstep}}}}}")).IsSuccess.ShouldBeTrue();
+        (await PatchAsync("", "{'spec': {'running': true}}")).IsSuccess.ShouldBeTrue();
+    }
+
+    [Fact]
+    public async Task A_running_VM_may_lose_the_model_that_a_release_has_stored_as_its_default()
+    {
+        await CreateAsync("{'cpu': {'model': 'qemu64'}}");
+        (await PatchAsync("", "{'spec': {'cpu': {'model': null}}}")).IsSuccess.ShouldBeTrue();
     }
 
     [Fact]

@@ -64,6 +64,25 @@ public sealed class VmTests(VmCluster vms) : IClassFixture<VmCluster>, IDisposab
     }
 
     [Fact]
+    public async Task A_VM_in_lockstep_requests_whole_cores_unless_its_node_lacks_them()
+    {
+        await vms.Cluster.CreateVolumeAsync("busy");
+        string uid = await vms.CreateAsync("busy", "busy", ", 'cpu': {'cores': 2}, 'protection': {'mode': 'Lockstep'}");
+        VmInstance first = (await vms.StatusAsync("busy", s => s.Record.Primary is not null, "has a primary")).Record.Primary!;
+        (await CpuOfAsync(first)).ShouldBe("2");
+
+        await vms.SendAsync(HttpMethod.Patch, PodPath(uid, first) + "/status", "{'status': {'phase': 'Failed', 'reason': 'OutOfcpu'}}");
+
+        VmRecord record = (await vms.StatusAsync("busy", s => s.Record.Primary?.Token > first.Token, "has a new primary")).Record;
+        record.PrimaryFailure!.Message.ShouldContain("too little free CPU");
+        (await CpuOfAsync(record.Primary!)).ShouldBe("200m");
+        await vms.SendAsync(HttpMethod.Delete, $"{vms.Vms}/busy");
+
+        async Task<string?> CpuOfAsync(VmInstance instance) => (string?)
+            (await vms.PodAsync(PodPath(uid, instance), _ => true, "exists"))["spec"]!["containers"]![0]!["resources"]!["requests"]!["cpu"];
+    }
+
+    [Fact]
     public async Task A_pod_that_its_kubelet_rejects_is_explained_and_replaced()
     {
         await vms.Cluster.CreateVolumeAsync("large");

@@ -330,6 +330,47 @@ public sealed class VmPlannerTests
     }
 
     [Fact]
+    public void A_restart_waits_for_the_shutdown_timeout_and_boots_on_the_same_node()
+    {
+        VmSpec patient = Spec with { ShutdownTimeout = Duration.FromSeconds(300) };
+        VmInput restart = Settle(Pair with { Spec = patient, Request = new(VmRequest.Restart, Now) });
+
+        VmPlanner.PrimaryGoal(Settle(restart with { Now = Now.AddSeconds(299) })).ShouldBe(VmGoal.ShutDown);
+        VmRecord booted = Settle(restart with { Now = Now.AddSeconds(301) }).Record;
+        (booted.Term, booted.Primary!.Node).ShouldBe((2, "a"));
+    }
+
+    [Fact]
+    public void A_guest_that_hangs_boots_again_because_its_secondary_hangs_too()
+    {
+        ObservedInstance hung = Reports(VmState.PoweredOff);
+        hung.Report!.Message = "the guest hangs";
+
+        VmRecord next = Settle(Pair with { Primary = hung }).Record;
+
+        next.Primary!.Token.ShouldBeGreaterThan(OnB.Token);
+        next.PrimaryFailure!.Message.ShouldEndWith("the guest hangs");
+    }
+
+    [Fact]
+    public void A_vm_with_offloads_gets_no_secondary() =>
+        VmPlanner.Plan(Alone with { Record = Alone.Record with { Machine = new() { Offloads = true } } })
+            .Reason.Name.ShouldBe("RestartRequired");
+
+    [Theory]
+    [InlineData("AuthenticAMD", VmGoal.Protect)]
+    [InlineData("", VmGoal.Protect)] // an older keeper
+    [InlineData("GenuineIntel", VmGoal.Run)]
+    public void Only_equal_processors_form_a_pair(string processor, VmGoal goal)
+    {
+        (ObservedInstance primary, ObservedInstance secondary) = (Reports(VmState.Running, secondary: 0), Reports(VmState.Listening));
+        (primary.Report!.Processor, secondary.Report!.Processor) = (processor, "AuthenticAMD");
+        VmRecord starting = Pair.Record with { Secondary = OnB with { Stage = InstanceStage.Started } };
+
+        VmPlanner.PrimaryGoal(Settle(Pair with { Record = starting, Primary = primary, Secondary = secondary })).ShouldBe(goal);
+    }
+
+    [Fact]
     public void A_failover_is_refused_if_it_has_expired_or_the_vm_is_not_protected()
     {
         OutcomeOf(Pair, Now).ShouldBe(RequestOutcome.Accepted);

@@ -1,0 +1,71 @@
+using System.Text.Json;
+using Colo.Contracts;
+using Colo.Contracts.Yaml;
+using Colo.Control;
+using Colo.VmKeeper;
+
+namespace Colo.Vm.Tests;
+
+public sealed class HardwareTests
+{
+    private const string Released =
+        """
+        apiVersion: colo.dev/v1alpha1
+        kind: ProtectedVirtualMachine
+        metadata: {name: erp}
+        spec:
+          memory: 1Gi
+          disks: [{name: root, volume: root}, {name: data, volume: data}]
+          networks: [{name: lan, bridge: br0, mac: "52:54:00:00:00:01"}]
+
+        """;
+
+    /// <summary>The options that only say where QEMU finds something, or what it may do.</summary>
+    private static readonly string[] OptionsOfTheNode = ["-drive", "-netdev", "-chardev", "-qmp", "-sandbox"];
+
+    [Theory]
+    [InlineData("Restart")]
+    [InlineData("Lockstep")]
+    public void A_released_manifest_gets_the_hardware_of_the_release_3640cc10(string mode)
+    {
+        string[] arguments = ArgumentsOf(Released + $"  protection: {{mode: {mode}}}");
+
+        string.Join(' ', arguments.Where((word, i) => !OptionsOfTheNode.Any(o => o == word || o == arguments.ElementAtOrDefault(i - 1))))
+            .ShouldBe(
+                "-machine pc -nodefaults -no-user-config -display none -cpu qemu64 -smp 1 -m 1073741824B -serial chardev:console"
+                + " -device virtio-blk-pci,drive=disk-root,serial=root,bootindex=1 -device virtio-blk-pci,drive=disk-data,serial=data"
+                + " -device virtio-net-pci,netdev=net0,mac=52:54:00:00:00:01,romfile=");
+        After("-netdev", arguments).ShouldEndWith("vhost=off,vnet_hdr=off");
+    }
+
+    [Theory]
+    [InlineData("hardwareVersion: 2")]
+    [InlineData("firmware: Uefi")]
+    public void A_new_vm_gets_an_x86_64_v2_processor_unless_it_has_stored_another(string field)
+    {
+        After("-cpu", ArgumentsOf($"{Released}  {field}")).ShouldContain("sse4.2=on");
+        After("-cpu", ArgumentsOf($"{Released}  {field}\n  cpu: {{model: qemu64}}")).ShouldBe("qemu64");
+    }
+
+    [Fact]
+    public void The_status_shows_only_addresses_that_other_machines_can_use()
+    {
+        const string Interfaces =
+            """
+            [{"ip-addresses": [{"ip-address": "127.0.0.1"}, {"ip-address": "::1"}]}, {"name": "down"},
+             {"ip-addresses": [{"ip-address": "fd00::5"}, {"ip-address": "fe80::1"}, {"ip-address": "-x"}, {"ip-address": "10.0.0.5"}]}]
+            """;
+
+        GuestAgent.AddressesIn(new("agent", JsonElement.Parse(Interfaces))).ShouldBe(["10.0.0.5", "fd00::5"]);
+    }
+
+    private static string After(string option, string[] arguments) => arguments[Array.IndexOf(arguments, option) + 1];
+
+    private static string[] ArgumentsOf(string manifest)
+    {
+        VmSpec spec = VolumeManifest.ParseWithVms(manifest).Vms[0].Spec;
+        ObservedDisk[] disks = [.. spec.Disks.Select(disk => new ObservedDisk(disk.Name) { Uid = disk.Name, Primary = "a" })];
+        VmMachine machine = VmPlanner.Plan(new("uid", spec, new(), disks, DateTimeOffset.UnixEpoch)).Next!.Machine!;
+        return [.. QemuArguments.Of(machine, isSecondary: false, token: 1, new(machine, new(), _ => throw new NotSupportedException()))];
+    }
+}
