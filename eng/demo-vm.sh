@@ -106,8 +106,17 @@ time_answers() {
   fail "the VM has lost its secondary during each of five measurements"
 }
 
+# Starting coloctl takes a core, so the client pauses for it. The status then shows the checkpoint of the last answer.
 measure() {
-  echo "  pauses of checkpoints: $(for _ in {1..9}; do vm checkpoint.lastPause && sleep 0.3; done | xargs)"
+  local pauses=() times=() start
+  for _ in {1..9}; do
+    start=$(now_ms)
+    store_while fewer_than $((records + 30))
+    times+=($((($(now_ms) - start) / 30)))
+    pauses+=("$(vm checkpoint.lastPause)")
+  done
+  echo "  answers, each the mean of 30 in ms: ${times[*]}"
+  echo "  pauses of checkpoints: ${pauses[*]}"
   ps -e -o rss=,args= | awk '/ -[a]ccel / { printf "  memory of the %s: %d MiB\n", /-incoming/ ? "secondary" : "primary", $1 / 1024 }'
 }
 
@@ -196,7 +205,7 @@ time_answers 30
 done_ "$records records, each answered after an fsync in the guest"
 
 step "Measure the pair"
-under_load measure
+measure
 done_ "with $COLO_VM_ACCELERATOR and 128 MiB"
 
 for ((round = 1; round <= rounds; round++)); do

@@ -72,10 +72,10 @@ spec:
               a failover to the last checkpoint would lose the writes since then.
             runbook: Look for Events CheckpointFailed and for the alert ColoReplicationError.
               With checkpoint.quiesce GuestAgent, check that the QEMU guest agent responds.
-              That setting needs KubeVirt, the chart value kubevirt.freeze, and the label
-              colo.dev/vmi. `kubectl colo checkpoint -n {{ $labels.namespace }} {{ $labels.volume
-              }}` takes a checkpoint now. If you take checkpoints only by hand, silence this
-              alert for the volume.
+              That setting needs KubeVirt, the chart value kubevirt.freeze, and a claim or
+              the label colo.dev/vmi. `kubectl colo checkpoint -n {{ $labels.namespace }}
+              {{ $labels.volume }}` takes a checkpoint now. If you take checkpoints only by
+              hand, silence this alert for the volume.
             summary: Volume {{ $labels.namespace }}/{{ $labels.volume }} had no checkpoint
               for {{ $value | humanizeDuration }}
           expr: |-

@@ -16,9 +16,9 @@ internal sealed class GuestAgent(string qemuDirectory) : IDisposable
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>Smaller errors are left to the guest's own time service.</summary>
-    private static readonly TimeSpan ClockTolerance = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan ClockTolerance = TimeSpan.FromSeconds(1);
 
-    /// <summary>The agent also runs hwclock, which keeps a processor busy for up to a second.</summary>
+    /// <summary>A correction starts a program in the guest, and a busy guest falls behind again at once.</summary>
     private static readonly TimeSpan ClockStepGap = TimeSpan.FromSeconds(10);
 
     private QmpClient? client;
@@ -42,13 +42,20 @@ internal sealed class GuestAgent(string qemuDirectory) : IDisposable
     public async Task<IReadOnlyList<string>> ReadAddressesAsync(CancellationToken token) =>
         AddressesIn(await RunAsync("guest-network-get-interfaces", null, token));
 
-    /// <summary>The guest's clock stands still in each checkpoint. This sets it forward to the node's time, and never back.</summary>
+    /// <summary>The guest's clock stands still in each checkpoint. This sets it forward to the node's time.</summary>
     public async Task CorrectClockAsync(CancellationToken token)
     {
-        long earliest = NanosecondsOf(DateTimeOffset.UtcNow - ClockTolerance);
-        if (Stopwatch.GetElapsedTime(steppedAt) > ClockStepGap && (await RunAsync("guest-get-time", null, token)).OptionalNumber < earliest)
+        if (Stopwatch.GetElapsedTime(steppedAt) < ClockStepGap || !await IsBehindAsync(token))
         {
-            steppedAt = Stopwatch.GetTimestamp();
+            return;
+        }
+
+        // Without a time, the agent reads the hardware clock, which never stands still. With one it also writes that clock, and spins
+        // for up to a second. Only a guest without hwclock, or with a wrong hardware clock, needs that.
+        steppedAt = Stopwatch.GetTimestamp();
+        await Task.WhenAny(RunAsync("guest-set-time", null, token));
+        if (await IsBehindAsync(token))
+        {
             await RunAsync("guest-set-time", new() { ["time"] = NanosecondsOf(DateTimeOffset.UtcNow) }, token);
         }
     }
@@ -60,6 +67,12 @@ internal sealed class GuestAgent(string qemuDirectory) : IDisposable
     }
 
     private static long NanosecondsOf(DateTimeOffset time) => (time - DateTimeOffset.UnixEpoch).Ticks * TimeSpan.NanosecondsPerTick;
+
+    private async Task<bool> IsBehindAsync(CancellationToken token)
+    {
+        long earliest = NanosecondsOf(DateTimeOffset.UtcNow - ClockTolerance);
+        return (await RunAsync("guest-get-time", null, token)).OptionalNumber < earliest;
+    }
 
     private async Task<QmpValue> RunAsync(string command, JsonObject? arguments, CancellationToken token)
     {

@@ -28,8 +28,9 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     /// <summary>QEMU's default of 128 MiB/s would only make the copy longer.</summary>
     private const long CopyBytesPerSecond = 10L << 30;
 
-    /// <summary>Without a comparison, a packet causes a checkpoint after this time, or at most twice that.</summary>
-    private const int HoldMilliseconds = 10;
+    /// <summary>Without a comparison, a packet causes a checkpoint after this time. Meanwhile the guest answers other clients.</summary>
+    private const int HoldMilliseconds = 4;
+    private const int ScanMilliseconds = 1;
 
     /// <summary>
     /// A packet waits this long for its twin. The first answer on a new connection has none, because the guests choose different sequence
@@ -44,7 +45,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     private static readonly string[] Capabilities = ["return-path", "x-colo", "auto-converge", "pause-before-switchover", "events"];
 
     /// <summary>Leaves room for a busy node.</summary>
-    private static readonly TimeSpan LastScanTime = TimeSpan.FromMilliseconds(5 * HoldMilliseconds);
+    private static readonly TimeSpan LastScanTime = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>QEMU first finishes loading a checkpoint, and the disks may have to fail over before it can stop the VM.</summary>
@@ -267,14 +268,13 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
             ["secondary_in"] = $"{Peer}output{i}",
             ["outdev"] = $"{Pair}released{i}-client",
             ["iothread"] = $"{Pair}thread{i}",
-            ["compare_timeout"] = CompareMilliseconds,
-            ["expired_scan_cycle"] = HoldMilliseconds,
+            ["compare_timeout"] = comparesPackets ? CompareMilliseconds : HoldMilliseconds,
+            ["expired_scan_cycle"] = ScanMilliseconds,
         };
         if (!comparesPackets)
         {
             // A comparison releases nothing while its secondary is silent. It requests a checkpoint instead, which releases everything.
             compare["secondary_in"] = await AddSilentSocketAsync($"silent{i}", token);
-            (compare["compare_timeout"], compare["expired_scan_cycle"]) = (HoldMilliseconds, HoldMilliseconds);
             await DiscardOutputOfSecondaryAsync(i, token);
         }
 

@@ -29,9 +29,15 @@ internal static class QemuArguments
         "-global", "PIIX4_PM.disable_s3=1",
     ];
 
-    /// <summary>A checkpoint saves and loads 1,024 queues for each device with the interface of virtio 1.0, whatever it uses.</summary>
+    /// <summary>
+    /// A checkpoint saves and loads 1,024 queues for each device with the interface of virtio 1.0, however many it uses. It also rebuilds
+    /// the memory map twice for each table of MSI-X.
+    /// </summary>
     private static readonly string[] LegacyVirtio =
-        [.. new[] { "blk", "net", "serial" }.SelectMany(kind => new[] { "-global", $"virtio-{kind}-pci.disable-modern=on" })];
+    [
+        .. new[] { "virtio-blk-pci", "virtio-net-pci", "virtio-serial-pci" }
+            .SelectMany(device => new[] { "-global", $"{device}.disable-modern=on", "-global", $"{device}.vectors=0" }),
+    ];
 
     public static IEnumerable<string> Of(VmMachine machine, bool isSecondary, long token, VmNetworks networks) =>
     [
@@ -83,19 +89,19 @@ internal static class QemuArguments
 
     /// <summary>
     /// A replication node that no device uses. QEMU empties its two images in each checkpoint, while both VMs are stopped. The upper image
-    /// is the agent's trigger export, so that write is the disk's checkpoint.
+    /// is the agent's trigger export, so that write is the disk's checkpoint. The images hold no data, so they need no flush.
     /// </summary>
     private static string[] Trigger(VmDisk disk, int index, long token) =>
     [
         // QEMU drops the upper image when it leaves the lockstep. As a node of its own, the connection stays until the takeover is done.
         "-blockdev",
         $"driver=nbd,node-name=trigger-export{index},server.type=unix,server.path={VmDirectory.DiskSocketName(index)},"
-            + $"export={disk.Uid}/trigger@{token}",
+            + $"export={disk.Uid}/trigger@{token},cache.no-flush=on",
         "-drive", $"if=none,id=triggerbase{index},driver=null-co,size=1M,read-zeroes=on",
         "-drive",
         $"if=none,id=trigger{index},driver=replication,mode=secondary,top-id=trigger{index},"
             + $"file.driver=qcow,file.file=trigger-export{index},"
             + $"file.backing.driver=qcow,file.backing.file.driver=file,file.backing.file.filename={VmDisks.ScratchImageOf(index)},"
-            + $"file.backing.backing=triggerbase{index}",
+            + $"file.backing.file.cache.no-flush=on,file.backing.backing=triggerbase{index}",
     ];
 }

@@ -92,19 +92,19 @@ spec:
                 pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                 default: "1m"
               hangTimeout:
-                description: Time for which a running guest agent may be silent. The guest then counts as hung, and boots again. 0 means never. This field must be 0 (never) or from 5s to 1h.
+                description: Time for which a running guest agent may be silent. The guest then boots again. 0 means never. This field must be 0 (never) or from 15s to 1h.
                 type: string
                 maxLength: 64
                 pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                 default: "2m"
               hardwareVersion:
-                description: The set of virtual devices. Version 2 adds a screen, a guest agent's port, a panic device, a watchdog and network offloads. It is the default if the VM uses cloudInit, UEFI, the pod network, or a disk with a size or another device than Virtio. Otherwise 1 is. This field must be from 1 to 2.
+                description: The set of virtual devices. Version 2 adds a screen, a guest agent's port, a panic device, a watchdog and offloads. It is the default if the VM uses cloudInit, UEFI, the pod network, or a disk with a size or another device than Virtio. Otherwise 1 is. This field must be from 1 to 2.
                 type: integer
                 format: int32
                 minimum: 1
                 maximum: 2
               firmware:
-                description: "The firmware that boots the guest. Bios: SeaBIOS. Uefi: OVMF, without Secure Boot."
+                description: "The firmware that boots the guest. Bios: SeaBIOS. Uefi: OVMF, without Secure Boot. This field cannot be changed while the VM runs, because there is no hot plug. Set running to false first."
                 type: string
                 enum:
                 - Bios
@@ -138,13 +138,12 @@ spec:
                 maxLength: 32
                 pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
               disks:
-                description: The disks. The VM boots from the first one that is bootable. Hardware version 1 tries only the first. This field must be a list of 1 to 8 entries. It must have different names and different volumes. It cannot be changed while the VM runs, because there is no hot plug. Set running to false first.
+                description: "The disks. The VM boots from the first one that is bootable. Hardware version 1 tries only the first. This field must be a list of 1 to 8 entries. It must have different names and different volumes. It must each have a size, or else a volume without source and storagePool. It must have valid sources: source must have at most one of url, nbd, volume and pvc. It must have valid sources: source.checksum needs source.url or source.nbd. It must have valid sources: source.format needs source.url. It must have valid sources: source.secretName needs source.url. It must keep their order, names, volumes and devices while the VM runs, because there is no hot plug. Set running to false first."
                 type: array
                 items:
                   type: object
                   required:
                   - name
-                  - volume
                   properties:
                     name:
                       description: Name of the disk. The guest sees it as the serial number. This field must be 1 to 20 lower-case letters, digits or '-'.
@@ -152,7 +151,63 @@ spec:
                       maxLength: 20
                       pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
                     volume:
-                      description: Name of a ReplicatedVolume in the same namespace. It must not take checkpoints of its own. This field must be the name of a volume in the same namespace.
+                      description: Name of a ReplicatedVolume in the same namespace, which takes no checkpoints. The default is VM-DISK. This field must be the name of a volume in the same namespace.
+                      type: string
+                      maxLength: 63
+                      pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
+                    size:
+                      description: Size of the disk, such as 20Gi. With a size, the operator creates the volume. It stays if the VM is deleted. You can raise the size while the VM runs. The guest sees that at its next boot. This field must be from 1Mi to 64Ti.
+                      anyOf:
+                      - type: integer
+                      - type: string
+                      x-kubernetes-int-or-string: true
+                      minimum: 0
+                      maximum: 576460752303423488
+                      maxLength: 32
+                      pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
+                    source:
+                      description: Initial content of a new volume. Without it, the disk is empty. You can correct it until the volume is filled.
+                      type: object
+                      properties:
+                        url:
+                          description: "URL of a raw, ISO, qcow2, VMDK, VHD, VHDX or VDI image. It may be compressed, or in a tar archive or OVA. This field must be an http:// or https:// URL."
+                          type: string
+                          minLength: 1
+                          maxLength: 2048
+                          pattern: "^https?://[!-~]+$"
+                        nbd:
+                          description: "URI of an NBD export. Nothing may write to it until the volume is filled. This field must be nbd://HOST[:PORT][/EXPORT]."
+                          type: string
+                          minLength: 1
+                          maxLength: 2048
+                          pattern: "^nbd://[!->@-~]+$"
+                        checksum:
+                          description: "Checksum of the file at the URL, or of the whole NBD export. This field must be sha256:HEX or sha512:HEX."
+                          type: string
+                          maxLength: 135
+                          pattern: "^(sha256:[0-9a-fA-F]{64}|sha512:[0-9a-fA-F]{128})$"
+                        format:
+                          description: With raw, the bytes at the URL are the disk. By default, the agent recognizes the format by the content. This field must be raw.
+                          type: string
+                          maxLength: 3
+                          pattern: "^raw$"
+                        secretName:
+                          description: Name of a Secret in the same namespace, with credentials or a private authority for the URL. This field must be the name of a Secret in the same namespace.
+                          type: string
+                          maxLength: 253
+                          pattern: "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"
+                        volume:
+                          description: Name of a ReplicatedVolume in the same namespace. The copy waits while that volume is in use. This field must be the name of a volume in the same namespace.
+                          type: string
+                          maxLength: 63
+                          pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
+                        pvc:
+                          description: Name of a PersistentVolumeClaim of this driver in the same namespace. The copy waits while a pod uses it. This field must be the name of a claim in the same namespace.
+                          type: string
+                          maxLength: 253
+                          pattern: "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"
+                    storagePool:
+                      description: The storage pool of a new volume. Without it, the volume is in the pool named default. This field must be 1 to 63 lower-case letters, digits or '-'.
                       type: string
                       maxLength: 63
                       pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
@@ -164,10 +219,14 @@ spec:
                       - Sata
                       - Cdrom
                       default: Virtio
+                  x-kubernetes-validations:
+                  - rule: "!has(self.size) || (type(self.size) == int || (type(self.size) == string && isQuantity(self.size)) ? (type(self.size) == int ? quantity('0').add(int(self.size)) : quantity(self.size)).compareTo(quantity('1Mi')) >= 0 && (type(self.size) == int ? quantity('0').add(int(self.size)) : quantity(self.size)).compareTo(quantity('64Ti')) <= 0 : true)"
+                    message: must be from 1Mi to 64Ti
+                    fieldPath: .size
                 minItems: 1
                 maxItems: 8
               networks:
-                description: The network interfaces. One that names no bridge and no networkAttachmentDefinition is on the pod network. This field must be a list of 0 to 4 entries. It must have different names. It must either all have a bridge or all have a networkAttachmentDefinition. It cannot be changed while the VM runs, because there is no hot plug. Set running to false first.
+                description: The network interfaces. One that names no bridge and no networkAttachmentDefinition is on the pod network. This field must be a list of 0 to 4 entries. It must have different names. It must not have both a bridge and a networkAttachmentDefinition. It must all have a bridge if one has, because the VM's pod is then on the network of its node. It must have at most one interface on the pod network. It can have ports only on the pod network. On other networks, clients reach all ports at the guest's own address. It must not repeat a port or the name of a port. It cannot be changed while the VM runs, because there is no hot plug. Set running to false first.
                 type: array
                 items:
                   type: object
@@ -201,14 +260,81 @@ spec:
                       - Virtio
                       - E1000
                       default: Virtio
+                    ports:
+                      description: The ports of the guest that clients reach through the VM's Service. Only for the pod network. This field must be a list of 0 to 32 entries.
+                      type: array
+                      items:
+                        type: object
+                        required:
+                        - port
+                        properties:
+                          name:
+                            description: Name of the port in the Service. The default consists of port and protocol, such as 22-tcp. This field must be 1 to 15 lower-case letters, digits or '-', starting with a letter.
+                            type: string
+                            maxLength: 15
+                            pattern: "^[a-z]([-a-z0-9]*[a-z0-9])?$"
+                          port:
+                            description: The port of the guest, and of the Service. This field must be from 1 to 65535.
+                            type: integer
+                            format: int32
+                            minimum: 1
+                            maximum: 65535
+                          protocol:
+                            description: "The transport protocol. TCP: Connections. UDP: Datagrams."
+                            type: string
+                            enum:
+                            - TCP
+                            - UDP
+                            default: TCP
+                          localPort:
+                            description: "The port on 127.0.0.1 with `coloctl local`. The default is the guest's port, plus 10000 if that is below 1024. This field must be from 1 to 65535."
+                            type: integer
+                            format: int32
+                            minimum: 1
+                            maximum: 65535
+                      maxItems: 32
+                      default: []
                 maxItems: 4
                 default: []
+              serviceType:
+                description: "Type of the Service that the VM gets if it has ports. You can change it while the VM runs. ClusterIP: An address inside the cluster. NodePort: Also a port on each node. LoadBalancer: Also an address of the cluster's load balancer."
+                type: string
+                enum:
+                - ClusterIP
+                - NodePort
+                - LoadBalancer
+                default: ClusterIP
+              cloudInit:
+                description: Data for cloud-init in the guest. A change applies when the VM is started or restarted.
+                type: object
+                properties:
+                  userData:
+                    description: "User data, such as a text that starts with #cloud-config. Most of it takes effect only at the first boot. This field must be 0 to 16384 characters long. It must start with a header that cloud-init knows, such as #cloud-config or #!/bin/sh."
+                    type: string
+                    maxLength: 16384
+                  networkData:
+                    description: A network configuration of cloud-init, version 1 or 2. Without it, the guest uses DHCP on its first interface. This field must be 0 to 4096 characters long.
+                    type: string
+                    maxLength: 4096
+                  sshKeys:
+                    description: Public SSH keys for the image's default user, each as a line of authorized_keys. This field must be a list of 0 to 16 entries. It must be a list in which each entry is 0 to 2048 characters long. It contains a private key. Use the public key, whose file name ends with .pub. It must have public keys in OpenSSH's format, such as ssh-ed25519 AAAA... on one line.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 2048
+                    maxItems: 16
+                    default: []
+                  secretName:
+                    description: A Secret of this namespace with the keys userData, networkData or sshKeys. The operator reads it at each boot. This field must be the name of a Secret.
+                    type: string
+                    maxLength: 253
+                    pattern: "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"
               protection:
                 description: Behaviour of the VM if its node is lost.
                 type: object
                 properties:
                   mode:
-                    description: "Level of protection. You can change it while the VM runs. Restart: The VM boots again on the other node of its disks. Lockstep: A secondary VM runs on the other node and continues. Open TCP connections survive."
+                    description: "Level of protection. You can change it while the VM runs, unless it has booted with network offloads. Restart: The VM boots again on the other node of its disks. Lockstep: A secondary VM runs on the other node and continues. Open TCP connections survive."
                     type: string
                     enum:
                     - Restart
@@ -246,8 +372,8 @@ spec:
             - rule: "!self.shutdownTimeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.shutdownTimeout) >= duration('1s') && duration(self.shutdownTimeout) <= duration('1h')"
               message: must be from 1s to 1h
               fieldPath: .shutdownTimeout
-            - rule: "!self.hangTimeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.hangTimeout) == duration('0') || duration(self.hangTimeout) >= duration('5s') && duration(self.hangTimeout) <= duration('1h')"
-              message: must be 0 (never) or from 5s to 1h
+            - rule: "!self.hangTimeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.hangTimeout) == duration('0') || duration(self.hangTimeout) >= duration('15s') && duration(self.hangTimeout) <= duration('1h')"
+              message: must be 0 (never) or from 15s to 1h
               fieldPath: .hangTimeout
             - rule: "type(self.memory) == int || (type(self.memory) == string && isQuantity(self.memory)) ? (type(self.memory) == int ? quantity('0').add(int(self.memory)) : quantity(self.memory)).compareTo(quantity('16Mi')) >= 0 && (type(self.memory) == int ? quantity('0').add(int(self.memory)) : quantity(self.memory)).compareTo(quantity('1Ti')) <= 0 : true"
               message: must be from 16Mi to 1Ti
@@ -261,29 +387,68 @@ spec:
             - rule: "self.protection.mode != 'Lockstep' || self.cpu.cores <= 8"
               message: must be at most 8 in mode Lockstep
               fieldPath: .cpu.cores
-            - rule: "self.protection.mode != 'Lockstep' || !(self.cpu.model in ['host', 'max'])"
+            - rule: "self.protection.mode != 'Lockstep' || !((has(self.cpu.model) ? self.cpu.model : 'qemu64') in ['host', 'max'])"
               message: must be a named model in mode Lockstep, because passthrough of the node's processor makes the two VMs differ
               fieldPath: .cpu.model
-            - rule: "self.disks.all(a, self.disks.exists_one(b, a.name == b.name || a.volume == b.volume))"
+            - rule: "self.disks.all(a, self.disks.exists_one(b, a.name == b.name || (has(a.volume) && has(b.volume) && a.volume == b.volume)))"
               message: must have different names and different volumes
+              fieldPath: .disks
+            - rule: "self.disks.all(d, has(d.size) || (has(d.volume) && !has(d.source) && !has(d.storagePool)))"
+              message: must each have a size, or else a volume without source and storagePool
+              fieldPath: .disks
+            - rule: "self.disks.all(d, !has(d.source) || ([has(d.source.url), has(d.source.nbd), has(d.source.volume), has(d.source.pvc)].filter(isSet, isSet).size() <= 1))"
+              message: "must have valid sources: source must have at most one of url, nbd, volume and pvc"
+              fieldPath: .disks
+            - rule: "self.disks.all(d, !has(d.source) || (!has(d.source.checksum) || has(d.source.url) || has(d.source.nbd)))"
+              message: "must have valid sources: source.checksum needs source.url or source.nbd"
+              fieldPath: .disks
+            - rule: "self.disks.all(d, !has(d.source) || (!has(d.source.format) || has(d.source.url)))"
+              message: "must have valid sources: source.format needs source.url"
+              fieldPath: .disks
+            - rule: "self.disks.all(d, !has(d.source) || (!has(d.source.secretName) || has(d.source.url)))"
+              message: "must have valid sources: source.secretName needs source.url"
               fieldPath: .disks
             - rule: "self.networks.all(a, self.networks.exists_one(b, a.name == b.name))"
               message: must have different names
               fieldPath: .networks
-            - rule: "self.networks.all(n, has(n.bridge) && !has(n.networkAttachmentDefinition)) || self.networks.all(n, !has(n.bridge) && has(n.networkAttachmentDefinition))"
-              message: must either all have a bridge or all have a networkAttachmentDefinition
+            - rule: "self.networks.all(n, !has(n.bridge) || !has(n.networkAttachmentDefinition))"
+              message: must not have both a bridge and a networkAttachmentDefinition
               fieldPath: .networks
+            - rule: "self.networks.all(n, has(n.bridge)) || self.networks.all(n, !has(n.bridge))"
+              message: must all have a bridge if one has, because the VM's pod is then on the network of its node
+              fieldPath: .networks
+            - rule: "self.networks.filter(n, !has(n.bridge) && !has(n.networkAttachmentDefinition)).size() <= 1"
+              message: must have at most one interface on the pod network
+              fieldPath: .networks
+            - rule: "self.networks.all(n, n.ports.size() == 0 || !has(n.bridge) && !has(n.networkAttachmentDefinition))"
+              message: can have ports only on the pod network. On other networks, clients reach all ports at the guest's own address
+              fieldPath: .networks
+            - rule: "self.networks.all(n, n.ports.all(a, n.ports.exists_one(b, a.port == b.port && a.protocol == b.protocol || has(a.name) && has(b.name) && a.name == b.name)))"
+              message: must not repeat a port or the name of a port
+              fieldPath: .networks
+            - rule: "!has(self.cloudInit) || !has(self.cloudInit.userData) || self.cloudInit.userData.matches(r'(?i)^[\\s\\p{Cf}]*($|#!|#cloud-config|#cloud-boothook|#include|#part-handler|## template: jinja|#ps1|rem cmd|content-type:|mime-version:|from nobody )')"
+              message: "must start with a header that cloud-init knows, such as #cloud-config or #!/bin/sh"
+              fieldPath: .cloudInit.userData
+            - rule: "!has(self.cloudInit) || self.cloudInit.sshKeys.all(k, !k.matches(r'PRIVATE KEY--|PuTTY-User-Key-File'))"
+              message: contains a private key. Use the public key, whose file name ends with .pub
+              fieldPath: .cloudInit.sshKeys
+            - rule: "!has(self.cloudInit) || self.cloudInit.sshKeys.all(k, k.matches(r'(ssh|ecdsa)-\\S{1,40}[ \\t]+AAAA[A-Za-z0-9+/]{60}'))"
+              message: must have public keys in OpenSSH's format, such as ssh-ed25519 AAAA... on one line
+              fieldPath: .cloudInit.sshKeys
             - rule: "!self.protection.suspended || !(self.protection.mode != 'Lockstep')"
               message: needs mode Lockstep
               fieldPath: .protection.suspended
-            - rule: "!self.running || !oldSelf.running || self.cpu == oldSelf.cpu"
+            - rule: "!self.running || !oldSelf.running || self.cpu.cores == oldSelf.cpu.cores && (has(self.cpu.model) ? self.cpu.model : 'qemu64') == (has(oldSelf.cpu.model) ? oldSelf.cpu.model : 'qemu64')"
               message: cannot be changed while the VM runs, because there is no hot plug. Set running to false first
               fieldPath: .cpu
+            - rule: "!self.running || !oldSelf.running || self.firmware == oldSelf.firmware"
+              message: cannot be changed while the VM runs, because there is no hot plug. Set running to false first
+              fieldPath: .firmware
             - rule: "!self.running || !oldSelf.running || self.memory == oldSelf.memory"
               message: cannot be changed while the VM runs, because there is no hot plug. Set running to false first
               fieldPath: .memory
-            - rule: "!self.running || !oldSelf.running || self.disks == oldSelf.disks"
-              message: cannot be changed while the VM runs, because there is no hot plug. Set running to false first
+            - rule: "!self.running || !oldSelf.running || (self.disks.map(d, d.name) == oldSelf.disks.map(d, d.name) && self.disks.all(a, oldSelf.disks.exists(b, a.name == b.name && a.device == b.device && (has(a.volume) ? has(b.volume) && a.volume == b.volume : !has(b.volume)))))"
+              message: must keep their order, names, volumes and devices while the VM runs, because there is no hot plug. Set running to false first
               fieldPath: .disks
             - rule: "!self.running || !oldSelf.running || self.networks == oldSelf.networks"
               message: cannot be changed while the VM runs, because there is no hot plug. Set running to false first
@@ -347,6 +512,9 @@ spec:
                         - Uefi
                       offloads:
                         description: If true, the network cards use vhost and offloads. Such a VM must boot again before it can run in lockstep.
+                        type: boolean
+                      hasSeed:
+                        description: If true, the VM has a disk with data for cloud-init.
                         type: boolean
                       cpu:
                         description: The virtual processor.
@@ -421,6 +589,31 @@ spec:
                               enum:
                               - Virtio
                               - E1000
+                            ports:
+                              description: The ports of the guest that clients reach through the VM's Service. Only for the pod network.
+                              type: array
+                              items:
+                                type: object
+                                required:
+                                - port
+                                properties:
+                                  name:
+                                    description: Name of the port in the Service. The default consists of port and protocol, such as 22-tcp.
+                                    type: string
+                                  port:
+                                    description: The port of the guest, and of the Service.
+                                    type: integer
+                                    format: int32
+                                  protocol:
+                                    description: "The transport protocol. TCP: Connections. UDP: Datagrams."
+                                    type: string
+                                    enum:
+                                    - TCP
+                                    - UDP
+                                  localPort:
+                                    description: "The port on 127.0.0.1 with `coloctl local`. The default is the guest's port, plus 10000 if that is below 1024."
+                                    type: integer
+                                    format: int32
                   primary:
                     description: The instance that is connected to the network and writes to the disks.
                     type: object
@@ -630,3 +823,7 @@ spec:
                 description: The metadata.generation on which this status is based.
                 type: integer
                 format: int64
+        x-kubernetes-validations:
+        - rule: "self.spec.protection.mode != 'Lockstep' || oldSelf.spec.protection.mode == 'Lockstep' || !self.spec.running || !oldSelf.spec.running || !oldSelf.?status.?record.?machine.?offloads.orValue(false)"
+          message: cannot become Lockstep while the VM runs with network offloads, whose packets QEMU cannot hold. Set running to false first
+          fieldPath: .spec.protection.mode

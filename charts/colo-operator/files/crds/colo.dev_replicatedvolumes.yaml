@@ -186,7 +186,7 @@ spec:
                     maxLength: 64
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                   quiesce:
-                    description: "Method of freezing the guest's filesystems during a checkpoint. None: They are not frozen. The checkpoint is crash-consistent. GuestAgent: The QEMU guest agent freezes them. This needs KubeVirt, the chart value kubevirt.freeze, and the label colo.dev/vmi."
+                    description: "Method of freezing the guest's filesystems during a checkpoint. None: They are not frozen. The checkpoint is crash-consistent. GuestAgent: The QEMU guest agent freezes them. This needs KubeVirt, the chart value kubevirt.freeze, and a claim or the label colo.dev/vmi."
                     type: string
                     enum:
                     - None
