@@ -14,6 +14,7 @@ if [[ ${1:-} != --inside ]]; then
   eng/deps.sh
   COLO_QEMU=$(eng/qemu.sh)
   eng/build.sh programs
+  if eng/precompile.sh --check 2>/dev/null; then export DOTNET_ROOT=$PWD/artifacts/runtime; fi
   # All processes of the demo end with the first one of their PID namespace.
   namespaces=(--net --pid --mount-proc --kill-child)
   [[ $(id -u) == 0 ]] || namespaces+=(--map-root-user)
@@ -67,13 +68,14 @@ ask() { echo "$*" >&3 && read -r -t 120 answer <&3 || fail "the connection has d
 
 # Stores records while the command succeeds. $longest is the longest wait for an answer.
 store_while() {
-  local start
+  local start took
   longest=0
   while "$@"; do
-    start=$(now_ms)
+    start=${EPOCHREALTIME/[.,]/} # now_ms would add a fork to each answer
     ask records $((records + 1))
     [[ $answer == "records $((records + 1))" ]] || fail "the guest answered '$answer'"
-    records=$((records + 1)) longest=$(($(now_ms) - start > longest ? $(now_ms) - start : longest))
+    records=$((records + 1)) took=$(((${EPOCHREALTIME/[.,]/} - start) / 1000))
+    longest=$((took > longest ? took : longest))
   done
 }
 fewer_than() { ((records < $1)); }
