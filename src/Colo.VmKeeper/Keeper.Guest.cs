@@ -23,7 +23,7 @@ internal sealed partial class Keeper
         while (true)
         {
             await Task.Delay(GuestPoll, stop);
-            bool isSilent = await IsAgentExpectedAsync(stop) && !await AnswersAsync(agent, stop);
+            bool isSilent = await IsAgentExpectedAsync(stop) && !await AnswersAsync(agent, stop) && qemu.PausedFor < GuestPoll;
             lock (guard)
             {
                 // A guest also falls silent while a disk stalls. Only a recent order says whether one does.
@@ -42,7 +42,7 @@ internal sealed partial class Keeper
 
     private async Task<bool> IsAgentExpectedAsync(CancellationToken stop)
     {
-        if (Machine.HardwareVersion == 1 || !IsLive || qemu.Monitor is not { } monitor)
+        if (Machine.HardwareVersion == 1 || !IsLive || qemu.Monitor is not { IsBusy: false } monitor)
         {
             return false;
         }
@@ -67,7 +67,8 @@ internal sealed partial class Keeper
             addresses = await agent.ReadAddressesAsync(stop);
             if (own.WasInLockstep)
             {
-                await agent.CorrectClockAsync(stop);
+                // The guest has answered, whatever becomes of this.
+                await Task.WhenAny(agent.CorrectClockAsync(stop));
             }
 
             return true;

@@ -19,6 +19,7 @@ internal sealed partial class Keeper
     private long copiedBytes;
     private long seenCheckpoints;
     private TimeSpan appliedInterval;
+    private PacketHold hold = new();
 
     /// <summary>False after a lockstep or a restart of the keeper, which then connects the networks again.</summary>
     private bool isConnected;
@@ -200,6 +201,7 @@ internal sealed partial class Keeper
         Enter(
             VmState.Copying, change: state => state with { SecondaryToken = secondary.Token, ComparesPackets = secondary.ComparesPackets });
         qemu.ForgetLockstep();
+        hold = new();
         appliedInterval = current.CheckpointInterval.ToTimeSpan();
         await Networks.DropUnheldFramesAsync(token);
         await lockstep.ProtectAsync(secondary, appliedInterval, token);
@@ -253,6 +255,13 @@ internal sealed partial class Keeper
             if (interval != appliedInterval)
             {
                 await lockstep.SetIntervalAsync(appliedInterval = interval, token);
+            }
+
+            if (!current.ComparePackets && !lockstep.Monitor.IsBusy
+                && hold.Adapt(Networks.CountSentPackets(), seenCheckpoints, qemu.LastPause ?? TimeSpan.Zero))
+            {
+                // The next step notices a QEMU that hangs or has ended.
+                _ = Task.WhenAny(lockstep.SetHoldAsync(hold.Milliseconds, token));
             }
         }
         else if (Stopwatch.GetElapsedTime(progressAt) > limit)

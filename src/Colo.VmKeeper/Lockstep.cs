@@ -28,8 +28,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     /// <summary>QEMU's default of 128 MiB/s would only make the copy longer.</summary>
     private const long CopyBytesPerSecond = 10L << 30;
 
-    /// <summary>Without a comparison, a packet causes a checkpoint after this time. Meanwhile the guest answers other clients.</summary>
-    private const int HoldMilliseconds = 4;
+    /// <summary>QEMU looks this often for packets that have waited long enough to cause a checkpoint.</summary>
     private const int ScanMilliseconds = 1;
 
     /// <summary>
@@ -115,6 +114,16 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
 
     public Task SetIntervalAsync(TimeSpan interval, CancellationToken token) =>
         monitor.RunAsync("migrate-set-parameters", new() { ["x-checkpoint-delay"] = (long)interval.TotalMilliseconds }, token);
+
+    /// <summary>Only for a lockstep that compares no packets.</summary>
+    public async Task SetHoldAsync(int milliseconds, CancellationToken token)
+    {
+        for (int i = 0; i < machine.Networks.Count; i++)
+        {
+            JsonObject timeout = new() { ["path"] = $"{Pair}compare{i}", ["property"] = "compare_timeout", ["value"] = milliseconds };
+            await TryAsync("qom-set", timeout, token);
+        }
+    }
 
     /// <summary>The command is out of band, so QEMU answers it also while it waits for the other VM or for a disk.</summary>
     public async Task<bool> IsFrozenAsync(TimeSpan timeout, CancellationToken token)
@@ -268,7 +277,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
             ["secondary_in"] = $"{Peer}output{i}",
             ["outdev"] = $"{Pair}released{i}-client",
             ["iothread"] = $"{Pair}thread{i}",
-            ["compare_timeout"] = comparesPackets ? CompareMilliseconds : HoldMilliseconds,
+            ["compare_timeout"] = comparesPackets ? CompareMilliseconds : PacketHold.InitialMilliseconds,
             ["expired_scan_cycle"] = ScanMilliseconds,
         };
         if (!comparesPackets)

@@ -50,7 +50,7 @@ internal static class QemuArguments
         .. machine.HardwareVersion > 1 ? Version2Devices : [],
         .. machine is { HardwareVersion: > 1, Offloads: false } ? LegacyVirtio : [],
 
-        // Without a flash device, OVMF keeps its variables in memory and on the EFI partition, so they follow the VM.
+        // Without a flash device, OVMF keeps its variables in memory, and saves them on the EFI partition when the guest reboots.
         .. machine.Firmware == Firmware.Uefi ? ["-bios", "OVMF.fd"] : Array.Empty<string>(),
 
         // The agent serves a secondary's disk only after its trigger is connected.

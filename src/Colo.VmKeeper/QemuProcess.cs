@@ -19,6 +19,11 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
 
     private const int MaxConsoleLogBytes = 1 << 20;
 
+    private const string PluginMissing =
+        "lockstep without KVM needs tcg-flush.so. After an upgrade, restart the VM. On one machine, build with a C compiler";
+
+    private static readonly string Plugin = Path.Combine(AppContext.BaseDirectory, "tcg-flush.so");
+
     /// <summary>QEMU's container may start after the keeper's, and may have to pull its image.</summary>
     private static readonly TimeSpan StartTimeout = TimeSpan.FromMinutes(5);
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(20);
@@ -32,6 +37,7 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     private QmpClient? monitor;
     private Task? negotiation;
     private TimeSpan? stoppedAt;
+    private long pausedSince;
     private volatile bool hasLostLockstep;
     private volatile bool hasPanicked;
 
@@ -63,6 +69,9 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
 
     public TimeSpan? LastPause { get; private set; }
 
+    /// <summary>Zero while the guest runs.</summary>
+    public TimeSpan PausedFor => Volatile.Read(ref pausedSince) is > 0 and var since ? Stopwatch.GetElapsedTime(since) : TimeSpan.Zero;
+
     public void RequireLockstep()
     {
         if (!int.TryParse(version.Split('.')[0], provider: null, out int major) || major < FirstLockstepVersion)
@@ -79,8 +88,13 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
             return;
         }
 
-        string[] words = [options.Qemu, "-accel", accelerator, .. isSecondary && accelerator == "tcg" ? Plugin() : [], .. arguments];
-        PrivateFile.Replace(PathOf("command"), $"exec {string.Join(' ', words.Select(word => $"'{word.Replace("'", @"'\''")}'"))}\n");
+        bool needsPlugin = isSecondary && accelerator == "tcg";
+        string[] plugin = needsPlugin ? ["-plugin", "file=" + Plugin.Replace(",", ",,", StringComparison.Ordinal)] : [];
+        string[] words = [options.Qemu, "-accel", accelerator, .. plugin, .. arguments];
+
+        // The script looks for the plugin, because QEMU's container keeps the image with which the VM has booted.
+        string check = needsPlugin ? $"[ -e {Quote(Plugin)} ] || {{ echo {Quote(PluginMissing)} >&2; exit 1; }}\n" : "";
+        PrivateFile.Replace(PathOf("command"), $"{check}exec {string.Join(' ', words.Select(Quote))}\n");
     }
 
     /// <exception cref="IOException">QEMU has ended, or does not start.</exception>
@@ -147,10 +161,7 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
             : Encoding.UTF8.GetString(end, 0, RandomAccess.Read(file, end, Math.Max(0, RandomAccess.GetLength(file) - maxBytes)));
     }
 
-    /// <summary>See tcg-flush.c.</summary>
-    private static string[] Plugin() => Path.Combine(AppContext.BaseDirectory, "tcg-flush.so") is var file && Paths.Exists(file)
-        ? ["-plugin", "file=" + file.Replace(",", ",,", StringComparison.Ordinal)]
-        : throw new IOException($"without KVM, mode Lockstep needs {file}. Install a C compiler, and build the keeper again");
+    private static string Quote(string word) => $"'{word.Replace("'", @"'\''")}'";
 
     private static async Task<string> ReadProcessorAsync(QmpClient client)
     {
@@ -220,9 +231,10 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
         switch (name)
         {
             case "STOP":
-                stoppedAt = time;
+                (stoppedAt, pausedSince) = (time, Stopwatch.GetTimestamp());
                 break;
             case "RESUME":
+                pausedSince = 0;
                 (Checkpoints, LastPause) = (Checkpoints + 1, time > stoppedAt ? time - stoppedAt : LastPause);
                 break;
             case "SHUTDOWN" when reason.OptionalText is "guest-shutdown" or "guest-panic":

@@ -26,6 +26,7 @@ internal sealed class QmpClient : IDisposable
 
     /// <summary>Starts at random, because a guest agent may still answer the commands of an earlier connection.</summary>
     private long lastId = Random.Shared.Next();
+    private int unanswered;
 
     /// <param name="onEvent">Gets the name of each event and its whole message.</param>
     public QmpClient(Socket connected, Action<string, QmpValue> onEvent)
@@ -36,6 +37,11 @@ internal sealed class QmpClient : IDisposable
 
     /// <summary>Completes when QEMU has closed the connection, or has sent something that is not QMP.</summary>
     public Task Closed { get; }
+
+    /// <summary>
+    /// Send no optional command while this is true. With eight in its queue, QEMU stops reading, also the commands that would free it.
+    /// </summary>
+    public bool IsBusy => Volatile.Read(ref unanswered) > 0;
 
     /// <exception cref="IOException">The command was rejected, or QEMU has ended or hangs.</exception>
     public Task<QmpValue> RunAsync(string command, JsonObject? arguments, CancellationToken token) =>
@@ -60,6 +66,7 @@ internal sealed class QmpClient : IDisposable
         {
             JsonObject request = new() { [verb] = command, ["arguments"] = arguments ?? [], ["id"] = id };
             byte[] line = Encoding.UTF8.GetBytes(request.ToJsonString() + "\n");
+            Interlocked.Increment(ref unanswered);
             if (passed is null)
             {
                 await socket.SendAsync(line, CancellationToken.None);
@@ -118,9 +125,10 @@ internal sealed class QmpClient : IDisposable
         {
             onEvent(name, message);
         }
-        else if (message["id"].OptionalNumber is { } id && waiting.TryGetValue(id, out TaskCompletionSource<QmpValue>? reply))
+        else if (message["id"].OptionalNumber is { } id)
         {
-            reply.TrySetResult(message);
+            Interlocked.Decrement(ref unanswered);
+            waiting.GetValueOrDefault(id)?.TrySetResult(message);
         }
     }
 }

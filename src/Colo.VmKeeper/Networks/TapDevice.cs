@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
 
@@ -30,6 +31,11 @@ internal sealed class TapDevice(string vmUid, long instanceToken, int index, boo
         await Ip.RunAsync($"link set dev {Name} {settings} up", token);
         await RemoveFiltersAsync(token);
     }
+
+    /// <summary>Zero if the tap does not exist. Unlike /sys, this file always shows the network namespace of the process.</summary>
+    public long CountPacketsOfGuest() => File.ReadLines("/proc/self/net/dev")
+        .Select(line => line.Split([' ', ':'], StringSplitOptions.RemoveEmptyEntries))
+        .Where(columns => columns[0] == Name).Sum(columns => long.Parse(columns[2], CultureInfo.InvariantCulture));
 
     public Task SetDownAsync() => Ip.RunAsync($"link set dev {Name} down", CancellationToken.None);
 

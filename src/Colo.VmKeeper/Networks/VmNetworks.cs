@@ -35,9 +35,14 @@ internal sealed class VmNetworks(VmMachine machine, KeeperOptions options, Func<
     /// <exception cref="IOException">The kernel lacks the filters.</exception>
     public Task DropUnheldFramesAsync(CancellationToken token) => ForEachAsync(backend => backend.DropUnheldFramesAsync(token));
 
+    public long CountSentPackets() => machine.Networks.Select(TapOf).Sum(tap => tap.CountPacketsOfGuest());
+
+    private TapDevice TapOf(VmNetworkSpec network, int index) =>
+        new(options.VmUid, options.Token, index, machine.Offloads && network.Model == NetworkModel.Virtio);
+
     private INetworkBackend BackendOf(VmNetworkSpec network, int index)
     {
-        TapDevice tap = new(options.VmUid, options.Token, index, machine.Offloads && network.Model == NetworkModel.Virtio);
+        TapDevice tap = TapOf(network, index);
         return !network.IsPodNetwork ? new BridgedTap(network, index, tap)
             : options.PodNetwork.Length > 0 ? new RoutedTap(network, tap)
             : new UserNetwork(network, index, monitor);
