@@ -98,7 +98,7 @@ spec:
                 pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                 default: "2m"
               hardwareVersion:
-                description: The set of virtual devices. Version 2 adds a screen, a guest agent's port, a panic device, a watchdog and offloads. It is the default if the VM uses cloudInit, UEFI, the pod network, or a disk with a size or another device than Virtio. Otherwise 1 is. This field must be from 1 to 2.
+                description: "The set of virtual devices. Version 2 adds a screen, a guest agent's port, a panic device, a watchdog and offloads. It is the default if the VM uses cloudInit, UEFI, the pod network, or a disk with a size or another device than Virtio. Otherwise 1 is. This field must be from 1 to 2. It must be set, because this change would alter its default. `kubectl colo vm status` shows the present version."
                 type: integer
                 format: int32
                 minimum: 1
@@ -450,6 +450,9 @@ spec:
             - rule: "!self.running || !oldSelf.running || (self.disks.map(d, d.name) == oldSelf.disks.map(d, d.name) && self.disks.all(a, oldSelf.disks.exists(b, a.name == b.name && a.device == b.device && (has(a.volume) ? has(b.volume) && a.volume == b.volume : !has(b.volume)))))"
               message: must keep their order, names, volumes and devices while the VM runs, because there is no hot plug. Set running to false first
               fieldPath: .disks
+            - rule: "has(self.hardwareVersion) || (has(self.hardwareVersion) ? self.hardwareVersion : !has(self.cloudInit) && self.firmware == 'Bios' && self.disks.all(d, d.device == 'Virtio' && !has(d.size)) && self.networks.all(n, has(n.bridge) || has(n.networkAttachmentDefinition)) ? 1 : 2) == (has(oldSelf.hardwareVersion) ? oldSelf.hardwareVersion : !has(oldSelf.cloudInit) && oldSelf.firmware == 'Bios' && oldSelf.disks.all(d, d.device == 'Virtio' && !has(d.size)) && oldSelf.networks.all(n, has(n.bridge) || has(n.networkAttachmentDefinition)) ? 1 : 2)"
+              message: "must be set, because this change would alter its default. `kubectl colo vm status` shows the present version"
+              fieldPath: .hardwareVersion
             - rule: "!self.running || !oldSelf.running || self.networks == oldSelf.networks"
               message: cannot be changed while the VM runs, because there is no hot plug. Set running to false first
               fieldPath: .networks

@@ -56,6 +56,9 @@ public static class VmRules
         WhileRunning("firmware", (old, now) => old.Firmware == now.Firmware),
         WhileRunning("memory", (old, now) => old.Memory == now.Memory),
         VmDiskRules.Change,
+        new("hardwareVersion", $"has(self.hardwareVersion) || {VersionOf("self")} == {VersionOf("oldSelf")}",
+            "must be set, because this change would alter its default. `kubectl colo vm status` shows the present version",
+            (old, now) => now.HardwareVersion is not null || old.EffectiveHardwareVersion == now.EffectiveHardwareVersion),
         WhileRunning("networks", (old, now) => old.Networks.SequenceEqual(now.Networks)),
     ];
 
@@ -78,6 +81,12 @@ public static class VmRules
         field.Property.GetValue(section) is not { } value ? []
         : field.Limits.Where(limit => !limit.Holds(value)).Select(limit => $"spec.{field.Path} {limit.Message}")
             .Concat((value as IEnumerable<object> ?? [value]).SelectMany(inner => FaultsOf(inner, field.Fields))));
+
+    /// <summary>The same as <see cref="VmSpec.EffectiveHardwareVersion"/>.</summary>
+    private static string VersionOf(string spec) =>
+        $"(has({spec}.hardwareVersion) ? {spec}.hardwareVersion : !has({spec}.cloudInit) && {spec}.firmware == 'Bios'"
+        + $" && {spec}.disks.all(d, d.device == 'Virtio' && !has(d.size))"
+        + $" && {spec}.networks.all(n, has(n.bridge) || has(n.networkAttachmentDefinition)) ? 1 : 2)";
 
     private static string ModelOf(VmSpec spec) => spec.Cpu.Model ?? CpuSpec.Version1Model;
 

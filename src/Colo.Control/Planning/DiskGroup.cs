@@ -87,8 +87,13 @@ public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string
             left = left.WithCopyOf(disk.Spec);
         }
 
-        return node is { AgentAnswers: true, Excluded: false, IsRemoved: false } && (node.Schedulable || node.Name == VmNode)
-            && Disks.All(disk => node.Pools.GetValueOrDefault(disk.Spec.StoragePool) is { Healthy: true });
+        return filter.AdmitsUnless(node, node switch
+        {
+            { Excluded: true } or { IsRemoved: true } => "excluded or removed",
+            { AgentAnswers: false } => "its agent does not answer",
+            { Schedulable: false } when node.Name != VmNode => "not schedulable",
+            _ => Disks.All(disk => node.Pools.GetValueOrDefault(disk.Spec.StoragePool) is { Healthy: true }) ? null : "a pool has failed",
+        });
     }
 
     private bool MayPair(NodeFacts first, NodeFacts second) => first.Name != second.Name

@@ -17,9 +17,12 @@ internal sealed class NodeFilter
     public static string? Domain(NodeFacts node, string topologyKey) =>
         node.Label(topologyKey) ?? (topologyKey == HostnameLabel ? node.Name : null);
 
-    public bool Admits(NodeFacts node, ReplicatedVolumeSpec spec)
+    public bool Admits(NodeFacts node, ReplicatedVolumeSpec spec) => AdmitsUnless(node, Reason(node, spec));
+
+    /// <summary>For a caller with a check of its own. Null admits the node.</summary>
+    public bool AdmitsUnless(NodeFacts node, string? reason)
     {
-        if (Reason(node, spec) is not { } reason)
+        if (reason is null)
         {
             return true;
         }

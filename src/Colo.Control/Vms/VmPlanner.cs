@@ -284,6 +284,7 @@ public static class VmPlanner
             request.Verb is not (VmRequest.Failover or VmRequest.TestFailover or VmRequest.Restart)
                 ? $"the verb must be {VmRequest.Failover}, {VmRequest.TestFailover} or {VmRequest.Restart}"
             : input.Now - request.Time > VolumeIntent.RequestLifetime ? "the request has expired"
+            : request.Verb == VmRequest.Restart && input.Obstacle is { } obstacle ? $"it could not boot again: {obstacle.Message}"
             : (state.Phase, request.Verb) is (VmPhase.Protected, _) or (VmPhase.NotProtected, VmRequest.Restart) ? null
             : state.Reason.Message;
         RequestStatus answer = new() { Verb = request.Verb, Time = request.Time };
@@ -472,7 +473,8 @@ public static class VmPlanner
 
         if (!input.WantsSecondary)
         {
-            return input.Spec.Protection.Suspended
+            return input.Obstacle is { } toBoot ? NotProtected(toBoot.Name, $"it could not boot again: {toBoot.Message}")
+                : input.Spec.Protection.Suspended
                 ? NotProtected("Suspended", $"protection is suspended. If {node} is lost, the VM boots again on {other}")
                 : Protected(input, $"runs on {node}, and boots again on {other} if {node} is lost");
         }

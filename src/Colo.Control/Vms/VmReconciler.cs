@@ -21,7 +21,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
     /// <summary>A failover needs four changes in a row. The rest of a longer series waits for the next reconcile.</summary>
     private const int MaxChanges = 8;
 
-    private readonly SeedDelivery seed = new();
+    private readonly SeedDelivery seed = new(time);
     private readonly Dictionary<long, KeeperLink> links = [];
     private readonly Dictionary<string, (string Node, long At)> switchovers = new(StringComparer.Ordinal);
 

@@ -78,10 +78,24 @@ public sealed class VmSpecTests(CrdFixture crd) : IAsyncLifetime
     [InlineData("networks", "[{'name': 'a', 'bridge': 'br0'}]")]
     public async Task The_hardware_changes_only_while_the_VM_is_stopped(string field, string value)
     {
-        await CreateAsync("{}");
+        await CreateAsync("{'hardwareVersion': 1}");
         ShouldName(await PatchAsync("", $"{{'spec': {{'{field}': {value}}}}}"), field, "there is no hot plug");
         (await PatchAsync("", $"{{'spec': {{{Lockstep}}}}}")).IsSuccess.ShouldBeTrue();
         (await PatchAsync("", $"{{'spec': {{'running': false, '{field}': {value}}}}}")).IsSuccess.ShouldBeTrue();
+    }
+
+    [Theory]
+    [InlineData("'cloudInit': {'secretName': 'init'}")]
+    [InlineData("'firmware': 'Uefi'")]
+    [InlineData("'disks': [{'name': 'root', 'volume': 'a', 'size': '1Gi'}]")]
+    [InlineData("'disks': [{'name': 'root', 'volume': 'a', 'device': 'Sata'}]")]
+    [InlineData("'networks': [{'name': 'a'}]")]
+    public async Task An_edit_does_not_change_the_hardware_version_unnoticed(string field)
+    {
+        await CreateAsync("{'running': false}");
+        Read(Spec($"{{{field}}}")).EffectiveHardwareVersion.ShouldBe(2);
+        ShouldName(await PatchAsync("", $"{{'spec': {{{field}}}}}"), "hardwareVersion", "must be set");
+        (await PatchAsync("", $"{{'spec': {{'hardwareVersion': 1, {field}}}}}")).IsSuccess.ShouldBeTrue();
     }
 
     [Fact]

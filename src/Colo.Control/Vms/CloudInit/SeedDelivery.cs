@@ -7,8 +7,13 @@ namespace Colo.Control;
 /// Passes the seed of cloud-init to the keepers of one VM. A primary that boots gets a new one. A secondary gets the primary's, because the
 /// Secret may have changed since. So the control plane stores no copy of a Secret.
 /// </summary>
-internal sealed class SeedDelivery
+internal sealed class SeedDelivery(TimeProvider time)
 {
+    /// <summary>The operator may not watch the Secret, so it reads it this often while the VM runs.</summary>
+    private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(20);
+
+    private (Task<VmReason?> Result, string Spec, long At) check = (Task.FromResult<VmReason?>(null), "", 0);
+    private VmReason? obstacleToNextBoot;
     private ByteString forBoot = ByteString.Empty;
 
     /// <summary>Builds the seed if the VM is about to boot. A takeover never waits for a Secret.</summary>
@@ -18,6 +23,11 @@ internal sealed class SeedDelivery
         if (input.Record.Primary is null || HasStarted(input.Primary))
         {
             forBoot = ByteString.Empty;
+        }
+
+        if (HasStarted(input.Primary) && input.Spec.CloudInit is { } next)
+        {
+            return input with { Obstacle = input.Obstacle ?? CheckNextBoot(vmName, next, host) };
         }
 
         // In the second case, an earlier control plane has recorded the boot.
@@ -30,16 +40,15 @@ internal sealed class SeedDelivery
 
         try
         {
-            CloudInitSpec spec = input.Spec.CloudInit ?? new();
-            IReadOnlyDictionary<string, byte[]>? secret = spec.SecretName is { } name ? await host.FindSecretAsync(name, token) : null;
-            forBoot = ByteString.CopyFrom(SeedImage.Build(vmName, CloudInitData.Of(spec, secret)));
+            forBoot = await BuildAsync(vmName, input.Spec.CloudInit ?? new(), host, token);
+            (check, obstacleToNextBoot) = ((Task.FromResult<VmReason?>(null), "", 0), null);
             return input;
         }
         catch (Exception e) when (e is IOException or InvalidDataException)
         {
             return input with
             {
-                Obstacle = new("CloudInitUnusable", e.Message),
+                Obstacle = Unusable(e),
                 Primary = input.Primary.Hosted is { State: HostedState.Present } waiting
                     ? input.Primary with { Hosted = waiting with { Message = e.Message } }
                     : input.Primary,
@@ -60,6 +69,43 @@ internal sealed class SeedDelivery
             order.Seed = seed;
         }
     }
+
+    /// <summary>Returns the last result, because the reconcile of a running VM must not wait for the Secret.</summary>
+    private VmReason? CheckNextBoot(string vmName, CloudInitSpec spec, IVmHost host)
+    {
+        if (check.Result.IsCompleted)
+        {
+            obstacleToNextBoot = check.Result.IsCompletedSuccessfully ? check.Result.Result : null;
+            string text = VolumeDocument.ToJson(spec);
+            if (text != check.Spec || time.GetElapsedTime(check.At) > CheckInterval)
+            {
+                check = (TryAsync(), text, time.GetTimestamp());
+            }
+        }
+
+        return obstacleToNextBoot;
+
+        async Task<VmReason?> TryAsync()
+        {
+            try
+            {
+                await BuildAsync(vmName, spec, host, CancellationToken.None);
+                return null;
+            }
+            catch (Exception e) when (e is IOException or InvalidDataException)
+            {
+                return Unusable(e);
+            }
+        }
+    }
+
+    private static async Task<ByteString> BuildAsync(string vmName, CloudInitSpec spec, IVmHost host, CancellationToken token)
+    {
+        IReadOnlyDictionary<string, byte[]>? secret = spec.SecretName is { } name ? await host.FindSecretAsync(name, token) : null;
+        return ByteString.CopyFrom(SeedImage.Build(vmName, CloudInitData.Of(spec, secret)));
+    }
+
+    private static VmReason Unusable(Exception cause) => new("CloudInitUnusable", cause.Message);
 
     private static bool HasStarted(ObservedInstance instance) => instance.Report is { State: not VmState.Idle };
 }

@@ -57,7 +57,9 @@ internal sealed record DiskPlan
         ReplicatedVolumeSpec next = spec with
         {
             Size = new(Math.Max(wanted.Size.Bytes, leastBytes)),
-            Source = isOwn && lacksContent ? wanted.Source : spec.Source,
+
+            // A volume that was used and now lacks its content is being restored.
+            Source = isOwn && lacksContent && !IsUsed ? wanted.Source : spec.Source,
         };
         string? kept = disk.Source is not null && disk.Source != next.Source ? "content"
             : disk.StoragePool is not null && disk.StoragePool != next.StoragePool ? $"storage pool {next.StoragePool}"

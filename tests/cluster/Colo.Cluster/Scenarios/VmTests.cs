@@ -306,15 +306,10 @@ public sealed class VmTests(KubeCluster cluster) : Scenario(cluster)
         Vm vm = await VmAsync();
         await vm.ApplyVolumesAsync();
         long start = Stopwatch.GetTimestamp();
-        await vm.ApplyAsync(ProtectionMode.Restart);
+        await vm.ApplyAsync(mode);
         await vm.BootIdAsync();
         Measurements.Add("apply to the guest's first answer", Stopwatch.GetElapsedTime(start));
-
-        // Under the emulator, a guest that has booted in lockstep may crash after a takeover (docs/vms.md).
-        start = Stopwatch.GetTimestamp();
-        await vm.ApplyAsync(mode);
         await vm.WaitProtectedAsync(vm.First, mode == ProtectionMode.Lockstep ? vm.Second : null);
-        Measurements.Add($"mode {mode} to Protected", Stopwatch.GetElapsedTime(start));
         return vm;
     }
 

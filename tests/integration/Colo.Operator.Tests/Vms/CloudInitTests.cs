@@ -50,6 +50,11 @@ public sealed class CloudInitTests(VmCluster vms) : IClassFixture<VmCluster>
         string seed = await ReceiveSeedAsync(new(vms.Cluster.Agents[primary.Node].SocketDirectory, uid, primary.Token));
         seed.ShouldContain("password: hunter2");
         seed.ShouldContain(key);
+
+        await using FakeKeeper keeper = new(new VmDirectory(vms.Cluster.Agents[primary.Node].SocketDirectory, uid, primary.Token));
+        await vms.StatusAsync("erp", s => s.Phase == VmPhase.Protected, "is protected");
+        await vms.SendAsync(HttpMethod.Delete, $"/api/v1/namespaces/{space}/secrets/init");
+        await vms.StatusAsync("erp", s => s is { Phase: VmPhase.NotProtected, Reason: "CloudInitUnusable" }, "misses its Secret");
     }
 
     /// <summary>Acts as a keeper that has not started its QEMU.</summary>

@@ -353,6 +353,15 @@ public sealed class VmPlannerTests
     }
 
     [Fact]
+    public void A_vm_that_could_not_boot_again_is_not_protected_and_is_not_restarted()
+    {
+        VmInput blocked = Alone with { Spec = Spec with { Protection = new() }, Obstacle = new("CloudInitUnusable", "") };
+
+        VmPlanner.Plan(blocked).Phase.ShouldBe(VmPhase.NotProtected);
+        Settle(blocked with { Request = new(VmRequest.Restart, Now) }).Record.LastRequest!.Outcome.ShouldBe(RequestOutcome.Refused);
+    }
+
+    [Fact]
     public void A_vm_with_offloads_gets_no_secondary() =>
         VmPlanner.Plan(Alone with { Record = Alone.Record with { Machine = new() { Offloads = true } } })
             .Reason.Name.ShouldBe("RestartRequired");
