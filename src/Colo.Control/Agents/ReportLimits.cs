@@ -101,8 +101,9 @@ internal sealed class ReplyCheck(Action<int>? received) : Interceptor
         long before = 0;
         while (fields.ReadTag() is var tag and not 0)
         {
-            int maxBytes = IsNodeStatus(type.FindFieldByNumber(WireFormat.GetTagFieldNumber(tag)))
-                ? ReportLimits.MaxNodeStatusBytes
+            FieldDescriptor? field = type.FindFieldByNumber(WireFormat.GetTagFieldNumber(tag));
+            int maxBytes = IsNodeStatus(field) ? ReportLimits.MaxNodeStatusBytes
+                : field == VmReport.Descriptor.Fields[VmReport.SeedFieldNumber] ? ReportLimits.MaxSmallReplyBytes
                 : ReportLimits.MaxStatusBytes;
             fields.SkipLastField();
             if (++count > ReportLimits.MaxStatuses)
