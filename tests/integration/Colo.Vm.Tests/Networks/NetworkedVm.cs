@@ -84,7 +84,9 @@ internal sealed class NetworkedVm(bool inPods) : IAsyncDisposable
         string mark = $"{Guid.NewGuid():N}"[..8];
         using Socket console = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         await console.ConnectAsync(new UnixDomainSocketEndPoint(PrimaryFiles.ConsoleSocket));
-        await console.SendAsync(Encoding.ASCII.GetBytes($"echo {mark}''-; {command} </dev/null; echo {mark}''-end\n"));
+
+        // Ctrl-U clears the line. A takeover may return to a checkpoint in which the last command was half typed.
+        await console.SendAsync(Encoding.ASCII.GetBytes($"\u0015echo {mark}''-; {command} </dev/null; echo {mark}''-end\n"));
         using StreamReader reader = new(new NetworkStream(console));
         using CancellationTokenSource limit = new(Eventually.Bound);
         StringBuilder output = new();
