@@ -151,6 +151,9 @@ part_measure() {
   mode=$(vm .spec.protection.mode)
   step "Measure mode $mode"
   sql 'SET client_min_messages = warning; CREATE TABLE IF NOT EXISTS load (n int)'
+
+  # The emulator translates the servers' code first.
+  http_rate 16 >/dev/null
   for _ in 1 2 3; do
     wait_for_protection
     pair=$(vm "$instances")

@@ -51,9 +51,13 @@ internal sealed class GuestAgent(string qemuDirectory) : IDisposable
         }
 
         // Without a time, the agent reads the hardware clock, which never stands still. With one it also writes that clock, and spins
-        // for up to a second. Only a guest without hwclock, or with a wrong hardware clock, needs that.
+        // for up to a second. The first correction needs that, because the guest may expect local time there.
+        if (steppedAt != 0)
+        {
+            await Task.WhenAny(RunAsync("guest-set-time", null, token));
+        }
+
         steppedAt = Stopwatch.GetTimestamp();
-        await Task.WhenAny(RunAsync("guest-set-time", null, token));
         if (await IsBehindAsync(token))
         {
             await RunAsync("guest-set-time", new() { ["time"] = NanosecondsOf(DateTimeOffset.UtcNow) }, token);

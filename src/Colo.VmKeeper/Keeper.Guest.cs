@@ -42,6 +42,12 @@ internal sealed partial class Keeper
 
     private async Task<bool> IsAgentExpectedAsync(CancellationToken stop)
     {
+        // A routine command of the steps must not excuse the guest.
+        for (long start = Stopwatch.GetTimestamp(); qemu.Monitor is { IsBusy: true } && Stopwatch.GetElapsedTime(start) < CallTimeout;)
+        {
+            await Task.Delay(BusyPause, stop);
+        }
+
         if (Machine.HardwareVersion == 1 || !IsLive || qemu.Monitor is not { IsBusy: false } monitor)
         {
             return false;

@@ -14,20 +14,22 @@ internal sealed class VmSecrets(IKubernetes api, TimeProvider time)
     private readonly ResourceClient<Secret> secrets =
         new(api, new("", "v1", "secrets", JsonSerializerOptions.Web), time) { RequestTimeout = RequestTimeout };
 
-    /// <exception cref="IOException">The Secret cannot be read.</exception>
+    /// <exception cref="IOException">The Secret cannot be read now.</exception>
+    /// <exception cref="InvalidDataException">The operator lacks the right.</exception>
     public async Task<IReadOnlyDictionary<string, byte[]>?> FindAsync(ObjectKey key, CancellationToken token)
     {
         try
         {
             return await secrets.FindAsync(key, token) is { } found ? found.Value.Data ?? ReadOnlyDictionary<string, byte[]>.Empty : null;
         }
+        catch (ApiException e) when (e.Kind == ApiErrorKind.Forbidden)
+        {
+            throw new InvalidDataException(
+                $"the operator may not read the Secret {key.Name}. Bind a Role that may get it to the operator's service account", e);
+        }
         catch (ApiException e)
         {
-            throw new IOException(
-                e.Kind == ApiErrorKind.Forbidden
-                    ? $"the operator may not read the Secret {key.Name}. Bind a Role that may get it to the operator's service account"
-                    : $"the Secret {key.Name} cannot be read ({e.Kind}), which is retried",
-                e);
+            throw new IOException($"the Secret {key.Name} cannot be read ({e.Kind}), which is retried", e);
         }
     }
 

@@ -9,7 +9,7 @@ using Colo.Testing.Local;
 namespace Colo.Vm.Tests;
 
 /// <param name="Source">The assembler file of a boot sector.</param>
-internal sealed record TestGuest(string Source = "counter.s", int HardwareVersion = 1);
+internal sealed record TestGuest(string Source = "counter.s", int HardwareVersion = 1, DiskDevice Device = DiskDevice.Virtio);
 
 /// <summary>A VM of `coloctl local` with real agents, keepers and QEMUs. Its guest is a boot sector.</summary>
 internal sealed class LocalVmUnderTest : IAsyncDisposable
@@ -62,7 +62,7 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
             spec:
               memory: 16Mi
               {{(guest.HardwareVersion > 1 ? $"hardwareVersion: {guest.HardwareVersion}" : "")}}
-              disks: [{name: boot, volume: boot}]
+              disks: [{name: boot, volume: boot, device: {{guest.Device}} }]
               networks: {{networks}}
               protection: {heartbeatTimeout: {{heartbeatTimeout}}, {{protection}}}
             """);

@@ -53,6 +53,20 @@ public sealed class LockstepTests
             "the secondary's disk differs from its memory");
     }
 
+    [Fact, Trait("Run", "rare")]
+    public async Task A_sata_disk_matches_the_memory_after_a_takeover()
+    {
+        await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync(
+            $"{Lockstep}, checkpointInterval: {BusyIntervalMs}ms", guest: new(Device: DiskDevice.Sata));
+        await vm.UntilAsync(status => status is { Phase: VmPhase.Protected, Checkpoint.Sequence: > 200 }, "checkpoints are taken");
+        VmInstance secondary = vm.Secondary;
+        await vm.UntilGuestCountsAsync(vm.Primary);
+
+        vm.KillNode(vm.Primary.Node);
+
+        await RequireTakeoverAsync(vm, secondary);
+    }
+
     [Fact, Trait("Run", "faults")]
     public async Task A_pair_survives_the_restart_of_its_keepers_a_failover_a_resync_a_dead_secondary_and_a_killed_qemu()
     {

@@ -12,8 +12,8 @@ internal sealed class SeedDelivery(TimeProvider time)
     /// <summary>The operator may not watch the Secret, so it reads it this often while the VM runs.</summary>
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(20);
 
-    private (Task<VmReason?> Result, string Spec, long At) check = (Task.FromResult<VmReason?>(null), "", 0);
-    private VmReason? obstacleToNextBoot;
+    private (Task Done, long At)? check;
+    private volatile VmReason? obstacleToNextBoot;
     private ByteString forBoot = ByteString.Empty;
 
     /// <summary>Builds the seed if the VM is about to boot. A takeover never waits for a Secret.</summary>
@@ -27,7 +27,16 @@ internal sealed class SeedDelivery(TimeProvider time)
 
         if (HasStarted(input.Primary) && input.Spec.CloudInit is { } next)
         {
-            return input with { Obstacle = input.Obstacle ?? CheckNextBoot(vmName, next, host) };
+            // The reconcile waits for the Secret only if the planner might shut the guest down without a recent result.
+            bool waits = (input.Request is { } request && request.Time != input.Record.LastRequest?.Time)
+                || (check is null && input.Record is { Secondary: null, Failover: null });
+            if (waits || check is not { } last || (last.Done.IsCompleted && time.GetElapsedTime(last.At) > CheckInterval))
+            {
+                check = (CheckNextBootAsync(vmName, next, host), time.GetTimestamp());
+            }
+
+            await (waits ? check.Value.Done : Task.CompletedTask);
+            return input with { Obstacle = input.Obstacle ?? obstacleToNextBoot };
         }
 
         // In the second case, an earlier control plane has recorded the boot.
@@ -41,7 +50,7 @@ internal sealed class SeedDelivery(TimeProvider time)
         try
         {
             forBoot = await BuildAsync(vmName, input.Spec.CloudInit ?? new(), host, token);
-            (check, obstacleToNextBoot) = ((Task.FromResult<VmReason?>(null), "", 0), null);
+            (check, obstacleToNextBoot) = ((Task.CompletedTask, time.GetTimestamp()), null);
             return input;
         }
         catch (Exception e) when (e is IOException or InvalidDataException)
@@ -70,32 +79,20 @@ internal sealed class SeedDelivery(TimeProvider time)
         }
     }
 
-    /// <summary>Returns the last result, because the reconcile of a running VM must not wait for the Secret.</summary>
-    private VmReason? CheckNextBoot(string vmName, CloudInitSpec spec, IVmHost host)
+    private async Task CheckNextBootAsync(string vmName, CloudInitSpec spec, IVmHost host)
     {
-        if (check.Result.IsCompleted)
+        try
         {
-            obstacleToNextBoot = check.Result.IsCompletedSuccessfully ? check.Result.Result : null;
-            string text = VolumeDocument.ToJson(spec);
-            if (text != check.Spec || time.GetElapsedTime(check.At) > CheckInterval)
-            {
-                check = (TryAsync(), text, time.GetTimestamp());
-            }
+            await BuildAsync(vmName, spec, host, CancellationToken.None);
+            obstacleToNextBoot = null;
         }
-
-        return obstacleToNextBoot;
-
-        async Task<VmReason?> TryAsync()
+        catch (InvalidDataException e)
         {
-            try
-            {
-                await BuildAsync(vmName, spec, host, CancellationToken.None);
-                return null;
-            }
-            catch (Exception e) when (e is IOException or InvalidDataException)
-            {
-                return Unusable(e);
-            }
+            obstacleToNextBoot = Unusable(e);
+        }
+        catch (IOException)
+        {
+            // An outage of the API server says nothing about the Secret.
         }
     }
 
