@@ -113,8 +113,10 @@ http_rate() {
     awk '/Socket errors|Non-2xx/ { print >"/dev/stderr"; exit 1 } $1 == "Requests/sec:" { print $2 }'
 }
 
+# pgbench counts its connecting towards the time limit, and each connection takes about a second.
 insert_rate() {
-  pgbench --no-vacuum --client "$1" --time "$duration" --file - "$database" <<<'INSERT INTO load VALUES (1)' | awk '$1 == "tps" { print $3 }'
+  pgbench --no-vacuum --client "$1" --time $((duration + $1)) --file - "$database" <<<'INSERT INTO load VALUES (1)' |
+    awk '$1 == "tps" { print $3 }'
 }
 
 # The time limit ends the download, which curl reports as 28.
