@@ -57,6 +57,7 @@ faketime            faketime
 xfsprogs            mkfs.xfs
 socat               socat
 binutils            as
+gcc                 /usr/bin/cc
 syslinux            syslinux
 mtools              mformat
 xz-utils            xz

@@ -20,7 +20,7 @@ unpack_packages() {
   local archive mirror
   archive=$cache/packages-$(digest <<<"$packages").tar
   if [[ ! -f $archive ]]; then
-    # shellcheck source=/dev/null
+    # shellcheck source=/dev/null disable=SC2016
     mirror=$(. /etc/os-release && apt-get indextargets --format '$(SITE)' "Codename: $VERSION_CODENAME" "Origin: Debian" | sort -u | head -n 1)
     INITRD=No TMPDIR=$work mmdebstrap --variant=apt --include="$packages" \
       --dpkgopt='path-exclude=/usr/share/'{doc,locale}'/*' \

@@ -200,8 +200,8 @@ open_sessions() {
   exec 3<>"$work/ssh.in" 4<"$work/ssh.out" 5<>"$work/psql.in" 6<"$work/psql.out"
 }
 
-ask_shell() { echo "$1" >&3 && read -r -t 120 answer <&4 || fail "the SSH session has died"; }
-ask_database() { echo "$1" >&5 && read -r -t 120 answer <&6 || fail "the database session has died"; }
+ask_shell() { { echo "$1" >&3 && read -r -t 120 answer <&4; } || fail "the SSH session has died"; }
+ask_database() { { echo "$1" >&5 && read -r -t 120 answer <&6; } || fail "the database session has died"; }
 
 # The shell counts along, so a guest that returns to an older state gives a wrong answer.
 store_row() {
