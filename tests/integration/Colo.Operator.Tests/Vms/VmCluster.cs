@@ -34,6 +34,13 @@ public sealed class VmCluster(KubeApiServerFixture kube) : IAsyncLifetime
         await Cluster.HostNodeAsync(Hosted.Agent, "a");
         await Cluster.HostNodeAsync(Hosted.Agent, "b");
         await Cluster.InstallAsync(["rbac-vm.yaml", "vm-policy.yaml", "vm-services.yaml"], "--set", "vm.enabled=true");
+
+        // The policy admits only this operator, and other tests run theirs on the same API server.
+        string selector = $"{{'matchLabels': {{'kubernetes.io/metadata.name': '{Cluster.Namespace}'}}}}";
+        await SendAsync(
+            HttpMethod.Patch,
+            $"/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings/{Cluster.Namespace}-colo-operator-vms",
+            $"{{'spec': {{'matchResources': {{'namespaceSelector': {selector}}}}}}}");
         await Eventually.TrueAsync(async () => (await kube.Server.SendAsync(HttpMethod.Get, Vms)).IsSuccess, "the CRD is served");
         StartOperator("colo-vm:1");
     }
