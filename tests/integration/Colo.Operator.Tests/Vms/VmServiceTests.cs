@@ -38,7 +38,7 @@ public sealed class VmServiceTests(VmCluster vms) : IClassFixture<VmCluster>, ID
             ((string?)service["metadata"]!["ownerReferences"]![0]!["uid"]).ShouldBe(uid);
         }
 
-        await vms.SendAsync(HttpMethod.Patch, $"{vms.Vms}/erp", "{'spec': {'running': false, 'networks': []}}");
+        await vms.SendAsync(HttpMethod.Patch, $"{vms.Vms}/erp", "{'spec': {'running': false, 'hardwareVersion': 2, 'networks': []}}");
         await Eventually.TrueAsync(
             async () => !await vms.ExistsAsync($"{Services}/erp") && !await vms.ExistsAsync($"{Slices}/erp-colo-vm"), "both are gone");
     }
