@@ -1,6 +1,6 @@
 namespace Colo.Contracts;
 
-/// <summary>What a guest on the pod network sees is the same in each instance, and equals QEMU's user network.</summary>
+/// <summary>The guest's side of the pod network. It is the same in each instance, and equals QEMU's user network.</summary>
 public static class PodNetwork
 {
     public const string GuestAddress = "10.0.2.15";

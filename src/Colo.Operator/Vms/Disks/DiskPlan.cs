@@ -3,7 +3,7 @@ using Colo.Control;
 
 namespace Colo.Operator.Vms.Disks;
 
-/// <summary>What the operator does with the volume of a disk that has a size.</summary>
+/// <summary>The operator's next step for the volume of a disk that has a size.</summary>
 internal sealed record DiskPlan
 {
     /// <summary>
