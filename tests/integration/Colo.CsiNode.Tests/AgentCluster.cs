@@ -25,6 +25,13 @@ public sealed class AgentCluster : IAsyncLifetime
     /// <summary>Most tests check that an unstage leaves no device behind.</summary>
     internal string DeviceReuseDelay { get; init; } = "0s";
 
+    /// <summary>If null, the pools are on tmpfs.</summary>
+    internal string? PoolsDirectory { get; init; }
+
+    internal IReadOnlyList<string> AgentArguments { get; init; } = [];
+
+    internal IReadOnlyList<string> OperatorArguments { get; init; } = [];
+
     public async ValueTask InitializeAsync()
     {
         if (!await KubePrograms.AreAvailableAsync())
@@ -40,12 +47,17 @@ public sealed class AgentCluster : IAsyncLifetime
             await Node.StartToolsAsync();
         }
 
-        cluster = await ColoCluster.StartAsync(api.Server, Namespace, "b");
+        cluster = await ColoCluster.StartAsync(api.Server, Namespace);
+        Cluster.PoolsDirectory = PoolsDirectory;
+        await Cluster.AddNodeAsync("b", AgentArguments);
         Cluster.Launcher = Launcher;
         await Cluster.AddNodeAsync(
-            "a", "--csi-kubelet-directory", Node.Options.KubeletDirectory, "--csi-run-directory", Node.Options.RunDirectory,
-            "--csi-device-reuse-delay", DeviceReuseDelay, "--csi-cgroup-directory", Node.Cgroups);
-        @operator = Cluster.StartOperator("--csi");
+            "a",
+            [
+                "--csi-kubelet-directory", Node.Options.KubeletDirectory, "--csi-run-directory", Node.Options.RunDirectory,
+                "--csi-device-reuse-delay", DeviceReuseDelay, "--csi-cgroup-directory", Node.Cgroups, .. AgentArguments,
+            ]);
+        @operator = Cluster.StartOperator(["--csi", .. OperatorArguments]);
     }
 
     public async ValueTask DisposeAsync()
@@ -98,7 +110,7 @@ public sealed class AgentCluster : IAsyncLifetime
             freesPods = isOn;
             await Cluster.InstallAsync(["lost-nodes.yaml"], "--set", "csi.freePodsOfLostNodes=true");
             await @operator!.DisposeAsync();
-            @operator = Cluster.StartOperator("--csi", $"--free-pods-of-lost-nodes={(isOn ? "true" : "false")}");
+            @operator = Cluster.StartOperator(["--csi", $"--free-pods-of-lost-nodes={(isOn ? "true" : "false")}", .. OperatorArguments]);
         }
     }
 

@@ -18,7 +18,8 @@ public sealed class AgentUnderTest : IAsyncDisposable
     /// <param name="root">The agent's own directory.</param>
     /// <param name="extra">More arguments.</param>
     /// <param name="grpcPort">If null, gRPC uses a unix socket.</param>
-    public AgentUnderTest(string node, string root, IReadOnlyList<string> extra, int? grpcPort = null)
+    /// <param name="pool">If null, the pool is in the agent's own directory.</param>
+    public AgentUnderTest(string node, string root, IReadOnlyList<string> extra, int? grpcPort = null, string? pool = null)
     {
         Directory.CreateDirectory(root);
         (this.extra, GrpcPort) = (extra, grpcPort.GetValueOrDefault());
@@ -27,6 +28,7 @@ public sealed class AgentUnderTest : IAsyncDisposable
             ReplicationAddress = $"127.0.0.1:{LoopbackPort.FindFree()}",
             MetricsAddress = $"127.0.0.1:{LoopbackPort.FindFree()}",
         };
+        commandLine = commandLine with { PoolDirectory = pool ?? commandLine.PoolDirectory };
         if (grpcPort is not null)
         {
             commandLine = commandLine with { GrpcAddress = $"127.0.0.1:{grpcPort}" };

@@ -33,6 +33,9 @@ public sealed class ColoCluster : IAsyncDisposable
     /// <summary>The <see cref="AgentUnderTest.Launcher"/> of the nodes that are added from now on.</summary>
     public IReadOnlyList<string> Launcher { get; set; } = [];
 
+    /// <summary>Contains the pools of the nodes that are added from now on. If null, they are on tmpfs.</summary>
+    public string? PoolsDirectory { get; set; }
+
     public IReadOnlyDictionary<string, AgentUnderTest> Agents => agents;
 
     /// <summary>Appends the namespace, because tests share the API server and node names are global.</summary>
@@ -75,7 +78,8 @@ public sealed class ColoCluster : IAsyncDisposable
         string name = Node(letter);
         await Server.CreateAsync("/api/v1/nodes", name, new JsonObject { ["kubernetes.io/hostname"] = name });
         string[] arguments = ["--kubeconfig", kubeconfig, "--kubernetes-namespace", Namespace, .. extra];
-        AgentUnderTest agent = new(name, directory.File(letter), arguments, grpcPort: LoopbackPort.FindFree())
+        string? pool = PoolsDirectory is null ? null : Path.Combine(PoolsDirectory, letter);
+        AgentUnderTest agent = new(name, directory.File(letter), arguments, grpcPort: LoopbackPort.FindFree(), pool)
         {
             Clock = clock,
             Launcher = Launcher,

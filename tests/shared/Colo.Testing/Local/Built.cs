@@ -6,11 +6,14 @@ public static class Built
     /// <summary>The folder with ColoOperator.sln.</summary>
     public static string Repository { get; } = FindRepository();
 
+    /// <summary>The checkout whose programs are started. The benchmark changes it to compare builds.</summary>
+    public static string ProgramsCheckout { get; set; } = Repository;
+
     /// <exception cref="FileNotFoundException">not built (make build).</exception>
     public static string Program(string project, string program)
     {
         string configuration = AppContext.BaseDirectory.Contains("/Release/", StringComparison.Ordinal) ? "Release" : "Debug";
-        string path = Path.Combine(Repository, "src", project, "bin", configuration, "net10.0", program);
+        string path = Path.Combine(ProgramsCheckout, "src", project, "bin", configuration, "net10.0", program);
         return File.Exists(path) ? path : throw new FileNotFoundException($"{path} is not built (make build)");
     }
 

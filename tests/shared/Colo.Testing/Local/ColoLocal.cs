@@ -10,6 +10,7 @@ public sealed class ColoLocal : IAsyncDisposable
     public const string VolumeName = "disk";
 
     private readonly string directory;
+    private readonly Dictionary<string, string> environment = new(StringComparer.Ordinal);
 
     private ColoLocal(string directory) => this.directory = directory;
 
@@ -33,7 +34,8 @@ public sealed class ColoLocal : IAsyncDisposable
     /// <param name="directory">Must not exist yet, or be empty.</param>
     /// <param name="sizeBytes">Size of the volume.</param>
     /// <param name="spec">More lines of the manifest's spec, indented by two.</param>
-    public static async Task<ColoLocal> UpAsync(string directory, long sizeBytes, string spec = "")
+    /// <param name="agent">A program to start in place of colo-agent.</param>
+    public static async Task<ColoLocal> UpAsync(string directory, long sizeBytes, string spec = "", string? agent = null)
     {
         Directory.CreateDirectory(directory);
         string manifest = Path.Combine(directory, "volume.yaml");
@@ -49,6 +51,11 @@ public sealed class ColoLocal : IAsyncDisposable
             {spec}
             """));
         ColoLocal local = new(Path.Combine(directory, "local"));
+        if (agent is not null)
+        {
+            local.environment["COLO_AGENT"] = agent;
+        }
+
         try
         {
             await local.CtlAsync("up", "-f", manifest);
@@ -97,8 +104,13 @@ public sealed class ColoLocal : IAsyncDisposable
     public Task WaitAsync(params string[] arguments) => CtlAsync(["wait", .. arguments]);
 
     /// <summary>Runs `coloctl local` on this installation.</summary>
-    public async Task<string> CtlAsync(params string[] arguments) =>
-        (await Tool.RunAsync(Built.Program("Colo.Cli", "coloctl"), ["local", .. arguments, "--dir", directory])).EnsureSuccess();
+    public async Task<string> CtlAsync(params string[] arguments)
+    {
+        await using RunningTool tool =
+            RunningTool.Start(Built.Program("Colo.Cli", "coloctl"), ["local", .. arguments, "--dir", directory], environment);
+        tool.Process.StandardInput.Close();
+        return (await tool.WaitAsync()).EnsureSuccess();
+    }
 
     public async ValueTask DisposeAsync()
     {
