@@ -12,7 +12,7 @@
 #   FROM=COMMIT               upgrade, e2e: the older version (upgrade: default is each release)
 #   SCENARIO='*drained*'      e2e: only these scenarios
 #   KUBEVIRT=FOLDER           e2e-kubevirt: KubeVirt's manifest and image archives (docs/kubevirt.md)
-#   BENCH='--full'            bench: arguments
+#   BENCH='--rounds 3'        bench: arguments
 #   SCALE='--volumes 200'     scale: arguments
 #   REPOSITORY=... TAG=0.1.0  images
 
@@ -25,7 +25,7 @@ TESTS ?=
 FILTER ?=
 SCENARIO ?=
 JOBS ?= 4
-BENCH ?= --quick
+BENCH ?=
 FUZZ_SECONDS ?= 60
 SCALE ?=
 POINTS ?= 2000
@@ -102,7 +102,8 @@ e2e-vms: ## The scenarios of e2e with protected VMs
 e2e-kubevirt: ## Run real KubeVirt on that cluster (root; needs KUBEVIRT=FOLDER)
 	@eng/e2e-kubevirt.sh
 
-bench: deps build ## Compare the speed with QEMU, qemu-nbd and nbdkit
+bench: build ## Compare the speed with QEMU, nbdkit and the local disk (claims need root)
+	@eng/deps.sh bench
 	@tests/perf/Colo.Benchmarks/bin/$(CONFIGURATION)/net10.0/Colo.Benchmarks $(BENCH)
 
 crds: build ## Generate the CRDs, their copies in the chart and docs/api*.md from src/Colo.Contracts

@@ -5,6 +5,7 @@
 #   eng/deps.sh demo       the NBD clients of `make run`
 #   eng/deps.sh lint       the linters that Debian has
 #   eng/deps.sh [test]     everything that `make test` needs
+#   eng/deps.sh bench      also PostgreSQL and the C headers for `make bench`
 #   eng/deps.sh memory     also the two kernels of `make memory`
 #   eng/deps.sh guest      also the tools that build the Debian guest, and its clients
 #   eng/deps.sh cluster    also the container runtime for `make e2e`
@@ -64,6 +65,12 @@ xz-utils            xz
 zstd                zstd
 bzip2               bzip2
 LIST
+}
+
+bench_requirements() {
+  test_requirements
+  echo "postgresql-15 /usr/lib/postgresql/*/bin/postgres"
+  echo "libc6-dev /usr/include/stdio.h"
 }
 
 memory_requirements() {
@@ -156,8 +163,8 @@ main() {
   require_dotnet
   case $purpose in
     build) return ;;
-    demo | lint | test | memory | guest | cluster) ;;
-    *) echo "usage: eng/deps.sh [build|demo|lint|test|memory|guest|cluster]" >&2; exit 2 ;;
+    demo | lint | test | bench | memory | guest | cluster) ;;
+    *) echo "usage: eng/deps.sh [build|demo|lint|test|bench|memory|guest|cluster]" >&2; exit 2 ;;
   esac
   mapfile -t missing < <(missing_packages)
   if [[ ${#missing[@]} -gt 0 ]]; then

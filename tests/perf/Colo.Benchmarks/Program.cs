@@ -9,4 +9,6 @@ RootCommand root = new("Compares our speed with QEMU's block replication, qemu-n
     EmptyVolumes.Create(),
 };
 BenchCommand.AddTo(root);
-return await root.Parse(args).InvokeAsync();
+
+// After a signal, the experiment needs time to stop its servers and delete their files.
+return await root.Parse(args).InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = TimeSpan.FromMinutes(2) });

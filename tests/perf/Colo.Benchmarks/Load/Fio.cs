@@ -17,7 +17,9 @@ internal static class Fio
         try
         {
             ServerUsage before = ServerUsage.Of(stack.ServerPids);
-            ToolResult run = await Tool.RunAsync("fio", Arguments(stack.FioTarget, job, extent, output));
+            ToolResult run = await Tool.RunAsync(
+                "fio", [.. Arguments(stack, job, extent), "--output-format=json", $"--output={output}"],
+                Tool.DefaultTimeout + TimeSpan.FromSeconds(extent.Seconds ?? 0));
             ServerUsage after = ServerUsage.Of(stack.ServerPids);
             run.EnsureSuccess();
             return Parse(await File.ReadAllTextAsync(output), before, after, $"{job.Name} on {stack.Name}: {run.Output} {run.Error}");
@@ -28,14 +30,20 @@ internal static class Fio
         }
     }
 
-    private static List<string> Arguments(IReadOnlyList<string> target, FioJob job, FioExtent extent, string output)
+    public static IReadOnlyList<string> Arguments(IStack stack, FioJob job, FioExtent extent)
     {
         List<string> arguments =
         [
-            "--name=load", .. target, $"--rw={job.ReadWrite}",
+            "--name=load", .. stack.FioTarget, $"--rw={job.ReadWrite}",
             Number("bs", job.BlockBytes), Number("iodepth", job.Depth), Number("size", extent.SpanBytes),
-            "--output-format=json", $"--output={output}",
+            Number("offset", extent.OffsetBytes),
         ];
+
+        // fio's NBD engine has no fdatasync.
+        arguments.AddRange(job.IsFlushed ? [stack is INbdStack ? "--fsync=1" : "--fdatasync=1"] : []);
+        arguments.AddRange(job.IsBuffered ? ["--direct=0"] : []);
+        arguments.AddRange(extent.HasFinalFlush ? ["--end_fsync=1"] : []);
+        arguments.AddRange(extent.HasNewOffsets ? ["--norandommap", "--randrepeat=0"] : []);
         if (job.ReadWrite == "randrw")
         {
             arguments.Add("--rwmixread=70");

@@ -3,6 +3,12 @@ namespace Colo.Benchmarks.Load;
 /// <summary>An fio job. A throughput job is reported in MiB/s, any other in IOPS.</summary>
 internal sealed record FioJob(string Name, string ReadWrite, int BlockBytes, int Depth, bool IsThroughput = false)
 {
+    /// <summary>A flush follows each write.</summary>
+    public bool IsFlushed { get; init; }
+
+    /// <summary>The job uses the page cache, even on a stack that has direct I/O otherwise.</summary>
+    public bool IsBuffered { get; init; }
+
     public static IReadOnlyList<FioJob> All { get; } =
     [
         new("4k randwrite qd1", "randwrite", 4096, 1),
@@ -26,4 +32,12 @@ internal sealed record FioExtent(int? Seconds, long SpanBytes, long? IoBytes = n
 {
     /// <summary>A load that moves a given number of bytes still ends by itself on a stalled server.</summary>
     public const int BoundSeconds = 60;
+
+    public long OffsetBytes { get; init; }
+
+    /// <summary>The run ends with a flush, which counts towards its time.</summary>
+    public bool HasFinalFlush { get; init; }
+
+    /// <summary>By default, fio repeats the random offsets of its previous run.</summary>
+    public bool HasNewOffsets { get; init; }
 }

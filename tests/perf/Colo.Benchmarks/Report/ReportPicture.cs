@@ -55,10 +55,9 @@ internal static class ReportPicture
 
     private static Bar SteadyBar(SteadyResult result)
     {
-        string unit = result.Job.IsThroughput ? "MiB/s" : "IOPS";
         return new Bar(
             result.Stack, result.Rate,
-            Say($"{result.Rate:N0} {unit}, p99 {result.Median.P99Microseconds:N0} us, ")
+            Say($"{result.Rate:N0} {result.Unit}, p99 {result.Median.P99Microseconds:N0} us, ")
             + Say($"CPU {result.Median.ServerCpuMicrosecondsPerRequest:N1} us"));
     }
 

@@ -8,6 +8,8 @@ internal sealed record SteadyResult(
 {
     /// <summary>The job's main figure.</summary>
     public double Rate => Job.IsThroughput ? Median.MebibytesPerSecond : Median.Iops;
+
+    public string Unit => Job.IsThroughput ? "MiB/s" : Job.ReadWrite == Postgres.Workload ? "TPS" : "IOPS";
 }
 
 internal sealed record FirstTouchResult(string Medium, string Stack, LoadResult Median, double BufferBytesPerByte, double FileBytesPerByte);
@@ -15,6 +17,10 @@ internal sealed record FirstTouchResult(string Medium, string Stack, LoadResult 
 internal sealed record PauseResult(
     string Medium, string Stack, long WrittenBytes, double BufferedBytes, double CallMilliseconds, double LongestWriteMilliseconds,
     double TypicalWriteMilliseconds);
+
+/// <summary>The times count from the kill. The writes are those between the first one served and Protected.</summary>
+internal sealed record CrashResult(
+    string Recovery, double ServedSeconds, double ProtectedSeconds, long SentBytes, int Writes, double LongestWriteMilliseconds);
 
 /// <summary>Our result divided by a peer's.</summary>
 internal sealed record Ratio(string Group, string Medium, string Job, string Peer, double Rate, double CpuPerRequest);
@@ -26,4 +32,7 @@ internal sealed record BenchReport(
     IReadOnlyList<SteadyResult> Steady,
     IReadOnlyList<Ratio> Ratios,
     IReadOnlyList<FirstTouchResult> FirstTouch,
-    IReadOnlyList<PauseResult> Pauses);
+    IReadOnlyList<PauseResult> Pauses)
+{
+    public IReadOnlyList<CrashResult> Crashes { get; init; } = [];
+}

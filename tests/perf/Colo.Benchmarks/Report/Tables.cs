@@ -36,7 +36,7 @@ internal static class Tables
             table.AddRow(
                 last == result.Job.Name ? "" : result.Job.Name,
                 result.Stack,
-                result.Job.IsThroughput ? Number(result.Rate, 0) + " MiB/s" : Number(result.Rate, 0) + " IOPS",
+                $"{Number(result.Rate, 0)} {result.Unit}",
                 Number(result.Median.MedianMicroseconds, 0),
                 Number(result.Median.P99Microseconds, 0),
                 Number(result.Median.ServerCpuMicrosecondsPerRequest, 1),

@@ -6,7 +6,8 @@ using Colo.Testing.Local;
 namespace Colo.Benchmarks.Stacks;
 
 /// <summary>
-/// Two agents set up by `coloctl local`, replicating over TCP. Checkpoints use gRPC, so that coloctl's startup is not measured.
+/// Two agents set up by `coloctl local`, replicating over a unix socket.
+/// Checkpoints use gRPC, so that coloctl's startup is not measured.
 /// </summary>
 internal sealed class ColoReplicatedStack : IReplicatedStack
 {

@@ -37,3 +37,10 @@ internal interface IReplicatedStack : INbdStack
     /// <summary>Bytes that the secondary's buffers (hidden and active disk) take on their medium now.</summary>
     long BufferBytes();
 }
+
+/// <summary>A stack that continues with one copy after a fault, and would then look faster.</summary>
+internal interface IProtectedStack : IStack
+{
+    /// <summary>Throws if the secondary is not in sync.</summary>
+    Task CheckProtectedAsync();
+}

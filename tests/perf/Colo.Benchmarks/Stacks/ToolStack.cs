@@ -12,7 +12,7 @@ internal abstract class ToolStack(string name, RunningTool tool, NbdTarget targe
 
     public NbdTarget Target => target;
 
-    public IReadOnlyList<int> ServerPids { get; } = [tool.Pid];
+    public IReadOnlyList<int> ServerPids { get; protected init; } = [tool.Pid];
 
     public ValueTask DisposeAsync() => tool.DisposeAsync();
 

@@ -1,0 +1,90 @@
+using Colo.Benchmarks.Load;
+using Colo.CsiNode.Tests;
+using Colo.Testing.Qemu;
+
+namespace Colo.Benchmarks.Stacks;
+
+/// <summary>A directory for fio's file and a database: on a claim with ext4, or directly on the disk.</summary>
+internal sealed class DirectoryStack : IProtectedStack
+{
+    private readonly string directory;
+    private readonly (AgentCluster Nodes, Claim Claim)? pod;
+    private Postgres? database;
+
+    private DirectoryStack(string directory, long lengthBytes, (AgentCluster, Claim)? pod)
+    {
+        (this.directory, this.pod) = (directory, pod);
+
+        // fio would recreate a file that is too short for the next job.
+        RawDisk.CreateIfMissing(DataFile, lengthBytes);
+    }
+
+    public string Name => pod is null ? "local" : StackRecipes.Ours;
+
+    public IReadOnlyList<string> FioTarget =>
+        ["--ioengine=libaio", "--direct=1", "--filename=" + DataFile.Replace(":", @"\:", StringComparison.Ordinal)];
+
+    public IReadOnlyList<int> ServerPids => pod is var (nodes, _) ? [nodes.Agent.Pid, nodes.Cluster["b"].Pid] : [];
+
+    public Postgres Database => database ?? throw new InvalidOperationException("the database is not started");
+
+    /// <summary>A process whose mount namespace has the directory.</summary>
+    private int MountsPid => pod?.Nodes.Node.ToolsPid ?? Environment.ProcessId;
+
+    private string DataFile => $"/proc/{MountsPid}/root{directory}/data";
+
+    public static DirectoryStack OnLocalDisk(StackPlace place) => new(place.Directory, place.LengthBytes, null);
+
+    public static async Task<DirectoryStack> OnClaimAsync(StackPlace place)
+    {
+        MutualTls tls = await MutualTls.CreateAsync(place);
+        AgentCluster nodes = new()
+        {
+            PoolsDirectory = place.Directory, AgentArguments = tls.AgentArguments, OperatorArguments = tls.OperatorArguments,
+        };
+        try
+        {
+            await nodes.InitializeAsync();
+            Claim claim = await nodes.CreateAsync("ext4", mebibytes: place.LengthBytes >> 20);
+            await MutualTls.CheckRequiredAsync(nodes.Cluster["b"].ReplicationAddress);
+            await claim.StartPodAsync();
+            return new(claim.Target(), place.LengthBytes, (nodes, claim));
+        }
+        catch
+        {
+            await nodes.DisposeAsync();
+            throw;
+        }
+    }
+
+    public async Task<DirectoryStack> WithDatabaseAsync()
+    {
+        if (database is null)
+        {
+            database = new();
+            await database.StartAsync(MountsPid, directory);
+        }
+
+        return this;
+    }
+
+    public async Task CheckProtectedAsync()
+    {
+        if (pod is var (nodes, claim))
+        {
+            (await nodes.Cluster.StatusAsync(claim.Name, "phase")).ShouldBe("Protected");
+        }
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await using AgentCluster? nodes = pod?.Nodes;
+        await (database?.DisposeAsync() ?? ValueTask.CompletedTask);
+
+        // Ctrl-C also stops the agent.
+        if (pod is ({ Agent.HasExited: false }, var claim))
+        {
+            await claim.StopPodAsync();
+        }
+    }
+}
