@@ -1,65 +1,94 @@
+using System.Numerics;
 using Colo.Blocks;
 
 namespace Colo.Replication;
 
 /// <summary>
-/// The set of "hot" extents that the primary may be writing to, as in DRBD. An extent is logged durably before its first write, so a crash
-/// leaves differences only in hot extents. A write to a hot extent checks one byte. Only a change of the set costs a sync.
+/// The "hot" extents that the primary may be writing to: a write-intent bitmap of the whole volume, as in Linux's md. An extent is logged
+/// durably before its first write, so a crash leaves differences only in hot extents. A write to a hot extent checks one byte.
 /// </summary>
 /// <remarks>
-/// Eviction first marks an extent as cold and then settles it (<see cref="IActivityOwner.SettleAsync"/>). A write that still saw it hot is
-/// by then visible as in flight, or marked in the dirty map.
+/// Only <see cref="CoolAsync"/> removes extents. They accept writes while it flushes the disks, and such a write keeps its extent hot.
 /// </remarks>
 public sealed class ActivityLog
 {
-    /// <summary>Limits the resync after a crash to 4 GiB. The numbers of all hot extents fit into one small write.</summary>
-    public const int Capacity = 1024;
+    /// <summary>The bitmap has at most 2 KiB, so one write of a page stores it. Above 64 GiB, the extents grow with the volume.</summary>
+    public const int MaxExtents = 16384;
 
-    public const int ExtentBytes = 4 << 20;
+    public const int MinExtentBytes = 4 << 20;
 
-    /// <summary>Extents are evicted in batches, so that a full log does not flush for each new extent.</summary>
-    private const int VictimBatch = Capacity / 8;
+    /// <summary>Random writes make any volume hot with about 350 misses. A few dozen places cost one extent each.</summary>
+    private const int MissesPerDoubling = 32;
 
-    /// <summary>Extents activated ahead of a sequential writer, which then waits at every fourth extent only.</summary>
-    private const int ReadAhead = 3;
+    /// <summary>A steady load settles at this many misses between two calls of <see cref="CoolAsync"/>, or fewer.</summary>
+    private const int MissesPerPass = 128;
+
+    private const long MaxAheadBytes = 1 << 30;
+
+    private const byte Cold = 0;
+
+    /// <summary>Hot, and not written since the last pass of <see cref="CoolAsync"/> began.</summary>
+    private const byte Idle = 1;
+    private const byte Written = 2;
 
     private readonly ILineageStore store;
-    private readonly byte[] hot;
-    private readonly byte[] used;
-    private readonly SemaphoreSlim mutex = new(1);
+    private readonly int extentShift;
+    private readonly byte[] states;
+    private readonly SemaphoreSlim storing = new(1);
+    private readonly SemaphoreSlim cooling = new(1);
+
+    /// <summary>Guards <see cref="wanted"/>, <see cref="misses"/> and every change of a state.</summary>
     private readonly Lock gate = new();
-    private SortedSet<int> wanted = [];
-    private List<int> cooling = [];
-    private int clockHand;
+    private readonly List<BlockRange> wanted = [];
+    private int misses;
 
     internal ActivityLog(ILineageStore store, long lengthBytes)
     {
         this.store = store;
-        long extents = (lengthBytes + ExtentBytes - 1) / ExtentBytes;
-        hot = new byte[extents];
-        used = new byte[extents];
+        extentShift = BitOperations.Log2((ulong)ExtentBytesOf(lengthBytes));
+        states = new byte[ExtentAt(lengthBytes - 1) + 1];
     }
 
-    internal int Count { get; private set; }
+    internal int Count => states.Length - states.AsSpan().Count(Cold);
+
+    /// <summary>Extents enter and leave the log in aligned groups of this size, which grows while misses are frequent.</summary>
+    private int GroupExtents => 1 << (misses / MissesPerDoubling);
+
+    /// <summary>A power of two. A store must convert the numbers of extents if a growth changes it.</summary>
+    public static long ExtentBytesOf(long lengthBytes) =>
+        Math.Max(MinExtentBytes, (long)BitOperations.RoundUpToPowerOf2((ulong)lengthBytes) / MaxExtents);
 
     internal static BlockRange RangeOf(int extent, long lengthBytes) =>
-        BlockRange.FromTo((long)extent * ExtentBytes, Math.Min((long)(extent + 1) * ExtentBytes, lengthBytes));
+        BlockRange.FromTo(extent * ExtentBytesOf(lengthBytes), Math.Min((extent + 1) * ExtentBytesOf(lengthBytes), lengthBytes));
+
+    /// <summary>Joins adjacent extents, because a bitmap of grains marks one long range much faster than its parts.</summary>
+    internal static List<BlockRange> RangesOf(IEnumerable<int> extents, long lengthBytes)
+    {
+        List<BlockRange> ranges = [];
+        foreach (BlockRange next in extents.Order().Select(extent => RangeOf(extent, lengthBytes)))
+        {
+            if (ranges is [.., var last] && last.End >= next.Offset)
+            {
+                ranges[^1] = BlockRange.FromTo(last.Offset, next.End);
+            }
+            else
+            {
+                ranges.Add(next);
+            }
+        }
+
+        return ranges;
+    }
 
     /// <summary>True if all extents are hot. They stay logged for this write, which must already be in flight or marked.</summary>
     internal bool TryTouch(BlockRange range)
     {
-        int last = (int)((range.End - 1) / ExtentBytes);
-        for (int extent = (int)(range.Offset / ExtentBytes); extent <= last; extent++)
+        int last = ExtentAt(range.End - 1);
+        for (int extent = ExtentAt(range.Offset); extent <= last; extent++)
         {
-            if (Volatile.Read(ref hot[extent]) == 0)
+            if (Volatile.Read(ref states[extent]) != Written && !TryKeepHot(extent))
             {
                 return false;
-            }
-
-            // Skip a redundant store, so that the cache line stays shared between the writers.
-            if (used[extent] == 0)
-            {
-                used[extent] = 1;
             }
         }
 
@@ -67,220 +96,191 @@ public sealed class ActivityLog
     }
 
     /// <summary>Makes the extents of the range hot. Concurrent callers share one write of the log.</summary>
-    /// <returns>False if the log is full. The caller retries.</returns>
     /// <exception cref="IOException">The log cannot be written.</exception>
-    internal async ValueTask<bool> ActivateAsync(BlockRange range, IActivityOwner owner)
-    {
-        int first = (int)(range.Offset / ExtentBytes);
-        int last = (int)((range.End - 1) / ExtentBytes);
-        if (first > 0 && Volatile.Read(ref hot[first - 1]) != 0)
-        {
-            last = Math.Min(last + ReadAhead, hot.Length - 1);
-        }
-
-        lock (gate)
-        {
-            for (int extent = first; extent <= last; extent++)
-            {
-                wanted.Add(extent);
-            }
-        }
-
-        await mutex.WaitAsync();
-        try
-        {
-            return TryTouch(range) || await ActivateWantedAsync(owner);
-        }
-        finally
-        {
-            mutex.Release();
-        }
-    }
-
-    /// <summary>Evicts the extents that were not written since the last call, so that an idle volume has an empty log.</summary>
-    internal async ValueTask CoolAsync(IActivityOwner owner)
-    {
-        await mutex.WaitAsync();
-        try
-        {
-            List<int> victims = [];
-            for (int extent = 0; extent < hot.Length && victims.Count < Count; extent++)
-            {
-                if (hot[extent] != 0 && Interlocked.Exchange(ref used[extent], 0) == 0)
-                {
-                    victims.Add(extent);
-                }
-            }
-
-            if (victims.Count > 0 && await EvictAsync(victims, owner) is { Count: > 0 })
-            {
-                await store.WriteActivityAsync(Hot());
-            }
-        }
-        finally
-        {
-            mutex.Release();
-        }
-    }
-
-    /// <summary>No write may be in flight. Every earlier write must be durable on both replicas or marked in the dirty map.</summary>
-    internal async ValueTask ClearAsync()
-    {
-        await mutex.WaitAsync();
-        try
-        {
-            if (Count > 0)
-            {
-                // An empty log is not cleared, because pages of the arrays that were never written take no memory.
-                Array.Clear(hot);
-                Array.Clear(used);
-                Count = 0;
-            }
-
-            await store.WriteActivityAsync([]);
-        }
-        finally
-        {
-            mutex.Release();
-        }
-    }
-
-    /// <summary>Stores the log again. Its write count rises, which reveals a map that is restored from before this call.</summary>
-    internal async ValueTask RewriteAsync()
-    {
-        await mutex.WaitAsync();
-        try
-        {
-            await store.WriteActivityAsync(Hot());
-        }
-        finally
-        {
-            mutex.Release();
-        }
-    }
-
-    internal async ValueTask LoadAsync()
-    {
-        foreach (int extent in await store.ReadActivityAsync())
-        {
-            if (extent >= 0 && extent < hot.Length && hot[extent] == 0)
-            {
-                hot[extent] = 1;
-                Count++;
-            }
-        }
-    }
-
-    /// <summary>Includes extents that are being evicted. Until both disks are flushed, either may lose completed writes there.</summary>
-    internal List<int> HotOrCooling()
+    internal async ValueTask ActivateAsync(BlockRange range)
     {
         lock (gate)
         {
-            return [.. Hot().Union(cooling)];
-        }
-    }
-
-    internal List<int> Hot()
-    {
-        List<int> extents = [];
-        for (int from = 0; extents.Count < Count && hot.AsSpan(from).IndexOfAnyExcept((byte)0) is >= 0 and var cold; from += cold + 1)
-        {
-            extents.Add(from + cold);
+            wanted.Add(range);
         }
 
-        return extents;
-    }
-
-    private async ValueTask<bool> ActivateWantedAsync(IActivityOwner owner)
-    {
-        List<int> added;
-        lock (gate)
-        {
-            added = [.. wanted.Where(extent => hot[extent] == 0).Take(VictimBatch)];
-            wanted = [];
-        }
-
-        if (Count + added.Count > Capacity)
-        {
-            await EvictAsync(PickVictims(Math.Max(VictimBatch, added.Count)), owner);
-            if (Count + added.Count > Capacity)
-            {
-                return false;
-            }
-        }
-
-        List<int> next = Hot();
-        next.AddRange(added);
-        await store.WriteActivityAsync(next);
-        lock (gate)
-        {
-            Count += added.Count;
-            foreach (int extent in added)
-            {
-                used[extent] = 1;
-                Volatile.Write(ref hot[extent], 1);
-            }
-        }
-
-        return true;
-    }
-
-    /// <summary>The clock algorithm: prefers extents that were not used since the hand last passed them.</summary>
-    private List<int> PickVictims(int count)
-    {
-        List<int> victims = [];
-        for (int steps = 0; steps < 2 * hot.Length && victims.Count < count; steps++)
-        {
-            clockHand = (clockHand + 1) % hot.Length;
-            if (hot[clockHand] != 0 && Interlocked.Exchange(ref used[clockHand], 0) == 0 && !victims.Contains(clockHand))
-            {
-                victims.Add(clockHand);
-            }
-        }
-
-        return victims;
-    }
-
-    /// <summary>Returns the evicted extents. The others are hot again. The stored log still has all of them.</summary>
-    private async ValueTask<List<int>> EvictAsync(List<int> victims, IActivityOwner owner)
-    {
-        lock (gate)
-        {
-            cooling = victims;
-            foreach (int extent in victims)
-            {
-                Interlocked.Exchange(ref hot[extent], 0);
-            }
-        }
-
-        IReadOnlyCollection<int> settled = [];
+        await storing.WaitAsync();
         try
         {
-            settled = await owner.SettleAsync(victims);
+            await (TryTouch(range) ? ValueTask.CompletedTask : ActivateWantedAsync());
         }
         finally
         {
             lock (gate)
             {
-                foreach (int extent in victims.Where(extent => !settled.Contains(extent)))
-                {
-                    Volatile.Write(ref hot[extent], 1);
-                }
+                wanted.Remove(range);
+            }
 
-                cooling = [];
-                Count -= settled.Count;
+            storing.Release();
+        }
+    }
+
+    /// <summary>Removes the groups that were not written since the last call, so that an idle volume has an empty log.</summary>
+    internal async ValueTask CoolAsync(IActivityOwner owner)
+    {
+        await cooling.WaitAsync();
+        try
+        {
+            if (BeginPass() is { Count: > 0 } idle && await owner.SettleAsync(idle) is { Count: > 0 } settled)
+            {
+                await RemoveUnwrittenAsync(settled);
+            }
+        }
+        finally
+        {
+            cooling.Release();
+        }
+    }
+
+    /// <summary>No write may be in flight. Every earlier write must be durable on both replicas or marked in the dirty map.</summary>
+    internal ValueTask ClearAsync() => ChangeAndStoreAsync(() => Array.Clear(states));
+
+    /// <summary>Stores the log again. Its write count rises, which reveals a map that is restored from before this call.</summary>
+    internal ValueTask RewriteAsync() => ChangeAndStoreAsync(change: null);
+
+    internal async ValueTask LoadAsync()
+    {
+        foreach (int extent in await store.ReadActivityAsync())
+        {
+            states[extent] = Idle;
+        }
+    }
+
+    /// <summary>Includes extents that are being removed. Until both disks are flushed, either may lose completed writes there.</summary>
+    internal List<int> HotOrCooling()
+    {
+        lock (gate)
+        {
+            return HotIn(states);
+        }
+    }
+
+    private static List<int> HotIn(ReadOnlySpan<byte> states)
+    {
+        List<int> extents = new(states.Length - states.Count(Cold));
+        for (int extent = 0; extent < states.Length; extent++)
+        {
+            if (states[extent] != Cold)
+            {
+                extents.Add(extent);
             }
         }
 
-        return [.. settled];
+        return extents;
+    }
+
+    private int ExtentAt(long offsetBytes) => (int)(offsetBytes >> extentShift);
+
+    private bool TryKeepHot(int extent)
+    {
+        lock (gate)
+        {
+            states[extent] = states[extent] == Cold ? Cold : Written;
+            return states[extent] == Written;
+        }
+    }
+
+    private async ValueTask ActivateWantedAsync()
+    {
+        byte[] next;
+        List<Range> added;
+        lock (gate)
+        {
+            next = [.. states];
+            added = wanted.ConvertAll(Widen);
+            misses += GroupExtents < states.Length ? 1 : 0;
+        }
+
+        added.ForEach(extents => next.AsSpan(extents).Fill(Written));
+        await store.WriteActivityAsync(HotIn(next));
+        lock (gate)
+        {
+            added.ForEach(extents => states.AsSpan(extents).Fill(Written));
+        }
+    }
+
+    /// <summary>Adds the rest of the group. A sequential writer also gets as many extents ahead as are hot behind it.</summary>
+    private Range Widen(BlockRange range)
+    {
+        (int first, int last) = (ExtentAt(range.Offset), ExtentAt(range.End - 1));
+        int cold = states.AsSpan(first..(last + 1)).IndexOf(Cold);
+        if (cold < 0)
+        {
+            return default;
+        }
+
+        first += cold;
+        int behind = first - 1 - states.AsSpan(..first).LastIndexOf(Cold);
+        last += Math.Min(behind, ExtentAt(MaxAheadBytes));
+        int group = GroupExtents;
+        return (first / group * group)..Math.Min(((last / group) + 1) * group, states.Length);
+    }
+
+    /// <summary>Returns the hot extents of the groups without a write since the last pass.</summary>
+    private List<int> BeginPass()
+    {
+        lock (gate)
+        {
+            misses = Math.Max(0, misses - MissesPerPass);
+            List<int> idle = [];
+            for (int first = states.AsSpan().IndexOfAnyExcept(Cold) & -GroupExtents; first >= 0 && first < states.Length;)
+            {
+                Span<byte> group = states.AsSpan(first, Math.Min(GroupExtents, states.Length - first));
+                bool isWritten = group.Contains(Written);
+                for (int i = 0; i < group.Length && !isWritten; i++)
+                {
+                    if (group[i] == Idle)
+                    {
+                        idle.Add(first + i);
+                    }
+                }
+
+                group.Replace(Written, Idle);
+                first += group.Length;
+            }
+
+            return idle;
+        }
+    }
+
+    /// <summary>The flushes do not cover a write that began after the pass.</summary>
+    private ValueTask RemoveUnwrittenAsync(IReadOnlyCollection<int> settled) => ChangeAndStoreAsync(() =>
+    {
+        foreach (int extent in settled.Where(extent => states[extent] == Idle))
+        {
+            states[extent] = Cold;
+        }
+    });
+
+    /// <summary>Memory changes first, so the change must not add an extent.</summary>
+    private async ValueTask ChangeAndStoreAsync(Action? change)
+    {
+        await storing.WaitAsync();
+        try
+        {
+            lock (gate)
+            {
+                change?.Invoke();
+            }
+
+            await store.WriteActivityAsync(HotOrCooling());
+        }
+        finally
+        {
+            storing.Release();
+        }
     }
 }
 
 internal interface IActivityOwner
 {
     /// <summary>
-    /// Returns the extents that may leave the log: even after a crash, they differ only in grains that are durably marked in the dirty map.
-    /// No new write to these extents starts meanwhile.
+    /// Returns the extents in which every write that began before this call is durable on both disks, or durably marked in the dirty map.
     /// </summary>
     ValueTask<IReadOnlyCollection<int>> SettleAsync(IReadOnlyCollection<int> extents);
 }

@@ -14,9 +14,10 @@ public interface ILineageStore
     /// <summary>The write is atomic, and durable on return.</summary>
     ValueTask WriteAsync(LineageRecord record);
 
+    /// <summary>Here and in the record, extents have the <see cref="ActivityLog.ExtentBytesOf"/> of the disk's current size.</summary>
     ValueTask<IReadOnlyList<int>> ReadActivityAsync();
 
-    /// <summary>Writes at most <see cref="ActivityLog.Capacity"/> numbers. The write is atomic, and durable on return.</summary>
+    /// <summary>The write is atomic, and durable on return.</summary>
     ValueTask WriteActivityAsync(IReadOnlyList<int> extents);
 
     /// <summary>

@@ -159,7 +159,7 @@ public sealed record LineageRecord
     /// then lacks extents that the secondary has seen writes to.
     /// </summary>
     internal IReadOnlyList<int> SuspectsWith(LineageReport? peer) => HasNewLife && peer?.RecentExtents is { } recent
-        ? [.. Suspects.Union(recent).Take(Math.Max(Suspects.Count, RecentWrites.MaxExtents)).Order()]
+        ? [.. Suspects.Union(recent).Order()]
         : Suspects;
 
     /// <summary>From now on, the writes that this copy may lack are not copied back.</summary>

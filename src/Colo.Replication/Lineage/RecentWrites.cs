@@ -1,3 +1,4 @@
+using System.Numerics;
 using Colo.Blocks;
 
 namespace Colo.Replication;
@@ -6,38 +7,32 @@ namespace Colo.Replication;
 /// The extents that a secondary has written since its last sync point but one. The primary stores each sync point after the secondary. So
 /// a snapshot of the primary whose sync point looks current lacks only writes to these extents. They are kept in memory.
 /// </summary>
-public sealed class RecentWrites(long lengthBytes)
+internal sealed class RecentWrites(long lengthBytes)
 {
-    /// <summary>The guest writes to at most one full activity log between two sync points.</summary>
-    public const int MaxExtents = 2 * ActivityLog.Capacity;
+    private readonly int extentShift = BitOperations.Log2((ulong)ActivityLog.ExtentBytesOf(lengthBytes));
+    private volatile DirtyBitmap latest = NoExtents();
+    private volatile DirtyBitmap former = NoExtents();
 
-    private volatile DirtyBitmap latest = new(lengthBytes, ActivityLog.ExtentBytes);
-    private volatile DirtyBitmap former = new(lengthBytes, ActivityLog.ExtentBytes);
+    public void Add(BlockRange range) => latest.Set(BlockRange.FromTo(range.Offset >> extentShift, ((range.End - 1) >> extentShift) + 1));
 
-    internal void Add(BlockRange range)
-    {
-        DirtyBitmap extents = latest;
-        if (!extents.IsAllSet(range))
-        {
-            extents.Set(range);
-        }
-    }
-
-    internal void BeginPeriod()
+    public void BeginPeriod()
     {
         former = latest;
-        latest = new(lengthBytes, ActivityLog.ExtentBytes);
+        latest = NoExtents();
     }
 
-    internal void Clear()
+    public void Clear()
     {
         BeginPeriod();
         BeginPeriod();
     }
 
     /// <summary>Those of the latest period come first.</summary>
-    internal IReadOnlyList<int> Extents() => [.. NumbersOf(latest).Union(NumbersOf(former)).Take(MaxExtents)];
+    public IReadOnlyList<int> Extents() => [.. NumbersOf(latest).Union(NumbersOf(former))];
 
-    private static IEnumerable<int> NumbersOf(DirtyBitmap extents) => extents.SetRanges().SelectMany(range => Enumerable.Range(
-        (int)(range.Offset / ActivityLog.ExtentBytes), (int)((range.Length + ActivityLog.ExtentBytes - 1) / ActivityLog.ExtentBytes)));
+    /// <summary>The offsets in this bitmap are the numbers of extents.</summary>
+    private static DirtyBitmap NoExtents() => new(ActivityLog.MaxExtents, grainBytes: 1);
+
+    private static IEnumerable<int> NumbersOf(DirtyBitmap extents) =>
+        extents.SetRanges().SelectMany(range => Enumerable.Range((int)range.Offset, (int)range.Length));
 }

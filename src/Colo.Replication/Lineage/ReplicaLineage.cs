@@ -169,7 +169,7 @@ public sealed class ReplicaLineage
         {
             dirty = new DirtyBitmap(LengthBytes, DirtyMapFile.GrainBytes);
             dirty.UnionWith(map.Dirty);
-            SetExtents(dirty, Activity.Hot());
+            SetExtents(dirty, Activity.HotOrCooling());
             SetExtents(dirty, now.Suspects);
 
             // The caller may be the former secondary, and may have lost power since. Then only this copy has what it had not flushed.
@@ -188,7 +188,7 @@ public sealed class ReplicaLineage
             throw new ReplicationException(ReplicationFault.Failed, "this copy is inconsistent because its resync did not complete");
         }
 
-        IReadOnlyList<int> leftover = Activity.Hot();
+        IReadOnlyList<int> leftover = Activity.HotOrCooling();
         bool lostCache = record.Life.Length > 0 && record.Life != life;
         LineageRecord next = record with { Life = life, HasNewLife = record.HasNewLife || lostCache, HasInterruptedFlush = false };
         if (lostCache)
@@ -222,15 +222,13 @@ public sealed class ReplicaLineage
         if (term.Value > next.Term)
         {
             // The former primary's activity log names the recent writes too, unless that node is reverted to a snapshot.
-            int[] atRisk = [.. next.AtRisk.Union(RecentExtents())];
-            MarkExtents(next.MapStart.IsNone ? [] : atRisk.Skip(ActivityLog.Capacity));
             next = next.Begin(newGeneration()).GiveUpMissingWrites() with
             {
                 Term = term.Value,
                 Base = next.MapStart,
                 UnchangedSince = next.UnchangedSince.IsNone ? next.Current : next.UnchangedSince,
                 PeerLife = "",
-                AtRisk = [.. atRisk.Take(ActivityLog.Capacity).Order()],
+                AtRisk = [.. next.AtRisk.Union(RecentExtents()).Order()],
             };
         }
         else if (next.Current.IsNone)
@@ -275,9 +273,8 @@ public sealed class ReplicaLineage
             return;
         }
 
-        // Each interruption of a resync adds extents. Those that the record has no room for count as changed.
-        int[] atRisk = [.. Activity.HotOrCooling().Union(record.AtRisk)];
-        await MarkDoubtfulAsync(inFlight, record.Suspects.Concat(atRisk.Skip(ActivityLog.Capacity)));
+        int[] atRisk = [.. Activity.HotOrCooling().Union(record.AtRisk).Order()];
+        await MarkDoubtfulAsync(inFlight, record.Suspects);
         await WriteAsync(record.Begin(newGeneration()).GiveUpMissingWrites() with
         {
             Base = record.MapStart,
@@ -285,7 +282,7 @@ public sealed class ReplicaLineage
             Attached = false,
             ServedAlone = true,
             Suspects = [],
-            AtRisk = [.. atRisk.Take(ActivityLog.Capacity).Order()],
+            AtRisk = atRisk,
             PeerLife = peerMayHaveLostWrites ? "" : record.PeerLife,
         });
     });
@@ -496,9 +493,9 @@ public sealed class ReplicaLineage
 
     private void SetExtents(DirtyBitmap into, IEnumerable<int> extents)
     {
-        foreach (int extent in extents)
+        foreach (BlockRange range in ActivityLog.RangesOf(extents, LengthBytes))
         {
-            into.Set(ActivityLog.RangeOf(extent, LengthBytes));
+            into.Set(range);
         }
     }
 
@@ -515,9 +512,9 @@ public sealed class ReplicaLineage
 
     private void MarkExtents(IEnumerable<int> extents)
     {
-        foreach (int extent in extents)
+        foreach (BlockRange range in ActivityLog.RangesOf(extents, LengthBytes))
         {
-            map.Mark(ActivityLog.RangeOf(extent, LengthBytes));
+            map.Mark(range);
         }
     }
 

@@ -104,9 +104,9 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
             bitmap.SetAll();
         }
 
-        foreach (int extent in extents ?? [])
+        foreach (BlockRange range in ActivityLog.RangesOf(extents ?? [], lengthBytes))
         {
-            bitmap.Set(ActivityLog.RangeOf(extent, lengthBytes));
+            bitmap.Set(range);
         }
 
         return bitmap;

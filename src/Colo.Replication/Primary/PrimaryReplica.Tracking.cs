@@ -8,21 +8,15 @@ namespace Colo.Replication;
 /// </summary>
 public sealed partial class PrimaryReplica
 {
-    /// <summary>Larger write-zeroes requests are split, so that each part fits into the activity log beside other requests.</summary>
-    private const long MaxTrackedBytes = 64L * ActivityLog.ExtentBytes;
-
     /// <summary>An extent leaves the activity log after one to two intervals without a write.</summary>
     private static readonly TimeSpan CoolInterval = TimeSpan.FromSeconds(10);
-
-    /// <summary>Pause before a retry if the log is full and every extent has a write in flight.</summary>
-    private static readonly TimeSpan FullLogRetryPause = TimeSpan.FromMilliseconds(5);
 
     /// <summary>The caller holds the range lock. After false, it must release the lock and call <see cref="ActivateAsync"/>.</summary>
     private bool TryTouch(BlockRange range) => lineage is null || lineage.Activity.TryTouch(range);
 
     /// <summary>
     /// Returns false if the write must wait for <see cref="MarkDirtyAsync"/>. The mark comes first, so that an extent that is still hot
-    /// afterwards cannot be evicted without it.
+    /// afterwards cannot leave the log without it.
     /// </summary>
     private bool TryMarkDirty(BlockRange range) =>
         lineage is not { IsTracking: true } || (lineage.TryMark(range) && lineage.Activity.TryTouch(range));
@@ -51,18 +45,12 @@ public sealed partial class PrimaryReplica
         return BlockStatus.Ok;
     }
 
-    /// <summary>Makes the extents hot, or pauses if the log is full. The caller must check again.</summary>
+    /// <summary>Makes the extents hot. The caller must check again.</summary>
     private async ValueTask<BlockStatus> ActivateAsync(BlockRange range)
     {
         try
         {
-            if (!await lineage!.Activity.ActivateAsync(range, this))
-            {
-                await Task.Delay(FullLogRetryPause, time);
-                // Extents with a failed write never leave the log.
-                return IsRepairOverdue ? BlockStatus.NoSpace : BlockStatus.Ok;
-            }
-
+            await lineage!.Activity.ActivateAsync(range);
             return BlockStatus.Ok;
         }
         catch (IOException e)
@@ -125,9 +113,10 @@ public sealed partial class PrimaryReplica
         inFlight.CopyTo(held);
         held.AddRange(outOfSync.LocalFailed?.SetRanges() ?? []);
         HashSet<int> idle = [.. extents];
+        long extentBytes = ActivityLog.ExtentBytesOf(LengthBytes);
         foreach (BlockRange range in held.Where(range => !range.IsEmpty))
         {
-            for (long extent = range.Offset / ActivityLog.ExtentBytes; extent <= (range.End - 1) / ActivityLog.ExtentBytes; extent++)
+            for (long extent = range.Offset / extentBytes; extent <= (range.End - 1) / extentBytes; extent++)
             {
                 idle.Remove((int)extent);
             }

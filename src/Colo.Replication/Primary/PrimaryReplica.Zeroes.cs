@@ -13,6 +13,9 @@ public sealed partial class PrimaryReplica
     private const int ZeroPieceBytes = 4 << 20;
     private const int ZeroPiecesInFlight = 2;
 
+    /// <summary>Limits the range that one request locks, also if it is a hole.</summary>
+    private const long ZeroPartBytes = 256 << 20;
+
     private readonly SemaphoreSlim zeroSlots = new(ZeroPiecesInFlight);
 
     /// <summary>Most zero requests cost a flush nothing. So they must not widen the window of writes, and their own stays small.</summary>
@@ -35,9 +38,9 @@ public sealed partial class PrimaryReplica
     private async ValueTask<BlockStatus> ZeroPartsAsync(GuestConnection guest, BlockRange range, RequestFlags flags)
     {
         BlockStatus status = BlockStatus.Ok;
-        for (long at = range.Offset; at < range.End && status == BlockStatus.Ok; at += MaxTrackedBytes)
+        for (long at = range.Offset; at < range.End && status == BlockStatus.Ok; at += ZeroPartBytes)
         {
-            BlockRange part = BlockRange.FromTo(at, Math.Min(at + MaxTrackedBytes, range.End));
+            BlockRange part = BlockRange.FromTo(at, Math.Min(at + ZeroPartBytes, range.End));
             bool isHole = part.Length > ZeroPieceBytes && await IsHoleAsync(guest, part);
             if (isHole && flags == RequestFlags.MayUnmap && serve.State == ServeState.Degraded)
             {

@@ -32,12 +32,12 @@ public sealed class LineageFilesTests : IDisposable
     [Fact]
     public void The_cache_losses_are_stored_and_are_zero_in_the_record_of_an_older_agent()
     {
-        byte[] json = LineageJson.Write(new LineageRecord { Losses = new(3, 2) });
+        byte[] json = LineageJson.Write(new LineageRecord { Losses = new(3, 2) }, DiskBytes);
         JsonObject older = JsonNode.Parse(json)!.AsObject();
         (older.Remove("cacheLosses") && older.Remove("lastUnrecoveredLoss")).ShouldBeTrue();
 
-        LineageJson.Read(json).Losses.ShouldBe(new(3, 2));
-        LineageJson.Read(JsonSerializer.SerializeToUtf8Bytes(older)).Losses.ShouldBe(new(0, 0));
+        LineageJson.Read(json, DiskBytes).Losses.ShouldBe(new(3, 2));
+        LineageJson.Read(JsonSerializer.SerializeToUtf8Bytes(older), DiskBytes).Losses.ShouldBe(new(0, 0));
     }
 
     [Fact]
@@ -46,7 +46,7 @@ public sealed class LineageFilesTests : IDisposable
         LineageAnnouncement sent = new(new(3), default, GenerationId.New(), IsEqual: false, "a", 1) { ForcedTerm = 2 };
 
         LineageJson.ReadAnnouncement(LineageJson.Write(sent)).ForcedTerm.ShouldBe(2);
-        LineageJson.Read(LineageJson.Write(new LineageRecord { ForcedTerm = 2 })).ForcedTerm.ShouldBe(2);
+        LineageJson.Read(LineageJson.Write(new LineageRecord { ForcedTerm = 2 }, DiskBytes), DiskBytes).ForcedTerm.ShouldBe(2);
     }
 
     [Fact]
@@ -319,8 +319,8 @@ public sealed class LineageFilesTests : IDisposable
         }
 
         File.Delete(RecordPath);
-        new AtomicFile(RecordPath, "lineage").Write("{\"version\":2}"u8);
-        (await Should.ThrowAsync<StateFileException>(() => OldCopyAsync())).Message.ShouldContain("version 2");
+        new AtomicFile(RecordPath, "lineage").Write("{\"version\":3}"u8);
+        (await Should.ThrowAsync<StateFileException>(() => OldCopyAsync())).Message.ShouldContain("version 3");
         File.Delete(RecordPath);
         new AtomicFile(RecordPath, "replica").Write("{\"version\":1}"u8);
         (await Should.ThrowAsync<StateFileException>(() => OldCopyAsync())).Error.ShouldBe(StateFileError.WrongKind);

@@ -11,7 +11,7 @@ public sealed class ActivityLogTests
         Interleavings.Explore(maxPreemptions: 4, () =>
         {
             Disk disk = new();
-            ActivityLog log = new(disk, ActivityLog.ExtentBytes);
+            ActivityLog log = new(disk, ActivityLog.MinExtentBytes);
             BlockRange range = new(0, 4096);
             return [WriteTwiceAsync, CoolAsync];
 
@@ -23,7 +23,7 @@ public sealed class ActivityLogTests
                     while (!log.TryTouch(range))
                     {
                         disk.InFlight--;
-                        await log.ActivateAsync(range, disk);
+                        await log.ActivateAsync(range);
                         disk.InFlight++;
                     }
 
@@ -33,7 +33,7 @@ public sealed class ActivityLogTests
                 }
             }
 
-            // An extent is evicted in the second pass after its last write.
+            // An extent leaves the log in the second pass after its last write.
             async Task CoolAsync()
             {
                 for (int time = 0; time < 3; time++)

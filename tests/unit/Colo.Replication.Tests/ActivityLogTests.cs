@@ -8,54 +8,95 @@ using static Colo.Replication.Tests.Kit.Pair;
 
 namespace Colo.Replication.Tests;
 
-/// <summary>
-/// The disk has more extents than the log holds. An evicted extent must be durable on both sides, or marked in the dirty map.
-/// </summary>
+/// <summary>An extent that leaves the log must be durable on both sides, or marked in the dirty map.</summary>
 public sealed class ActivityLogTests
 {
-    private const long LengthBytes = 2L * ActivityLog.Capacity * ActivityLog.ExtentBytes;
+    private const long LengthBytes = 8L << 30;
+    private const long Tebibyte = 1L << 40;
 
-    [Fact]
-    public async Task An_extent_leaves_the_log_only_after_both_disks_were_flushed_after_its_last_write()
+    [Theory]
+    [InlineData(32L << 30)]
+    [InlineData(Tebibyte)]
+    [InlineData((15 * Tebibyte) + 4096)]
+    public async Task Random_writes_rarely_wait_for_the_log_whatever_the_size(long lengthBytes)
     {
-        await using Bench bench = await Bench.StartAsync();
-        List<int> seen = [];
-        for (int extent = 0; extent < 2 * ActivityLog.Capacity; extent++)
-        {
-            (await bench.Primary.WriteAsync((long)extent * ActivityLog.ExtentBytes, new byte[4096])).ShouldBe(BlockStatus.Ok);
-            HashSet<int> durable = [.. bench.Store.Activity];
-            durable.ShouldContain(extent, "in the log before its write was answered");
-            seen.Add(extent);
-            foreach (int gone in seen.Where(former => !durable.Contains(former)))
-            {
-                bench.Local.Unflushed.ShouldNotContain(gone);
-                bench.Remote.Unflushed.ShouldNotContain(gone);
-            }
+        Load load = new(lengthBytes);
+        Random random = new(1);
+        long Anywhere(int _) => random.NextInt64(lengthBytes / 4096) * 4096;
 
-            seen.RemoveAll(former => !durable.Contains(former));
+        (await load.MissesOfAsync(5000, Anywhere)).ShouldBeLessThan(400);
+        (await load.MissesOfAsync(45_000, Anywhere)).ShouldBeLessThan(10);
+        int later = 0;
+        for (int pass = 0; pass < 6; pass++)
+        {
+            await load.Log.CoolAsync(load);
+            later += await load.MissesOfAsync(50_000, Anywhere);
         }
 
-        seen.Count.ShouldBeInRange(ActivityLog.Capacity / 2, ActivityLog.Capacity);
+        later.ShouldBeLessThan(6 * 150);
+        await load.Log.CoolAsync(load);
+        await load.Log.CoolAsync(load);
+        load.Store.Activity.ShouldBeEmpty();
+    }
+
+    [Theory]
+    [InlineData(32L << 30)]
+    [InlineData(Tebibyte)]
+    public async Task A_sequential_writer_waits_once_per_gibibyte(long lengthBytes) =>
+        (await new Load(lengthBytes).MissesOfAsync(10 << 10, mebibyte => (long)mebibyte << 20)).ShouldBeLessThan(20);
+
+    [Fact]
+    public async Task Writes_to_a_few_places_keep_only_their_extents_hot_also_after_a_burst()
+    {
+        Load load = new(Tebibyte);
+        Random random = new(1);
+        await load.MissesOfAsync(1000, _ => random.NextInt64(Tebibyte - 4096));
+
+        for (int pass = 0; pass < 4; pass++)
+        {
+            await load.MissesOfAsync(20, place => place * (50L << 30));
+            await load.Log.CoolAsync(load);
+        }
+
+        ActivityLog.RangesOf(load.Store.Activity, Tebibyte).Sum(range => range.Length).ShouldBe(20 * (64 << 20));
+    }
+
+    [Fact]
+    public async Task A_write_does_not_wait_for_the_flush_of_a_clearing_and_keeps_its_extent_in_the_log()
+    {
+        await using Bench bench = await Bench.StartAsync();
+        await bench.WriteAsync(0);
+        await bench.WriteAsync(40);
+        await bench.CoolAsync();
+        TaskCompletionSource<BlockStatus> slow = new();
+        bench.Local.FlushAnswer = slow.Task;
+        Task cooled = bench.CoolAsync();
+
+        await bench.WriteAsync(40);
+        await bench.WriteAsync(80);
+
+        bench.Store.Activity.ShouldBe([0, 40, 80]);
+        slow.SetResult(BlockStatus.Ok);
+        await cooled;
+        bench.Store.Activity.ShouldBe([40, 80]);
     }
 
     [Fact]
     public async Task An_extent_with_a_write_in_flight_does_not_leave_the_log()
     {
         await using Bench bench = await Bench.StartAsync();
+        await bench.WriteAsync(40);
         TaskCompletionSource<BlockStatus> slow = new();
         bench.Remote.Answer = slow.Task;
-        Task<BlockStatus> inFlight = bench.Primary.WriteAsync(0, new byte[4096]).AsTask();
+        Task inFlight = bench.WriteAsync(0);
         await Eventually.TrueAsync(() => bench.Remote.Unflushed.Contains(0), "the write is on its way");
-        bench.Remote.Answer = null;
-        for (int extent = 1; extent < 2 * ActivityLog.Capacity; extent++)
-        {
-            (await bench.Primary.WriteAsync((long)extent * ActivityLog.ExtentBytes, new byte[4096])).ShouldBe(BlockStatus.Ok);
-            bench.Store.Activity.ShouldContain(0);
-        }
 
-        inFlight.IsCompleted.ShouldBeFalse();
+        await bench.CoolAsync();
+        await bench.CoolAsync();
+
+        bench.Store.Activity.ShouldBe([0]);
         slow.SetResult(BlockStatus.Ok);
-        (await inFlight).ShouldBe(BlockStatus.Ok);
+        await inFlight;
     }
 
     [Fact]
@@ -63,18 +104,13 @@ public sealed class ActivityLogTests
     {
         await using Bench bench = await Bench.StartAsync();
         await bench.Primary.DetachSecondaryAsync(One);
-        for (int extent = 0; extent < 2 * ActivityLog.Capacity; extent++)
-        {
-            (await bench.Primary.WriteAsync((long)extent * ActivityLog.ExtentBytes, new byte[4096])).ShouldBe(BlockStatus.Ok);
-        }
+        await bench.WriteAsync(40);
 
-        // After a power loss, the synced map must cover every evicted extent.
+        await bench.CoolAsync();
+        await bench.CoolAsync();
+
         ReplicaLineage after = await ReplicaLineage.OpenAsync(bench.Store.AfterPowerLoss(), LengthBytes, "another life");
-        DirtyBitmap dirty = after.Report().Dirty.ShouldNotBeNull();
-        for (int extent = 0; extent < 2 * ActivityLog.Capacity; extent++)
-        {
-            dirty.IsSet((long)extent * ActivityLog.ExtentBytes).ShouldBeTrue($"extent {extent}");
-        }
+        after.Report().Dirty.ShouldNotBeNull().SetRanges().ShouldBe([new(40L * ActivityLog.MinExtentBytes, 4096)]);
     }
 
     [Fact]
@@ -82,7 +118,7 @@ public sealed class ActivityLogTests
     {
         await using Bench bench = await Bench.StartAsync();
         await bench.Primary.WriteAsync(0, new byte[4096]);
-        await bench.Primary.WriteAsync(40L * ActivityLog.ExtentBytes, new byte[4096]);
+        await bench.Primary.WriteAsync(40L * ActivityLog.MinExtentBytes, new byte[4096]);
         bench.Store.Activity.ShouldBe([0, 40]);
         await Eventually.TrueAsync(
             () =>
@@ -99,7 +135,7 @@ public sealed class ActivityLogTests
     public async Task An_extent_is_copied_again_if_the_secondary_is_lost_while_the_extent_leaves_the_log()
     {
         await using Bench bench = await Bench.StartAsync();
-        await bench.Primary.WriteAsync(40L * ActivityLog.ExtentBytes, new byte[4096]);
+        await bench.Primary.WriteAsync(40L * ActivityLog.MinExtentBytes, new byte[4096]);
         TaskCompletionSource<BlockStatus> slow = new();
         bench.Local.FlushAnswer = slow.Task;
         await Eventually.TrueAsync(
@@ -123,30 +159,39 @@ public sealed class ActivityLogTests
     }
 
     [Fact]
-    public async Task Extents_at_risk_that_the_record_has_no_room_for_are_marked_in_the_map()
-    {
-        MemoryLineageStore store = new();
-        int[] earlier = [.. Enumerable.Range(0, ActivityLog.Capacity)];
-        store.Record = new() { Current = GenerationId.New(), Base = GenerationId.New(), Attached = true, AtRisk = earlier };
-        await store.WriteActivityAsync([ActivityLog.Capacity]);
-        ReplicaLineage lineage = await ReplicaLineage.OpenAsync(store, LengthBytes, "life");
-
-        await lineage.DegradeAsync([], peerMayHaveLostWrites: false);
-
-        ReplicaLineage found = await ReplicaLineage.OpenAsync(store.AfterPowerLoss(), LengthBytes, "next life");
-        found.Record.AtRisk.Count.ShouldBe(ActivityLog.Capacity);
-        int dropped = earlier.Append(ActivityLog.Capacity).Except(found.Record.AtRisk).ShouldHaveSingleItem();
-        found.Dirty.IsAllSet(ActivityLog.RangeOf(dropped, LengthBytes)).ShouldBeTrue();
-    }
-
-    [Fact]
-    public async Task Zeroes_over_more_extents_than_the_log_holds_are_split()
+    public async Task Zeroes_over_the_whole_disk_make_every_extent_hot()
     {
         await using Bench bench = await Bench.StartAsync();
         (await bench.Primary.WriteZeroesAsync(new(0, LengthBytes))).ShouldBe(BlockStatus.Ok);
-        bench.Store.Activity.Count.ShouldBeInRange(1, ActivityLog.Capacity);
+        bench.Store.Activity.Count.ShouldBe((int)(LengthBytes / ActivityLog.MinExtentBytes));
         bench.Local.Zeroed.ShouldBe(LengthBytes);
         bench.Remote.Zeroed.ShouldBe(LengthBytes);
+    }
+
+    /// <summary>A log without disks.</summary>
+    private sealed class Load(long lengthBytes) : IActivityOwner
+    {
+        public MemoryLineageStore Store { get; } = new();
+
+        public ActivityLog Log => field ??= new(Store, lengthBytes);
+
+        public async Task<int> MissesOfAsync(int writes, Func<int, long> offsetOf)
+        {
+            int before = Store.ActivityWrites;
+            for (int i = 0; i < writes; i++)
+            {
+                BlockRange range = new(offsetOf(i), 4096);
+                if (!Log.TryTouch(range))
+                {
+                    await Log.ActivateAsync(range);
+                    Store.Activity.ShouldContain((int)(range.Offset / ActivityLog.ExtentBytesOf(lengthBytes)));
+                }
+            }
+
+            return Store.ActivityWrites - before;
+        }
+
+        public ValueTask<IReadOnlyCollection<int>> SettleAsync(IReadOnlyCollection<int> extents) => new(extents);
     }
 
     private sealed class Bench : IAsyncDisposable
@@ -161,19 +206,27 @@ public sealed class ActivityLogTests
 
         public PrimaryReplica Primary { get; private set; } = null!;
 
+        public ReplicaLineage Lineage { get; private set; } = null!;
+
         public static async Task<Bench> StartAsync()
         {
             Bench bench = new();
+            bench.Lineage = await ReplicaLineage.OpenAsync(bench.Store, LengthBytes, "life");
             bench.Primary = await PrimaryReplica.OpenAsync(
                 new PrimaryReplicaOptions { Uid = Uid, Node = PrimaryNode, Term = One, PeerTimeout = TimeSpan.FromHours(1) },
                 bench.Local,
                 new MemoryArbiter(new VolumeRecord(Uid.Value, One.Value, PrimaryNode, SecondaryNode, SecondaryState.Stale, 1)),
                 new MemoryTermStore(),
                 bench.Time,
-                lineage: await ReplicaLineage.OpenAsync(bench.Store, LengthBytes, "life"));
+                lineage: bench.Lineage);
             await bench.Primary.StartAsync(One, new LoopLink(bench.Remote, SecondaryNode), AttachMode.None);
             return bench;
         }
+
+        public async Task WriteAsync(long extent) =>
+            (await Primary.WriteAsync(extent * ActivityLog.MinExtentBytes, new byte[4096])).ShouldBe(BlockStatus.Ok);
+
+        public Task CoolAsync() => Lineage.Activity.CoolAsync(Primary).AsTask();
 
         public ValueTask DisposeAsync() => Primary.DisposeAsync();
     }
@@ -199,7 +252,7 @@ public sealed class ActivityLogTests
 
         public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
         {
-            unflushed[(int)(offsetBytes / ActivityLog.ExtentBytes)] = true;
+            unflushed[(int)(offsetBytes / ActivityLog.MinExtentBytes)] = true;
             return Answer is { } answer ? new(answer) : new(BlockStatus.Ok);
         }
 

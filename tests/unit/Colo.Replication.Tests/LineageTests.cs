@@ -8,7 +8,7 @@ namespace Colo.Replication.Tests;
 /// <summary>After outages, crashes and failovers, a resync makes both disks equal and copies no more than necessary.</summary>
 public sealed class LineageTests
 {
-    private const int Extent = ActivityLog.ExtentBytes;
+    private const int Extent = ActivityLog.MinExtentBytes;
 
     [Fact]
     public async Task After_an_outage_of_the_secondary_only_the_changes_are_copied()
@@ -580,7 +580,7 @@ public sealed class LineageTests
     }
 
     [Fact]
-    public async Task A_hot_extent_costs_no_write_of_the_log_and_the_log_never_holds_more_than_it_may()
+    public async Task A_hot_extent_costs_no_write_of_the_log()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         await pair.A.Primary.WriteAsync(0, 4096, 0x61);

@@ -9,7 +9,7 @@ namespace Colo.Replication.Tests;
 /// <summary>A former primary that may be the only copy with some acknowledged writes.</summary>
 public sealed class ServedAloneTests
 {
-    private const int Extent = ActivityLog.ExtentBytes;
+    private const int Extent = ActivityLog.MinExtentBytes;
 
     [Theory]
     [InlineData(false)]

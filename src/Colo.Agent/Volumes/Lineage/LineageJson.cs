@@ -6,7 +6,13 @@ namespace Colo.Agent.Volumes;
 
 internal static class LineageJson
 {
-    private const int CurrentVersion = 1;
+    private const int ListVersion = 1;
+
+    /// <summary>Only a record with an <see cref="ExtentBitmap"/> has this version. An older agent rejects it.</summary>
+    private const int BitmapVersion = 2;
+
+    /// <summary>The longest list that older agents accept in a report.</summary>
+    private const int MaxRecentListed = 2 * ExtentBitmap.MaxListed;
 
     /// <summary>The longest name of a node in Kubernetes. The other names here are shorter.</summary>
     private const int MaxNameLength = 253;
@@ -14,15 +20,39 @@ internal static class LineageJson
     /// <summary>Never reached by counting. A peer cannot make the number overflow.</summary>
     private const long MaxSyncPoint = long.MaxValue / 2;
 
-    public static byte[] Write(LineageRecord record) =>
-        JsonSerializer.SerializeToUtf8Bytes(ToStored(record), LineageJsonContext.Default.StoredLineage);
+    public static byte[] Write(LineageRecord record, long diskBytes)
+    {
+        ExtentBitmap? suspects = ExtentBitmap.IfTooManyToList(record.Suspects, diskBytes);
+        ExtentBitmap? atRisk = ExtentBitmap.IfTooManyToList(record.AtRisk, diskBytes);
+        StoredLineage stored = ToStored(record) with
+        {
+            Version = suspects is null && atRisk is null ? ListVersion : BitmapVersion,
+            Suspects = suspects is null ? [.. ExtentBitmap.ToListed(record.Suspects, diskBytes)] : [],
+            SuspectBitmap = suspects,
+            AtRisk = atRisk is null ? [.. ExtentBitmap.ToListed(record.AtRisk, diskBytes)] : [],
+            AtRiskBitmap = atRisk,
+        };
+        return JsonSerializer.SerializeToUtf8Bytes(stored, LineageJsonContext.Default.StoredLineage);
+    }
 
     /// <exception cref="JsonException">The JSON is invalid or of a newer version.</exception>
-    public static LineageRecord Read(ReadOnlySpan<byte> json) => FromStored(ReadStored(json));
+    public static LineageRecord Read(ReadOnlySpan<byte> json, long diskBytes)
+    {
+        StoredLineage stored = ReadStored(json);
+        return FromStored(stored) with
+        {
+            Suspects = FromStored(stored.Suspects, stored.SuspectBitmap, diskBytes),
+            AtRisk = FromStored(stored.AtRisk, stored.AtRiskBitmap, diskBytes),
+        };
+    }
 
-    /// <summary>Omits the two lists that the peer does not need.</summary>
-    public static byte[] Write(LineageReport report) => JsonSerializer.SerializeToUtf8Bytes(
-        ToStored(report.Record) with { Suspects = [], AtRisk = [], RecentExtents = report.RecentExtents },
+    /// <summary>Omits the record's extents, which the peer does not need. An older agent reads only the list of recent ones.</summary>
+    public static byte[] Write(LineageReport report, long diskBytes) => JsonSerializer.SerializeToUtf8Bytes(
+        ToStored(report.Record) with
+        {
+            RecentExtents = report.RecentExtents is { } recent ? [.. ExtentBitmap.ToListed(recent, diskBytes).Take(MaxRecentListed)] : null,
+            RecentBitmap = ExtentBitmap.IfTooManyToList(report.RecentExtents ?? [], diskBytes),
+        },
         LineageJsonContext.Default.StoredLineage);
 
     /// <summary>Reads a report without its bitmap.</summary>
@@ -30,11 +60,10 @@ internal static class LineageJson
     public static LineageReport ReadReport(ReadOnlySpan<byte> json, long diskBytes)
     {
         StoredLineage stored = ReadStored(json);
-        IReadOnlyList<int> recent = stored.RecentExtents ?? [];
-        return stored.SyncPoint is >= 0 and <= MaxSyncPoint && recent.Count <= RecentWrites.MaxExtents
-            && recent.All(extent => extent >= 0 && (long)extent * ActivityLog.ExtentBytes < diskBytes)
-            ? new(FromStored(stored), Dirty: null) { RecentExtents = stored.RecentExtents }
-            : throw new JsonException($"a report needs a valid sync point and at most {RecentWrites.MaxExtents} extents of the disk");
+        IReadOnlyList<int>? recent = stored.RecentExtents is { } listed ? FromStored(listed, stored.RecentBitmap, diskBytes) : null;
+        return stored is { SyncPoint: >= 0 and <= MaxSyncPoint, RecentExtents: not { Count: > MaxRecentListed } }
+            ? new(FromStored(stored), Dirty: null) { RecentExtents = recent }
+            : throw new JsonException($"a report needs a valid sync point and a list of at most {MaxRecentListed} extents");
     }
 
     public static byte[] Write(LineageAnnouncement message) => JsonSerializer.SerializeToUtf8Bytes(
@@ -75,6 +104,10 @@ internal static class LineageJson
     private static StoredLineage ReadStored(ReadOnlySpan<byte> json) =>
         JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredLineage) ?? throw new JsonException("null");
 
+    private static IReadOnlyList<int> FromStored(IReadOnlyList<int> listed, ExtentBitmap? bitmap, long diskBytes) =>
+        (bitmap is null ? ExtentBitmap.FromListed(listed, diskBytes) : bitmap.ExtentsOf(diskBytes))
+        ?? throw new JsonException($"the extents do not fit a disk of {diskBytes} bytes");
+
     private static StoredGuests ToStored(GuestHistory guests) =>
         new(ToStored(guests.Newest), ToStored(guests.OfOtherNode), guests.Token, guests.RevokedBelow, guests.DroppedFollower);
 
@@ -103,7 +136,7 @@ internal static class LineageJson
 
     private static StoredLineage ToStored(LineageRecord lineage) => new()
     {
-        Version = CurrentVersion,
+        Version = ListVersion,
         Term = lineage.Term,
         ForcedTerm = lineage.ForcedTerm,
         Current = lineage.Current.Value,
@@ -128,8 +161,6 @@ internal static class LineageJson
         HasRebooted = lineage.HasRebooted,
         LostLife = lineage.LostLife,
         HasInterruptedFlush = lineage.HasInterruptedFlush,
-        Suspects = lineage.Suspects,
-        AtRisk = lineage.AtRisk,
         Life = lineage.Life,
         PeerNode = lineage.PeerNode,
         PeerLife = lineage.PeerLife,
@@ -167,8 +198,6 @@ internal static class LineageJson
             HasRebooted = lineage.HasRebooted,
             LostLife = lineage.LostLife ?? "",
             HasInterruptedFlush = lineage.HasInterruptedFlush,
-            Suspects = lineage.Suspects,
-            AtRisk = lineage.AtRisk,
             Life = lineage.Life,
             PeerNode = lineage.PeerNode,
             PeerLife = lineage.PeerLife,
@@ -182,7 +211,7 @@ internal static class LineageJson
 
     /// <summary>The JSON reader enforces neither non-null properties nor lengths.</summary>
     private static bool IsComplete(StoredLineage lineage) =>
-        lineage is { Version: >= 1 and <= CurrentVersion, Suspects: not null, AtRisk: not null, Writes: >= 0 }
+        lineage is { Version: ListVersion or BitmapVersion, Suspects: not null, AtRisk: not null, Writes: >= 0 }
         && lineage is { Life.Length: <= MaxNameLength, PeerNode.Length: <= MaxNameLength, PeerLife.Length: <= MaxNameLength }
         && lineage.BeforeResync is not { Count: > LineageRecord.MaxHistory + 1 }
         && lineage is { History.Count: <= LineageRecord.MaxHistory + 1, Copies: null or { Count: <= LineageRecord.MaxCopies } };
@@ -247,6 +276,12 @@ internal sealed record StoredLineage
 
     public IReadOnlyList<int> AtRisk { get; init; } = [];
 
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public ExtentBitmap? SuspectBitmap { get; init; }
+
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public ExtentBitmap? AtRiskBitmap { get; init; }
+
     public string Life { get; init; } = "";
 
     public string? LostLife { get; init; }
@@ -268,6 +303,9 @@ internal sealed record StoredLineage
     /// <summary>Only in a report.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public IReadOnlyList<int>? RecentExtents { get; init; }
+
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public ExtentBitmap? RecentBitmap { get; init; }
 
     public long Writes { get; init; }
 }

@@ -2,7 +2,6 @@ using System.Buffers.Binary;
 using System.Text;
 using Colo.Blocks;
 using Colo.Linux;
-using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
 
@@ -17,7 +16,7 @@ namespace Colo.Agent.Volumes;
 /// 32           CRC-32C of the volume's UID, or 0 in the file of an older agent
 /// 36           the same for the identity of disk.raw
 /// 512          the regions of the bitmap that are in use, see MapRegions
-/// 4096, 12288  log slots: magic, sequence, count, CRC-32C of these and the extent numbers, extent numbers, stamp
+/// 4096, 12288  the activity log, see ActivitySlot
 /// 20480        bitmap, see MapSector
 /// </code>
 /// The slots are written alternately. The valid one with the higher sequence is current.
@@ -30,16 +29,12 @@ internal sealed class LineageMapFile : IAsyncDisposable
     public const int CurrentVersion = 2;
 
     private const ulong HeaderMagic = 0x50414d4c4f4c4f43;
-    private const ulong SlotMagic = 0x5654434f4c4f4343;
-    private const int SlotBytes = 8192;
+    private const int SlotBytes = ActivitySlot.Bytes;
     private const int FirstSlotAt = 4096;
-    private const int SlotHeaderBytes = 24;
-    private const int SlotChecksumAt = 20;
     private const int HeaderChecksumAt = 24;
     private const int VolumeAt = 32;
     private const int DiskAt = 36;
     private const int RegionsAt = 512;
-    private const int StampBytes = sizeof(long);
     internal const int MapAt = FirstSlotAt + (2 * SlotBytes);
     private const int UnitBytes = MapSector.BitBytes;
     private const int SectorBytes = MapSector.Bytes;
@@ -51,12 +46,15 @@ internal sealed class LineageMapFile : IAsyncDisposable
     private readonly long mapBytes;
     private readonly MapRegions regions;
     private Task? closing;
+    private bool hasOnlyBitmapSlots;
 
     private LineageMapFile(RawFile file, string path, long diskBytes)
     {
         (this.file, this.path, this.diskBytes, mapBytes) = (file, path, diskBytes, BytesOfMap(diskBytes));
         regions = new(table => Require(file.WriteBlocking(RegionsAt, table), "writing its regions"));
     }
+
+    public long DiskBytes => diskBytes;
 
     public long Sequence { get; private set; }
 
@@ -142,24 +140,20 @@ internal sealed class LineageMapFile : IAsyncDisposable
 
     public async Task WriteActivityAsync(IReadOnlyList<int> extents)
     {
-        long next = Sequence + 1;
-        byte[] slot = new byte[SlotHeaderBytes + (extents.Count * sizeof(int)) + StampBytes];
-        BinaryPrimitives.WriteUInt64LittleEndian(slot, SlotMagic);
-        BinaryPrimitives.WriteInt64LittleEndian(slot.AsSpan(8), next);
-        BinaryPrimitives.WriteInt32LittleEndian(slot.AsSpan(16), extents.Count);
-        for (int i = 0; i < extents.Count; i++)
+        if (ExtentBitmap.IfTooManyToList(extents, diskBytes) is not { } bitmap)
         {
-            BinaryPrimitives.WriteInt32LittleEndian(slot.AsSpan(SlotHeaderBytes + (i * sizeof(int))), extents[i]);
+            hasOnlyBitmapSlots = false;
+            await WriteNextSlotAsync(ActivitySlot.Write(Sequence + 1, [.. ExtentBitmap.ToListed(extents, diskBytes)]));
+            return;
         }
 
-        BinaryPrimitives.WriteUInt32LittleEndian(slot.AsSpan(SlotChecksumAt), ChecksumOfSlot(slot.AsSpan(..^StampBytes)));
-        BinaryPrimitives.WriteInt64LittleEndian(slot.AsSpan(^StampBytes), ~next);
-        Require(
-            await file.WriteAsync(FirstSlotAt + (next % 2 * SlotBytes), slot, RequestFlags.ForceUnitAccess),
-            "writing the activity log");
-
-        // Advance only after success. A failed write is retried in the same slot, so the other slot stays valid.
-        Sequence = next;
+        await WriteNextSlotAsync(ActivitySlot.Write(Sequence + 1, bitmap));
+        if (!hasOnlyBitmapSlots)
+        {
+            // An older agent would use the outdated list in the other slot. Without one, it rejects the file.
+            await WriteNextSlotAsync(ActivitySlot.Write(Sequence + 1, bitmap));
+            hasOnlyBitmapSlots = true;
+        }
     }
 
     public async Task ReadMapAsync(long offsetBytes, Memory<byte> destination)
@@ -354,7 +348,7 @@ internal sealed class LineageMapFile : IAsyncDisposable
         byte[] start = new byte[MapAt];
         Require(await file.ReadAsync(0, start.AsMemory()), "reading its regions");
         regions.Load(start.AsSpan(RegionsAt, MapRegions.StoredBytes));
-        if (NewestSlot(start.AsSpan(FirstSlotAt)) is { HasStamp: false })
+        if (ActivitySlot.NewestOf(start.AsSpan(FirstSlotAt), diskBytes) is { HasStamp: false })
         {
             // This must be durable before the next slot, whose stamp makes the table valid again.
             regions.UseAll();
@@ -425,10 +419,10 @@ internal sealed class LineageMapFile : IAsyncDisposable
     {
         byte[] slots = new byte[2 * SlotBytes];
         Require(await file.ReadAsync(FirstSlotAt, slots.AsMemory()), "reading the activity log");
-        if (NewestSlot(slots) is { } newest)
+        if (ActivitySlot.NewestOf(slots, diskBytes) is { } newest)
         {
             Sequence = newest.Sequence;
-            return newest.Extents;
+            return newest.Extents ?? throw new StateFileException(StateFileError.Torn, path, "the activity log is of a larger disk");
         }
 
         return mayBeBlank && slots.AsSpan().IsAllZero()
@@ -436,30 +430,16 @@ internal sealed class LineageMapFile : IAsyncDisposable
             : throw new StateFileException(StateFileError.Torn, path, "both slots of the activity log are damaged");
     }
 
-    private static Slot? NewestSlot(ReadOnlySpan<byte> slots) =>
-        new[] { ParseSlot(slots[..SlotBytes]), ParseSlot(slots[SlotBytes..]) }.OfType<Slot>().MaxBy(slot => slot.Sequence);
-
-    private static Slot? ParseSlot(ReadOnlySpan<byte> slot)
+    private async Task WriteNextSlotAsync(byte[] slot)
     {
-        int count = BinaryPrimitives.ReadInt32LittleEndian(slot[16..]);
-        if (BinaryPrimitives.ReadUInt64LittleEndian(slot) != SlotMagic || count is < 0 or > ActivityLog.Capacity
-            || ChecksumOfSlot(slot[..(SlotHeaderBytes + (count * sizeof(int)))])
-                != BinaryPrimitives.ReadUInt32LittleEndian(slot[SlotChecksumAt..]))
-        {
-            return null;
-        }
+        long next = Sequence + 1;
+        Require(
+            await file.WriteAsync(FirstSlotAt + (next % 2 * SlotBytes), slot, RequestFlags.ForceUnitAccess),
+            "writing the activity log");
 
-        long number = BinaryPrimitives.ReadInt64LittleEndian(slot[8..]);
-        List<int> extents = [];
-        for (int i = 0; i < count; i++)
-        {
-            extents.Add(BinaryPrimitives.ReadInt32LittleEndian(slot[(SlotHeaderBytes + (i * sizeof(int)))..]));
-        }
-
-        return new(number, extents, BinaryPrimitives.ReadInt64LittleEndian(slot[(SlotHeaderBytes + (count * sizeof(int)))..]) == ~number);
+        // Advance only after success. A failed write is retried in the same slot, so the other slot stays valid.
+        Sequence = next;
     }
-
-    private static uint ChecksumOfSlot(ReadOnlySpan<byte> slot) => Crc32C.Of(slot[..SlotChecksumAt], slot[SlotHeaderBytes..]);
 
     private void RequireUnits(long offsetBytes, long lengthBytes)
     {
@@ -476,6 +456,4 @@ internal sealed class LineageMapFile : IAsyncDisposable
             throw new StateFileException(StateFileError.Io, path, $"{what}: {status}");
         }
     }
-
-    private sealed record Slot(long Sequence, IReadOnlyList<int> Extents, bool HasStamp);
 }

@@ -19,7 +19,7 @@ public sealed class LineageStore : IReplicaLineageFiles
     private const string RecordName = "lineage.state";
     private const string GuardName = "lineage.seen";
 
-    /// <summary>Enough for a record that lists every extent of the activity log twice, with 8 digits each.</summary>
+    /// <summary>Enough for a record with two lists of <see cref="ExtentBitmap.MaxListed"/> extents, of 8 digits each.</summary>
     private const int SlotBytes = 32 << 10;
 
     private readonly AtomicFile state;
@@ -122,7 +122,7 @@ public sealed class LineageStore : IReplicaLineageFiles
 
         try
         {
-            LineageRecord record = LineageJson.Read(content.Bytes.Span);
+            LineageRecord record = LineageJson.Read(content.Bytes.Span, map.DiskBytes);
             writes = record.Writes;
             return record;
         }
@@ -137,7 +137,7 @@ public sealed class LineageStore : IReplicaLineageFiles
         await FileThread.RunAsync(() =>
         {
             RequireOwnDirectory();
-            state.Write(LineageJson.Write(record));
+            state.Write(LineageJson.Write(record, map.DiskBytes));
         });
         UpdateGuard(record.Writes);
     }

@@ -34,7 +34,7 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
     private byte[] snapshotText = new byte[TextBytes];
     private DirtyBitmap? snapshotMap;
 
-    public long LengthBytes { get; } = TextBytes + Padded(DirtyBitmap.StoredBytesFor(diskBytes, GrainBytes));
+    public long LengthBytes => TextBytes + Padded(DirtyBitmap.StoredBytesFor(diskBytes, GrainBytes));
 
     public DeviceCapabilities Capabilities { get; } = new();
 
@@ -207,9 +207,9 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
         destination[length..].Clear();
     }
 
-    private static byte[] Compose(LineageReport? report)
+    private byte[] Compose(LineageReport? report)
     {
-        byte[] json = LineageJson.Write(report ?? new(LineageRecord.Empty, Dirty: null));
+        byte[] json = LineageJson.Write(report ?? new(LineageRecord.Empty, Dirty: null), diskBytes);
         byte[] text = new byte[TextBytes];
         BinaryPrimitives.WriteInt32LittleEndian(text, json.Length);
         BinaryPrimitives.WriteInt32LittleEndian(text.AsSpan(4), report?.Dirty is null ? 0 : 1);

@@ -162,7 +162,9 @@ internal sealed class AgentStateTarget : IFuzzTarget
         await store.FindOldCopyAsync(0);
         await store.ReadMapAsync(0, new byte[DiskBytes / 4096 / 8]);
         await store.WriteAsync(record);
-        Require((await store.ReadActivityAsync()).Count <= ActivityLog.Capacity, "more hot extents than there can be");
+        IReadOnlyList<int> hot = await store.ReadActivityAsync();
+        Require(hot.Concat(record.Suspects).Concat(record.AtRisk).All(extent => extent == 0), "an extent outside the disk");
+        await store.WriteActivityAsync(hot);
     }
 
     private static void Require(bool holds, string what)

@@ -71,7 +71,7 @@ internal sealed class AncestryChecks(SimWorld world)
             world, primary, secondary, 0, primary.Medium!.Sectors, stable: false, since: long.MaxValue))
         {
             long at = (long)sector * Medium.SectorBytes;
-            if (!files.IsMarked(at) && !files.Record.Suspects.Contains((int)(at / ActivityLog.ExtentBytes)))
+            if (!files.IsMarked(at) && !files.Record.Suspects.Contains((int)(at / ActivityLog.MinExtentBytes)))
             {
                 world.Violated(new(
                     Promise,

@@ -6,7 +6,7 @@ using Colo.Simulation.World;
 
 namespace Colo.Simulation.Checks;
 
-/// <summary>Invariant 12: requests in flight, buffers, the activity log and the history stay within their limits.</summary>
+/// <summary>Invariant 12: requests in flight, buffers and the history stay within their limits.</summary>
 internal static class Bounds
 {
     private const string Promise = "12 memory is bounded";
@@ -14,11 +14,9 @@ internal static class Bounds
     /// <summary>Called at random times.</summary>
     public static void Check(SimWorld world, Machine machine)
     {
-        if (machine.Lineage is { } files
-            && (files.Activity.Count > ActivityLog.Capacity || files.Record.History.Count > LineageRecord.MaxHistory))
+        if (machine.Lineage is { Record.History.Count: > LineageRecord.MaxHistory and var generations })
         {
-            world.Violated(
-                new(Promise, $"{machine.Node}: {files.Activity.Count} hot extents, {files.Record.History.Count} former generations"));
+            world.Violated(new(Promise, $"{machine.Node}: {generations} former generations"));
         }
 
         if (machine.Agent?.Volume.Secondary?.Replica is { } secondary)

@@ -54,7 +54,7 @@ internal sealed class LineageFiles
 
     public bool HasMarks => Marked().Any();
 
-    public bool IsHot(long offsetBytes) => Activity.Contains((int)(offsetBytes / ActivityLog.ExtentBytes));
+    public bool IsHot(long offsetBytes) => Activity.Contains((int)(offsetBytes / ActivityLog.MinExtentBytes));
 
     public void Read(long offsetBytes, Span<byte> bits)
     {

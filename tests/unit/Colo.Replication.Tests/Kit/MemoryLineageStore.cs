@@ -67,7 +67,6 @@ public sealed class MemoryLineageStore : ILineageStore
     public ValueTask WriteActivityAsync(IReadOnlyList<int> extents)
     {
         ThrowIfFailing();
-        extents.Count.ShouldBeLessThanOrEqualTo(ActivityLog.Capacity);
         lock (gate)
         {
             ActivityWrites++;
