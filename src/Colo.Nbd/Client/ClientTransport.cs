@@ -395,7 +395,8 @@ internal sealed class TlsInnerStream(ClientTransport transport) : Stream
         }
     }
 
-    public override int Read(Span<byte> destination) => transport.ReceiveRaw(destination);
+    /// <summary>SslStream begins with an empty read, which would cost a system call.</summary>
+    public override int Read(Span<byte> destination) => destination.IsEmpty ? 0 : transport.ReceiveRaw(destination);
 
     public override int Read(byte[] destination, int offset, int count) => Read(destination.AsSpan(offset, count));
 

@@ -10,7 +10,7 @@ internal static class TlsUpgrade
 {
     private const string ClientAuthentication = "1.3.6.1.5.5.7.3.2";
 
-    public static SslStream Authenticate(Stream transport, NbdServerTls tls, out X509Certificate2? certificate)
+    public static TlsServerStream Authenticate(Stream transport, NbdServerTls tls, out X509Certificate2? certificate)
     {
         X509Certificate2Collection? authorities = tls.ClientAuthorities?.Invoke();
         string? refusal = null;
@@ -24,10 +24,10 @@ internal static class TlsUpgrade
             RemoteCertificateValidationCallback = (_, presented, sent, _) =>
                 authorities is null || (refusal = ValidateClient(presented, authorities, sent?.ChainPolicy.ExtraStore)) is null,
         };
-        SslStream stream = new(transport, leaveInnerStreamOpen: true);
+        TlsServerStream stream = new(transport);
         try
         {
-            stream.AuthenticateAsServer(options);
+            stream.Tls.AuthenticateAsServer(options);
         }
         catch (Exception e) when (e is AuthenticationException or IOException or InvalidOperationException)
         {
@@ -35,7 +35,7 @@ internal static class TlsUpgrade
             throw new HandshakeException($"TLS failed: {refusal ?? e.Message}", e);
         }
 
-        certificate = authorities is null ? null : (X509Certificate2?)stream.RemoteCertificate;
+        certificate = authorities is null ? null : (X509Certificate2?)stream.Tls.RemoteCertificate;
         return stream;
     }
 

@@ -1,4 +1,3 @@
-using System.Net.Security;
 using Colo.Blocks;
 using Colo.Nbd.Handshake;
 using Colo.Nbd.Transmission;
@@ -353,7 +352,7 @@ internal sealed class NbdConnection : INbdClientConnection
             replies.FinishSending();
             export.Metrics.Detach(counters);
             log.TransmissionEnded(Id, Peer, export.Name, current.Fault ?? reason);
-            if (negotiated.Stream is SslStream tls)
+            if (negotiated.Stream is TlsServerStream tls)
             {
                 tls.Dispose();
             }
