@@ -1,12 +1,12 @@
+using System.Diagnostics;
 using Colo.Linux.Native;
-using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Linux;
 
 /// <summary>
 /// A file that exists while a flush hangs, and after one that failed. If written data is lost, Linux reports it once,
 /// to the flush that is waiting. If that process is dead by then, the next one learns of the possible loss from this file. It must be on
-/// a tmpfs, because a disk that hangs could not store it. A second file exists during every flush, because a disk can also fail at once.
+/// a tmpfs, because a disk that hangs could not store it. A second file is empty during every flush, because a disk can fail at once.
 /// </summary>
 /// <param name="path">If its directory is missing, no file is written.</param>
 public sealed class FlushNote(string path)
@@ -19,8 +19,15 @@ public sealed class FlushNote(string path)
     private readonly Lock gate = new();
     private readonly string runningPath = path + ".running";
     private readonly string interruptedPath = path + ".interrupted";
-    private int slow;
-    private int running;
+    private readonly List<Flush> running = [];
+
+    /// <summary>Checks the running flushes. It outlives them, because a timer for each flush would wake another thread.</summary>
+    private Timer? watch;
+
+    /// <summary>Stays open while <see cref="watch"/> runs.</summary>
+    private FileDescriptor? runningFile;
+    private bool isSlow;
+    private bool hasLost;
 
     public string Path => path;
 
@@ -36,7 +43,7 @@ public sealed class FlushNote(string path)
     /// </summary>
     public void CheckInterruptedFlush(string disk)
     {
-        if (File.Exists(runningPath) && !File.Exists(path))
+        if (new FileInfo(runningPath) is { Exists: true, Length: 0 } && !File.Exists(path))
         {
             // The check consumes the error, so the note comes first.
             File.Move(runningPath, path);
@@ -95,7 +102,8 @@ public sealed class FlushNote(string path)
     {
         lock (gate)
         {
-            Count(path, ref slow, 1, hasFailed: true);
+            hasLost = true;
+            WriteFailure();
         }
     }
 
@@ -113,7 +121,7 @@ public sealed class FlushNote(string path)
             if (hasNewLoss)
             {
                 // This sync has consumed the error. The next open learns of it from the file.
-                Count(path, ref slow, 0, hasFailed: true);
+                WriteFailure();
                 throw new IOException("the disk failed to write its cached data. It must be opened again");
             }
 
@@ -125,84 +133,103 @@ public sealed class FlushNote(string path)
 
     public Flush Begin()
     {
+        Flush flush = new(this);
         lock (gate)
         {
-            Count(runningPath, ref running, 1);
+            running.Add(flush);
+            watch ??= new(_ => CheckRunning(), null, SlowThreshold, Timeout.InfiniteTimeSpan);
+            if (running.Count == 1)
+            {
+                MarkRunning();
+            }
         }
 
-        return new(this);
+        return flush;
     }
 
-    /// <summary>The file exists while the count is above zero.</summary>
-    private static void Count(string file, ref int count, int by, bool hasFailed = false)
+    private void End(Flush flush, bool hasLost)
     {
-        int before = count;
-        count += by;
-        try
+        if (hasLost)
         {
-            if (hasFailed || (before == 0 && count > 0))
-            {
-                using SafeFileHandle handle = File.OpenHandle(file, FileMode.Create, FileAccess.Write, FileShare.ReadWrite);
-                if (hasFailed)
-                {
-                    // A hole needs no space in the tmpfs.
-                    RandomAccess.SetLength(handle, 1);
-                }
-            }
-            else if (before > 0 && count == 0)
-            {
-                File.Delete(file);
-            }
+            SetFailed();
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+
+        lock (gate)
         {
-            // The tmpfs may be missing or full.
+            running.Remove(flush);
+            NoteIfSlow();
+            if (running.Count == 0)
+            {
+                _ = runningFile?.SetLength(1);
+            }
         }
     }
+
+    private void CheckRunning()
+    {
+        lock (gate)
+        {
+            TimeSpan next = running.Select(flush => SlowThreshold - flush.Age).FirstOrDefault(left => left > TimeSpan.Zero, SlowThreshold);
+            NoteIfSlow();
+            if (running.Count > 0)
+            {
+                watch!.Change(next, Timeout.InfiniteTimeSpan);
+                return;
+            }
+
+            watch!.Dispose();
+            runningFile?.Dispose();
+            (watch, runningFile) = (null, null);
+        }
+    }
+
+    private void NoteIfSlow()
+    {
+        bool wasSlow = isSlow;
+        isSlow = running.Count > 0 && running[0].Age >= SlowThreshold;
+        if (isSlow && !wasSlow)
+        {
+            Open(path).Dispose();
+        }
+        else if (wasSlow && !isSlow && !hasLost)
+        {
+            _ = Libc.Unlink(path);
+        }
+    }
+
+    /// <summary>Creating and deleting the file for each flush would add a tenth to the time of a commit.</summary>
+    private void MarkRunning()
+    {
+        if (runningFile is not { IsInvalid: false } || runningFile.IsDeletedOrShorterThan(0))
+        {
+            runningFile?.Dispose();
+            runningFile = Open(runningPath);
+        }
+
+        _ = runningFile.SetLength(0);
+    }
+
+    private void WriteFailure()
+    {
+        // A hole needs no space in the tmpfs.
+        using FileDescriptor file = Open(path);
+        _ = file.SetLength(1);
+    }
+
+    /// <summary>The descriptor is invalid if the tmpfs is missing or full. Calls on it then have no effect.</summary>
+    private static FileDescriptor Open(string file) =>
+        new(Libc.Open(file, Constants.O_RDWR | Constants.O_CREAT | Constants.O_CLOEXEC, PrivateFile.Mode));
 
     public sealed class Flush
     {
         private readonly FlushNote note;
-        private readonly Timer late;
-        private bool isNoted;
-        private bool hasEnded;
+        private readonly long began = Stopwatch.GetTimestamp();
 
-        internal Flush(FlushNote note)
-        {
-            this.note = note;
-            late = new Timer(_ => Note(), null, SlowThreshold, Timeout.InfiniteTimeSpan);
-        }
+        internal Flush(FlushNote note) => this.note = note;
+
+        internal TimeSpan Age => Stopwatch.GetElapsedTime(began);
 
         /// <param name="hasLost">Data was lost, and stays lost until the disk is reopened.</param>
-        public void End(bool hasLost)
-        {
-            late.Dispose();
-            lock (note.gate)
-            {
-                hasEnded = true;
-                if (hasLost)
-                {
-                    Count(note.Path, ref note.slow, 1, hasFailed: true);
-                }
-                else if (isNoted)
-                {
-                    Count(note.Path, ref note.slow, -1);
-                }
-
-                Count(note.runningPath, ref note.running, -1);
-            }
-        }
-
-        private void Note()
-        {
-            lock (note.gate)
-            {
-                if (!hasEnded && !isNoted)
-                {
-                    isNoted = true;
-                    Count(note.Path, ref note.slow, 1);
-                }
-            }
-        }
+        public void End(bool hasLost) => note.End(this, hasLost);
     }
 }
