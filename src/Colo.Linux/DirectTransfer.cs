@@ -106,7 +106,7 @@ internal sealed class DirectTransfer(FileDescriptor descriptor, int offsetAlignm
 /// <summary>A worker's buffer for unaligned O_DIRECT transfers. Allocated on first use.</summary>
 internal sealed unsafe class BounceBuffer : IDisposable
 {
-    public const int LengthBytes = 256 << 10;
+    public const int LengthBytes = 1 << 20;
 
     /// <summary>One page, which is a multiple of all common logical block sizes.</summary>
     private const int AlignmentBytes = 4096;

@@ -12,7 +12,8 @@ internal sealed class IoWorkers(string name, int maxThreads)
 {
     private static readonly TimeSpan IdleTime = TimeSpan.FromSeconds(10);
 
-    private readonly object gate = new();
+    private readonly Lock gate = new();
+    private readonly WakeSignal work = new();
     private readonly TaskCompletionSource stopped = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private IoRequest? head;
     private IoRequest? tail;
@@ -25,16 +26,24 @@ internal sealed class IoWorkers(string name, int maxThreads)
 
     public void Submit(IoRequest request)
     {
+        bool isQueued;
         lock (gate)
         {
-            if (!stopping)
+            isQueued = !stopping;
+            if (isQueued)
             {
                 Append(request);
-                return;
             }
         }
 
-        request.File.Abandon(request);
+        if (isQueued)
+        {
+            work.Wake();
+        }
+        else
+        {
+            request.File.Abandon(request);
+        }
     }
 
     public Task StopAsync()
@@ -46,7 +55,7 @@ internal sealed class IoWorkers(string name, int maxThreads)
             abandoned = head;
             head = tail = null;
             queued = 0;
-            Monitor.PulseAll(gate);
+            work.Wake(maxThreads);
             if (threads == 0)
             {
                 stopped.TrySetResult();
@@ -85,10 +94,6 @@ internal sealed class IoWorkers(string name, int maxThreads)
         {
             threads++;
         }
-        else
-        {
-            Monitor.Pulse(gate);
-        }
     }
 
     /// <summary>One worker is enough to empty the queue, so only the first one is worth waiting for.</summary>
@@ -121,18 +126,27 @@ internal sealed class IoWorkers(string name, int maxThreads)
             }
 
             IoRequest request = head;
-            queued--;
-            head = request.Next;
+            IoRequest last = request;
+            for (queued--; last.Next is { } next && CanMerge(request, last, next); queued--)
+            {
+                last = next;
+            }
+
+            head = last.Next;
             tail = head is null ? null : tail;
-            request.Next = null;
+            last.Next = null;
             return request;
         }
     }
 
+    private static bool CanMerge(IoRequest first, IoRequest last, IoRequest next) =>
+        (first.Kind, next.Kind) is (IoKind.LargeWrite, IoKind.LargeWrite)
+        && next.Range.Offset == last.Range.End && next.Range.End - first.Range.Offset <= BounceBuffer.LengthBytes;
+
     private bool WaitForWork()
     {
         idle++;
-        bool pulsed = Monitor.Wait(gate, IdleTime);
+        bool pulsed = work.Wait(gate, IdleTime);
         idle--;
         return pulsed || head is not null || stopping;
     }
@@ -151,6 +165,9 @@ internal enum IoKind
 {
     Read,
     Write,
+
+    /// <summary>See <see cref="LargeWrites"/>. A worker takes adjacent ones together.</summary>
+    LargeWrite,
     WriteZeroes,
     Discard,
     Flush,
@@ -183,7 +200,7 @@ internal sealed class IoRequest(RawFile file) : IValueTaskSource<BlockStatus>
     /// <summary>The range lock of an O_DIRECT write, held until the request completes.</summary>
     public RangeLock.Held Held { get; set; }
 
-    /// <summary>Links the request into one list at a time: the work queue, the pool or a flush group.</summary>
+    /// <summary>Links the request into one list at a time: the work queue, the pool, a flush group or a merged write.</summary>
     public IoRequest? Next { get; set; }
 
     public ValueTask<BlockStatus> Task => new(this, completion.Version);

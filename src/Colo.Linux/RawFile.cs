@@ -6,7 +6,7 @@ namespace Colo.Linux;
 /// <summary>A regular file or block device as a disk. Owns the descriptor, the advisory lock and the workers.</summary>
 /// <remarks>
 /// <para>Buffered writes and cached reads complete on the caller's thread and do not allocate. All other requests run on a worker (the
-/// slow path). So does a write to a disk from the thread pool. With O_DIRECT, every request does.</para>
+/// slow path). So do <see cref="LargeWrites"/>, and a write to a disk from the thread pool. With O_DIRECT, every request does.</para>
 /// <para>After a failed flush, every flush and FUA write fails until the file is reopened. That includes a failed flush of the
 /// <see cref="DiskCache"/> by another file, if this one has recent changes. Disposing does not flush.</para>
 /// </remarks>
@@ -20,21 +20,23 @@ public sealed class RawFile : ILocalDisk
     private readonly Durability durability;
     private readonly FileSpace space;
     private readonly DirectTransfer direct;
+    private readonly LargeWrites? large;
     private readonly RangeLock directWrites = new();
     private readonly Lock poolGate = new();
     private IoRequest? pool;
     private long lengthBytes;
     private volatile bool closed;
 
-    internal RawFile(FileDescriptor descriptor, FileDescriptor witness, FileFacts facts, int maxWorkers, FlushNote? note = null)
+    internal RawFile(FileDescriptor descriptor, FileDescriptor witness, FileFacts facts, RawFileOptions options)
     {
         this.descriptor = descriptor;
         this.witness = witness;
         this.facts = facts;
         lengthBytes = facts.LengthBytes;
-        workers = new IoWorkers("disk " + System.IO.Path.GetFileName(facts.Path), maxWorkers);
+        workers = new IoWorkers("disk " + System.IO.Path.GetFileName(facts.Path), options.MaxWorkers);
+        large = options.DirectLargeWrites ? LargeWrites.TryOpen(descriptor, facts) : null;
         cache = DiskCache.Of(descriptor);
-        durability = new Durability(descriptor, witness, cache, SyncData, note);
+        durability = new Durability(descriptor, witness, cache, SyncData, options.FlushNote);
         cache.FlushFailed += durability.OnCacheFailed;
         space = new FileSpace(descriptor, facts);
         direct = new DirectTransfer(descriptor, facts.LogicalBlockBytes, facts.MemoryAlignmentBytes);
@@ -110,6 +112,15 @@ public sealed class RawFile : ILocalDisk
         if (refusal != BlockStatus.Ok || source.IsEmpty)
         {
             return new(refusal);
+        }
+
+        if (large is not null && (flags & RequestFlags.ForceUnitAccess) == 0 && LargeWrites.Accepts(offsetBytes, source.Length))
+        {
+            IoRequest request = Rent(IoKind.LargeWrite, new BlockRange(offsetBytes, source.Length));
+            request.SetSource(source);
+            ValueTask<BlockStatus> task = request.Task;
+            large.Submit(request);
+            return task;
         }
 
         // Even a buffered write can wait for the disk. On the thread pool that would stop the heartbeats of all volumes.
@@ -238,7 +249,7 @@ public sealed class RawFile : ILocalDisk
     public async ValueTask DisposeAsync()
     {
         closed = true;
-        await workers.StopAsync();
+        await Task.WhenAll(workers.StopAsync(), large?.DisposeAsync().AsTask() ?? Task.CompletedTask);
         FailedCacheFlushesAtClose = cache.FailedFlushes;
         cache.FlushFailed -= durability.OnCacheFailed;
         if (FlushFailure != BlockStatus.Ok)
@@ -264,6 +275,12 @@ public sealed class RawFile : ILocalDisk
             return;
         }
 
+        if (request.Kind == IoKind.LargeWrite)
+        {
+            WriteLarge(request, bounce);
+            return;
+        }
+
         request.Complete(request.Kind switch
         {
             IoKind.Write or IoKind.WriteZeroes when HidesTruncation(request.Range.End) => BlockStatus.IoError,
@@ -285,6 +302,12 @@ public sealed class RawFile : ILocalDisk
         {
             Recycle(request);
             durability.Abandon();
+            return;
+        }
+
+        if (request.Kind == IoKind.LargeWrite)
+        {
+            large!.Complete(request, BlockStatus.Shutdown);
             return;
         }
 
@@ -400,6 +423,40 @@ public sealed class RawFile : ILocalDisk
         return Synced(request, WriteBytes(request.Range.Offset, request.Memory.Span, bounce));
     }
 
+    /// <summary>After a failure, the page cache takes the data. So a disk's error has the same effects for writes of any size.</summary>
+    private void WriteLarge(IoRequest first, BounceBuffer bounce)
+    {
+        bool isWritten = durability.Failure == BlockStatus.Ok && TryWriteDirectly(first, bounce);
+        for (IoRequest? next = first; next is { } request;)
+        {
+            (next, request.Next) = (request.Next, null);
+            large!.Complete(request, isWritten ? BlockStatus.Ok : WriteToCache(request.Range.Offset, request.Memory.Span));
+        }
+    }
+
+    private bool TryWriteDirectly(IoRequest first, BounceBuffer bounce)
+    {
+        for (IoRequest? request = first; request is not null; request = request.Next)
+        {
+            if (HidesTruncation(request.Range.End))
+            {
+                return false;
+            }
+        }
+
+        durability.NoteChange();
+        BlockStatus status = large!.Write(first, bounce);
+        durability.NoteChange();
+        if (status == BlockStatus.IoError)
+        {
+            // The disk may have been reset, and no flush will report this error.
+            durability.Fail();
+            cache.NoteFailedFlush();
+        }
+
+        return status == BlockStatus.Ok;
+    }
+
     private BlockStatus DropCache(BlockRange range)
     {
         descriptor.DropCache(range.Offset, range.Length);
@@ -437,7 +494,11 @@ public sealed class RawFile : ILocalDisk
     }
 
     /// <summary>A deleted or truncated file has lost data, although Linux syncs it without an error.</summary>
-    private BlockStatus SyncData() => FailIfTruncated() ? BlockStatus.IoError : descriptor.SyncData();
+    private BlockStatus SyncData()
+    {
+        large?.WaitForBacklog();
+        return FailIfTruncated() ? BlockStatus.IoError : descriptor.SyncData();
+    }
 
     private bool FailIfTruncated()
     {
@@ -468,6 +529,9 @@ public sealed record RawFileOptions
 
     /// <summary>Bypasses the page cache with O_DIRECT. Every request then runs on a worker.</summary>
     public bool DirectIo { get; init; }
+
+    /// <summary>Bypasses the page cache only for large, aligned writes, if the file system allows that.</summary>
+    public bool DirectLargeWrites { get; init; }
 
     /// <summary>Holds an advisory lock while the file is open. Disable it only if the caller already holds the lock.</summary>
     public bool Lock { get; init; } = true;

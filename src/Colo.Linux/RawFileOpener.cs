@@ -79,7 +79,7 @@ internal static class RawFileOpener
             int witness = Libc.Open(fullPath, Constants.O_RDONLY | Constants.O_NONBLOCK | Constants.O_CLOEXEC, 0);
             return witness < 0
                 ? throw OpenFailed(fullPath, options, Marshal.GetLastPInvokeError())
-                : new RawFile(descriptor, new(witness), facts, options.MaxWorkers, options.FlushNote);
+                : new RawFile(descriptor, new(witness), facts, options);
         }
         catch
         {

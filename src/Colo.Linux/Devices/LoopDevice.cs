@@ -13,11 +13,11 @@ public readonly record struct LoopDevice(int Number)
 
     /// <summary>
     /// The queue of a loop device has no priorities, so a write waits for all requests before it. By default it holds 128 requests of
-    /// more than 1 MiB, which is room for all dirty pages. These two limits shorten it to 2 MiB.
+    /// more than 1 MiB, which is room for all dirty pages. These two limits shorten it to 4 MiB.
     /// </summary>
     private const int QueueRequests = 32;
 
-    private const int QueueRequestKib = 64;
+    private const int QueueRequestKib = 128;
 
     /// <summary>Other programs are unlikely to take this many free devices between our search and our open.</summary>
     private const int DevicesLeftToOthers = 16;

@@ -70,6 +70,9 @@ internal static class Constants
     public const int MCL_ONFAULT = 4;
     public const int PR_SET_IO_FLUSHER = 57;
 
+    public const int FUTEX_WAIT_PRIVATE = 128;
+    public const int FUTEX_WAKE_PRIVATE = 129;
+
     public const nint SYS_fsopen = 430;
     public const nint SYS_fsconfig = 431;
     public const nint SYS_fsmount = 432;
@@ -97,10 +100,12 @@ internal static class Constants
     public const int MSG_CMSG_CLOEXEC = 0x40000000;
 
     public const long EXT4_SUPER_MAGIC = 0xef53;
+    public const long XFS_SUPER_MAGIC = 0x58465342;
     public const long TMPFS_MAGIC = 0x01021994;
     public const long RAMFS_MAGIC = 0x858458f6;
 
     /// <summary>The two architectures number these three differently.</summary>
+    public static readonly nint SYS_futex = IsArm ? 98 : 202;
     public static readonly int O_DIRECT = IsArm ? 0x10000 : 0x4000;
     public static readonly int O_DIRECTORY = IsArm ? 0x4000 : 0x10000;
     public static readonly int O_NOFOLLOW = IsArm ? 0x8000 : 0x20000;

@@ -26,6 +26,7 @@ internal static class Errno
     public const int ENOSYS = 38;
     public const int EOPNOTSUPP = 95;
     public const int ECONNABORTED = 103;
+    public const int ETIMEDOUT = 110;
     public const int EDQUOT = 122;
 
     /// <summary>

@@ -287,7 +287,7 @@ public sealed class ReplicaFiles : IReplicaFiles
         CacheMark.Set(Disk);
         new FlushNote(DiskNotePath).ForgetInterruptedFlush();
         new FlushNote(MapNotePath).ForgetInterruptedFlush();
-        RawFile disk = lastDisk = RawFile.Open(Disk, new() { FlushNote = new(DiskNotePath) });
+        RawFile disk = lastDisk = RawFile.Open(Disk, new() { FlushNote = new(DiskNotePath), DirectLargeWrites = true });
         if (disk.LengthBytes == spec.SizeBytes)
         {
             return disk;

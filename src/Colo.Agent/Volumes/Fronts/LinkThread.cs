@@ -1,4 +1,5 @@
 using Colo.Blocks;
+using Colo.Linux;
 
 namespace Colo.Agent.Volumes;
 
@@ -11,7 +12,8 @@ internal sealed class LinkThread : IBatchSink
     /// <summary>A batch ends after this many bytes, so that the secondary can work while the next requests start.</summary>
     private const int MaxBatchBytes = 64 << 10;
 
-    private readonly object gate = new();
+    private readonly Lock gate = new();
+    private readonly WakeSignal work = new();
     private readonly Queue<(Action Start, int Bytes)> waiting = new();
     private bool isStopped;
 
@@ -34,17 +36,12 @@ internal sealed class LinkThread : IBatchSink
         lock (gate)
         {
             isStopped = true;
-            Monitor.Pulse(gate);
         }
+
+        work.Wake();
     }
 
-    void IBatchSink.FlushBatch()
-    {
-        lock (gate)
-        {
-            Monitor.Pulse(gate);
-        }
-    }
+    void IBatchSink.FlushBatch() => work.Wake();
 
     private void Run()
     {
@@ -73,7 +70,7 @@ internal sealed class LinkThread : IBatchSink
         {
             while (waiting.Count == 0 && !isStopped)
             {
-                Monitor.Wait(gate);
+                work.Wait(gate);
             }
 
             return waiting.Count;

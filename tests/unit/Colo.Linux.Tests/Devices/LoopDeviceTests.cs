@@ -126,7 +126,7 @@ public sealed class LoopDeviceTests : IAsyncLifetime
         try
         {
             own.RestoreQueue();
-            (Queue("nr_requests"), Queue("max_sectors_kb")).ShouldBe(("32", "64"));
+            (Queue("nr_requests"), Queue("max_sectors_kb")).ShouldBe(("32", "128"));
             own.HasShortQueue.ShouldBeTrue();
         }
         finally
