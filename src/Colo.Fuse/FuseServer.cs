@@ -29,6 +29,7 @@ internal sealed class FuseServer
     private readonly IBlockDevice disk;
     private readonly ILogger log;
     private readonly SlotQueue[] queues;
+    private readonly CommitPredictor commits = new();
     private readonly List<RequestSlot> leftOver = [];
     private readonly TaskCompletionSource ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource suspended = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -70,6 +71,15 @@ internal sealed class FuseServer
         if (status is not (BlockStatus.Ok or BlockStatus.NotSupported) && slot.Header.Opcode != Opcode.Read)
         {
             Interlocked.Increment(ref failedWrites);
+        }
+
+        if (slot.Header.Opcode == Opcode.FSync)
+        {
+            commits.EndFlush(slot.Ticket, status == BlockStatus.Ok);
+        }
+        else if (slot.Header.Opcode != Opcode.Read)
+        {
+            commits.EndChange(slot.Ticket, status == BlockStatus.Ok);
         }
 
         // The owner may close the disk while requests are pending. Leave those that fail to the next process.
@@ -278,7 +288,10 @@ internal sealed class FuseServer
             if (opcode == Opcode.FSync)
             {
                 // The kernel syncs a file when it attaches it to a loop device. That must not wait for a disk that does not answer yet.
-                return isAttached ? disk.FlushAsync() : new(BlockStatus.Ok);
+                long? covered = null;
+                bool isNeeded = isAttached && commits.BeginFlush(out covered);
+                slot.Ticket = covered;
+                return isNeeded ? disk.FlushAsync() : new(BlockStatus.Ok);
             }
 
             if (opcode == Opcode.Read)
@@ -289,11 +302,14 @@ internal sealed class FuseServer
 
             if (opcode == Opcode.FAllocate)
             {
+                slot.Ticket = commits.BeginChange(writeBytes: null);
                 return Allocate(MemoryMarshal.Read<FAllocateIn>(slot.Body));
             }
 
             TransferIn write = Transfer(slot);
-            return disk.WriteAsync(write.OffsetBytes, slot.Data(write.LengthBytes));
+            slot.Ticket = commits.BeginChange(write.LengthBytes);
+            RequestFlags flags = slot.Ticket is null ? RequestFlags.None : RequestFlags.ForceUnitAccess;
+            return disk.WriteAsync(write.OffsetBytes, slot.Data(write.LengthBytes), flags);
         }
         catch (Exception e)
         {

@@ -13,8 +13,8 @@ internal sealed class RequestMemory : IDisposable
     /// <summary>The longest read or write. The kernel splits longer ones.</summary>
     public const int MaxTransferBytes = 128 << 10;
 
-    /// <summary>Number of reader threads. Two are enough for 65,000 writes per second.</summary>
-    public const int Channels = 2;
+    /// <summary>One reader keeps the requests in order and in batches. A device of an older version has two channels.</summary>
+    public const int Channels = 1;
 
     /// <summary>A usual queue depth of a virtual disk. It takes 4 MiB for each volume. Further requests wait in the kernel.</summary>
     public const int MaxRequests = 32;

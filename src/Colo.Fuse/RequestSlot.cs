@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using Colo.Blocks;
+using Colo.Linux;
 using Colo.Linux.Devices;
 
 namespace Colo.Fuse;
@@ -28,6 +29,9 @@ internal sealed class RequestSlot
     }
 
     public SlotQueue Queue { get; }
+
+    /// <summary>What the <see cref="CommitPredictor"/> returned when this request began.</summary>
+    public long? Ticket { get; set; }
 
     public ref readonly InHeader Header => ref MemoryMarshal.AsRef<InHeader>(memory.Span);
 
@@ -82,9 +86,10 @@ internal sealed class RequestSlot
 }
 
 /// <summary>The empty slots of one channel. Its reader takes one for each request, and waits if all are in use.</summary>
-internal sealed class SlotQueue(FuseChannel channel)
+internal sealed class SlotQueue(FuseChannel channel) : IBatchSink
 {
-    private readonly object gate = new();
+    private readonly Lock gate = new();
+    private readonly WakeSignal returned = new();
     private readonly Stack<RequestSlot> empty = new();
 
     public FuseChannel Channel => channel;
@@ -105,7 +110,7 @@ internal sealed class SlotQueue(FuseChannel channel)
         {
             while (empty.Count == 0)
             {
-                Monitor.Wait(gate);
+                returned.Wait(gate);
             }
 
             return empty.Pop();
@@ -118,9 +123,13 @@ internal sealed class SlotQueue(FuseChannel channel)
         lock (gate)
         {
             empty.Push(slot);
-            Monitor.PulseAll(gate);
         }
+
+        // After a whole batch of answers, the reader finds a whole batch of requests.
+        IoBatch.Defer(this);
     }
+
+    void IBatchSink.FlushBatch() => returned.Wake();
 
     public void Drain()
     {
@@ -128,7 +137,7 @@ internal sealed class SlotQueue(FuseChannel channel)
         {
             while (empty.Count < Capacity)
             {
-                Monitor.Wait(gate);
+                returned.Wait(gate);
             }
         }
     }
