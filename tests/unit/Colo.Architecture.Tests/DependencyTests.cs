@@ -15,12 +15,13 @@ public sealed class DependencyTests
         ["Colo.Keeper"] = ["Colo.Blocks", "Colo.Linux"],
         ["Colo.Qcow2"] = ["Colo.Blocks", "Colo.Linux"],
         ["Colo.Replication"] = ["Colo.Contracts", "Colo.Blocks", "Colo.Linux"],
+        ["Colo.Fronts"] = ["Colo.Contracts", "Colo.Blocks", "Colo.Linux", "Colo.Nbd", "Colo.Replication"],
         ["Colo.Contracts"] = ["Colo.Linux"],
         ["Colo.Csi"] = [],
         ["Colo.Hosting"] = ["Colo.Contracts"],
         ["Colo.Agent"] =
             ["Colo.Hosting", "Colo.Contracts", "Colo.Csi", "Colo.Blocks", "Colo.Linux", "Colo.Fuse", "Colo.Nbd", "Colo.Qcow2",
-                "Colo.Replication"],
+                "Colo.Replication", "Colo.Fronts"],
         ["Colo.VmKeeper"] = ["Colo.Hosting", "Colo.Contracts", "Colo.Blocks", "Colo.Linux", "Colo.Nbd"],
         ["Colo.Control"] = ["Colo.Contracts"],
         ["Colo.Kubernetes"] = [],
@@ -31,7 +32,7 @@ public sealed class DependencyTests
     /// <summary>These projects receive their dependencies. Only executables compose them.</summary>
     private static readonly string[] Libraries =
         ["Colo.Blocks", "Colo.Linux", "Colo.Nbd", "Colo.Fuse", "Colo.Qcow2", "Colo.Replication", "Colo.Contracts", "Colo.Control",
-            "Colo.Kubernetes", "Colo.Csi"];
+            "Colo.Kubernetes", "Colo.Csi", "Colo.Fronts"];
 
     public static TheoryData<string> AllProjects => [.. Repository.Projects.Keys.Order(StringComparer.Ordinal)];
 

@@ -57,16 +57,6 @@ internal sealed partial class ConsumerGate
             ? null
             : primary.Spec.Term;
 
-    public static string? RefusalByConsumers(VolumeRecord? record) => record is { Consumers: [_, ..] consumers }
-        ? $"the volume is in use as a block device on {string.Join(" and ", consumers.Select(c => c.Node))}. "
-            + "Stop the pods that use it first"
-        : null;
-
-    public static string? RefusalOfGuestNode(VolumeRecord record, string guestNode, bool admitsAll) =>
-        admitsAll || guestNode == record.Primary || guestNode == record.Secondary
-            ? null
-            : $"node {guestNode} has no replica of the volume. Connect on {record.Primary}, or start the agents with --guest-nodes all";
-
     /// <summary>Connects a guest of this node.</summary>
     /// <exception cref="IOException">The guest is refused.</exception>
     public async Task<PrimaryLink> OpenLocalAsync(GuestTarget target, CancellationToken token)
@@ -234,12 +224,12 @@ internal sealed partial class ConsumerGate
 
     private string? RefusalOfNode(GuestTarget target) =>
         target.Node == node ? null
-        : Known is { } record ? RefusalOfGuestNode(record, target.Node, AdmitsGuestsOfAllNodes)
+        : Known is { } record ? GuestRefusal.OfNode(record, target.Node, AdmitsGuestsOfAllNodes)
         : $"the primary on {node} has not read the record yet";
 
     private void RequireServingLocked()
     {
-        if ((ServedTerm is null ? $"node {node} no longer serves the volume" : RefusalByConsumers(Known)) is { } refusal)
+        if ((ServedTerm is null ? $"node {node} no longer serves the volume" : GuestRefusal.ByConsumers(Known)) is { } refusal)
         {
             throw new IOException(refusal);
         }

@@ -154,7 +154,7 @@ internal sealed partial class ConsumerGate
         Task replaced;
         lock (guard)
         {
-            if (RefusalByConsumers(Known) is { } refusal)
+            if (GuestRefusal.ByConsumers(Known) is { } refusal)
             {
                 return refusal;
             }

@@ -33,7 +33,7 @@ public sealed class PrimaryLinks(
     {
         ServesAllVolumes = options.ServesAllVolumes,
         Notes = GuestNotes,
-        VmErrors = new(options.SocketDirectory),
+        AnnounceErrorAsync = new VmDiskErrors(options.SocketDirectory).AnnounceAsync,
     };
 
     /// <exception cref="IOException">The primary is unreachable, or refuses the front.</exception>

@@ -38,16 +38,3 @@ public sealed class VolumeFronts(AgentOptions options, RecordStores records, Pri
         }
     }
 }
-
-/// <summary>The node of a front.</summary>
-/// <param name="ConnectAsync">Throws <see cref="IOException"/> if the primary is unreachable or refuses the front.</param>
-internal sealed record FrontNode(
-    string Name,
-    Func<FrontTarget, CancellationToken, Task<PrimaryLink>> ConnectAsync,
-    FrontReports Reports,
-    TimeProvider Time,
-    ILogger Log);
-
-/// <summary>The record of a front's volume.</summary>
-/// <param name="IsDeletedAsync">Distinguishes a deleted volume from one whose record is lost and will be rebuilt.</param>
-internal sealed record FrontRecord(IVolumeRecordStore Store, Func<CancellationToken, Task<bool>> IsDeletedAsync);

@@ -1,5 +1,6 @@
 using Colo.Agent.Volumes;
 using Colo.Contracts;
+using Colo.Fronts;
 using Colo.Testing;
 using Grpc.Net.Client;
 using Microsoft.AspNetCore.Builder;

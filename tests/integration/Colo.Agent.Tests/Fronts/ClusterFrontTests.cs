@@ -1,7 +1,7 @@
 using Colo.Agent.Tests.Cluster;
-using Colo.Agent.Volumes;
 using Colo.Blocks;
 using Colo.Contracts;
+using Colo.Fronts;
 using Colo.Testing;
 using Colo.Testing.Kube;
 using Grpc.Core;

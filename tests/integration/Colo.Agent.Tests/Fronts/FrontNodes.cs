@@ -1,5 +1,5 @@
-using Colo.Agent.Volumes;
 using Colo.Contracts;
+using Colo.Fronts;
 using Colo.Testing;
 using Colo.Testing.Tls;
 using static Colo.Agent.Tests.AgentPair;

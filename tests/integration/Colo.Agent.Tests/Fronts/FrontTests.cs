@@ -2,6 +2,7 @@ using System.Security.Cryptography.X509Certificates;
 using Colo.Agent.Volumes;
 using Colo.Blocks;
 using Colo.Contracts;
+using Colo.Fronts;
 using Colo.Nbd.Client;
 using Colo.Testing;
 using Colo.Testing.Tls;
@@ -100,7 +101,7 @@ public sealed class FrontTests(FrontNodes nodes) : IClassFixture<FrontNodes>
         await nodes.FailOverAsync(uid);
 
         Volumes.ConsumerGate gate = nodes.User("x").Service<Volumes.ConsumerGates>().Of(uid);
-        Volumes.FrontTarget late = new(uid, "x", 2, revoked.Node, revoked.Token);
+        FrontTarget late = new(uid, "x", 2, revoked.Node, revoked.Token);
         (await Should.ThrowAsync<IOException>(() => gate.OpenRemoteAsync(late, CancellationToken.None)))
             .Message.ShouldContain("has a successor");
     }

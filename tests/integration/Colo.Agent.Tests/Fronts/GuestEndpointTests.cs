@@ -1,6 +1,7 @@
 using System.Security.Cryptography.X509Certificates;
 using Colo.Blocks;
 using Colo.Contracts;
+using Colo.Fronts;
 using Colo.Nbd.Client;
 using Colo.Nbd.Server;
 using Colo.Testing;
@@ -482,7 +483,7 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
     {
         string uid = await nodes.CreateAsync("x", "b");
         Volumes.ConsumerGate gate = nodes.User("x").Service<Volumes.ConsumerGates>().Of(uid);
-        Volumes.GuestTarget target = new(new("test", uid, uid), new("x", 1), "b", Connection: 1, Group: 1, Volumes.GuestPurpose.Open);
+        GuestTarget target = new(new("test", uid, uid), new("x", 1), "b", Connection: 1, Group: 1, GuestPurpose.Open);
 
         NbdExport first = await gate.OpenRemoteAsync(target, CancellationToken.None);
         NbdExport second = await gate.OpenRemoteAsync(target with { Node = "y", Connection = 2 }, CancellationToken.None);
@@ -497,7 +498,7 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
         await using NbdClientDevice guest = await NbdClient.ConnectAsync(UriOn("b", uid));
         (await guest.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
 
-        await using Volumes.IVolumeFront front = await nodes.OpenGrantedAsync("x", uid);
+        await using IVolumeFront front = await nodes.OpenGrantedAsync("x", uid);
 
         (await guest.FillAsync(0xaa)).ShouldNotBe(BlockStatus.Ok);
         await front.ShouldHoldAsync(0x11);
@@ -534,10 +535,10 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
     /// <summary>Resumes a guest's connection with this ticket on the primary of node x.</summary>
     private async Task<bool> IsSupersededOnXAsync(string uid, long term, string guestNode, Replication.GuestTicket ticket)
     {
-        Volumes.GuestTarget guest =
-            new(new("test", uid, uid), new("x", term), guestNode, Connection: 1, Group: 1, Volumes.GuestPurpose.Resume) { Ticket = ticket };
+        GuestTarget guest =
+            new(new("test", uid, uid), new("x", term), guestNode, Connection: 1, Group: 1, GuestPurpose.Resume) { Ticket = ticket };
         NbdExport link = await nodes.User("x").Service<Volumes.ConsumerGates>().Of(uid).OpenRemoteAsync(guest, CancellationToken.None);
-        return Volumes.PrimaryCache.Parse("x", link.Description).IsSuperseded;
+        return PrimaryCache.Parse("x", link.Description).IsSuperseded;
     }
 
     private string UriOn(string node, string uid) => $"nbd+unix:///{uid}?socket={nodes.Socket(node, uid)}";

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Colo.Agent.Volumes;
 using Colo.Blocks;
 using Colo.Contracts;
+using Colo.Fronts;
 using Colo.Nbd.Server;
 using Colo.Testing;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -17,7 +18,7 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
 
     private readonly Dictionary<string, Disk> disks = new() { ["a"] = new(), ["b"] = new() };
     private readonly FrontReports reports = new();
-    private readonly FakeTimeProvider time = new();
+    private readonly WatchedClock time = new();
     private volatile VolumeRecord? record =
         new("v", 1, "a", "b", SecondaryState.InSync, revision: Token, consumers: [new("x", Token, ConsumerAccess.Exclusive)]);
     private readonly ConcurrentQueue<PrimaryLink> guestLinks = new();
@@ -30,6 +31,7 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     /// <summary>Only the primary of this term accepts links. Negative: every primary does.</summary>
     private volatile int servedTerm = -1;
     private volatile string life = "life";
+    private volatile string recoveredLife = "";
     private volatile string losses = "0/0";
 
     string IVolumeRecordStore.Location => "memory";
@@ -67,13 +69,15 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     }
 
     [Theory]
-    [InlineData(SecondaryState.Stale, BlockStatus.IoError)]
-    [InlineData(SecondaryState.InSync, BlockStatus.Ok)]
-    public async Task After_a_restore_a_front_continues_only_on_a_copy_that_it_knew_to_be_in_sync(SecondaryState state, BlockStatus status)
+    [InlineData(SecondaryState.Stale, RequestFlags.None, BlockStatus.IoError)]
+    [InlineData(SecondaryState.Stale, RequestFlags.ForceUnitAccess, BlockStatus.IoError)]
+    [InlineData(SecondaryState.InSync, RequestFlags.None, BlockStatus.Ok)]
+    public async Task After_a_restore_a_front_continues_only_on_a_copy_that_it_knew_to_be_in_sync(
+        SecondaryState state, RequestFlags flags, BlockStatus status)
     {
         await using VolumeFront front = await ConnectedAsync();
 
-        await RestoreAndFailOverAsync(state, () => front.FillAsync(0xaa));
+        await RestoreAndFailOverAsync(state, () => front.WriteAsync(0, new byte[4096], flags).BoundedAsync());
 
         (await CompletedAsync(front.FillAsync(0xbb))).ShouldBe(status);
     }
@@ -298,6 +302,42 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         (record, servedTerm) = (before with { Revision = Token + 2, RollbackTerm = 1 }, 1);
 
         (await CompletedAsync(guest?.Disk.FillAsync(0xaa) ?? front!.FillAsync(0xaa))).ShouldBe(BlockStatus.Ok);
+    }
+
+    [Fact]
+    public async Task An_idle_front_sets_no_timer_but_its_next_request_leaves_a_frozen_primary()
+    {
+        await using VolumeFront front = await ConnectedAsync();
+        (await front.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        await UntilAsync(() => time.SinceLastTimer > TimeSpan.FromSeconds(5));
+
+        disks["a"].Gate = (_, _) => new TaskCompletionSource().Task;
+        FailOver();
+
+        (await CompletedAsync(front.FillAsync(0xbb))).ShouldBe(BlockStatus.Ok);
+        await disks["b"].ShouldHoldAsync(0xbb);
+    }
+
+    [Theory]
+    [InlineData(true, true, BlockStatus.Ok)]
+    [InlineData(true, false, BlockStatus.IoError)]
+    [InlineData(false, true, BlockStatus.Ok)]
+    [InlineData(false, false, BlockStatus.IoError)]
+    public async Task A_failed_flush_is_repeated_on_the_same_node_only_after_a_recopy(bool isGuest, bool recopies, BlockStatus expected)
+    {
+        using GuestClient? guest = isGuest ? await GuestClient.ConnectAsync(NewEndpoint()) : null;
+        await using VolumeFront? front = isGuest ? null : await ConnectedAsync();
+        IBlockDevice disk = guest?.Disk ?? (IBlockDevice)front!;
+        (await disk.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        disks["a"].Fault = (_, _) => BlockStatus.IoError;
+        Task<BlockStatus> flush = disk.FlushAsync().AsTask();
+
+        disks["a"].Fault = null;
+        (life, recoveredLife) = recopies ? ("reopened", life) : (life, "");
+        CutGuestLinks();
+        frontLink?.End("cut");
+
+        (await CompletedAsync(flush)).ShouldBe(expected);
     }
 
     [Fact]
@@ -550,7 +590,7 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     }
 
     private PrimaryCache CacheOf(string node) =>
-        PrimaryCache.Parse(node, PrimaryCache.Parse(node, $"{life}//complete/{losses}").Description);
+        PrimaryCache.Parse(node, PrimaryCache.Parse(node, $"{life}/{recoveredLife}/complete/{losses}").Description);
 
     /// <summary>The record changes within its term, and is restored before the link ends. Then the secondary takes over.</summary>
     private async Task RestoreAndFailOverAsync(SecondaryState state, Func<Task<BlockStatus>> writeAsync)
@@ -614,6 +654,19 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         public void Abort() => IsAborted = true;
 
         public void Dispose() => Disk.End();
+    }
+
+    private sealed class WatchedClock : FakeTimeProvider
+    {
+        private long lastTimerAt;
+
+        public TimeSpan SinceLastTimer => GetElapsedTime(Volatile.Read(ref lastTimerAt));
+
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
+        {
+            Volatile.Write(ref lastTimerAt, GetTimestamp());
+            return base.CreateTimer(callback, state, dueTime, period);
+        }
     }
 
     private class Disk() : MemoryDisk(VolumeFrontTests.LengthBytes), IClientDevice

@@ -3,6 +3,7 @@ using Colo.Agent.Options;
 using Colo.Agent.Volumes;
 using Colo.Blocks;
 using Colo.Contracts;
+using Colo.Fronts;
 using Colo.Nbd.Client;
 using Colo.Nbd.Server;
 using Colo.Replication;

@@ -1,6 +1,6 @@
-using Colo.Agent.Volumes;
 using Colo.Contracts;
 using Colo.Control;
+using Colo.Fronts;
 using Colo.Nbd.Client;
 using Colo.Simulation.Agents;
 using Colo.Simulation.Control;

@@ -3,11 +3,12 @@ using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Nbd.Server;
 using Colo.Replication;
+using Microsoft.Extensions.Logging;
 
-namespace Colo.Agent.Volumes;
+namespace Colo.Fronts;
 
 /// <summary>The export of one volume for the guests that connect to this node. Each connection gets a <see cref="GuestFront"/>.</summary>
-internal sealed class GuestEndpoint
+public sealed class GuestEndpoint
 {
     /// <summary>The connections share a read of the record that is this recent. A guest has up to 16.</summary>
     private static readonly TimeSpan RecordReuse = TimeSpan.FromMilliseconds(50);
@@ -53,7 +54,7 @@ internal sealed class GuestEndpoint
     public ConcurrentDictionary<long, GuestFront> Fronts { get; } = new();
 
     /// <summary>The changes of all connections, because a flush on one connection covers those of the others.</summary>
-    public UnflushedChanges Unflushed { get; } = new();
+    internal UnflushedChanges Unflushed { get; } = new();
 
     /// <summary>
     /// A random ID. The NBD server protects the connections of one export from each other's late requests, so a fence spares the links
@@ -106,7 +107,8 @@ internal sealed class GuestEndpoint
 
         RecordAnswer answer = await ReadRecordAsync().WaitAsync(token);
         VolumeRecord record = (answer.IsDeleted ? null : lastRecord)
-            ?? throw new IOException($"the record of {Volume.Namespace}/{Volume.Name} cannot be read: {answer.Failure}");
+            ?? throw new IOException(
+                $"the record of {Volume.Namespace}/{Volume.Name} cannot be read: {answer.Failure ?? "it does not exist"}");
         if (answer.Record is not null && Export.Connections.Count == 0)
         {
             // A record that was restored can have a lower term. That must not keep new guests out for good.
@@ -158,9 +160,9 @@ internal sealed class GuestEndpoint
     /// <summary>Returns the error of a request when the guest can bear it.</summary>
     public async ValueTask<BlockStatus> FailAsync(INbdClientConnection client, BlockStatus error)
     {
-        if (Node.VmErrors is { } vms && GuestExportName.Parse(client.ExportName).Token is > 0 and var token)
+        if (Node.AnnounceErrorAsync is { } announceAsync && GuestExportName.Parse(client.ExportName).Token is > 0 and var token)
         {
-            await vms.AnnounceAsync(Volume.Uid, token);
+            await announceAsync(Volume.Uid, token);
         }
 
         return error;
@@ -168,7 +170,7 @@ internal sealed class GuestEndpoint
 
     /// <summary>The primary checks the same. This check distinguishes a guest that must leave from one that should wait.</summary>
     public string? RefusalBy(VolumeRecord record) =>
-        ConsumerGate.RefusalByConsumers(record) ?? ConsumerGate.RefusalOfGuestNode(record, Node.Name, Node.ServesAllVolumes);
+        GuestRefusal.ByConsumers(record) ?? GuestRefusal.OfNode(record, Node.Name, Node.ServesAllVolumes);
 
     /// <summary>Never throws.</summary>
     public Task<RecordAnswer> ReadRecordAsync()
@@ -248,27 +250,9 @@ internal sealed class GuestEndpoint
 
     private async Task<RecordAnswer> ReadNowAsync()
     {
-        string failure = "it does not exist";
-        try
-        {
-            try
-            {
-                if (await records.Store.ReadAsync(CancellationToken.None) is { } record)
-                {
-                    return new(lastRecord = record, IsDeleted: false, "");
-                }
-            }
-            catch (InvalidDataException e)
-            {
-                failure = e.Message;
-            }
-
-            return new(null, await records.IsDeletedAsync(CancellationToken.None), failure);
-        }
-        catch (Exception e)
-        {
-            return new(null, IsDeleted: false, e.Message);
-        }
+        RecordAnswer answer = await records.ReadAsync(CancellationToken.None);
+        lastRecord = answer.Record ?? lastRecord;
+        return answer;
     }
 
     /// <summary>The disk's properties for the handshake. The requests go to its front.</summary>
@@ -297,13 +281,10 @@ internal sealed class GuestEndpoint
     }
 }
 
-/// <param name="Record">Null if there was no answer. Failure says why.</param>
-internal sealed record RecordAnswer(VolumeRecord? Record, bool IsDeleted, string Failure);
-
 /// <summary>The node of a guest's endpoint.</summary>
 /// <param name="LocalTermOf">The term in which this node serves the volume with that UID as primary, or null.</param>
 /// <param name="ConnectAsync">Throws <see cref="IOException"/> if the primary is unreachable or refuses the guest.</param>
-internal sealed record GuestNode(
+public sealed record GuestNode(
     string Name,
     Func<string, long?> LocalTermOf,
     Func<GuestTarget, CancellationToken, Task<PrimaryLink>> ConnectAsync,
@@ -319,7 +300,8 @@ internal sealed record GuestNode(
     /// <summary>Null: a guest that reconnects always counts as a new one.</summary>
     public GuestNotes? Notes { get; init; }
 
-    public VmDiskErrors? VmErrors { get; init; }
+    /// <summary>Notifies the keeper of the VM with that disk UID and fencing token. Must not throw.</summary>
+    public Func<string, long, Task>? AnnounceErrorAsync { get; init; }
 
     /// <summary>Must not repeat the IDs of an earlier agent of this node.</summary>
     public Func<long> NewId { get; init; } = () => Random.Shared.NextInt64(GuestFence.MaxGroup);

@@ -1,12 +1,13 @@
 using Colo.Linux;
+using Microsoft.Extensions.Logging;
 
-namespace Colo.Agent.Volumes;
+namespace Colo.Fronts;
 
 /// <summary>
 /// Remembers for each volume which disk the last guest with a fencing token has used. The token identifies that guest when it reconnects.
 /// A note survives the agent. It is not in the pool, so that it is not restored together with the disk.
 /// </summary>
-internal sealed class GuestNotes(string directory, ILogger log)
+public sealed class GuestNotes(string directory, ILogger log)
 {
     private readonly Lock guard = new();
 

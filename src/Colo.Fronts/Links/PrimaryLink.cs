@@ -2,16 +2,18 @@ using System.Globalization;
 using Colo.Blocks;
 using Colo.Replication;
 
-namespace Colo.Agent.Volumes;
+namespace Colo.Fronts;
+
+public readonly record struct PrimaryTerm(string Node, long Term);
 
 /// <summary>The primary that a front wants to use, and the grant that it presents.</summary>
-internal sealed record FrontTarget(string Uid, string Primary, long Term, string Consumer, long Token);
+public sealed record FrontTarget(string Uid, string Primary, long Term, string Consumer, long Token);
 
 /// <summary>Shows a front whether the unflushed writes that an earlier link acknowledged still exist.</summary>
 /// <param name="Life">Changes when the primary's disk loses its cache, as in a power failure.</param>
 /// <param name="RecoveredLife">An earlier life whose writes the primary has copied back from its secondary, or empty.</param>
 /// <param name="MayMissWrites">The disk lost its cache while it was the secondary, and was promoted without a resync.</param>
-internal sealed record PrimaryCache(string Node, string Life, string RecoveredLife, bool MayMissWrites)
+public sealed record PrimaryCache(string Node, string Life, string RecoveredLife, bool MayMissWrites)
 {
     private const string Complete = "complete";
     private const string Superseded = "superseded";
@@ -70,7 +72,7 @@ internal sealed record PrimaryCache(string Node, string Life, string RecoveredLi
 }
 
 /// <summary>One connection of a front to a primary. It never reconnects.</summary>
-internal abstract class PrimaryLink(PrimaryCache cache, long lengthBytes) : IAsyncDisposable
+public abstract class PrimaryLink(PrimaryCache cache, long lengthBytes) : IAsyncDisposable
 {
     private readonly TaskCompletionSource<string> ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
@@ -89,7 +91,7 @@ internal abstract class PrimaryLink(PrimaryCache cache, long lengthBytes) : IAsy
     /// <summary>The buffer is free when the request completes. If the link has ended, the primary may still execute it.</summary>
     public abstract ValueTask<BlockStatus> SendAsync(in FrontRequest request);
 
-    /// <summary>Takes the result of a guest's request. False if it is not the primary's answer, so that the request is repeated.</summary>
+    /// <summary>Takes the result of each request. False if it is not the primary's answer, so that the request is repeated.</summary>
     public virtual bool Finish(in FrontRequest request, BlockStatus status, long startTimestamp) =>
         status == BlockStatus.Ok || (status != BlockStatus.Shutdown && !HasEnded);
 

@@ -1,6 +1,6 @@
 using Colo.Contracts;
 
-namespace Colo.Agent.Volumes;
+namespace Colo.Fronts;
 
 /// <summary>
 /// Remembers the newest record that a front has read. A restored record may call an outdated copy InSync, and the failover to that copy
@@ -13,9 +13,12 @@ internal sealed class RestoreWatch(TimeProvider time)
 
     private readonly Lock guard = new();
     private VolumeRecord? newest;
-    private bool isRestored;
+    private volatile bool isRestored;
     private volatile bool hasChanged;
     private long? refreshedAt;
+
+    /// <summary>True if <see cref="RefreshIfDue"/> will read the record even without a further change.</summary>
+    public bool NeedsRefresh => isRestored || hasChanged;
 
     public void NoteChange() => hasChanged = true;
 
@@ -42,11 +45,11 @@ internal sealed class RestoreWatch(TimeProvider time)
     /// <summary>
     /// Reads the record now and then while the front writes, because the API server may be down when the link ends. Does not wait.
     /// </summary>
-    public void RefreshIfDue(PrimaryLink link, long term, Func<Task<VolumeRecord?>> readAsync)
+    public void RefreshIfDue(PrimaryLink link, long term, Func<Task<RecordAnswer>> readAsync)
     {
         lock (guard)
         {
-            if ((!isRestored && !hasChanged) || (refreshedAt is { } at && time.GetElapsedTime(at) < RefreshInterval))
+            if (!NeedsRefresh || (refreshedAt is { } at && time.GetElapsedTime(at) < RefreshInterval))
             {
                 return;
             }
@@ -57,19 +60,10 @@ internal sealed class RestoreWatch(TimeProvider time)
         _ = RefreshAsync(link, term, readAsync);
     }
 
-    private async Task RefreshAsync(PrimaryLink link, long term, Func<Task<VolumeRecord?>> readAsync)
+    private async Task RefreshAsync(PrimaryLink link, long term, Func<Task<RecordAnswer>> readAsync)
     {
-        VolumeRecord? read;
-        try
-        {
-            read = await readAsync();
-        }
-        catch (Exception)
-        {
-            // The known record stays. The next refresh follows the next write.
-            return;
-        }
-
+        // Without an answer, the known record stays. The next refresh follows the next write.
+        VolumeRecord? read = (await readAsync()).Record;
         lock (guard)
         {
             // The primary of a live link has every write, so its record is valid again.

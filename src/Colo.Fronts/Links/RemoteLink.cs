@@ -1,10 +1,10 @@
 using Colo.Blocks;
 using Colo.Nbd.Client;
 
-namespace Colo.Agent.Volumes;
+namespace Colo.Fronts;
 
 /// <summary>A front's NBD connection to a primary on another node.</summary>
-internal sealed class RemoteLink : PrimaryLink
+public sealed class RemoteLink : PrimaryLink
 {
     private readonly NbdClientDevice device;
 

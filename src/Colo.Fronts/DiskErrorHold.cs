@@ -1,6 +1,6 @@
 using Colo.Blocks;
 
-namespace Colo.Agent.Volumes;
+namespace Colo.Fronts;
 
 /// <summary>Holds back the errors of a primary's disk while a failover may cure them. Thread-safe.</summary>
 /// <param name="mayFailOverAsync">Waits for the next read of the record. False if no secondary can take over. Must not throw.</param>

@@ -2,13 +2,13 @@ using Colo.Blocks;
 using Colo.Nbd.Server;
 using Colo.Replication;
 
-namespace Colo.Agent.Volumes;
+namespace Colo.Fronts;
 
 /// <summary>
 /// The disk of one connection of a secondary VM. It is the VM's view while the VM follows, and a <see cref="GuestFront"/> after the VM has
 /// taken over. If the follower ends instead, the connection stays open and answers EIO.
 /// </summary>
-internal sealed class FollowerFront : IClientDevice
+internal sealed class FollowerFront : RequestDevice, IClientDevice
 {
     private readonly GuestEndpoint endpoint;
     private readonly INbdClientConnection client;
@@ -25,29 +25,12 @@ internal sealed class FollowerFront : IClientDevice
         promoted = OpenWhenPromotedAsync(ending.Token);
     }
 
-    public long LengthBytes => view.LengthBytes;
+    public override long LengthBytes => view.LengthBytes;
 
-    public DeviceCapabilities Capabilities => CapabilitiesOf(view);
+    public override DeviceCapabilities Capabilities => CapabilitiesOf(view);
 
     /// <summary>The view ignores a discard, but the same connection should be able to discard after the promotion.</summary>
     public static DeviceCapabilities CapabilitiesOf(IBlockDevice view) => view.Capabilities with { CanDiscard = true };
-
-    public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
-        Execute(new(NbdOperation.Read, new(offsetBytes, destination.Length)) { Destination = destination });
-
-    public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
-        Execute(new(NbdOperation.Write, new(offsetBytes, source.Length), flags) { Source = source });
-
-    public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
-        Execute(new(NbdOperation.WriteZeroes, range, flags));
-
-    public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
-        Execute(new(NbdOperation.Trim, range, flags));
-
-    public ValueTask<BlockStatus> FlushAsync() => Execute(new(NbdOperation.Flush));
-
-    public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue) =>
-        Execute(new(NbdOperation.BlockStatus, range) { Extents = extents, MaxExtents = maxExtents });
 
     public void End()
     {
@@ -55,9 +38,7 @@ internal sealed class FollowerFront : IClientDevice
         ending.Cancel();
     }
 
-    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
-
-    private ValueTask<BlockStatus> Execute(in FrontRequest request) =>
+    protected override ValueTask<BlockStatus> Execute(in FrontRequest request) =>
         promoted is { IsCompletedSuccessfully: true, Result: { } guest } ? request.SendTo(guest) : ExecuteSlowAsync(request);
 
     private async ValueTask<BlockStatus> ExecuteSlowAsync(FrontRequest request)

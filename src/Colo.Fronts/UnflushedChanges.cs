@@ -1,4 +1,4 @@
-namespace Colo.Agent.Volumes;
+namespace Colo.Fronts;
 
 /// <summary>Counts completed changes, and how many of them a flush has made durable. Thread-safe.</summary>
 internal sealed class UnflushedChanges

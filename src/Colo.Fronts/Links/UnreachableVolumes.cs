@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using Colo.Contracts;
 
-namespace Colo.Agent.Volumes;
+namespace Colo.Fronts;
 
 /// <summary>The volumes whose primary has not answered the last attempt of a front. The control plane may then fail over.</summary>
 public sealed class UnreachableVolumes(TimeProvider time)
@@ -21,7 +21,7 @@ public sealed class UnreachableVolumes(TimeProvider time)
         return [.. failedAt.Keys];
     }
 
-    internal void Add(string uid)
+    public void Add(string uid)
     {
         if (failedAt.Count < NodeStatus.MaxFronts || failedAt.ContainsKey(uid))
         {
@@ -29,5 +29,5 @@ public sealed class UnreachableVolumes(TimeProvider time)
         }
     }
 
-    internal void Remove(string uid) => failedAt.TryRemove(uid, out _);
+    public void Remove(string uid) => failedAt.TryRemove(uid, out _);
 }

@@ -1,4 +1,4 @@
-namespace Colo.Agent.Volumes;
+namespace Colo.Fronts;
 
 /// <summary>Detects a stalled request without reading a clock. Counts pending requests by the poll interval in which they began.</summary>
 internal sealed class RequestAges
@@ -7,16 +7,34 @@ internal sealed class RequestAges
     private readonly Lock guard = new();
     private volatile int currentAge;
     private long? oldSince;
+    private TaskCompletionSource? sleeper;
 
     /// <summary>Returns the argument for <see cref="End"/>.</summary>
     public int Begin()
     {
         int age = currentAge;
         Interlocked.Increment(ref pendingByAge[age]);
+        Wake();
         return age;
     }
 
     public void End(int age) => Interlocked.Decrement(ref pendingByAge[age]);
+
+    /// <summary>Completes at the next request or <see cref="Wake"/>, or at once if a request is pending. For one caller.</summary>
+    public Task WaitForRequestAsync()
+    {
+        TaskCompletionSource next = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        Interlocked.Exchange(ref sleeper, next);
+        return Volatile.Read(ref pendingByAge[0]) + Volatile.Read(ref pendingByAge[1]) > 0 ? Task.CompletedTask : next.Task;
+    }
+
+    public void Wake()
+    {
+        if (Volatile.Read(ref sleeper) is not null)
+        {
+            Interlocked.Exchange(ref sleeper, null)?.SetResult();
+        }
+    }
 
     /// <summary>True if a request has been pending since before the previous call.</summary>
     public bool HasOldRequest()

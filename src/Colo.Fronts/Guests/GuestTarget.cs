@@ -1,10 +1,10 @@
 using System.Globalization;
 using Colo.Replication;
 
-namespace Colo.Agent.Volumes;
+namespace Colo.Fronts;
 
 /// <summary>A volume as a guest names it. Any agent can find the record with it.</summary>
-internal sealed record GuestVolume(string Namespace, string Name, string Uid)
+public sealed record GuestVolume(string Namespace, string Name, string Uid)
 {
     private const int MaxNameLength = 253;
     private const int MaxUidLength = 63;
@@ -26,7 +26,7 @@ internal sealed record GuestVolume(string Namespace, string Name, string Uid)
 
 /// <summary>The export name that a guest asks for. It may end with @TOKEN.</summary>
 /// <param name="Token">The guest's fencing token, or 0.</param>
-internal readonly record struct GuestExportName(string Disk, long Token, GuestKind Kind = GuestKind.Ordinary)
+public readonly record struct GuestExportName(string Disk, long Token, GuestKind Kind = GuestKind.Ordinary)
 {
     /// <summary>An invalid token stays part of the name, so that no disk is found.</summary>
     public static GuestExportName Parse(string name) =>
@@ -52,7 +52,7 @@ internal readonly record struct GuestExportName(string Disk, long Token, GuestKi
 }
 
 /// <summary>All but the first are exports for a secondary VM. They need a token.</summary>
-internal enum GuestKind
+public enum GuestKind
 {
     Ordinary,
 
@@ -65,9 +65,7 @@ internal enum GuestKind
     Drop,
 }
 
-internal readonly record struct PrimaryTerm(string Node, long Term);
-
-internal enum GuestPurpose
+public enum GuestPurpose
 {
     Open,
 
@@ -88,7 +86,7 @@ internal enum GuestPurpose
 /// <param name="Node">The node to which the guest is connected.</param>
 /// <param name="Connection">A random ID. A link replaces the former link of the same connection.</param>
 /// <param name="Group">See <see cref="GuestEndpoint.Group"/>.</param>
-internal sealed record GuestTarget(GuestVolume Volume, PrimaryTerm Primary, string Node, long Connection, long Group, GuestPurpose Purpose)
+public sealed record GuestTarget(GuestVolume Volume, PrimaryTerm Primary, string Node, long Connection, long Group, GuestPurpose Purpose)
 {
     private const string Prefix = "guest";
 
@@ -122,7 +120,7 @@ internal sealed record GuestTarget(GuestVolume Volume, PrimaryTerm Primary, stri
 
 /// <param name="Group">The links of this group are spared. At most <see cref="MaxGroup"/>.</param>
 /// <param name="IsForChange">The connection is about to change the disk.</param>
-internal readonly record struct GuestFence(long Group, bool IsForChange)
+public readonly record struct GuestFence(long Group, bool IsForChange)
 {
     public const long MaxGroup = long.MaxValue >> 1;
 

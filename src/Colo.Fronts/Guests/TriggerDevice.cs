@@ -2,7 +2,7 @@ using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Replication;
 
-namespace Colo.Agent.Volumes;
+namespace Colo.Fronts;
 
 /// <summary>
 /// The export UID/trigger: an empty qcow image of version 1, in memory. QEMU's replication driver empties it in each checkpoint, while both
