@@ -49,14 +49,16 @@ check() {
 
 # The build has already run the other analyzers, with warnings as errors. Repeating them here would take minutes.
 format_csharp() {
+  mkdir -p eng/style/obj
+  printf '../../%s;' "${csharp[@]}" >eng/style/obj/files
   dotnet format whitespace . --folder "$@" --include "${csharp[@]}" &&
-    dotnet format style ColoOperator.sln --no-restore "$@" --include "${csharp[@]}"
+    dotnet format style eng/style/style.csproj "$@"
 }
 
 find_new_files
 ((${#python[@]} == 0)) || require_ruff
-# The analyzers load the projects as the build has left them.
-export Configuration=${CONFIGURATION:-Release}
+# Profiling the formatter's code costs more CPU time than it saves.
+export DOTNET_TieredPGO=0
 case ${1:-} in
   --fix)
     check "dotnet format" ${#csharp[@]} format_csharp
