@@ -31,6 +31,9 @@ sources=$(sources_in "${inputs[@]}") program_sources=$(sources_in src)
 eng/deps.sh build
 mkdir -p "$stamps"
 echo "building the $scope ($configuration)"
+# These settings save the CPU time that the compiler's runtime would spend on profiling its code and on keeping its heap small.
+export DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=0x400 DOTNET_EnableWriteXorExecute=0
+export DOTNET_GCDynamicAdaptationMode=0 DOTNET_gcConcurrent=0
 if ! dotnet build "$target" -c "$configuration" -v quiet -nologo -clp:NoSummary >artifacts/build.log 2>&1; then
   cat artifacts/build.log >&2
   echo "build failed (artifacts/build.log)" >&2

@@ -43,6 +43,8 @@ mkdir -p "$runtime"/{input,shared/Microsoft.{NETCore,AspNetCore}.App}
 for folder in "$installed/host" "$core" "$web"; do cp -rL "$folder" "$runtime${folder#"$installed"}"; done
 cp "${assemblies[@]}" "$runtime/input"
 readonly target=$runtime${core#"$installed"}
+# The compiler would spend CPU time on keeping its heap small.
+export DOTNET_GCDynamicAdaptationMode=0 DOTNET_gcConcurrent=0
 "$compiler" "$runtime"/input/*.dll -o "$target/colo.r2r.dll" -O --composite --inputbubble --instruction-set "$instruction_set" \
   --type-validation SkipTypeValidation -r "src/Colo.Operator/$bin/*.dll" -r "$core/*.dll" -r "$web/*.dll" >/dev/null
 rm -r "$runtime/input"
