@@ -15,6 +15,7 @@
 #   SCENARIO='*Drain*'    only these (patterns, separated by spaces; a leading - excludes)
 #   FROM=COMMIT           starts with the images of that commit, so that an upgrade scenario changes between two builds
 #   KEEP=1                leaves the cluster as it is at the end (tests/cluster/down.sh removes it)
+#   PRECOMPILED=1         fills the images with the output of eng/build.sh and eng/precompile.sh, which saves minutes after `make test`
 #   CONFIGURATION         Release (default) or Debug
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -40,17 +41,29 @@ quiet_dotnet() {
   dotnet "$@" -c "$configuration" -v quiet -nologo -clp:NoSummary >"$results/build.log" 2>&1 || { cat "$results/build.log" >&2; exit 1; }
 }
 
-publish_into() { quiet_dotnet publish "src/$2" -p:PublishReadyToRun=true -p:RunAnalyzers=false -o "artifacts/publish/$1"; }
+publish_into() {
+  if [[ ${PRECOMPILED:-} == 1 ]]; then
+    mkdir -p "artifacts/publish/$1"
+    find "src/$2/bin/$configuration/net10.0" -maxdepth 1 -type f -exec cp -t "artifacts/publish/$1" {} +
+  else
+    quiet_dotnet publish "src/$2" -p:PublishReadyToRun=true -p:RunAnalyzers=false -o "artifacts/publish/$1"
+  fi
+}
 
 publish() {
   local start=$SECONDS
   mkdir -p "$results"
   rm -rf artifacts/publish
+  if [[ ${PRECOMPILED:-} == 1 ]]; then
+    eng/build.sh
+    eng/precompile.sh
+  else
+    quiet_dotnet build tests/cluster/Colo.Cluster
+    quiet_dotnet build src/Colo.Cli
+  fi
   publish_into operator Colo.Operator
   publish_into agent Colo.Agent
   publish_into agent Colo.Keeper
-  quiet_dotnet build tests/cluster/Colo.Cluster
-  quiet_dotnet build src/Colo.Cli
   if needs_vms; then publish_into vm Colo.VmKeeper; fi
   echo "published in $((SECONDS - start)) s"
 }
@@ -214,6 +227,6 @@ case ${1:-all} in
   again) again ;;
   possible) possible ;;
   count) "$program" -noColor -noLogo -list methods "${selection[@]}" | grep -c '^Colo\.' ;;
-  all) possible && eng/deps.sh cluster && publish && run ;;
+  all) possible; eng/deps.sh cluster; publish; run ;;
   *) echo "usage: eng/e2e.sh [publish|run|again|possible|count]" >&2; exit 2 ;;
 esac

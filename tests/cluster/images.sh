@@ -6,7 +6,7 @@
 #   vm        likewise the VMs' image, but with the QEMU of eng/qemu.sh instead of the Dockerfile's
 #
 # All use a cached base image (COLO_IMAGE_CACHE, default ~/.cache/colo-operator/images) with Debian's essential packages and this machine's
-# .NET runtime. It is rebuilt if the runtime or make_base changes.
+# .NET runtime. It is rebuilt if the runtime or make_base changes. With PRECOMPILED=1 they get the runtime of eng/precompile.sh on top.
 set -euo pipefail
 [[ ${COLO_OWN_MOUNTS:-} ]] || exec unshare --mount env COLO_OWN_MOUNTS=1 "$0" "$@"
 repo=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -15,7 +15,8 @@ mkdir -p "$2"
 out=$(cd "$2" && pwd)
 
 readonly cache=${COLO_IMAGE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/colo-operator/images}
-readonly runtime_image=localhost/colo/aspnet:10 pause_image=localhost/colo/pause:1 qemu_image=localhost/colo/qemu:11
+runtime_image=localhost/colo/aspnet:10
+readonly pause_image=localhost/colo/pause:1 qemu_image=localhost/colo/qemu:11
 # eng/e2e.sh passes the same names to the chart.
 readonly tag=${COLO_IMAGE_TAG:-e2e}
 
@@ -85,6 +86,22 @@ make_base() {
 # Reads the base from the cache and builds into a temporary store.
 buildah_on_base() { buildah_in "$work/store" --storage-opt "overlay.imagestore=$base/store" "$@"; }
 
+# Adds only the files that differ, because each node imports them. The settings of the runtime stay as users have them.
+add_precompiled_runtime() {
+  local container file root
+  root=$(dotnet_root)
+  mkdir "$work/precompiled"
+  (
+    cd "$repo/artifacts/runtime"
+    for file in shared/*/*/*.{dll,deps.json}; do cmp -s "$file" "$root/$file" || cp --parents "$file" "$work/precompiled"; done
+  )
+  chmod -R a+rX "$work/precompiled"
+  container=$(buildah_on_base from --pull-never "$runtime_image")
+  buildah_on_base add --quiet "$container" "$work/precompiled" /usr/share/dotnet >/dev/null
+  runtime_image=localhost/colo/precompiled:10
+  buildah_on_base commit --quiet --rm "$container" "$runtime_image" >/dev/null
+}
+
 make_qemu_image() {
   local container qemu
   qemu=$("$repo/eng/qemu.sh" --unpacked)
@@ -108,6 +125,7 @@ build() {   # ROLE...
 }
 
 ensure_base
+[[ $what == pause || ${PRECOMPILED:-} != 1 ]] || add_precompiled_runtime
 case $what in
   pause) ln -f "$base/pause.tar" "$out/pause.tar" 2>/dev/null || cp "$base/pause.tar" "$out/pause.tar" ;;
   project) build operator agent ;;
