@@ -3,6 +3,7 @@
 # the VM is killed, the connection continues, and the VM protects itself again. Everything runs in a network namespace of its own.
 #
 #   ROUNDS=N     number of nodes that are killed, the primary's and the secondary's in turn (default 1)
+#   MEASURE=0    leaves out the step that only measures
 #   TMPDIR=DIR   parent of its working directory (default /var/tmp)
 #
 # The exit status is 0 if every check passed. Otherwise it is 1, and the last line names the check.
@@ -206,9 +207,11 @@ time_answers 30
 ! answers_ipv6 || fail "an IPv6 packet has left the guest, although the lockstep cannot hold it"
 done_ "$records records, each answered after an fsync in the guest"
 
-step "Measure the pair"
-measure
-done_ "with $COLO_VM_ACCELERATOR and 128 MiB"
+if [[ ${MEASURE:-} != 0 ]]; then
+  step "Measure the pair"
+  measure
+  done_ "with $COLO_VM_ACCELERATOR and 128 MiB"
+fi
 
 for ((round = 1; round <= rounds; round++)); do
   role=$( ((round % 2)) && echo primary || echo secondary)

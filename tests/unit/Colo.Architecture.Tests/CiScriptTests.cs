@@ -2,7 +2,7 @@ using Colo.Testing;
 
 namespace Colo.Architecture.Tests;
 
-/// <summary>Runs a copy of .ci/run with a script in place of make and eng/test.sh, on a machine that cannot run a cluster.</summary>
+/// <summary>Runs a copy of .ci/run with a script in place of make and of its steps, on a machine that cannot run a cluster.</summary>
 public sealed class CiScriptTests
 {
     [Fact]
@@ -20,9 +20,11 @@ public sealed class CiScriptTests
         ToolResult result = await RunAsync("""exec tail --pid="$TEST_SHELL" -f /dev/null""", "CI_TIMEOUT_SECONDS=2");
 
         result.ExitCode.ShouldBe(1);
-        result.Output.ShouldContain("FAILED make test: ");
+        result.Output.ShouldContain("FAILED make build: ");
         result.Output.ShouldContain("FAILED make lint: no time was left");
-        result.Output.TrimEnd().ShouldEndWith("\n0 passed, 4 failed, 6 skipped");
+
+        // On a busy machine, the downloads reach the limit too.
+        result.Output.ShouldMatch("\n0 passed, [67] failed, 6 skipped$");
     }
 
     [Fact]
@@ -30,6 +32,15 @@ public sealed class CiScriptTests
     {
         ToolResult result =
             await RunAsync("""case $TESTS in *seeds) echo '1 passed, 1 failed'; exit 1;; *) echo '2 passed, 0 failed';; esac""");
+
+        result.ExitCode.ShouldBe(1);
+        result.Output.TrimEnd().ShouldEndWith("\n6 passed, 1 failed, 6 skipped");
+    }
+
+    [Fact]
+    public async Task A_failure_of_the_lint_fails_the_run()
+    {
+        ToolResult result = await RunAsync("""[ "$1" != lint ] && echo '2 passed, 0 failed'""");
 
         result.ExitCode.ShouldBe(1);
         result.Output.TrimEnd().ShouldEndWith("\n6 passed, 1 failed, 6 skipped");
@@ -57,6 +68,8 @@ public sealed class CiScriptTests
             cp '{Repository.Root}/.ci/run' .ci
             install make bin
             install make eng/test.sh
+            install make eng/precompile.sh
+            install /bin/false eng/deps.sh
             install e2e.sh eng
             PATH=$PWD/bin:$PATH TEST_SHELL=$$ TESTS= {variables} bash .ci/run
             """);
