@@ -31,7 +31,7 @@ public class FullPoolTests
         (await pair.A.StatusAsync(uid)).BytesOutOfSync.ShouldBeGreaterThanOrEqualTo(1 << 20);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_whose_pool_stays_too_full_for_a_part_of_a_write_asks_for_a_switchover()
     {
         await using AgentPair pair = await AgentPair.StartOnFaultyDisksAsync();

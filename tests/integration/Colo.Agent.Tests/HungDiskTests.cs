@@ -82,7 +82,7 @@ public class HungDiskTests
         VolumeStatus StatusNow() => pair.A.StatusAsync(uid).GetAwaiter().GetResult();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_secondary_reports_the_new_term_while_its_promotion_waits_for_the_disk()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();

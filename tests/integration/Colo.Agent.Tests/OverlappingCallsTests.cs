@@ -7,7 +7,7 @@ namespace Colo.Agent.Tests;
 /// <summary>Concurrent calls on one volume, as after a timeout in the operator.</summary>
 public sealed class OverlappingCallsTests
 {
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_replica_that_is_prepared_while_its_release_is_under_way_is_served_and_reported()
     {
         await using AgentPair pair = await StartAsync("--peer-timeout", "5m", "--shutdown-timeout", "5m");

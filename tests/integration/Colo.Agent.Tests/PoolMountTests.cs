@@ -103,7 +103,7 @@ public sealed class PoolMountTests : IAsyncLifetime
         await ReadVolumeAsync();
     }
 
-    [Fact(NeedsRoot = true)]
+    [Fact(NeedsRoot = true), Trait("Run", "rare")]
     public async Task A_disk_that_arrives_between_the_start_of_the_container_and_that_of_the_agent_causes_a_restart()
     {
         await OnNodeAsync("mount --bind one mnt");
@@ -121,7 +121,7 @@ public sealed class PoolMountTests : IAsyncLifetime
         await ReadVolumeAsync();
     }
 
-    [Fact(NeedsRoot = true)]
+    [Fact(NeedsRoot = true), Trait("Run", "rare")]
     public async Task The_copies_on_a_late_disk_are_opened_even_if_the_agents_note_is_damaged()
     {
         await OnNodeAsync("mount --bind one mnt/pool");

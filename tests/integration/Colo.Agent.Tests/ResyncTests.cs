@@ -17,7 +17,7 @@ public class ResyncTests
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await CreateAsync(pair, "outage");
-        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "200M");
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "32M");
         await pair.B.KillAsync();
         await WriteGrainsAsync(pair.A.GuestUri(uid), 0x22, count: 1000);
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);
@@ -64,7 +64,7 @@ public class ResyncTests
         // On a busy machine, a must not give b up. No control plane would attach it again.
         await using AgentPair pair = await AgentPair.StartAsync("--peer-timeout", "20s");
         string uid = await CreateAsync(pair, "rejoin");
-        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x41, "0", "200M");
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x41, "0", "32M");
         await pair.A.TerminateAsync();
         await pair.A.StartAsync();
         await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)) is { Connected: true, Suspended: false }, "a is back");

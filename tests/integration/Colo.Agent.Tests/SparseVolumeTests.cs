@@ -30,7 +30,7 @@ public sealed class SparseVolumeTests
         await Guest.ExpectEqualAsync(pair.A.DiskPath(Uid), pair.B.DiskPath(Uid));
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Marks_survive_a_restart_and_reach_the_new_primary_after_a_forced_failover()
     {
         await using AgentPair pair = await StartAsync();

@@ -5,7 +5,7 @@ namespace Colo.CsiNode.Tests;
 // An upgrade stops the keeper and the agent in any order.
 public sealed partial class RestartTests
 {
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_keeper_that_is_stopped_without_an_agent_waits_for_the_next_one_which_waits_for_the_next_keeper()
     {
         Claim claim = await cluster.CreateAsync("block", primary: "b");

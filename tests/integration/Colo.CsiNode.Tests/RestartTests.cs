@@ -164,7 +164,7 @@ public sealed partial class RestartTests(AgentCluster cluster) : IClassFixture<A
         await claim.StopPodAsync();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_device_that_was_lost_with_agent_and_keeper_is_reported_and_can_be_unstaged()
     {
         Claim claim = await cluster.CreateAsync("ext4");

@@ -68,7 +68,7 @@ public sealed class ConsumerTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await Cluster.Server.SendAsync(HttpMethod.Delete, $"/api/v1/nodes/{x.Name}");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_consumer_survives_a_lost_record_and_holds_up_the_deletion_until_it_is_done()
     {
         await using ConsumerNode x = await ConsumerNode.StartAsync(Cluster, "x");

@@ -49,14 +49,11 @@ public sealed class DependencyTests
     public void No_type_reaches_into_a_project_that_it_may_not_call(string project)
     {
         string[] forbidden = [.. Allowed.Keys.Except([project, .. Allowed[project]], StringComparer.Ordinal)];
-        foreach (string other in forbidden)
-        {
-            NetArchTest.Rules.TestResult result = Types.InAssembly(Repository.Assembly(project))
-                .That().ResideInNamespaceStartingWith("Colo.")
-                .ShouldNot().HaveDependencyOn(other)
-                .GetResult();
-            result.IsSuccessful.ShouldBeTrue($"{project} -> {other}: {string.Join(", ", result.FailingTypeNames ?? [])}");
-        }
+        NetArchTest.Rules.TestResult result = Types.InAssembly(Repository.Assembly(project))
+            .That().ResideInNamespaceStartingWith("Colo.")
+            .ShouldNot().HaveDependencyOnAny(forbidden)
+            .GetResult();
+        result.IsSuccessful.ShouldBeTrue($"{string.Join(", ", result.FailingTypeNames ?? [])} -> one of {string.Join(", ", forbidden)}");
     }
 
     [Fact]

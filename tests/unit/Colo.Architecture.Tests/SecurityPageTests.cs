@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Text.RegularExpressions;
 
 namespace Colo.Architecture.Tests;
@@ -6,6 +7,7 @@ namespace Colo.Architecture.Tests;
 public sealed partial class SecurityPageTests
 {
     private static readonly string Page = File.ReadAllText(Path.Combine(Repository.Root, "SECURITY.md"));
+    private static readonly ConcurrentDictionary<string, string[]> Sources = new(StringComparer.Ordinal);
 
     public static TheoryData<string, string> Named =>
         new(Names().Matches(Page).Select(m => (m.Groups["type"].Value, m.Groups["member"].Value)).Distinct());
@@ -14,8 +16,8 @@ public sealed partial class SecurityPageTests
     public void Every_name_on_the_page_exists(string type, string member)
     {
         string folder = Path.Combine(Repository.Root, type.EndsWith("Tests", StringComparison.Ordinal) ? "tests" : "src");
-        Repository.SourceFiles(folder)
-            .Select(File.ReadAllText)
+        Sources.GetOrAdd(folder, path => [.. Repository.SourceFiles(path).Select(File.ReadAllText)])
+            .Where(text => text.Contains(type, StringComparison.Ordinal))
             .Any(text => Regex.IsMatch(text, $@"\b(class|record) {type}\b") && Regex.IsMatch(text, $@"\b{member}\b"))
             .ShouldBeTrue($"{type}.{member} is named in SECURITY.md but does not exist under {folder}");
     }

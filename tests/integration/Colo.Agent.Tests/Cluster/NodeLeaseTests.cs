@@ -40,7 +40,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
         pair.A.Log.ShouldNotContain("another agent");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_second_agent_with_the_same_node_name_exits_with_the_reason_and_the_first_continues()
     {
         await using ClusterPair pair = await ClusterPair.StartOnlyAAsync(kube.Server, await kube.NewNamespaceAsync(), hosted: "a");

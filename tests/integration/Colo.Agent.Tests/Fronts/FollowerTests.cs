@@ -88,7 +88,7 @@ public sealed class FollowerTests(FrontNodes nodes) : IClassFixture<FrontNodes>
         (await backup.FillAsync(0xcc)).ShouldBe(BlockStatus.IoError);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_VM_that_took_over_reconnects_after_a_restart_of_its_agent_and_no_other_token_does()
     {
         await using Vms vms = await StartAsync("b", "a");

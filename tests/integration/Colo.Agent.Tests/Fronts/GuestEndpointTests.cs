@@ -255,7 +255,7 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
         (await former.FillAsync(0xaa)).ShouldBe(BlockStatus.IoError);
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task The_next_primary_knows_that_a_frozen_guest_was_replaced_although_its_successor_is_gone(bool isSecondaryAway)

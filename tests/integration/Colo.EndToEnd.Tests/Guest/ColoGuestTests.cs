@@ -34,7 +34,7 @@ public sealed class ColoGuestTests : IDisposable
         await BothReplicasAreEqualAsync(colo);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_guest_lives_through_a_failover_to_the_other_node_and_finds_all_data()
     {
         await using ColoLocal colo = await UpAsync("Automatic");

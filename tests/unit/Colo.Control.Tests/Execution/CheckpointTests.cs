@@ -24,7 +24,7 @@ public sealed class CheckpointTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task If_the_primary_dies_before_the_first_checkpoint_a_user_can_choose_the_latest_write()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
@@ -45,7 +45,7 @@ public sealed class CheckpointTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_control_plane_that_has_paused_does_not_roll_back_a_primary_that_has_recovered_meanwhile()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();

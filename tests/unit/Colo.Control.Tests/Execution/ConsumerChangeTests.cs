@@ -5,7 +5,7 @@ namespace Colo.Control.Tests.Execution;
 
 public sealed class ConsumerChangeTests
 {
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_failover_that_is_due_runs_before_a_grant()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();

@@ -61,7 +61,7 @@ public sealed class GrowthTests
         await RunAsync(stale.GuestUri(VolumeFixture.Uid), "read -P 0 16M 32M");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_secondary_that_grows_for_its_promotion_keeps_its_last_checkpoint()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();

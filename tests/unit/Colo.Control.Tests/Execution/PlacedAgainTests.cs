@@ -5,7 +5,7 @@ namespace Colo.Control.Tests.Execution;
 
 public sealed class PlacedAgainTests
 {
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_new_volume_whose_primary_dies_before_it_serves_is_placed_on_other_nodes()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);

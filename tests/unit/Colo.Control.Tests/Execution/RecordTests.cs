@@ -326,7 +326,7 @@ public sealed class RecordTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x42);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_whose_pool_is_not_mounted_is_not_served_empty_before_the_first_copy_is_complete()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();

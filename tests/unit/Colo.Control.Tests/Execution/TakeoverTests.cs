@@ -49,7 +49,7 @@ public sealed class TakeoverTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_candidate_that_cannot_serve_leaves_the_record_and_the_primary_as_they_are()
     {
         // A periodic probe would report the pool first, and the planner would never call the candidate.

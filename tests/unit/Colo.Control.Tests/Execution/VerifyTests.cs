@@ -34,7 +34,7 @@ public sealed class VerifyTests
             .Status.Verify.ShouldBe(done);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_verify_whose_agent_died_is_interrupted()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
