@@ -77,32 +77,11 @@ internal static partial class AgentLog
     [LoggerMessage(1414, LogLevel.Information, "deleted the set-aside replica {Directory}")]
     public static partial void SetAsideDeleted(this ILogger log, string directory);
 
-    [LoggerMessage(1450, LogLevel.Information, "volume {Volume}: the front uses the primary on {Primary}, term {Term}")]
-    public static partial void FrontConnected(this ILogger log, string volume, string primary, long term);
-
-    [LoggerMessage(1451, LogLevel.Warning, "volume {Volume}: the front lost the primary on {Primary}, term {Term}. I/O waits: {Reason}")]
-    public static partial void FrontDisconnected(this ILogger log, string volume, string primary, long term, string reason);
-
-    [LoggerMessage(1452, LogLevel.Error, "volume {Volume}: the front fails all requests from now on. {Reason}")]
-    public static partial void FrontFailed(this ILogger log, string volume, string reason);
-
-    [LoggerMessage(1470, LogLevel.Information, "volume {Volume}: a guest continues with the primary on {Primary}, term {Term}: {Reason}")]
-    public static partial void GuestFollowed(this ILogger log, string volume, string primary, long term, string reason);
-
-    [LoggerMessage(1471, LogLevel.Warning, "volume {Volume}: a guest is disconnected: {Reason}")]
-    public static partial void GuestDisconnected(this ILogger log, string volume, string reason);
-
     [LoggerMessage(1480, LogLevel.Information, "volume {Volume}: the source is copied")]
     public static partial void Filled(this ILogger log, string volume);
 
     [LoggerMessage(1481, LogLevel.Warning, "volume {Volume}: the fill is interrupted and will be retried. {Reason}")]
     public static partial void FillInterrupted(this ILogger log, string volume, string reason);
-
-    [LoggerMessage(1472, LogLevel.Error, "volume {Volume}: all requests of a guest fail from now on, because {Reason}. Restart the guest")]
-    public static partial void GuestFailed(this ILogger log, string volume, string reason);
-
-    [LoggerMessage(1473, LogLevel.Warning, "volume {Volume}: a guest that reconnects may not notice lost writes: {Reason}")]
-    public static partial void GuestNoteFailed(this ILogger log, string volume, string reason);
 
     [LoggerMessage(1474, LogLevel.Warning, "{Path}: {Reason}. If the agent restarts on a failed pool, guests may not find their socket")]
     public static partial void SocketNoteFailed(this ILogger log, string path, string reason);

@@ -2,6 +2,7 @@ using Colo.Agent.Devices;
 using Colo.Agent.Volumes;
 using Colo.Blocks;
 using Colo.Contracts;
+using Colo.Fronts;
 using Colo.Linux;
 using Colo.Testing;
 using Grpc.Core;

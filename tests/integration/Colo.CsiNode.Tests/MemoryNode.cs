@@ -1,9 +1,9 @@
 using System.Collections.Concurrent;
 using Colo.Agent.Devices;
 using Colo.Agent.Options;
-using Colo.Agent.Volumes;
 using Colo.Blocks;
 using Colo.Contracts;
+using Colo.Fronts;
 using Colo.Testing;
 using Grpc.Core;
 using Microsoft.Extensions.Logging.Abstractions;

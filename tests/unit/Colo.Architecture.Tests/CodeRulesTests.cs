@@ -41,7 +41,7 @@ public sealed partial class CodeRulesTests
     /// <summary>.NET's calls return false after an I/O error. Use Paths.Exists of Colo.Linux.</summary>
     [Fact]
     public void No_file_of_a_replica_counts_as_missing_after_an_error() =>
-        Lines(Folder("Colo.Agent/Volumes"), SilentExists()).ShouldBeEmpty();
+        Lines(Folder("Colo.Agent/Volumes"), SilentExists()).Concat(Lines(Folder("Colo.Fronts"), SilentExists())).ShouldBeEmpty();
 
     /// <summary>Thread.Start throws at a limit of the process, when its caller may have queued a request already.</summary>
     [Fact]

@@ -4,6 +4,7 @@ using Colo.Agent.Volumes;
 using Colo.Agent.Pools;
 using Colo.Agent.Service;
 using Colo.Contracts;
+using Colo.Fronts;
 using Google.Protobuf;
 using Grpc.Core;
 using Microsoft.Extensions.Hosting;
