@@ -178,6 +178,8 @@ public sealed partial class PrimaryReplica
 
     private async Task TryRepairAllAsync()
     {
+        Attachment? secondary = Attached;
+        using DiskComparison? comparison = secondary is null ? null : new(local, secondary, tasks, quorum.LocalCalls);
         foreach (BlockRange range in outOfSync.ToRepair?.SetRanges().ToList() ?? [])
         {
             for (long offset = range.Offset; offset < range.End; offset += RepairPieceBytes)
@@ -187,11 +189,40 @@ public sealed partial class PrimaryReplica
                     await TryRepairAsync(page);
                 }
 
+                BlockRange ahead = new(offset, DigestDevice.MaxRangeBytes);
+                if (comparison is { IsAvailable: true } && (offset - range.Offset) % ahead.Length == 0 && range.Contains(ahead))
+                {
+                    await SkipEqualRepairsAsync(comparison, secondary!.Link, ahead);
+                }
+
                 if (!await TryRepairAsync(BlockRange.FromTo(offset, Math.Min(offset + RepairPieceBytes, range.End))))
                 {
                     await Task.Delay(RepairInterval, time, tasks.Closing);
                 }
             }
+        }
+    }
+
+    /// <summary>
+    /// One failed write puts all hot extents in doubt. A grain needs no repair if it is equal and the disk then completes a flush, which
+    /// shows that the page cache hides no loss. The lock keeps another write from failing there meanwhile.
+    /// </summary>
+    private async Task SkipEqualRepairsAsync(DiskComparison comparison, IReplicationLink remote, BlockRange range)
+    {
+        await gate.EnterAsync();
+        try
+        {
+            using RangeLock.Held held = await inFlight.AcquireAsync(range);
+            if (remote == CompleteSecondary && !HasFailedFlush && outOfSync.NeedsSpace?.IsAnySet(range) != true
+                && await comparison.CompareAsync(range) is { } parts
+                && await quorum.LocalCalls.WaitAsync(local.FlushAsync()) == BlockStatus.Ok)
+            {
+                parts.FindAll(part => part.IsEqual).ForEach(part => NoteRepaired(part.Range));
+            }
+        }
+        finally
+        {
+            gate.Exit();
         }
     }
 
@@ -212,18 +243,22 @@ public sealed partial class PrimaryReplica
                 return false;
             }
 
-            outOfSync.Repaired(piece);
-            if (!IsRepairStuck)
-            {
-                rejectedPiece = null;
-                Volatile.Write(ref repairAdvancedAt, time.GetTimestamp());
-            }
-
+            NoteRepaired(piece);
             return true;
         }
         finally
         {
             gate.Exit();
+        }
+    }
+
+    private void NoteRepaired(BlockRange range)
+    {
+        outOfSync.Repaired(range);
+        if (!IsRepairStuck)
+        {
+            rejectedPiece = null;
+            Volatile.Write(ref repairAdvancedAt, time.GetTimestamp());
         }
     }
 

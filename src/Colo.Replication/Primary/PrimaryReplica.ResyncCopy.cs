@@ -9,7 +9,7 @@ namespace Colo.Replication;
 /// </summary>
 public sealed partial class PrimaryReplica
 {
-    private sealed class ResyncCopy
+    private sealed partial class ResyncCopy
     {
         /// <summary>Chunks in flight, so that reading, sending and writing overlap.</summary>
         private const int Workers = 4;
@@ -36,6 +36,7 @@ public sealed partial class PrimaryReplica
         private readonly IBlockDevice local;
         private readonly ReplicaLineage? lineage;
         private readonly bool isRecoveringLostCache;
+        private readonly DiskComparison? comparison;
         private readonly ResyncThrottle throttle;
         private readonly FlushWindow window;
         private readonly SemaphoreSlim flushing = new(1);
@@ -49,6 +50,7 @@ public sealed partial class PrimaryReplica
         private readonly DateTimeOffset started;
         private long nextOffset;
         private long doneBytes;
+        private long transferredBytes;
         private long zeroBytes;
         private long unthrottledBytes;
         private List<BlockRange> copied = [];
@@ -66,6 +68,7 @@ public sealed partial class PrimaryReplica
             isRecoveringLostCache = primary.lineage is { Record.MayMissWrites: true };
             toCopy = attachment.ToCopy ?? throw new ArgumentException("there is nothing to copy", nameof(attachment));
             totalBytes = toCopy.SetBytes;
+            comparison = NewComparison();
             throttle = new ResyncThrottle(() => primary.quorum.Requests, primary.resyncLimit, time);
 
             // The next window is sent during a flush, so a guest's flush may wait for two. Half of the timeout is left as a margin.
@@ -101,8 +104,7 @@ public sealed partial class PrimaryReplica
                 await PunchHolesAsync();
             }
 
-            // The activity log limits a recopy, unless the secondary keeps no lineage.
-            CommonHoles? holes = attachment is { Mode: AttachMode.Recopy, KnowsContent: true } ? null : NewHoleSearch();
+            CommonHoles holes = NewHoleSearch();
             Task[] workers = new Task[Workers];
             for (int i = 0; i < Workers; i++)
             {
@@ -131,6 +133,12 @@ public sealed partial class PrimaryReplica
 
                 // Count the ranges that guest reads copied out of order.
                 doneBytes = completed && attachment.Mode == AttachMode.Recopy ? totalBytes : doneBytes;
+            }
+
+            comparison?.Dispose();
+            if (completed)
+            {
+                primary.notComparable = null;
             }
 
             Publish(completed ? ResyncState.Completed : ResyncState.Interrupted);
@@ -214,28 +222,40 @@ public sealed partial class PrimaryReplica
             }
         }
 
-        private async Task CopyChunksAsync(CommonHoles? holes)
+        private async Task CopyChunksAsync(CommonHoles holes)
         {
-            while (failure is null && await TakeChunkAsync(holes) is { } chunk)
+            while (failure is null && await TakeRangeAsync(holes) is (var range, var compares))
             {
-                long began = time.GetTimestamp();
-                if (!await CopyChunkAsync(chunk))
+                if (!await (compares ? CopyDifferencesAsync(range) : CopyAndSettleAsync(range)))
                 {
                     return;
                 }
-
-                lock (counting)
-                {
-                    doneBytes += chunk.Length;
-                    unreadable = null;
-                }
-
-                Publish(ResyncState.Copying);
-                await SettleAsync(chunk);
-                long bytes = Interlocked.Exchange(ref unthrottledBytes, 0);
-                await throttle.PauseAsync(bytes, time.GetElapsedTime(began), attachment.Unthrottled);
             }
         }
+
+        private async ValueTask<bool> CopyAndSettleAsync(BlockRange chunk)
+        {
+            long began = time.GetTimestamp();
+            if (!await CopyChunkAsync(chunk))
+            {
+                return false;
+            }
+
+            lock (counting)
+            {
+                doneBytes += chunk.Length;
+                transferredBytes += chunk.Length;
+                unreadable = null;
+            }
+
+            Publish(ResyncState.Copying);
+            await SettleAsync(chunk);
+            await PauseAsync(began);
+            return true;
+        }
+
+        private ValueTask PauseAsync(long workedSince) =>
+            throttle.PauseAsync(Interlocked.Exchange(ref unthrottledBytes, 0), time.GetElapsedTime(workedSince), attachment.Unthrottled);
 
         private async ValueTask<bool> CopyChunkAsync(BlockRange chunk)
         {
@@ -347,8 +367,8 @@ public sealed partial class PrimaryReplica
             }
         }
 
-        /// <summary>Returns the next chunk that is not a hole of both disks, or null at the end.</summary>
-        private async ValueTask<BlockRange?> TakeChunkAsync(CommonHoles? holes)
+        /// <summary>Returns the next chunk to copy or range to compare, or null at the end. Skips the holes of both disks.</summary>
+        private async ValueTask<(BlockRange Range, bool Compares)?> TakeRangeAsync(CommonHoles holes)
         {
             await taking.WaitAsync();
             try
@@ -356,10 +376,11 @@ public sealed partial class PrimaryReplica
                 while (!attachment.Stopped.IsCancellationRequested
                     && toCopy.TryFindSet(nextOffset, out BlockRange chunk, options.ResyncChunkBytes))
                 {
-                    if (holes is null || await FindHoleAsync(holes, chunk, long.MaxValue) is not { } hole)
+                    if (await FindHoleAsync(holes, chunk, long.MaxValue) is not { } hole)
                     {
-                        nextOffset = chunk.End;
-                        return chunk;
+                        BlockRange? compared = TakeComparison(chunk);
+                        nextOffset = (compared ?? chunk).End;
+                        return (compared ?? chunk, compared is not null);
                     }
 
                     nextOffset = hole.End;
@@ -656,7 +677,10 @@ public sealed partial class PrimaryReplica
         {
             double seconds = time.GetElapsedTime(startedAt).TotalSeconds;
             long speed = seconds > 0 ? (long)(doneBytes / seconds) : 0;
-            return new(state, attachment.Mode, doneBytes, totalBytes, Volatile.Read(ref zeroBytes), speed, started, failure ?? unreadable);
+            return new(state, attachment.Mode, doneBytes, totalBytes, Volatile.Read(ref zeroBytes), speed, started, failure ?? unreadable)
+            {
+                CopiedBytes = transferredBytes,
+            };
         }
     }
 }

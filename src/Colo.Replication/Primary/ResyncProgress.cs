@@ -7,7 +7,7 @@ public enum ResyncState
     Interrupted,
 }
 
-/// <param name="TotalBytes">Size of all ranges to copy.</param>
+/// <param name="TotalBytes">Size of all ranges to compare or copy.</param>
 /// <param name="ZeroBytes">The part of DoneBytes that was sent as zeroes, or skipped as a hole of both disks.</param>
 /// <param name="BytesPerSecond">Average since the start.</param>
 /// <param name="Failure">Why the resync was interrupted. While it runs, the unreadable sector that it is retrying.</param>
@@ -19,4 +19,8 @@ public sealed record ResyncProgress(
     long ZeroBytes,
     long BytesPerSecond,
     DateTimeOffset Started,
-    string? Failure = null);
+    string? Failure = null)
+{
+    /// <summary>The part of DoneBytes that was copied or zeroed. The rest was equal, or a read of the guest has fetched it.</summary>
+    public long CopiedBytes { get; init; }
+}

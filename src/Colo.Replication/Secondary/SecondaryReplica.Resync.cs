@@ -86,6 +86,7 @@ public sealed partial class SecondaryReplica
             follower?.End("a primary has connected again");
             bool mayKeepOlder = IsConsistent;
             await beforeOverwrite();
+            await (announcement.IsEqual ? ValueTask.CompletedTask : DropDoubtfulCacheAsync());
             await lineage.AcceptAnnouncementAsync(announcement);
             awaitsAnnouncement = false;
             await ForgetOldCheckAsync();
@@ -107,6 +108,19 @@ public sealed partial class SecondaryReplica
         finally
         {
             calls.Release();
+        }
+    }
+
+    /// <summary>
+    /// After an interrupted flush, clean pages may hold data that the medium lacks. The resync would find them equal, and no flush would
+    /// write them. This must precede the announcement, which erases that note. After a failed flush, the open has dropped the pages.
+    /// </summary>
+    private async ValueTask DropDoubtfulCacheAsync()
+    {
+        if (lineage is { Record.HasInterruptedFlush: true } && disk is ILocalDisk file
+            && await file.DropCacheAsync(new(0, file.LengthBytes)) is not BlockStatus.Ok and var status)
+        {
+            throw new ReplicationException(ReplicationFault.Failed, $"the disk's page cache cannot be dropped: {status}");
         }
     }
 

@@ -92,6 +92,39 @@ public class ResyncTests
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
+    [Theory]
+    [InlineData("Recopy")]
+    [InlineData("Bitmap")]
+    public async Task After_a_crash_under_scattered_writes_only_the_grains_that_differ_are_copied(string mode)
+    {
+        await using AgentPair pair = await AgentPair.StartAsync("--peer-timeout", "20s");
+        string uid = await CreateAsync(pair, "compared");
+        await WriteGrainsAsync(pair.A.GuestUri(uid), 0x51, count: 500);
+        await pair.A.KillAsync();
+
+        // Two writes that never reached the secondary: one over data, and one into a hole.
+        await WriteBehindAsync(pair.A.DiskPath(uid), 0, 0x99);
+        await WriteBehindAsync(pair.A.DiskPath(uid), 8192, 0x99);
+        if (mode == "Bitmap")
+        {
+            long term = pair.RecordTakeover(uid);
+            await pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, term), Failover = true });
+            await pair.A.StartAsync();
+            await pair.A.Client.PrepareAsync(Prepare(uid, term, Role.Secondary));
+            await StartAndAttachAsync(pair.B, pair.A, uid, term, pair.PeerA, wait: true);
+        }
+        else
+        {
+            await pair.A.StartAsync();
+        }
+
+        await (mode == "Bitmap" ? pair.B : pair.A).LoggedAsync($"resync {mode} of {VolumeBytes} bytes ended: Completed (8192 copied)");
+        await Guest.ExpectDiskAsync(pair.A.DiskPath(uid), 0x51, "0", "4k");
+        await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
+        string kibibytes = (await Tool.RunAsync("du", "-k", pair.A.DiskPath(uid))).EnsureSuccess().Split('\t')[0];
+        long.Parse(kibibytes, CultureInfo.InvariantCulture).ShouldBeLessThan(2 * 500 * 4, "the disk stays sparse");
+    }
+
     [Fact, Trait("Run", "rare")]
     public async Task After_an_old_record_was_restored_the_writes_of_a_degraded_primary_are_not_overwritten()
     {

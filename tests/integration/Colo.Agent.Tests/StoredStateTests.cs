@@ -34,7 +34,8 @@ public sealed class StoredStateTests : IDisposable
 
     [Fact]
     public void An_older_lineage_without_other_copies_is_read() => LineageJson.Read(
-        """{"version":1,"term":3,"history":[],"suspects":[],"atRisk":[],"life":"a","peerNode":"b","peerLife":"c","writes":5}"""u8, diskBytes: 1 << 20)
+        """{"version":1,"term":3,"history":[],"suspects":[],"atRisk":[],"life":"a","peerNode":"b","peerLife":"c","writes":5}"""u8,
+        diskBytes: 1 << 20)
         .Copies.ShouldBeEmpty();
 
     [Fact]

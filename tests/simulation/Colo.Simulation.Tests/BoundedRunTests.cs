@@ -39,7 +39,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
         "case:the map rots in use", "case:an announcement is sent to a replaced copy",
         "case:a late update to InSync", "case:a late update to Stale", "case:the guest reads after a failed writeback",
         "case:the files of a detached pool are closed", "case:a detached pool returns while its files are open",
-        "case:a copy that was once accepted is reverted",
+        "case:a copy that was once accepted is reverted", "case:a resync compares", "case:a resync cannot compare",
         "case:a primary is reverted to a hot snapshot", "case:a primary is reverted to a cold snapshot",
         "case:a secondary is reverted to a hot snapshot", "case:a secondary is reverted to a cold snapshot",
         "case:a reverted primary is attached after a failover", "case:a reverted primary is attached without a failover",

@@ -163,8 +163,15 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
     {
         public BlockStatus FlushFailure => disk.HasFailedFlush && mutant.SeesFailedFlush ? BlockStatus.IoError : BlockStatus.Ok;
 
-        /// <summary>The simulated cache holds only unflushed writes.</summary>
-        public ValueTask<BlockStatus> DropCacheAsync(BlockRange range) => new(BlockStatus.Ok);
+        public ValueTask<BlockStatus> DropCacheAsync(BlockRange range)
+        {
+            if (mutant.DropsCache)
+            {
+                disk.DropCache();
+            }
+
+            return new(BlockStatus.Ok);
+        }
     }
 
     private sealed class OpenedLineage(ILineageStore wrapped, AgentParts parts) : WrappedLineage(wrapped), IReplicaLineageFiles

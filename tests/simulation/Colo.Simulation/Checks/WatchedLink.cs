@@ -26,6 +26,13 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
         return report;
     }
 
+    public override async ValueTask<IBlockDevice?> OpenDigestsAsync(CancellationToken token)
+    {
+        IBlockDevice? digests = parts.Profile.OffersDigests ? await base.OpenDigestsAsync(token) : null;
+        parts.Coverage.Count(digests is null ? "case:a resync cannot compare" : "case:a resync compares");
+        return digests;
+    }
+
     public override ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
     {
         Begin();

@@ -298,6 +298,9 @@ internal enum FaultKind
 
     /// <summary>The agent stops cleanly, and its pool then loses its unflushed writes.</summary>
     RemountedAfterStop,
+
+    /// <summary>The guest pauses, and writes again while the primary flushes both disks to clear the activity log.</summary>
+    WriteDuringClearing,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

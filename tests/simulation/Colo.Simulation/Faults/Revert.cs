@@ -91,6 +91,7 @@ internal sealed partial class Revert(SimWorld world, Fault fault)
             FaultKind.LongQueue => FillQueueAsync(),
             FaultKind.PrimaryStalls => StallPrimaryAsync(),
             FaultKind.PoolStaysFull => KeepPoolFullAsync(),
+            FaultKind.WriteDuringClearing => WriteDuringClearingAsync(),
             _ => RevertNodeAsync(),
         });
     }
@@ -712,7 +713,7 @@ internal sealed partial class Revert(SimWorld world, Fault fault)
         power.StartAgent(primary);
     }
 
-    /// <summary>A simulated disk has at most two extents. While the guest writes, the activity log covers any snapshot.</summary>
+    /// <summary>A simulated disk has few extents. While the guest writes, the activity log covers any snapshot.</summary>
     private async Task CoolAsync()
     {
         PauseGuests(true);

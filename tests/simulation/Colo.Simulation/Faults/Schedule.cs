@@ -33,6 +33,7 @@ internal static class Schedule
         FaultKind.KilledInFlushBesideCutOffPrimary, FaultKind.CandidateDiesBesideWorseCopy, FaultKind.LineageHangs,
         FaultKind.RecordLostInFailover, FaultKind.PrimaryShutDown, FaultKind.ResyncToSlowDisk, FaultKind.BothFlushesSlow,
         FaultKind.WriteBurst, FaultKind.SlowFlushBesidePowerLoss, FaultKind.PrimaryStalls, FaultKind.LongQueue, FaultKind.PoolStaysFull,
+        FaultKind.WriteDuringClearing,
     ];
 
     /// <summary>These have their own dice, so that adding one changes no other fault of any seed.</summary>
@@ -172,6 +173,7 @@ internal static class Schedule
         Add("stalled primaries", stops, FaultKind.PrimaryStalls, length, (15, 100));
         Add("long queues", lostCaches / 2, FaultKind.LongQueue, length, (15, 20));
         Add("pools that stay full", lostCaches / 2, FaultKind.PoolStaysFull, length, (30, 30));
+        Add("writes during a clearing", lostCaches, FaultKind.WriteDuringClearing, length, (0.2, 0.8));
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

@@ -54,6 +54,28 @@ internal static class Lineages
             extents.Count == 0 ? base.WriteActivityAsync(extents) : ValueTask.CompletedTask;
     }
 
+    /// <summary>A clearing removes its extents although the guest wrote to them during its flush.</summary>
+    public sealed class ClearsRewritten(ILineageStore inner, AgentParts parts) : WrappedLineage(inner)
+    {
+        /// <summary>While the primary replicates, only such a clearing stores an unchanged log.</summary>
+        public override ValueTask WriteActivityAsync(IReadOnlyList<int> extents) => base.WriteActivityAsync(
+            parts.Machine is { Lineage: { } files, Agent.Volume.Primary.Replica.ServeState: ServeState.Replicating }
+            && extents.SequenceEqual(files.Activity) ? [] : extents);
+    }
+
+    /// <summary>A miss stores only its first extent. Those that it adds ahead are hot in memory only.</summary>
+    public sealed class WideningNotLogged(ILineageStore inner) : WrappedLineage(inner)
+    {
+        private IReadOnlyList<int> former = [];
+
+        public override ValueTask WriteActivityAsync(IReadOnlyList<int> extents)
+        {
+            int[] stored = [.. extents.Except(extents.Except(former).Skip(1))];
+            former = extents;
+            return base.WriteActivityAsync(stored);
+        }
+    }
+
     /// <summary>Ignores the map's checksums.</summary>
     public sealed class TornMapTrusted(ILineageStore inner, AgentParts parts) : WrappedLineage(inner)
     {

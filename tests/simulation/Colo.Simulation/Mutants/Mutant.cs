@@ -50,6 +50,9 @@ internal class Mutant
     /// <summary>A replica distrusts its unflushed writes if the last process died in a flush.</summary>
     public bool SeesInterruptedFlush { get; init; } = true;
 
+    /// <summary>A secondary drops a page cache that may differ from its medium, before a resync compares it.</summary>
+    public bool DropsCache { get; init; } = true;
+
     /// <summary>If false, a write of the state file succeeds while the disk hangs.</summary>
     public bool WaitsForState { get; init; } = true;
 

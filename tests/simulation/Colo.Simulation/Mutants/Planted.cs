@@ -85,6 +85,12 @@ internal static class Planted
         ["mark-lost"] = () => new OnLineage((store, parts) => new Lineages.MarksLost(store, parts)),
         ["mark-late"] = () => new OnLineage((store, parts) => new Lineages.MarksLate(store, parts)),
         ["extent-not-logged"] = () => new OnLineage((store, _) => new Lineages.NotLogged(store)),
+        ["rewritten-extent-cleared"] = () => new OnLineage((store, parts) => new Lineages.ClearsRewritten(store, parts)),
+        ["widening-not-logged"] = () =>
+            new OnLineage((store, _) => new Lineages.WideningNotLogged(store)) { FirstSeed = Profile.FirstWideSeed },
+        ["weak-digests"] = () => new OnLink((link, parts) => new Comparisons.WeakDigests(link, parts)),
+        ["equal-grains-not-flushed"] = () => new OnLink((link, parts) => new Comparisons.EqualNotFlushed(link, parts)),
+        ["doubtful-cache-compared"] = () => new Mutant { DropsCache = false },
         ["torn-map-trusted"] = () => new OnLineage((store, parts) => new Lineages.TornMapTrusted(store, parts)),
         ["lineage-term-unchecked"] = () => new OnLineage((store, _) => new Lineages.TermUnchecked(store)),
         ["unannounced-resync-forgotten"] = () => new OnLineage((store, _) => new Lineages.UnannouncedResyncNotStored(store)),

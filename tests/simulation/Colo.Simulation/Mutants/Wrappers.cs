@@ -61,6 +61,8 @@ internal abstract class WrappedLink(IReplicationLink inner) : WrappedDevice(inne
 
     public ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token) => inner.OpenChecksumsAsync(token);
 
+    public virtual ValueTask<IBlockDevice?> OpenDigestsAsync(CancellationToken token) => inner.OpenDigestsAsync(token);
+
     public virtual ValueTask<IBlockDevice?> OpenRepairsAsync(CancellationToken token) => inner.OpenRepairsAsync(token);
 }
 

@@ -45,6 +45,9 @@ internal sealed record Profile
     /// <summary>A seed has <see cref="HasSparseDisks"/> if its value modulo 10,000 is at least this.</summary>
     public const int FirstSparseSeed = 5_000;
 
+    /// <summary>From here on, twenty seeds of each thousand have a disk of four extents. The others have one or two.</summary>
+    public const int FirstWideSeed = 260;
+
     public const long PacedWindowBytes = 32 << 10;
 
     public required UserKind Users { get; init; }
@@ -76,6 +79,9 @@ internal sealed record Profile
 
     /// <summary>The peers exchange lineages. False simulates an older agent.</summary>
     public required bool KeepsLineage { get; init; }
+
+    /// <summary>A resync can compare the disks. False simulates an older agent.</summary>
+    public required bool OffersDigests { get; init; }
 
     /// <summary>Null if the volume takes no checkpoints.</summary>
     public required TimeSpan? CheckpointInterval { get; init; }
@@ -150,9 +156,13 @@ internal sealed record Profile
             HasThirdNode = dice.Chance(0.25),
             RepeatsCalls = dice.Chance(0.2) ? 0.3 : 0,
             ResyncBytesPerSecond = dice.Chance(0.5) ? 0 : 200 << 10,
+            OffersDigests = Dice.For(seed, "digests").Chance(0.85),
             Grows = Dice.For(seed, "growth").Chance(0.3),
             VerifyBytesPerSecond = Dice.For(seed, "verify").Chance(0.5) ? 0 : 400 << 10,
         };
+        drawn = seed % 1000 is < FirstWideSeed or >= FirstWideSeed + 20
+            ? drawn
+            : drawn with { DiskBytes = 13 << 20, ResyncBytesPerSecond = 0, VerifyBytesPerSecond = 0 };
         drawn = seed is < FirstSingleLossSeed or >= FirstLockstepSeed ? drawn : drawn with
         {
             HasSingleLoss = true, Users = UserKind.LocalGuests, KeepsLineage = true, CarriesCheckpoints = true, HasThirdNode = false,

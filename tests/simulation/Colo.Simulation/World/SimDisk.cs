@@ -107,6 +107,9 @@ internal sealed class SimDisk : IBlockDevice
     /// <summary>Sectors for which a read has returned older content.</summary>
     public HashSet<int> Reverted { get; } = [];
 
+    /// <summary>Does nothing after a failed flush, as in RawFile.</summary>
+    public void DropCache() => _ = !HasFailedFlush && !process.IsDead && medium.DropCache();
+
     public void CancelFailedWriteback() => failedWriteback = null;
 
     /// <summary>Another file's flush has failed. The disk counts as failed without a flush of its own, as RawFile does.</summary>

@@ -62,6 +62,11 @@ public sealed class LoopLink(IBlockDevice target, string peerNode) : IReplicatio
 
     public ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token) => new(Checksums);
 
+    /// <summary>Null if the secondary offers none. A resync then copies all that is in doubt.</summary>
+    public IBlockDevice? Digests { get; set; }
+
+    public ValueTask<IBlockDevice?> OpenDigestsAsync(CancellationToken token) => new(Digests);
+
     /// <summary>Null if the secondary offers no target for repairs.</summary>
     public IBlockDevice? Repairs { get; init; }
 
