@@ -18,8 +18,10 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["consumers-former-connection-not-cut"] = 802,
         ["dead-guests-late-writes-taken"] = 46,
         ["deleted-without-consent"] = 3,
+        ["doubtful-cache-compared"] = 121,
         ["empty-replica-allowed"] = 27,
         ["ended-guests-request-carried-out"] = 9,
+        ["equal-grains-not-flushed"] = 50_036,
         ["failed-buffer-flush-ignored"] = 40_040,
         ["failed-flush-not-seen"] = 73,
         ["follower-not-awaited"] = 100_000,
@@ -40,6 +42,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["remount-not-seen"] = 58,
         ["revision-ignored"] = 88,
         ["revoked-token-accepted"] = 802,
+        ["rewritten-extent-cleared"] = 121,
         ["secondary-flush-skipped"] = 13,
         ["secondarys-data-taken-for-a-hole"] = 5_004,
         ["slow-disk-taken-for-failed"] = 21,
@@ -52,6 +55,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["unknown-taken-for-known"] = 94,
         ["verify-repairs-nothing"] = 123,
         ["verify-skips-local-flush"] = 73,
+        ["widening-not-logged"] = 260,
         ["writes-not-paced"] = 115,
     };
 

@@ -43,14 +43,7 @@ public sealed class ComparisonTests
     {
         await using LineagePair pair = await WithExtentInDoubtAsync();
         TaskCompletionSource hangs = new(TaskCreationOptions.RunContinuationsAsynchronously), answer = new();
-        MemoryDisk hanging = new(Extent)
-        {
-            Gate = (_, offset) =>
-            {
-                _ = offset == 0 && hangs.TrySetResult();
-                return offset == 0 ? answer.Task : Task.CompletedTask;
-            },
-        };
+        MemoryDisk hanging = new(Extent) { Gate = (_, offset) => offset == 0 ? HangAsync() : Task.CompletedTask };
         await pair.AttachAsync(pair.A, pair.B, AttachMode.Auto, link => link.Digests = new DigestDevice(hanging));
         await hangs.Task;
         pair.LoseLink();
@@ -61,6 +54,12 @@ public sealed class ComparisonTests
 
         await Eventually.TrueAsync(() => pair.A.Primary.ResyncProgress is { State: ResyncState.Completed }, "the resync ends");
         pair.ShouldBeEqual();
+
+        Task HangAsync()
+        {
+            hangs.TrySetResult();
+            return answer.Task;
+        }
     }
 
     [Fact]

@@ -63,11 +63,16 @@ internal static class AgentSeeds
         await using (LineageStore store = await LineageStore.OpenAsync(replica, 1 << 20))
         {
             await store.WriteAsync(LineageRecord.Empty);
-            await store.WriteActivityAsync([0, 1]);
+            await store.WriteActivityAsync([0]);
         }
 
         State(folder, "lineage-content", 6, new AtomicFile(Path.Combine(replica, "lineage.state"), "lineage").Read()!.Bytes.ToArray());
         State(folder, "lineage-map", 7, (await File.ReadAllBytesAsync(map))[..(20 << 10)]);
+        byte[] bits = [1, .. new byte[(ActivityLog.MaxExtents / 8) - 1]];
+        State(folder, "lineage-bitmap-content", 6, System.Text.Encoding.ASCII.GetBytes($$"""
+            {"version":2,"history":[],"suspects":[],"atRisk":[],"life":"","peerNode":"","peerLife":"",
+            "atRiskBitmap":{"extentBytes":4194304,"bits":"{{Convert.ToBase64String(bits)}}"} }
+            """));
     }
 
     private static async Task EpochsAsync(string folder, string replica)

@@ -89,7 +89,8 @@ internal static class Planted
         ["widening-not-logged"] = () =>
             new OnLineage((store, _) => new Lineages.WideningNotLogged(store)) { FirstSeed = Profile.FirstWideSeed },
         ["weak-digests"] = () => new OnLink((link, parts) => new Comparisons.WeakDigests(link, parts)),
-        ["equal-grains-not-flushed"] = () => new OnLink((link, parts) => new Comparisons.EqualNotFlushed(link, parts)),
+        ["equal-grains-not-flushed"] = () =>
+            new OnLink((link, parts) => new Comparisons.EqualNotFlushed(link, parts)) { FirstSeed = Profile.FirstSingleLossSeed },
         ["doubtful-cache-compared"] = () => new Mutant { DropsCache = false },
         ["torn-map-trusted"] = () => new OnLineage((store, parts) => new Lineages.TornMapTrusted(store, parts)),
         ["lineage-term-unchecked"] = () => new OnLineage((store, _) => new Lineages.TermUnchecked(store)),
