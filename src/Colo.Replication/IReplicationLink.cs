@@ -46,6 +46,9 @@ public interface IReplicationLink : IBlockDevice
     /// <summary>Opens a <see cref="ChecksumDevice"/>, which the caller disposes. Null for QEMU or an older agent.</summary>
     ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token) => new((IBlockDevice?)null);
 
+    /// <summary>Opens a <see cref="DigestDevice"/>, which the caller disposes. Null for QEMU or an older agent.</summary>
+    ValueTask<IBlockDevice?> OpenDigestsAsync(CancellationToken token) => new((IBlockDevice?)null);
+
     /// <summary>
     /// Opens a target whose writes also change the last checkpoint (<see cref="ReplicationTarget.IsForRepairs"/>). The caller disposes it.
     /// Null for QEMU or an older agent.

@@ -6,7 +6,7 @@ namespace Colo.Replication;
 // lacks only ranges that the primary still knows, even if it was reverted to a snapshot. See RECOVERY.md, "Sync points".
 public sealed partial class PrimaryReplica
 {
-    /// <summary>One failure may pass. After these, the other copy should take over, because the guest waits once the log is full.</summary>
+    /// <summary>One failure may pass. After these, the other copy should take over, because no extent can leave the log.</summary>
     private const int MaxUnstoredSyncPoints = 3;
 
     private bool CannotStoreSyncPoints => IsRecordedInSync && Attached is { UnstoredSyncPoints: >= MaxUnstoredSyncPoints };

@@ -86,9 +86,11 @@ internal static partial class ReplicaLog
     [LoggerMessage(1411, LogLevel.Warning, "volume {Volume} term {Term}: rejected the lineage that the primary announced: {Reason}")]
     public static partial void AnnouncementRefused(this ILogger log, string volume, long term, string reason);
 
-    [LoggerMessage(1412, LogLevel.Information, "volume {Volume} term {Term}: resync {Mode} of {Bytes} bytes ended: {State} {Failure}")]
+    [LoggerMessage(
+        1412, LogLevel.Information,
+        "volume {Volume} term {Term}: resync {Mode} of {Bytes} bytes ended: {State} ({Copied} copied) {Failure}")]
     public static partial void ResyncEnded(
-        this ILogger log, string volume, long term, AttachMode mode, long bytes, ResyncState state, string failure);
+        this ILogger log, string volume, long term, AttachMode mode, long bytes, ResyncState state, long copied, string failure);
 
     [LoggerMessage(1413, LogLevel.Warning, "volume {Volume}: the replica was set aside ({Reason}). Its files are kept in {Directory}")]
     public static partial void SetAside(this ILogger log, string volume, string reason, string directory);

@@ -145,6 +145,8 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
 
     public ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token) => OpenAsync(ReplicationExports.ChecksumsOf(""), token);
 
+    public ValueTask<IBlockDevice?> OpenDigestsAsync(CancellationToken token) => OpenAsync(ReplicationExports.DigestsOf(""), token);
+
     public ValueTask<IBlockDevice?> OpenRepairsAsync(CancellationToken token) => OpenAsync(ReplicationExports.RepairsOf(""), token);
 
     private async ValueTask<IBlockDevice?> OpenAsync(string suffix, CancellationToken token)

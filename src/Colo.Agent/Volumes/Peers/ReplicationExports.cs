@@ -29,6 +29,8 @@ public sealed class ReplicationExports(PeerNames peers, TimeProvider time, ILogg
 
     public static string ChecksumsOf(string target) => target + "/checksums";
 
+    public static string DigestsOf(string target) => target + "/digests";
+
     public static string RepairsOf(string target) => target + "/repairs";
 
     public static string NameOf(string uid, long term) => string.Create(CultureInfo.InvariantCulture, $"{uid}@{term}");
@@ -105,7 +107,7 @@ public sealed class ReplicationExports(PeerNames peers, TimeProvider time, ILogg
 
     private async ValueTask<NbdExportAnswer> FindForAgentAsync(string name, NbdPeer peer, CancellationToken token)
     {
-        string suffix = new[] { LineageExport.NameOf(""), ChecksumsOf(""), RepairsOf("") }
+        string suffix = new[] { LineageExport.NameOf(""), ChecksumsOf(""), DigestsOf(""), RepairsOf("") }
             .FirstOrDefault(ending => name.EndsWith(ending, StringComparison.Ordinal)) ?? "";
         name = name[..^suffix.Length];
         int at = name.LastIndexOf('@');

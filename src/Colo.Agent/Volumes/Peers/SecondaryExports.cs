@@ -17,9 +17,11 @@ public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExp
 
     public NbdExport? Checksums { get; init; }
 
+    public NbdExport? Digests { get; init; }
+
     public NbdExport? Repairs { get; init; }
 
-    public IEnumerable<NbdExport> All => new[] { Target, Plain, Lineage, Checksums, Repairs }.OfType<NbdExport>();
+    public IEnumerable<NbdExport> All => new[] { Target, Plain, Lineage, Checksums, Digests, Repairs }.OfType<NbdExport>();
 
     public static SecondaryExports Of(SecondaryOffer secondary, Func<ReplicationTarget, IBlockDevice>? expose)
     {
@@ -36,6 +38,11 @@ public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExp
             })
         {
             Checksums = new NbdExport(ReplicationExports.ChecksumsOf(name), secondary.Replica.OpenChecksums(new(spec.Term)))
+            {
+                Access = access,
+                TakesOver = false,
+            },
+            Digests = new NbdExport(ReplicationExports.DigestsOf(name), new DigestDevice(secondary.Replica.OpenTarget(new(spec.Term))))
             {
                 Access = access,
                 TakesOver = false,

@@ -78,7 +78,7 @@ public sealed class ReplicaObserver(ILogger log, string uid, long term) : IRepli
     {
         if (progress.State != ResyncState.Copying)
         {
-            log.ResyncEnded(uid, term, progress.Mode, progress.DoneBytes, progress.State, progress.Failure ?? "");
+            log.ResyncEnded(uid, term, progress.Mode, progress.DoneBytes, progress.State, progress.CopiedBytes, progress.Failure ?? "");
         }
     }
 
