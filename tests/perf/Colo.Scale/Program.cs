@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using System.Text.Json;
 using Colo.Scale;
+using Colo.Scale.Idle;
 using Spectre.Console;
 
 Option<int> volumes = new("--volumes") { DefaultValueFactory = _ => 2000, Description = "ReplicatedVolumes" };
@@ -11,7 +12,7 @@ Option<int> victim = new(
 Option<int> rest = new("--rest") { DefaultValueFactory = _ => 30, Description = "seconds to watch the operator at rest" };
 RootCommand command = new("The operator at scale: a real API server and operator, simulated agents. Writes artifacts/scale/scale.json.")
 {
-    volumes, nodes, victim, rest,
+    volumes, nodes, victim, rest, IdleCommand.Create(),
 };
 command.SetAction(async (arguments, _) =>
 {
@@ -34,4 +35,6 @@ command.SetAction(async (arguments, _) =>
         "artifacts/scale/scale.json", JsonSerializer.Serialize(result, new JsonSerializerOptions { WriteIndented = true }));
     return 0;
 });
-return await command.Parse(args).InvokeAsync();
+
+// After Ctrl-C, a run needs time to unmount its pools.
+return await command.Parse(args).InvokeAsync(new() { ProcessTerminationTimeout = TimeSpan.FromSeconds(15) });
