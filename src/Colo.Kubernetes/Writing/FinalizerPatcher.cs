@@ -16,8 +16,14 @@ public sealed class FinalizerPatcher<T>(IKubernetes client, ResourceType<T> type
     private readonly ResourceClient<T> objects = new(client, type, time);
 
     /// <summary>Returns null if the object is gone or being deleted. The caller must then not create anything for it.</summary>
-    public Task<Resource<T>?> AddAsync(Resource<T> seen, string finalizer, CancellationToken token) =>
-        PatchAsync(seen, present => present.Contains(finalizer) ? present : [.. present, finalizer], isAdded: true, token);
+    public Task<Resource<T>?> AddAsync(Resource<T> seen, string finalizer, CancellationToken token) => AddAsync(seen, [finalizer], token);
+
+    /// <summary>Adds all missing finalizers in one patch.</summary>
+    public Task<Resource<T>?> AddAsync(Resource<T> seen, IReadOnlyList<string> finalizers, CancellationToken token) => PatchAsync(
+        seen,
+        present => finalizers.All(present.Contains) ? present : [.. present, .. finalizers.Except(present, StringComparer.Ordinal)],
+        isAdded: true,
+        token);
 
     public Task<Resource<T>?> RemoveAsync(Resource<T> seen, Func<string, bool> which, CancellationToken token) =>
         PatchAsync(seen, present => present.Any(which) ? [.. present.Where(f => !which(f))] : present, isAdded: false, token);

@@ -18,21 +18,18 @@ internal sealed class FinalizerUpdater(IKubernetes api, VolumeEventSender events
     /// <returns>False if the object is gone or being deleted. No side effect may follow.</returns>
     public async Task<bool> EnsureAsync(VolumeSession session, IEnumerable<string> nodes, CancellationToken token)
     {
-        foreach (string finalizer in nodes.Select(VolumeFinalizers.OfNode).Prepend(VolumeFinalizers.Operator))
+        string[] wanted = [VolumeFinalizers.Operator, .. nodes.Select(VolumeFinalizers.OfNode)];
+        if (session.Volume.Metadata.Finalizers is { } present && wanted.All(present.Contains))
         {
-            if (session.Volume.Metadata.Finalizers?.Contains(finalizer) == true)
-            {
-                continue;
-            }
-
-            if (await patcher.AddAsync(session.Volume, finalizer, token) is not { } changed)
-            {
-                return false;
-            }
-
-            session.Wrote(changed);
+            return true;
         }
 
+        if (await patcher.AddAsync(session.Volume, wanted, token) is not { } changed)
+        {
+            return false;
+        }
+
+        session.Wrote(changed);
         return true;
     }
 
