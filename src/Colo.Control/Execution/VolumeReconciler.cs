@@ -49,6 +49,10 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     public Task<VolumeObservation> ObserveAsync(ReconcileRequest request, CancellationToken token) =>
         observer.ObserveAsync(request.Volume.Spec.StoragePool, KnownNodes(request), poll: false, token);
 
+    /// <summary>The plan for the cached reports. It only predicts the calls that <see cref="PlanAsync"/> will choose.</summary>
+    public VolumePlan? Preview(ReconcileRequest request, VolumeObservation seen) =>
+        seen.RecordFault is null ? VolumePlanner.Plan(ToInput(request, seen)) : null;
+
     public async Task<ReconcileDecision> PlanAsync(ReconcileRequest request, VolumeObservation seen, CancellationToken token)
     {
         VolumeInput input = ToInput(request, seen);

@@ -50,13 +50,16 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     /// <summary>Monotonic time of the failed primary's last heartbeat.</summary>
     public long? FailoverBegan { get; set; }
 
-    /// <summary>Monotonic time. Null unless the last plan that ran was a successful failover.</summary>
-    public long? TookOverAt { get; set; }
+    /// <summary>Monotonic time. Null unless the last plan that ran opened or promoted a primary.</summary>
+    public long? OpenedAt { get; set; }
 
     public HashSet<string> Reported { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>The current delay because too many workers wait for the same node. Zero: not postponed.</summary>
-    public TimeSpan RetryDelay { get; set; }
+    /// <summary>
+    /// Monotonic time of the first wait for a <see cref="WorkerLimit"/>. It stays until the volume is Protected or a call fails, so that
+    /// begun work ends before new work starts.
+    /// </summary>
+    public long? WaitingSince { get; set; }
 
     public string? State { get; set; }
 

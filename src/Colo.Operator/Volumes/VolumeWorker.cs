@@ -37,11 +37,14 @@ internal sealed class VolumeWorker(
     /// <summary>A new primary usually updates the record within this time.</summary>
     private static readonly TimeSpan RecordUpdateTime = TimeSpan.FromMilliseconds(500);
 
-    private static readonly TimeSpan FirstRetryDelay = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan LongestRetryDelay = TimeSpan.FromSeconds(2);
+    /// <summary>The status of a volume with a new primary waits at most this long for the failovers of other volumes.</summary>
+    private static readonly TimeSpan LongestStatusDelay = TimeSpan.FromSeconds(30);
+
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(2);
 
     public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
+        using WorkerLimit.Slot slot = limit.Open(key);
         if (cluster.Volume(key) is not { } informed)
         {
             sessions.Forget(key);
@@ -59,15 +62,15 @@ internal sealed class VolumeWorker(
         // After an adoption, the next version from the informer starts a session for the adopted UID.
         if (session.Uid != session.Volume.Value.DataUid || !await adoption.SettleAsync(session, token))
         {
-            return ReconcileResult.After(LongestRetryDelay);
+            return ReconcileResult.After(RetryDelay);
         }
 
-        TimeSpan delay = await ReconcileAsync(session, token);
+        TimeSpan delay = await ReconcileAsync(session, slot, token);
         await adoption.AnnotateAsync(session, token);
         return ReconcileResult.After(delay) with { IsUnfinished = session.IsChangingPrimary };
     }
 
-    private async Task<TimeSpan> ReconcileAsync(VolumeSession session, CancellationToken token)
+    private async Task<TimeSpan> ReconcileAsync(VolumeSession session, WorkerLimit.Slot slot, CancellationToken token)
     {
         // 1. Observe.
         VolumeRecord? cached = VolumeRecordObject.FromCache(session.Uid, session.Volume.Value.Status);
@@ -82,28 +85,29 @@ internal sealed class VolumeWorker(
         session.Record.Begin(cached);
         VolumeObservation seen = await session.Reconciler.ObserveAsync(request, token);
 
-        // 2. Plan, and reserve the worker and the disk space that the plan needs.
+        // 2. Plan, and reserve the worker and the disk space that the plan needs. A volume that must wait for a worker polls nothing.
+        if (session.Reconciler.Preview(request, seen) is { } expected && !TryTake(slot, session, expected))
+        {
+            return RetryDelay;
+        }
+
         ReconcileDecision decision = await session.Reconciler.PlanAsync(request, seen, token);
         if (decision.Plan is not { } plan)
         {
             return await PublishResultAsync(session, requests, decision.WithoutActions(), token);
         }
 
+        if (!TryTake(slot, session, plan))
+        {
+            return RetryDelay;
+        }
+
         pods.Start(session.Volume, session.PodChecks, plan.Consumers);
-        if (plan is { State: VolumeState.PrimaryWaiting, Actions.Count: 0 }
-            && session.TookOverAt is { } tookOver && time.GetElapsedTime(tookOver) < RecordUpdateTime)
+        if (DelayOfStatus(session, plan) is { } delay)
         {
-            // The guest waits for the new primary to update the record. A write of the status would make the API server repeat that update.
-            return Soon;
+            return delay;
         }
 
-        using WorkerLimit.Slot slot = limit.Open();
-        if (slot.TryTake(plan, session.Volume.Key.Namespace) is { } busy)
-        {
-            return Postpone(session, busy);
-        }
-
-        session.RetryDelay = TimeSpan.Zero;
         if (!nodes.TryReserve(session.Uid, decision.Input.SpecWithDiskSize, plan.NewCopies))
         {
             return Soon;
@@ -139,7 +143,13 @@ internal sealed class VolumeWorker(
                 && (plan.Actions.Count > 0 || plan.State == VolumeState.LinkBroken
                     || !StatusEvents.IsServed(decision.Status) || !StatusEvents.IsServed(session.Before)));
         VolumeOutcome outcome = await session.Reconciler.ExecuteAsync(request, decision, token);
-        session.TookOverAt = plan.State == VolumeState.TakingOver && outcome.Worked ? time.GetTimestamp() : null;
+        session.OpenedAt =
+            plan.State is VolumeState.TakingOver or VolumeState.PrimaryUnprepared && outcome.Worked ? time.GetTimestamp() : null;
+        if (plan.State == VolumeState.Protected || (plan.Actions.Count > 0 && !outcome.Worked))
+        {
+            session.WaitingSince = null;
+        }
+
         if (plan.GrowsToBytes is not null && !outcome.Worked)
         {
             nodes.CancelGrowth(session.Uid);
@@ -166,15 +176,42 @@ internal sealed class VolumeWorker(
             UnheardNodes = cluster.UnheardNodesFor(volume.Uid),
         };
 
-    private TimeSpan Postpone(VolumeSession session, string busy)
+    /// <summary>
+    /// Guests wait for updates of the record, so these go first. A write of the status would make the API server repeat the new primary's
+    /// update, and would take its time from other failovers.
+    /// </summary>
+    private TimeSpan? DelayOfStatus(VolumeSession session, VolumePlan plan)
     {
-        if (session.RetryDelay == TimeSpan.Zero)
+        if (plan.Actions.Count > 0 || session.OpenedAt is not { } opened)
+        {
+            return null;
+        }
+
+        TimeSpan age = time.GetElapsedTime(opened);
+        return plan switch
+        {
+            { State: VolumeState.PrimaryWaiting } when age < RecordUpdateTime => RecordUpdateTime - age,
+            { State: VolumeState.PrimaryWaiting or VolumeState.SecondaryLost, Consumers.Change: null, Reminder: null }
+                when age < LongestStatusDelay && limit.HasWaitingFailover => RetryDelay,
+            _ => null,
+        };
+    }
+
+    private bool TryTake(WorkerLimit.Slot slot, VolumeSession session, VolumePlan plan)
+    {
+        long since = session.WaitingSince ?? time.GetTimestamp();
+        if (slot.TryTake(plan, since) is not { } busy)
+        {
+            return true;
+        }
+
+        if (session.WaitingSince is null)
         {
             reporter.ReportPostponed(session, busy);
         }
 
-        session.RetryDelay = TimeSpan.FromTicks(Math.Clamp(session.RetryDelay.Ticks * 2, FirstRetryDelay.Ticks, LongestRetryDelay.Ticks));
-        return session.RetryDelay;
+        session.WaitingSince = since;
+        return false;
     }
 
     /// <returns>False: the volume may have changed since it was observed, so the plan must not run.</returns>
