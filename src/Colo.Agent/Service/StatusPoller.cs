@@ -23,14 +23,17 @@ public sealed class StatusPoller(IReplicaRegistry replicas, StatusBroadcaster br
 
     /// <summary>Compares with the last broadcast, not the last poll. A call may have posted an older status in between.</summary>
     private bool HasChanged(VolumeStatus status) =>
-        broadcaster.Latest(status.Uid) is not { } last || !WithoutCounters(last).Equals(WithoutCounters(status));
+        broadcaster.Latest(status.Uid) is not { } last || !EqualsWithoutCounters(status, last);
 
     /// <summary>I/O counters change with every guest request, so they are only sent along with other changes.</summary>
-    private static VolumeStatus WithoutCounters(VolumeStatus status)
+    /// <param name="polled">No other thread has it yet, so it can be modified instead of cloned.</param>
+    private static bool EqualsWithoutCounters(VolumeStatus polled, VolumeStatus last)
     {
-        VolumeStatus compared = status.Clone();
-        compared.Io = null;
-        return compared;
+        IoCounters counters = polled.Io;
+        polled.Io = last.Io;
+        bool isEqual = polled.Equals(last);
+        polled.Io = counters;
+        return isEqual;
     }
 
     /// <summary>

@@ -25,6 +25,14 @@ public sealed class AgentEnvironment(
     ILoggerFactory logs,
     TimeProvider time) : IReplicaEnvironment
 {
+    /// <summary>
+    /// All secondaries of a dead node start to poll at once. Each concurrent request needs its own TLS connection to the API server, and
+    /// those handshakes would delay the failovers.
+    /// </summary>
+    private const int MaxConcurrentPolls = 2;
+
+    private readonly SemaphoreSlim polls = new(MaxConcurrentPolls);
+
     public string NodeName => options.NodeName;
 
     public ReplicaLimits Limits { get; } = new()
@@ -35,7 +43,7 @@ public sealed class AgentEnvironment(
         DrainTimeout = options.Limits.ShutdownTimeout,
     };
 
-    public TimeProvider Time => time;
+    public TimeProvider Time { get; } = new AlignedTimers(time);
 
     public ILoggerFactory Logs => logs;
 
@@ -45,6 +53,19 @@ public sealed class AgentEnvironment(
 
     public IReplicaFiles FilesOf(string pool, string uid) =>
         new ReplicaFiles(options, memory, pool, uid) { OnPoolDisk = change => pools.RequireDisk(options.Pools[pool], change) };
+
+    public async ValueTask<bool> PollInTurnAsync(Func<CancellationToken, ValueTask<bool>> poll, CancellationToken token)
+    {
+        await polls.WaitAsync(token);
+        try
+        {
+            return await poll(token);
+        }
+        finally
+        {
+            polls.Release();
+        }
+    }
 
     public IVolumeRecordStore RecordsOf(ReplicaSpec spec) => records.Of(spec);
 

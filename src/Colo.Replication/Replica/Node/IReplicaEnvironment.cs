@@ -25,6 +25,9 @@ public interface IReplicaEnvironment
 
     IVolumeRecordStore RecordsOf(ReplicaSpec spec);
 
+    /// <summary>Runs a poll of a record that no guest waits for. The node may delay it while others are running.</summary>
+    ValueTask<bool> PollInTurnAsync(Func<CancellationToken, ValueTask<bool>> poll, CancellationToken token) => poll(token);
+
     Task<ISecondaryConnection> ConnectAsync(PeerSpec peer, string uid, long term, CancellationToken token);
 
     void TlsFailed(PeerSpec peer, string reason)

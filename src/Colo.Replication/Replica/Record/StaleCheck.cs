@@ -47,7 +47,7 @@ internal sealed class StaleCheck(IReplicaEnvironment environment, ReplicaMetadat
             TimeSpan pause = environment.Limits.RetryInterval;
             do
             {
-                if (await isStale(token))
+                if (await environment.PollInTurnAsync(isStale, token))
                 {
                     return true;
                 }
