@@ -1,4 +1,5 @@
 using System.Reflection;
+using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
@@ -24,6 +25,9 @@ public sealed record ReplicaSettings
     /// <summary>The state file nests the settings, and must stay within the depth that its reader allows.</summary>
     private const int MaxJsonDepth = 8;
 
+    /// <summary>The planner needs the settings several times in each reconcile, and computing them takes reflection and a hash.</summary>
+    private static readonly ConditionalWeakTable<ReplicatedVolumeSpec, ReplicaSettings> BySpec = [];
+
     /// <summary>Null if an older operator has sent the settings.</summary>
     public VolumeMode? Mode { get; init; }
 
@@ -47,7 +51,8 @@ public sealed record ReplicaSettings
         SpecField.TopLevel.Where(section => typeof(ReplicaSettings).GetProperty(section.Property.Name) is not null);
 
     /// <summary>A value outside its limits becomes the nearest allowed one, because an invalid spec must not block a failover.</summary>
-    public static ReplicaSettings Of(ReplicatedVolumeSpec spec) => Read(Write(Sections, spec).ToJsonString(), errors: []);
+    public static ReplicaSettings Of(ReplicatedVolumeSpec spec) =>
+        BySpec.GetValue(spec, static key => Read(Write(Sections, key).ToJsonString(), errors: []));
 
     /// <exception cref="JsonException">The text is malformed, or a value is not allowed. The message names the field.</exception>
     public static ReplicaSettings Parse(string json)

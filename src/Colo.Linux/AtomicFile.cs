@@ -310,15 +310,15 @@ public sealed class AtomicFile
             return (file, null);
         }
 
-        byte[]? first = ImageAt(file[..(file.Length / 2)], 0), second = ImageAt(file, file.Length / 2);
+        byte[]? first = ImageAt(file.AsSpan(0, file.Length / 2), 0), second = ImageAt(file, file.Length / 2);
         return first is null && second is null ? (file, null)
             : second is null || (first is not null && SequenceOf(first) > SequenceOf(second)) ? (first!, 0)
             : (second, 1);
     }
 
-    private static byte[]? ImageAt(byte[] file, int at)
+    private static byte[]? ImageAt(ReadOnlySpan<byte> file, int at)
     {
-        ReadOnlySpan<byte> rest = file.AsSpan(at);
+        ReadOnlySpan<byte> rest = file[at..];
         if (rest.Length < HeaderBytes || BinaryPrimitives.ReadUInt64LittleEndian(rest) != Magic
             || BinaryPrimitives.ReadInt32LittleEndian(rest[LengthAt..]) is var length && (length < 0 || length > rest.Length - HeaderBytes))
         {

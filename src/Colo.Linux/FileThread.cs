@@ -8,17 +8,26 @@ namespace Colo.Linux;
 /// </summary>
 public static class FileThread
 {
+    /// <summary>Calls come in series, and starting a thread takes more CPU time than most of them.</summary>
+    private static readonly TimeSpan IdleTime = TimeSpan.FromSeconds(1);
+
+    private static readonly object Gate = new();
+
+    /// <summary>Never has more calls than there are idle threads, so no call waits for another.</summary>
+    private static readonly Queue<Action> HandedOver = new();
+    private static int idleThreads;
+
     public static Task RunAsync(Action call) => RunAsync(() =>
     {
         call();
         return true;
     });
 
-    /// <summary>For calls that sync a file or a directory. Starting the thread takes a fraction of that time.</summary>
+    /// <summary>For calls that sync a file or a directory.</summary>
     public static Task<T> RunAsync<T>(Func<T> call)
     {
         TaskCompletionSource<T> result = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        BackgroundThread.Start("file", () =>
+        Start(() =>
         {
             try
             {
@@ -30,5 +39,37 @@ public static class FileThread
             }
         });
         return result.Task;
+    }
+
+    private static void Start(Action first)
+    {
+        lock (Gate)
+        {
+            if (HandedOver.Count < idleThreads)
+            {
+                HandedOver.Enqueue(first);
+                Monitor.Pulse(Gate);
+                return;
+            }
+        }
+
+        BackgroundThread.Start("file", () =>
+        {
+            for (Action? call = first; call is not null; call = WaitForCall())
+            {
+                call();
+            }
+        });
+    }
+
+    private static Action? WaitForCall()
+    {
+        lock (Gate)
+        {
+            idleThreads++;
+            Monitor.Wait(Gate, IdleTime);
+            idleThreads--;
+            return HandedOver.TryDequeue(out Action? call) ? call : null;
+        }
     }
 }

@@ -38,6 +38,11 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
     public void Connect(NbdEndpoint endpoint)
     {
         Open(endpoint);
+        if (socket is { ProtocolType: ProtocolType.Tcp } && options.PeerSilence is { } silence)
+        {
+            fullPeer = new(socket, silence);
+        }
+
         WasConnected = true;
     }
 
@@ -160,6 +165,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
     public void Dispose()
     {
         Abort();
+        fullPeer?.Dispose();
         tls?.Dispose();
         socket?.Dispose();
     }
@@ -260,7 +266,6 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
             if (options.PeerSilence is { } silence)
             {
                 TcpKeepAlive.Limit(fresh, silence);
-                fullPeer = new(fresh, silence);
             }
         }
         else
@@ -311,11 +316,8 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
                 continue;
             }
 
-            do
-            {
-                fullPeer?.Check();
-            }
-            while (!socket.Poll(fullPeer is null ? Timeout.InfiniteTimeSpan : FullPeerWatch.Interval, SelectMode.SelectRead) && !aborted);
+            socket.Poll(Timeout.InfiniteTimeSpan, SelectMode.SelectRead);
+            fullPeer?.ThrowIfSilent();
         }
     }
 
@@ -406,7 +408,7 @@ internal sealed class TlsInnerStream(ClientTransport transport) : Stream
         {
             if (end + source.Length > buffer.Length)
             {
-                Array.Resize(ref buffer, Math.Max(end + source.Length, Math.Max(buffer.Length * 2, 256 << 10)));
+                Array.Resize(ref buffer, Math.Max(end + source.Length, buffer.Length * 2));
             }
 
             source.CopyTo(buffer.AsSpan(end));

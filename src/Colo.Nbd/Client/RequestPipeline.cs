@@ -371,7 +371,7 @@ internal sealed class SendBatch(int coalesceBytes)
     private const int CompactHeaderBytes = 28;
     private const int ExtendedHeaderBytes = 32;
 
-    private byte[] buffer = new byte[64 << 10];
+    private byte[] buffer = [];
     private int used;
     private Segment[] segments = new Segment[16];
     private int segmentCount;

@@ -27,17 +27,17 @@ public sealed class NbdExportMetrics
 
     public NbdOperationSnapshot Snapshot(NbdOperation operation)
     {
-        NbdSessionCounters sum = new();
+        Span<long> sum = stackalloc long[NbdSessionCounters.Stride];
         lock (gate)
         {
-            sum.Add(ended);
+            ended.AddTo(sum, operation);
             foreach (NbdSessionCounters session in live)
             {
-                sum.Add(session);
+                session.AddTo(sum, operation);
             }
         }
 
-        return sum.ToSnapshot(operation);
+        return NbdSessionCounters.ToSnapshot(sum);
     }
 
     /// <summary>Adds the counters of a connection. A client in the same process may count its requests in this way too.</summary>
@@ -71,7 +71,7 @@ public sealed class NbdSessionCounters
     private const int Errors = Buckets;
     private const int Bytes = Buckets + 1;
     private const int Ticks = Buckets + 2;
-    private const int Stride = 32; // four cache lines per operation
+    internal const int Stride = 32; // four cache lines per operation
     private static readonly double MicrosecondsPerTick = 1e6 / Stopwatch.Frequency;
 
     private readonly long[] cells = new long[Stride * (1 + (int)NbdOperation.Checkpoint)];
@@ -99,9 +99,16 @@ public sealed class NbdSessionCounters
         }
     }
 
-    public NbdOperationSnapshot ToSnapshot(NbdOperation operation)
+    internal void AddTo(Span<long> row, NbdOperation operation)
     {
-        Span<long> row = cells.AsSpan((int)operation * Stride, Stride);
+        for (int i = 0; i < Stride; i++)
+        {
+            row[i] += Volatile.Read(ref cells[((int)operation * Stride) + i]);
+        }
+    }
+
+    internal static NbdOperationSnapshot ToSnapshot(ReadOnlySpan<long> row)
+    {
         long[] buckets = row[..Buckets].ToArray();
         TimeSpan total = TimeSpan.FromSeconds((double)row[Ticks] / Stopwatch.Frequency);
         return new(buckets.Sum(), row[Bytes], row[Errors], total, buckets);

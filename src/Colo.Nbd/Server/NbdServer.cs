@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using Colo.Blocks;
@@ -12,10 +11,6 @@ namespace Colo.Nbd.Server;
 public sealed class NbdServer : IAsyncDisposable
 {
     private static readonly TimeSpan AcceptRetryDelay = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan StopCheckInterval = TimeSpan.FromMilliseconds(100);
-
-    /// <summary>How often the file of a unix socket is checked. A guest that reconnects tries for much longer.</summary>
-    private static readonly TimeSpan SocketFileCheckInterval = TimeSpan.FromSeconds(1);
 
     private readonly NbdServerOptions options;
     private readonly INbdExportProvider exports;
@@ -162,7 +157,7 @@ public sealed class NbdServer : IAsyncDisposable
                     NbdServerLog.SocketNotRecreated(logger, e.Message);
                 }
 
-                stopping.Token.WaitHandle.WaitOne(SocketFileCheckInterval);
+                stopping.Token.WaitHandle.WaitOne(ListenerWait.FileCheckInterval);
             }
         }
 
@@ -173,29 +168,19 @@ public sealed class NbdServer : IAsyncDisposable
     private void AcceptConnections(Socket listener, string? path)
     {
         listener.Blocking = false;
-        long checkedAt = Stopwatch.GetTimestamp();
-        while (!stopping.IsCancellationRequested)
+        using ListenerWait wait = new(listener, path, stopping.Token);
+        while (!wait.HasEnded)
         {
-            if (path is not null && Stopwatch.GetElapsedTime(checkedAt) >= SocketFileCheckInterval)
-            {
-                if (!File.Exists(path))
-                {
-                    return;
-                }
-
-                checkedAt = Stopwatch.GetTimestamp();
-            }
-
             try
             {
-                if (listener.Poll(StopCheckInterval, SelectMode.SelectRead))
+                if (wait.WaitForClient())
                 {
                     Admit(listener.Accept());
                 }
             }
-            catch (SocketException e) when (e.SocketErrorCode == SocketError.WouldBlock)
+            catch (SocketException e) when (e.SocketErrorCode == SocketError.WouldBlock || wait.HasEnded)
             {
-                // The client disconnected before the accept.
+                // The client disconnected before the accept, or the listener was shut down.
             }
             catch (SocketException e)
             {
