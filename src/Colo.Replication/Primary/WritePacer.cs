@@ -9,8 +9,10 @@ namespace Colo.Replication;
 /// </summary>
 internal sealed class WritePacer(FlushWindow window, Func<Task> flushAsync, OwnedTasks tasks, TimeProvider time)
 {
-    /// <summary>With the default minimum, a window can reach 512 MiB. The fixed cost of a flush is then small on any disk.</summary>
     private const int MaxGrowth = 128;
+
+    /// <summary>Many disks serve no request while they flush their cache. This amount takes them tens of milliseconds.</summary>
+    private const long MaxWindowBytes = 16 << 20;
 
     /// <summary>A window that takes this long to fill belongs to no burst.</summary>
     private static readonly TimeSpan IdleTime = TimeSpan.FromSeconds(10);
@@ -22,7 +24,7 @@ internal sealed class WritePacer(FlushWindow window, Func<Task> flushAsync, Owne
     private volatile bool isNextFlushPartial;
 
     public WritePacer(long minBytes, TimeSpan targetTime, Func<Task> flushAsync, OwnedTasks tasks, TimeProvider time)
-        : this(new(minBytes, minBytes * MaxGrowth, targetTime), flushAsync, tasks, time)
+        : this(new(minBytes, Math.Clamp(MaxWindowBytes, minBytes, minBytes * MaxGrowth), targetTime), flushAsync, tasks, time)
     {
     }
 
