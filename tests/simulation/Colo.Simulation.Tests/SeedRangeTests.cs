@@ -10,6 +10,7 @@ public sealed class SeedRangeTests
     [InlineData(World.Profile.FirstFollowingSeed)]
     [InlineData(World.Profile.FirstLockstepSeed)]
     [InlineData(World.Profile.FirstSparseSeed)]
+    [InlineData(World.Profile.FirstCommitSeed)]
     public async Task The_first_seed_of_a_range_keeps_every_promise(int first) =>
         (await Simulator.RunAsync("--first", $"{first}", "--seeds", "1")).EnsureSuccess();
 
@@ -37,6 +38,16 @@ public sealed class SeedRangeTests
         string coverage = result.EnsureSuccess();
 
         Faults.SingleLoss.LongKinds.ShouldAllBe(kind => coverage.Contains($"fault:{kind}\n"));
+    }
+
+    [Fact, Trait("Run", "faults")]
+    public async Task A_commit_whose_flush_is_skipped_survives_a_power_loss()
+    {
+        string coverage =
+            (await Simulator.RunAsync("--first", $"{World.Profile.FirstCommitSeed}", "--seeds", "40", "--coverage")).EnsureSuccess();
+
+        coverage.ShouldContain("case:a commit needs no flush");
+        coverage.ShouldContain($"fault:{Faults.FaultKind.PowerLostOnBoth}");
     }
 
     /// <summary>Each of these seeds has found a bug.</summary>

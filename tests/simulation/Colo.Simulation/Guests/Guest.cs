@@ -1,4 +1,5 @@
 using Colo.Blocks;
+using Colo.Fuse;
 using Colo.Nbd.Client;
 using Colo.Simulation.Agents;
 using Colo.Simulation.Checks;
@@ -31,6 +32,7 @@ internal sealed class Guest
     private int inFlight;
 
     private (NbdClientDevice Device, long Term)? disk;
+    private CommitPredictor? commits;
 
     public Guest(SimWorld world, Machine machine)
     {
@@ -72,7 +74,8 @@ internal sealed class Guest
                 world.Trace.Log($"{process.Name} runs on term {term}");
                 world.Sizes.GuestConnected(device.LengthBytes);
                 disk = (device, term);
-                Task[] workers = [.. Enumerable.Range(0, Workers).Select(_ => WorkAsync(device, term))];
+                commits = world.Profile.Commits ? new() : null;
+                Task[] workers = [.. Enumerable.Range(0, commits is null ? Workers : 1).Select(_ => WorkAsync(device, term))];
                 await Task.WhenAll(workers);
             }
             catch (NbdClientException e)
@@ -191,6 +194,11 @@ internal sealed class Guest
         }
 
         count = Math.Min(count, sectors - first);
+        if (commits is not null)
+        {
+            return await (dice.Chance(0.7) ? CommitAsync(device, first, count, term) : ReadAsync(device, first, count, term));
+        }
+
         return dice.Below(100) switch
         {
             < 55 => await WriteAsync(device, first, count, term, zeroes: false),
@@ -199,6 +207,15 @@ internal sealed class Guest
             _ => await FlushAsync(device, term),
         };
     }
+
+    /// <summary>A few commits have a second change, so that the prediction is wrong.</summary>
+    private async Task<bool> CommitAsync(NbdClientDevice device, int first, int count, long term) =>
+        await WriteAsync(device, first, count, term, zeroes: false)
+        && (dice.Chance(0.95) || await WriteAsync(device, first / 2, count, term, zeroes: dice.Chance(0.5)))
+        && await FlushAsync(device, term);
+
+    private IBlockDevice TargetOf(NbdClientDevice device, long term) =>
+        commits is null ? device : new CommittingDisk(device, commits, world, term);
 
     private async Task<bool> WriteAsync(NbdClientDevice device, int first, int count, long term, bool zeroes, bool isDurable = false)
     {
@@ -220,9 +237,10 @@ internal sealed class Guest
         long offset = (long)first * Medium.SectorBytes;
         isDurable |= !zeroes && !IsBursting && dice.Chance(0.05);
         RequestFlags flags = isDurable ? RequestFlags.ForceUnitAccess : RequestFlags.None;
+        IBlockDevice target = TargetOf(device, term);
         BlockStatus status = zeroes
-            ? await device.WriteZeroesAsync(new(offset, content.Length), dice.Chance(0.5) ? RequestFlags.MayUnmap : RequestFlags.None)
-            : await device.WriteAsync(offset, content, flags);
+            ? await target.WriteZeroesAsync(new(offset, content.Length), dice.Chance(0.5) ? RequestFlags.MayUnmap : RequestFlags.None)
+            : await target.WriteAsync(offset, content, flags);
         registers.EndWrite(entry, status == BlockStatus.Ok);
         entry.HasFailed = status is BlockStatus.IoError or BlockStatus.NoSpace;
         if (flags != RequestFlags.None && status != BlockStatus.Ok && term == world.Promotions.Term)
@@ -302,7 +320,7 @@ internal sealed class Guest
     private async Task<bool> FlushAsync(NbdClientDevice device, long term)
     {
         long asked = registers.Tick();
-        BlockStatus status = await device.FlushAsync();
+        BlockStatus status = await TargetOf(device, term).FlushAsync();
         world.Coverage.Count($"guest:flush {status}");
         if (term == world.Promotions.Term)
         {

@@ -44,6 +44,9 @@ internal class Mutant
 
     public bool PacesWrites { get; init; } = true;
 
+    /// <summary>If false, a predicted commit is a plain write, although its flush is skipped.</summary>
+    public bool CommitsWithFua { get; init; } = true;
+
     /// <summary>A replica distrusts its disk after any failed flush, not only after a flush of the guest.</summary>
     public bool SeesFailedFlush { get; init; } = true;
 

@@ -42,6 +42,9 @@ internal sealed record Profile
     /// <summary>The seeds from here to <see cref="FirstSingleLossSeed"/> have the faults of <see cref="Faults.BufferLoss"/>.</summary>
     public const int FirstBufferLossSeed = 40_000;
 
+    /// <summary>The seeds from here to <see cref="FirstBufferLossSeed"/> have <see cref="Commits"/>.</summary>
+    public const int FirstCommitSeed = 30_000;
+
     /// <summary>A seed has <see cref="HasSparseDisks"/> if its value modulo 10,000 is at least this.</summary>
     public const int FirstSparseSeed = 5_000;
 
@@ -58,6 +61,9 @@ internal sealed record Profile
     public bool HasSingleLoss { get; init; }
 
     public bool HasBuffersInPool { get; init; }
+
+    /// <summary>The guest has one worker, which flushes after most writes through a <see cref="Guests.CommittingDisk"/>.</summary>
+    internal bool Commits { get; init; }
 
     public required bool FreezesGuests { get; init; }
 
@@ -174,6 +180,7 @@ internal sealed record Profile
             HasBuffersInPool = true, Users = UserKind.LocalGuests, IsLatestWrite = false, HasThirdNode = false, DiskBytes = 512 << 10,
             GuestPause = TimeSpan.FromMilliseconds(500),
         };
+        drawn = seed is < FirstCommitSeed or >= FirstBufferLossSeed ? drawn : drawn with { Commits = true, Users = UserKind.LocalGuests };
         drawn = drawn.Users == UserKind.LocalGuests ? drawn : drawn with { KeepsLineage = true, Grows = false };
         drawn = drawn.Users == UserKind.Lockstep
             ? drawn with { IsLatestWrite = true, CheckpointInterval = null, DiskBytes = 512 << 10 }
