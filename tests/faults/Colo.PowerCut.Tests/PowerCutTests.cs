@@ -24,14 +24,25 @@ public sealed class PowerCutTests(ITestOutputHelper output)
     [Theory]
     [InlineData(BufferMedium.Memory, RecoveryPoint.LatestWrite)]
     [InlineData(BufferMedium.Disk, RecoveryPoint.LastCheckpoint)]
-    public async Task Whatever_a_power_cut_leaves_is_recovered_to_what_was_flushed_or_refused(
-        BufferMedium medium, RecoveryPoint recoveryPoint)
+    public Task Whatever_a_power_cut_leaves_is_recovered_to_what_was_flushed_or_refused(BufferMedium medium, RecoveryPoint recoveryPoint) =>
+        RecordAndCutAsync(medium, recoveryPoint, hasLargeWrites: false);
+
+    [Fact]
+    public async Task Flushed_writes_that_bypass_the_page_cache_survive_a_power_cut()
+    {
+        string type = (await Tool.RunAsync("stat", "--file-system", "--format=%T", Path.GetTempPath())).EnsureSuccess().Trim();
+        Assert.SkipUnless(type is "ext2/ext3" or "xfs", "TMPDIR must be on ext4 or XFS");
+        await RecordAndCutAsync(BufferMedium.Disk, RecoveryPoint.LatestWrite, hasLargeWrites: true);
+    }
+
+    private async Task RecordAndCutAsync(BufferMedium medium, RecoveryPoint recoveryPoint, bool hasLargeWrites)
     {
         int points = Number(PointsVariable, UsualPoints);
         int seed = Number(SeedVariable, Random.Shared.Next());
-        string root = new TempDirectory(onTmpfs: true).Path;
+        string root = new TempDirectory(onTmpfs: !hasLargeWrites).Path;
         long start = Stopwatch.GetTimestamp();
-        RecordedRun run = await RecordAsync(root, medium, recoveryPoint, seed);
+        RecordedRun run = await RecordAsync(root, medium, recoveryPoint, seed, hasLargeWrites);
+        (!hasLargeWrites || HasDirectWrite(run.Log)).ShouldBeTrue("no write has bypassed the page cache");
         TimeSpan recording = Stopwatch.GetElapsedTime(start);
         CutPlan plan = new(run, new Random(seed), points, IsEveryFlushPointAsked, _ => true);
         Dictionary<string, int> done = new(StringComparer.Ordinal);
@@ -108,9 +119,13 @@ public sealed class PowerCutTests(ITestOutputHelper output)
             + $"{Stopwatch.GetElapsedTime(start).TotalSeconds:F1} s; resyncs: {Counts(resyncs)}");
     }
 
-    internal static async Task<RecordedRun> RecordAsync(string root, BufferMedium medium, RecoveryPoint recoveryPoint, int seed)
+    internal static async Task<RecordedRun> RecordAsync(
+        string root, BufferMedium medium, RecoveryPoint recoveryPoint, int seed, bool hasLargeWrites = false)
     {
-        RecordedRun run = new(root, SizeBytes) { CommitsBuffer = recoveryPoint == RecoveryPoint.LastCheckpoint };
+        RecordedRun run = new(root, SizeBytes)
+        {
+            CommitsBuffer = recoveryPoint == RecoveryPoint.LastCheckpoint, HasLargeWrites = hasLargeWrites,
+        };
         await using TracedPair pair = await TracedPair.StartAsync(root);
         await new PairWorkload(run, pair, medium, recoveryPoint, seed).RunAsync();
         run.Take(await pair.EndAsync("b"));
@@ -125,6 +140,12 @@ public sealed class PowerCutTests(ITestOutputHelper output)
         run.Take(await pair.EndAsync());
         return run;
     }
+
+    private static bool HasDirectWrite(SystemCallLog log) => log.Calls
+        .Where(open => open.Name == "openat" && open.Succeeded && open.Arguments[2].Contains("O_DIRECT|", StringComparison.Ordinal))
+        .Any(open => log.Calls.Any(write => write.Name is "pwrite64" or "pwritev2" && write.Result >= 128 << 10
+            && write.Arguments[0].StartsWith($"{open.Result}<", StringComparison.Ordinal)
+            && StraceLog.PathOf(write.Arguments[0]) == StraceLog.Text(open.Arguments[1])));
 
     private static bool IsEveryFlushPointAsked => Number(EveryVariable, 0) > 0;
 

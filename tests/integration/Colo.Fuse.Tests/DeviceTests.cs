@@ -2,6 +2,7 @@ using Colo.Blocks;
 using Colo.Linux;
 using Colo.Testing;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Fuse.Tests;
 
@@ -48,6 +49,35 @@ public sealed class DeviceTests : IAsyncLifetime
         disk.Flushes.ShouldBe(0);
         (await Tool.RunAsync("dd", "if=/dev/zero", $"of={device}", "bs=4k", "count=1", "conv=fsync,notrunc")).EnsureSuccess();
         disk.Flushes.ShouldBeGreaterThan(0);
+    }
+
+    [Fact]
+    public async Task Steady_commits_reach_the_disk_as_FUA_writes_and_a_sync_of_two_writes_as_a_flush()
+    {
+        const int Commits = 8;
+        FuaCounter counter = new(disk);
+        await devices.DetachAsync("disk");
+        device = await devices.AttachAsync("disk", counter);
+        using SafeFileHandle user = File.OpenHandle(device, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+        byte[] page = new byte[Environment.SystemPageSize];
+        Commit(Commits);
+        (int fuaWrites, int flushes) = (counter.FuaWrites, disk.Flushes);
+
+        Commit(Commits);
+        (counter.FuaWrites, disk.Flushes).ShouldBe((fuaWrites + Commits, flushes));
+
+        await RandomAccess.WriteAsync(user, page.AsMemory(), LengthBytes / 2);
+        Commit(1);
+        disk.Flushes.ShouldBe(flushes + 1);
+
+        void Commit(int times)
+        {
+            for (int i = 0; i < times; i++)
+            {
+                RandomAccess.Write(user, page, 0);
+                RandomAccess.FlushToDisk(user);
+            }
+        }
     }
 
     [Theory]
@@ -175,6 +205,18 @@ public sealed class DeviceTests : IAsyncLifetime
 
     private static async Task CopyAsync(string from, string to) =>
         (await Tool.RunAsync("dd", $"if={from}", $"of={to}", "bs=1M", "conv=fsync,notrunc")).EnsureSuccess();
+
+    private sealed class FuaCounter(IBlockDevice inner) : ForwardingBlockDevice(inner)
+    {
+        public int FuaWrites { get; private set; }
+
+        public override ValueTask<BlockStatus> WriteAsync(
+            long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
+        {
+            FuaWrites += flags == RequestFlags.ForceUnitAccess ? 1 : 0;
+            return base.WriteAsync(offsetBytes, source, flags);
+        }
+    }
 
     private sealed class BatchedSends : IBatchSink
     {

@@ -9,6 +9,7 @@ public sealed class RecordedLoad(RecordedRun run, int seed)
 {
     private const int Writers = 3;
     private const int LargestSectors = 72;
+    private const int DirectSectors = (128 << 10) / CrashImage.SectorBytes;
 
     private long before;
 
@@ -32,6 +33,13 @@ public sealed class RecordedLoad(RecordedRun run, int seed)
         {
             int count = 1 + random.Next(random.Next(1, LargestSectors));
             long first = from + random.NextInt64(share - count);
+            if (run.HasLargeWrites && i % 16 == 8)
+            {
+                // Rounds up to an aligned range inside the worker's share.
+                long start = from + random.NextInt64(share - (2 * DirectSectors));
+                (first, count) = (((start / DirectSectors) + 1) * DirectSectors, DirectSectors);
+            }
+
             GuestChange change = run.History.Begin(first, count, zeroes: random.Next(8) == 0, forceUnitAccess: random.Next(10) == 0);
             RequestFlags flags = change.ForceUnitAccess ? RequestFlags.ForceUnitAccess : RequestFlags.None;
             BlockStatus status = change.Zeroes

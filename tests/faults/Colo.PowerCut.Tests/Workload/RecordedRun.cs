@@ -30,6 +30,9 @@ public sealed class RecordedRun(string root, long sizeBytes)
     /// <summary>The failover is to the last checkpoint.</summary>
     public bool CommitsBuffer { get; init; }
 
+    /// <summary>Some writes are large enough to bypass the page cache.</summary>
+    public bool HasLargeWrites { get; init; }
+
     /// <summary>The last change that was sent to the old primary.</summary>
     public long LastOfOldPrimary { get; set; }
 

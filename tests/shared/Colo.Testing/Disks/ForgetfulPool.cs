@@ -15,17 +15,17 @@ public sealed partial class ForgetfulPool : IAsyncDisposable
 
     private readonly string image;
 
-    private ForgetfulPool(string root)
+    private ForgetfulPool(string root, string? mountPoint)
     {
-        (Directory, image) = (Path.Combine(root, "pool"), root + ".image");
+        (Directory, image) = (mountPoint ?? Path.Combine(root, "pool"), root + ".image");
         System.IO.Directory.CreateDirectory(Directory);
     }
 
     public string Directory { get; }
 
-    public static async Task<ForgetfulPool> CreateAsync(string root)
+    public static async Task<ForgetfulPool> CreateAsync(string root, string? mountPoint = null)
     {
-        ForgetfulPool pool = new(root);
+        ForgetfulPool pool = new(root, mountPoint);
         await using (FileStream file = File.Create(pool.image))
         {
             file.SetLength((long)SizeMebibytes << 20);
