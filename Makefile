@@ -125,6 +125,7 @@ simulate: simulate-mixed simulate-buffers simulate-loss simulate-unusable ## Run
 simulate-mixed: build ## The seeds of simulate with all kinds of faults
 	@$(SIMULATOR) --first $(SEED_FIRST) --seeds $(SEEDS) --coverage
 	@$(SIMULATOR) --first 5000 --seeds 200 # sparse disks
+	@$(SIMULATOR) --first 30000 --seeds 100 # commits
 	@$(SIMULATOR) --first $$(shuf -i 1000000-2000000000 -n 1) --seeds 50
 
 simulate-buffers: build ## ... in which checkpoint buffers lose writes

@@ -55,6 +55,7 @@ internal static class Planted
         ["trigger-does-nothing"] = () => new Mutant { TriggersCheckpoints = false, FirstSeed = Profile.FirstLockstepSeed },
         ["follower-not-awaited"] = () => new FollowerNotAwaited { FirstSeed = Profile.FirstLockstepSeed },
         ["followers-token-not-raised"] = () => new TokenNotRaised { FirstSeed = Profile.FirstLockstepSeed },
+        ["commit-without-fua"] = () => new Mutant { CommitsWithFua = false, FirstSeed = Profile.FirstCommitSeed },
         ["writes-not-paced"] = () => new Mutant { PacesWrites = false, FirstSeed = Profile.FirstPacedSeed },
         ["slow-disk-taken-for-failed"] = () => new SlowDiskTakenForFailed(),
         ["remount-not-seen"] = () => new Mutant { SeesRemounts = false },
