@@ -65,7 +65,7 @@ public sealed class ComparisonTests
     [Fact]
     public async Task The_guest_reads_and_writes_a_range_while_a_recopy_compares_it()
     {
-        await using LineagePair pair = await LineagePair.RunningAsync();
+        await using LineagePair pair = await LineagePair.RunningAsync(p => p.Reopens = 0);
         await pair.A.Primary.WriteAsync(0, Extent, 0x11);
         await pair.KillAsync(pair.A);
         pair.A.Disk.Content[Different] = pair.A.Disk.Content[Extent - 1] = 0x99;

@@ -28,6 +28,9 @@ public sealed class LineagePair : IAsyncDisposable
 
     public TimeSpan PeerTimeout { get; set; } = TimeSpan.FromSeconds(10);
 
+    /// <summary>An agent starts with 0. With any other value, the guest's writes wait for a recopy.</summary>
+    public int? Reopens { get; set; }
+
     /// <summary>The clock of the primaries.</summary>
     public TimeProvider Time { get; set; } = TimeProvider.System;
 
@@ -76,7 +79,7 @@ public sealed class LineagePair : IAsyncDisposable
             new PrimaryReplicaOptions
             {
                 Uid = Uid, Node = node.Name, Term = ArbiterTerm, ForcedTerm = node.ForcedTerm, ResyncChunkBytes = 64 << 10,
-                PeerTimeout = PeerTimeout,
+                PeerTimeout = PeerTimeout, Reopens = Reopens,
             },
             node.Device,
             Arbiter,
