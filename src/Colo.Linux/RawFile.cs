@@ -18,6 +18,7 @@ public sealed class RawFile : ILocalDisk
     private readonly IoWorkers workers;
     private readonly DiskCache cache;
     private readonly Durability durability;
+    private readonly FlushNote? note;
     private readonly FileSpace space;
     private readonly DirectTransfer direct;
     private readonly LargeWrites? large;
@@ -36,7 +37,8 @@ public sealed class RawFile : ILocalDisk
         workers = new IoWorkers("disk " + System.IO.Path.GetFileName(facts.Path), options.MaxWorkers);
         large = options.DirectLargeWrites ? LargeWrites.TryOpen(descriptor, facts) : null;
         cache = DiskCache.Of(descriptor);
-        durability = new Durability(descriptor, witness, cache, SyncData, options.FlushNote);
+        note = options.FlushNote;
+        durability = new Durability(descriptor, witness, cache, SyncData, note);
         cache.FlushFailed += durability.OnCacheFailed;
         space = new FileSpace(descriptor, facts);
         direct = new DirectTransfer(descriptor, facts.LogicalBlockBytes, facts.MemoryAlignmentBytes);
@@ -259,6 +261,7 @@ public sealed class RawFile : ILocalDisk
             descriptor.DropCache();
         }
 
+        note?.Close();
         witness.Dispose();
         descriptor.Dispose();
     }
@@ -412,6 +415,12 @@ public sealed class RawFile : ILocalDisk
         bool isDirect = facts.ReadPath == ReadPath.Direct;
         if (isDurable && (!isDirect || direct.IsAligned(request.Range.Offset, request.Memory.Span)))
         {
+            // No flush may follow, so this makes the check of SyncData.
+            if (FailIfTruncated())
+            {
+                return BlockStatus.IoError;
+            }
+
             // A write to a part of a page fails if that page is unreadable. Without a sync, that error cannot mean lost writes.
             bool isPartial = !isDirect && (request.Range.Offset | request.Range.End) % Environment.SystemPageSize != 0;
             BlockStatus cached = isPartial && durability.Failure == BlockStatus.Ok

@@ -138,7 +138,11 @@ public sealed class ImageFile : IImageFile
         return flushFailure;
     }
 
-    public void Dispose() => handle.Dispose();
+    public void Dispose()
+    {
+        note?.Close();
+        handle.Dispose();
+    }
 
     private void NoteWrite() => Interlocked.CompareExchange(ref failedFlushesAtWrite, cache.FailedFlushes, NoWrites);
 

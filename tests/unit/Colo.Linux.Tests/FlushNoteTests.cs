@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Testing;
 
 namespace Colo.Linux.Tests;
@@ -27,5 +28,31 @@ public sealed class FlushNoteTests
 
         next.WasInterrupted.ShouldBe(isRunning);
         File.Exists(next.Path).ShouldBeFalse("no write was lost");
+    }
+
+    [Fact]
+    public async Task A_disk_that_was_flushed_and_closed_leaves_no_note()
+    {
+        using TempDirectory directory = new(onTmpfs: true);
+        FlushNote note = new(directory.File("note"));
+        await using (RawFile disk = RawFile.Create(directory.File("disk"), 8192, options: new() { FlushNote = note }))
+        {
+            (await disk.FlushAsync()).ShouldBe(BlockStatus.Ok);
+        }
+
+        Directory.GetFiles(directory.Path).ShouldBe([directory.File("disk")]);
+    }
+
+    [Fact]
+    public async Task A_FUA_write_to_a_deleted_disk_fails_and_is_noted()
+    {
+        using TempDirectory directory = new(onTmpfs: true);
+        FlushNote note = new(directory.File("note"));
+        await using RawFile disk = RawFile.Create(directory.File("disk"), 8192, options: new() { FlushNote = note });
+        File.Delete(disk.Path);
+
+        (await disk.WriteAsync(0, new byte[4096], RequestFlags.ForceUnitAccess)).ShouldBe(BlockStatus.IoError);
+
+        note.HasFailed.ShouldBeTrue();
     }
 }
