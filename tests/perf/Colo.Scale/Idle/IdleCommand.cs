@@ -55,6 +55,8 @@ internal static class IdleCommand
         Row("memory for a secondary", result.Secondary.MebibytesPerVolume, 1, "MiB");
         Row("all Protected after", result.Creation.TotalSeconds, 60, "s");
         Row("all failed over after", result.Failover.TotalSeconds, 10, "s");
+        table.AddRow(
+            "floor: record writes alone", string.Create(CultureInfo.InvariantCulture, $"{result.RecordWrites.TotalSeconds:0.00} s"), "");
         AnsiConsole.Write(table);
 
         void Row(string what, double value, int goal, string unit) => table.AddRow(

@@ -14,7 +14,7 @@ internal sealed record IdlePlan(int Volumes, TimeSpan Rest, bool HasGuests);
 /// <param name="MebibytesPerVolume">The growth of the resident memory since the agent had one volume.</param>
 internal sealed record IdleCost(double CpuPercent, double MebibytesPerVolume);
 
-internal sealed record IdleResult(IdleCost Primary, IdleCost Secondary, TimeSpan Creation, TimeSpan Failover);
+internal sealed record IdleResult(IdleCost Primary, IdleCost Secondary, TimeSpan Creation, TimeSpan Failover, TimeSpan RecordWrites);
 
 /// <summary>Creates the volumes with all primaries on one node, measures both idle agents, and lets that node die.</summary>
 internal sealed class IdleRun(IdlePlan plan, Action<string> say)
@@ -56,7 +56,7 @@ internal sealed class IdleRun(IdlePlan plan, Action<string> say)
         await using VolumeWatch watch = await VolumeWatch.StartAsync(cluster);
         try
         {
-            return await MeasureAsync(cluster, watch, token);
+            return await MeasureAsync(cluster, @operator, watch, token);
         }
         finally
         {
@@ -70,7 +70,7 @@ internal sealed class IdleRun(IdlePlan plan, Action<string> say)
         }
     }
 
-    private async Task<IdleResult> MeasureAsync(ColoCluster cluster, VolumeWatch watch, CancellationToken token)
+    private async Task<IdleResult> MeasureAsync(ColoCluster cluster, OperatorProcess @operator, VolumeWatch watch, CancellationToken token)
     {
         (AgentUnderTest primary, AgentUnderTest secondary) = (cluster["a"], cluster["b"]);
         await CreateAsync(cluster, 0);
@@ -107,7 +107,11 @@ internal sealed class IdleRun(IdlePlan plan, Action<string> say)
         await Task.Delay(PeerTimeout, token);
         await primary.KillAsync();
         await watch.WaitAsync(Total, volume => volume.Primary == secondary.Node && volume.SecondaryState == "Stale", token);
-        return new(costs[0], costs[1], creation, Stopwatch.GetElapsedTime(start));
+        TimeSpan failover = Stopwatch.GetElapsedTime(start);
+        say($"all failed over after {failover.TotalSeconds:0.0} s; repeating only the writes of the records");
+        await @operator.KillAsync();
+        await secondary.KillAsync();
+        return new(costs[0], costs[1], creation, failover, await RecordFloor.MeasureAsync(cluster, watch.Volumes, token));
 
         bool IsProtected(WatchedVolume volume) => volume.Phase == "Protected" && volume.Primary == primary.Node;
     }

@@ -4,7 +4,7 @@ using Colo.Testing.Kube;
 
 namespace Colo.Scale.Idle;
 
-internal sealed record WatchedVolume(string Uid, string Phase, string Primary, string SecondaryState);
+internal sealed record WatchedVolume(string Uid, string Phase, string Primary, string SecondaryState, string Name);
 
 /// <summary>Follows the volumes with one watch. Polling their list would take the API server's time from the operator.</summary>
 internal sealed class VolumeWatch(RunningTool kubectl) : IAsyncDisposable
@@ -15,7 +15,7 @@ internal sealed class VolumeWatch(RunningTool kubectl) : IAsyncDisposable
 
     public IEnumerable<WatchedVolume> Volumes => Enumerable.Reverse(kubectl.Output.Split('\n')[..^1])
         .Select(line => line.Split(','))
-        .Select(fields => new WatchedVolume(fields[0], fields[1], fields[2], fields[3]))
+        .Select(fields => new WatchedVolume(fields[0], fields[1], fields[2], fields[3], fields[4]))
         .DistinctBy(volume => volume.Uid, StringComparer.Ordinal);
 
     public static async Task<VolumeWatch> StartAsync(ColoCluster cluster) => new(RunningTool.Start(
@@ -23,7 +23,7 @@ internal sealed class VolumeWatch(RunningTool kubectl) : IAsyncDisposable
         [
             "--kubeconfig", cluster.Server.AdminKubeconfig, "--cache-dir", cluster.File("cache"), "--namespace", cluster.Namespace,
             "get", "replicatedvolumes", "--watch", "--output",
-            """jsonpath={.metadata.uid},{.status.phase},{.status.currentPrimary},{.status.secondaryState}{"\n"}""",
+            """jsonpath={.metadata.uid},{.status.phase},{.status.currentPrimary},{.status.secondaryState},{.metadata.name}{"\n"}""",
         ]));
 
     public async Task WaitAsync(int count, Func<WatchedVolume, bool> condition, CancellationToken token)
