@@ -21,10 +21,11 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
             return null;
         }
 
-        // Even a cordoned node is better than a disk that fails the guest's writes.
-        if (input.Replica(record.Primary) is { CannotRepair: true } && input.Spec.Failover.Policy != FailoverMode.Manual)
+        // Even a cordoned node is better than a disk that fails or holds the guest's writes.
+        if (input.Replica(record.Primary) is { CannotRepair: true } primary && input.Spec.Failover.Policy != FailoverMode.Manual)
         {
-            return new(record.Secondary, false, $"the disk of {record.Primary} rejects writes");
+            string cause = primary.RecoversWrites ? "takes too long to recover from a crash" : "rejects writes";
+            return new(record.Secondary, false, $"the disk of {record.Primary} {cause}");
         }
 
         if (input.Facts(record.Secondary) is { Schedulable: false })

@@ -82,12 +82,16 @@ public sealed record VolumeInput(
 
     public ReplicatedVolumeSpec SpecWithDiskSize => DiskSize is { } made ? Spec with { Size = made } : Spec;
 
-    internal string FailoverCommand =>
-        Candidates is null ? $"coloctl local failover {Metadata.Name}" : $"kubectl colo failover -n {Metadata.Namespace} {Metadata.Name}";
+    internal string FailoverCommand => Command("failover");
+
+    internal string SwitchoverCommand => Command("switchover");
 
     internal string ForcedFailoverCommand => $"{FailoverCommand} --force --accept-data-loss {Uid}";
 
     public ObservedReplica? Replica(string node) => Nodes.FirstOrDefault(n => n.Node == node);
+
+    private string Command(string verb) =>
+        Candidates is null ? $"coloctl local {verb} {Metadata.Name}" : $"kubectl colo {verb} -n {Metadata.Namespace} {Metadata.Name}";
 
     public NodeFacts? Facts(string node) => Candidates?.FirstOrDefault(n => n.Name == node);
 

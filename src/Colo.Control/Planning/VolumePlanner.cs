@@ -521,7 +521,8 @@ public static class VolumePlanner
         string? due = CheckpointSchedule.Due(input.Spec, input.Intent.Checkpoint, primary, secondary);
         string message = state == VolumeState.Protected ? $"{secondary.Node} is in sync"
             : state == VolumeState.Recopying
-                ? $"{primary.Node} copies lost writes back from {secondary.Node}{Percent(primary)}. Do not stop {secondary.Node} yet"
+                ? $"{primary.Node} copies any lost writes back from {secondary.Node}{Percent(primary)}. Do not stop {secondary.Node} yet"
+                    + (primary.CannotRepair ? $". The guest is waiting. `{input.SwitchoverCommand}` ends that without a loss" : "")
             : $"{secondary.Node} is in sync and waits for a checkpoint. A failover needs one, because the recovery point is LastCheckpoint";
         bool takesCheckpoints = input.Spec.EffectiveCheckpointInterval is not null;
         VolumeAction[] actions =

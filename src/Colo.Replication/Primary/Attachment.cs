@@ -28,11 +28,14 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
 {
     /// <summary>Small, because a guest read may wait for the copy of one grain.</summary>
     private const int InDoubtGrainBytes = 64 << 10;
+    private const long NotAwaited = long.MinValue;
 
     private readonly CancellationTokenSource stop = new();
     private readonly CancellationTokenSource unthrottle = new();
     private readonly DirtyBitmap? everything =
         lineage is null && decision.Mode == AttachMode.Full ? Of(extents: null, lengthBytes) : null;
+
+    private long awaitedSince = NotAwaited;
 
     public IReplicationLink Link { get; } = link;
 
@@ -87,13 +90,24 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
 
     public CancellationToken Stopped => stop.Token;
 
-    public void Unthrottle() => unthrottle.Cancel();
+    /// <summary>The timestamp at which a guest first had to wait for the end of the resync.</summary>
+    public long? AwaitedSince => Volatile.Read(ref awaitedSince) is not NotAwaited and var since ? since : null;
+
+    /// <summary>For a request of the guest that cannot be answered before the resync has ended.</summary>
+    public Task AwaitResyncAsync(TimeProvider time)
+    {
+        Interlocked.CompareExchange(ref awaitedSince, time.GetTimestamp(), NotAwaited);
+        Unthrottle();
+        return ResyncEnded.Task;
+    }
 
     public void Stop()
     {
         stop.Cancel();
         Unthrottle();
     }
+
+    private void Unthrottle() => unthrottle.Cancel();
 
     /// <param name="extents">Extents of the activity log. Null means the whole disk.</param>
     private static DirtyBitmap Of(IReadOnlyList<int>? extents, long lengthBytes)

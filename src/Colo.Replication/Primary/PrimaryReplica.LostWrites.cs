@@ -36,7 +36,7 @@ public sealed partial class PrimaryReplica
     public bool HasUnreportedLoss => hasEarlierLoss || (HasFailedFlush && !guestKnowsOfLoss);
 
     /// <summary>A recopy is running, and only the secondary is known to have every acknowledged write.</summary>
-    public bool RecoversWrites => lineage is { Record.MayMissWrites: true } && Attached is { Mode: AttachMode.Recopy };
+    public bool RecoversWrites => (IsRecovering && Attached is { Mode: AttachMode.Recopy }) || RepeatedRecopy is not null;
 
     /// <summary>The disk lost its cache, and this primary serves without a recopy. Reset after a resync.</summary>
     public bool HasGivenUpWrites { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
@@ -73,6 +73,10 @@ public sealed partial class PrimaryReplica
     /// </summary>
     private Attachment? RepeatedRecopy =>
         reopens > 0 && Attached is { Mode: AttachMode.Recopy, ResyncEnded.Task.IsCompleted: false } secondary ? secondary : null;
+
+    /// <summary>A recopy may have to read the whole volume. This is no fault, so the recopy continues if no switchover follows.</summary>
+    private bool IsRecopyOverdue =>
+        Attached is { ResyncEnded.Task.IsCompleted: false, AwaitedSince: { } since } && time.GetElapsedTime(since) >= DiskTimeout;
 
     private bool HasFailedFlush => options.Disk is { FlushFailure: not BlockStatus.Ok };
 
@@ -132,10 +136,9 @@ public sealed partial class PrimaryReplica
     /// <summary>A flushed write must survive the loss of either copy. So a flush waits until this disk has the lost writes again.</summary>
     private async Task<BlockStatus> FlushAfterRecopyAsync(GuestConnection guest)
     {
-        if (Attached is { Mode: AttachMode.Recopy } secondary)
+        if (Attached is { Mode: AttachMode.Recopy } secondary && !await guest.WaitAsync(secondary.AwaitResyncAsync(time)))
         {
-            secondary.Unthrottle();
-            await guest.WaitAsync(secondary.ResyncEnded.Task);
+            return BlockStatus.Shutdown;
         }
 
         BlockStatus status = await FlushDisksAsync(guest);

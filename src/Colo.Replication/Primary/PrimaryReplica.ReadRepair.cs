@@ -25,9 +25,9 @@ public sealed partial class PrimaryReplica
     /// <summary>A piece that the local disk has rejected. Only the repair's task uses it.</summary>
     private BlockRange? rejectedPiece;
 
-    /// <summary>The disk keeps rejecting writes that the secondary has. A switchover ends the guest's errors without a loss.</summary>
+    /// <summary>The disk keeps rejecting writes, or a guest waits for a long recopy. A switchover ends both without a loss.</summary>
     /// <remarks>In a pool that gains a little space now and then, each repair succeeds while the guest keeps failing.</remarks>
-    public bool CannotRepair => IsRepairOverdue || (failedWrites.IsPersistent && CompleteSecondary is not null);
+    public bool CannotRepair => IsRepairOverdue || ((failedWrites.IsPersistent || IsRecopyOverdue) && CompleteSecondary is not null);
 
     private bool IsRepairOverdue =>
         outOfSync.LocalFailed is { CountSet: > 0 } && Volatile.Read(ref isRepairing) == 1

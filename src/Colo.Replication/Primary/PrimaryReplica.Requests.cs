@@ -139,8 +139,7 @@ public sealed partial class PrimaryReplica
                     return await quorum.Flush(guest);
                 case ServeState.Replicating when RepeatedRecopy is { } recopy:
                     gate.Exit();
-                    recopy.Unthrottle();
-                    await guest.WaitAsync(Task.WhenAny(changed, recopy.ResyncEnded.Task));
+                    await guest.WaitAsync(Task.WhenAny(changed, recopy.AwaitResyncAsync(time)));
                     continue;
                 case ServeState.Replicating:
                     RangeLock.Held held = await inFlight.AcquireAsync(range);

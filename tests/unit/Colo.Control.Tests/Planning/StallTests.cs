@@ -211,6 +211,19 @@ public sealed class StallTests
         Given.Plan(Record, full, Given.Secondary(), Given.Spec(FailoverMode.Manual)).Actions.ShouldBeEmpty();
     }
 
+    [Theory, InlineData(false), InlineData(true)]
+    public void A_long_recopy_ends_in_a_switchover_that_keeps_every_write_or_names_the_command(bool bothDiedInFlush)
+    {
+        ObservedReplica primary = Given.Primary() with { HasInterruptedFlush = true, RecoversWrites = true, CannotRepair = true };
+        ObservedReplica secondary = Given.Secondary() with { HasInterruptedFlush = bothDiedInFlush };
+
+        Given.Plan(Record, primary, secondary, Given.Spec() with { Mode = VolumeMode.MicroCheckpoint })
+            .Actions[^1].ShouldBe(new VolumeAction.Promote("node-b", Record.Term + 1, RecoveryPoint.LatestWrite, false));
+        VolumePlan manual = Given.Plan(Record, primary, secondary, Given.Spec(FailoverMode.Manual));
+        manual.Actions.ShouldBeEmpty();
+        manual.Message.ShouldContain(" switchover ");
+    }
+
     [Fact]
     public void A_secondary_whose_pool_came_late_is_found_if_the_recovery_point_is_a_checkpoint() =>
         Given.Plan(Record, Given.Silent("node-a", 60), Given.Empty("node-b"), Given.Spec() with { Mode = VolumeMode.MicroCheckpoint })
