@@ -112,7 +112,7 @@ public sealed partial class PrimaryReplica
 
     /// <summary>
     /// The local disk failed a write or flush, and the secondary did not. Linux may have dropped dirty pages and would then read older
-    /// content. So the guest reads all recently written extents from the secondary until read repair has copied them back. Nothing is
+    /// content. So the guest reads all recently written extents from the secondary until read repair has ruled that out. Nothing is
     /// copied from the failed disk.
     /// </summary>
     private void RepairRecentWrites(QuorumRequest failed)
@@ -132,7 +132,10 @@ public sealed partial class PrimaryReplica
         // A full disk has lost nothing.
         foreach (int extent in failed.Local == BlockStatus.NoSpace ? [] : lineage?.Activity.HotOrCooling() ?? [])
         {
-            RepairFailedWrite(ActivityLog.RangeOf(extent, LengthBytes));
+            // Linux reports a loss to one flush only, so the success of a later one proves nothing.
+            Action<BlockRange> mark = failed.Kind == RequestKind.Flush ? outOfSync.MarkLocalFailed : outOfSync.MarkSuspected;
+            mark(ActivityLog.RangeOf(extent, LengthBytes));
+            BeginRepair();
         }
     }
 

@@ -176,23 +176,38 @@ public sealed partial class PrimaryReplica
         }
     }
 
+    /// <summary>
+    /// One failed write makes all hot extents suspect, and a successful flush shows that they have lost nothing. The failed ranges are
+    /// written first, because ext4 can answer a flush without writing anything once it is read-only.
+    /// </summary>
     private async Task TryRepairAllAsync()
     {
-        Attachment? secondary = Attached;
-        using DiskComparison? comparison = secondary is null ? null : new(local, secondary, tasks, quorum.LocalCalls);
-        foreach (BlockRange range in outOfSync.ToRepair?.SetRanges().ToList() ?? [])
+        await TryRepairAsync(outOfSync.Damaged);
+        long marks = outOfSync.Marks;
+        if (outOfSync.Damaged is { CountSet: > 0 } || HasAllContent)
+        {
+            return;
+        }
+
+        if (await quorum.LocalCalls.WaitAsync(local.FlushAsync()) == BlockStatus.Ok && !HasFailedFlush)
+        {
+            outOfSync.ClearSuspected(marks);
+        }
+        else
+        {
+            await TryRepairAsync(outOfSync.ToRepair);
+        }
+    }
+
+    private async Task TryRepairAsync(DirtyBitmap? grains)
+    {
+        foreach (BlockRange range in grains?.SetRanges().ToList() ?? [])
         {
             for (long offset = range.Offset; offset < range.End; offset += RepairPieceBytes)
             {
                 for (int left = awaitedPages.Reader.Count; left > 0 && awaitedPages.Reader.TryRead(out BlockRange page); left--)
                 {
                     await TryRepairAsync(page);
-                }
-
-                BlockRange ahead = new(offset, DigestDevice.MaxRangeBytes);
-                if (comparison is { IsAvailable: true } && (offset - range.Offset) % ahead.Length == 0 && range.Contains(ahead))
-                {
-                    await SkipEqualRepairsAsync(comparison, secondary!.Link, ahead);
                 }
 
                 if (!await TryRepairAsync(BlockRange.FromTo(offset, Math.Min(offset + RepairPieceBytes, range.End))))
@@ -203,29 +218,6 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>
-    /// One failed write puts all hot extents in doubt. A grain needs no repair if it is equal and the disk then completes a flush, which
-    /// shows that the page cache hides no loss. The lock keeps another write from failing there meanwhile.
-    /// </summary>
-    private async Task SkipEqualRepairsAsync(DiskComparison comparison, IReplicationLink remote, BlockRange range)
-    {
-        await gate.EnterAsync();
-        try
-        {
-            using RangeLock.Held held = await inFlight.AcquireAsync(range);
-            if (remote == CompleteSecondary && !HasFailedFlush && outOfSync.NeedsSpace?.IsAnySet(range) != true
-                && await comparison.CompareAsync(range) is { } parts
-                && await quorum.LocalCalls.WaitAsync(local.FlushAsync()) == BlockStatus.Ok)
-            {
-                parts.FindAll(part => part.IsEqual).ForEach(part => NoteRepaired(part.Range));
-            }
-        }
-        finally
-        {
-            gate.Exit();
-        }
-    }
-
     private async Task<bool> TryRepairAsync(BlockRange piece)
     {
         using PooledBuffer buffer = await BufferPool.Shared.RentAsync((int)piece.Length, tasks.Closing);
@@ -233,7 +225,7 @@ public sealed partial class PrimaryReplica
         try
         {
             using RangeLock.Held held = await inFlight.AcquireAsync(piece);
-            if (outOfSync.ToRepair?.IsAnySet(piece) != true)
+            if (outOfSync.ToRepair?.IsAnySet(piece) != true && outOfSync.Damaged?.IsAnySet(piece) != true)
             {
                 return true;
             }

@@ -87,27 +87,6 @@ public sealed class ComparisonTests
     }
 
     [Theory]
-    [InlineData(BlockStatus.Ok, 1)]
-    [InlineData(BlockStatus.IoError, 16)]
-    public async Task After_a_failed_write_equal_grains_are_copied_back_only_if_the_disk_cannot_flush(BlockStatus flush, int mebibytes)
-    {
-        FakeTimeProvider time = new();
-        await using LineagePair pair = await LineagePair.RunningAsync(p => (p.Time, p.PeerTimeout) = (time, TimeSpan.FromHours(1)));
-        pair.Link.Digests = DigestsOf(pair);
-        await pair.A.Primary.WriteAsync(0, 4 * Extent, 0x11);
-        pair.A.Disk.Fault = (op, _) => op == "write" ? BlockStatus.IoError : BlockStatus.Ok;
-        (await pair.A.Primary.WriteAsync(Different, new byte[Grain])).ShouldBe(BlockStatus.IoError);
-        pair.A.Disk.Fault = (op, _) => op == "flush" ? flush : BlockStatus.Ok;
-        int writes = pair.A.Disk.Writes;
-
-        time.Advance(TimeSpan.FromSeconds(1));
-
-        await Eventually.TrueAsync(() => pair.A.Primary.HasAllContent, "the repair ends");
-        (pair.A.Disk.Writes - writes).ShouldBe(mebibytes);
-        pair.ShouldBeEqual();
-    }
-
-    [Theory]
     [InlineData(0, 32)]
     [InlineData(24, 16)]
     [InlineData(16, 8)]
