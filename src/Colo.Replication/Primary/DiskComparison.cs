@@ -11,14 +11,16 @@ namespace Colo.Replication;
 internal sealed class DiskComparison(IBlockDevice local, Attachment secondary, OwnedTasks tasks, PendingCalls? localCalls) : IDisposable
 {
     /// <summary>Each attempt may wait for a timeout, so copying is faster than more attempts.</summary>
-    private const int MaxFailedOpens = 3;
+    private const int MaxFailures = 3;
 
     private readonly SemaphoreSlim opening = new(1);
     private Connection? connection;
-    private volatile int failedOpens;
 
-    /// <summary>False for QEMU, an older agent, or a secondary that accepts no further connection. The first call finds that out.</summary>
-    public bool IsAvailable => failedOpens < MaxFailedOpens;
+    /// <summary>Connections that have failed since the last digests arrived.</summary>
+    private volatile int failures;
+
+    /// <summary>False for QEMU, an older agent, or a secondary whose connections keep failing. The first calls find that out.</summary>
+    public bool IsAvailable => failures < MaxFailures;
 
     /// <param name="range">Whole grains, up to <see cref="DigestDevice.MaxRangeBytes"/>.</param>
     /// <returns>The parts of the range in disk order. Null if they are unknown, for example because a sector is unreadable.</returns>
@@ -34,7 +36,13 @@ internal sealed class DiskComparison(IBlockDevice local, Attachment secondary, O
         byte[] ours = new byte[theirs.Length];
         Task<bool> remote = TryReadAsync(used, DigestDevice.OffsetOf(range.Offset), theirs);
         BlockStatus own = await new GrainDigests(local, used.Key, localCalls).ComputeAsync(range, ours);
-        return await remote && own == BlockStatus.Ok ? Split(range, ours, theirs) : null;
+        if (!await remote)
+        {
+            return null;
+        }
+
+        failures = 0;
+        return own == BlockStatus.Ok ? Split(range, ours, theirs) : null;
     }
 
     public void Dispose() => Close(connection);
@@ -70,19 +78,19 @@ internal sealed class DiskComparison(IBlockDevice local, Attachment secondary, O
             {
                 if (await secondary.Link.OpenDigestsAsync(secondary.Stopped) is not { } device)
                 {
-                    failedOpens = MaxFailedOpens;
+                    failures = MaxFailures;
                     return null;
                 }
 
                 Connection opened = connection = new(device, new byte[GrainDigests.KeyBytes]);
-                failedOpens = await TryReadAsync(opened, 0, opened.Key) ? 0 : failedOpens + 1;
+                await TryReadAsync(opened, 0, opened.Key);
             }
 
             return connection;
         }
         catch (Exception e) when (e is ReplicationException or IOException or OperationCanceledException)
         {
-            failedOpens++;
+            Interlocked.Increment(ref failures);
             return null;
         }
         finally
@@ -115,6 +123,7 @@ internal sealed class DiskComparison(IBlockDevice local, Attachment secondary, O
     {
         if (used is not null && ReferenceEquals(Interlocked.CompareExchange(ref connection, null, used), used))
         {
+            Interlocked.Increment(ref failures);
             tasks.Own(Task.Run(async () => await used.Digests.DisposeAsync(), CancellationToken.None));
         }
     }

@@ -18,6 +18,11 @@ public sealed partial class PrimaryReplica
         /// <summary>Equal bytes fill a batch so much more slowly. A flush of both disks takes longer than comparing them again.</summary>
         private const int EqualBytesPerCopiedByte = 32;
 
+        /// <summary>A rotating disk reads this much for every worker in time, even with a seek for each grain.</summary>
+        private const int SmallestComparisonBytes = 256 << 10;
+
+        /// <summary>Sizes the comparisons by their duration, because a read of digests has a timeout.</summary>
+        private readonly FlushWindow comparisonWindow;
         private long comparedUpTo = -1;
 
         /// <summary>Null for a full copy. Its secondary is empty, or the user wants every block to be written again.</summary>
@@ -28,12 +33,26 @@ public sealed partial class PrimaryReplica
             _ => null,
         };
 
+        private FlushWindow NewComparisonWindow() => new(
+            Math.Min(options.ResyncChunkBytes, SmallestComparisonBytes),
+            Math.Min((long)ChunksPerComparison * options.ResyncChunkBytes, DigestDevice.MaxRangeBytes),
+            DiskTimeout / 4);
+
+        /// <summary>Rounds up, because only a comparison that fills the window lets it grow.</summary>
+        private long NextComparisonBytes()
+        {
+            lock (counting)
+            {
+                return (comparisonWindow.Bytes + toCopy.GrainBytes - 1) / toCopy.GrainBytes * toCopy.GrainBytes;
+            }
+        }
+
         /// <summary>The range to compare from the start of this chunk, if any. A short run of dirty grains is known to differ.</summary>
         private BlockRange? TakeComparison(BlockRange chunk)
         {
             bool isInDoubt =
                 attachment.Mode == AttachMode.Recopy || chunk.Length >= options.ResyncChunkBytes || chunk.Offset == comparedUpTo;
-            long maxBytes = Math.Min((long)ChunksPerComparison * options.ResyncChunkBytes, DigestDevice.MaxRangeBytes);
+            long maxBytes = NextComparisonBytes();
             if (!isInDoubt || comparison is not { IsAvailable: true } || !toCopy.TryFindSet(chunk.Offset, out BlockRange run, maxBytes)
                 || primary.notComparable?.IsAnySet(run) == true || Volatile.Read(ref primary.verify)?.LateRange?.Overlaps(run) == true)
             {
@@ -48,6 +67,11 @@ public sealed partial class PrimaryReplica
         {
             long began = time.GetTimestamp();
             List<ComparedRange>? parts = await comparison!.CompareAsync(range);
+            lock (counting)
+            {
+                comparisonWindow.Flushed(new(parts is null ? 0 : range.Length, Writes: 0), time.GetElapsedTime(began));
+            }
+
             if (parts is not null)
             {
                 Interlocked.Add(ref unthrottledBytes, GrainDigests.BytesFor(range.Length));

@@ -69,6 +69,7 @@ public sealed partial class PrimaryReplica
             toCopy = attachment.ToCopy ?? throw new ArgumentException("there is nothing to copy", nameof(attachment));
             totalBytes = toCopy.SetBytes;
             comparison = NewComparison();
+            comparisonWindow = NewComparisonWindow();
             throttle = new ResyncThrottle(() => primary.quorum.Requests, primary.resyncLimit, time);
 
             // The next window is sent during a flush, so a guest's flush may wait for two. Half of the timeout is left as a margin.

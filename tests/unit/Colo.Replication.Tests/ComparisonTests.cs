@@ -86,6 +86,47 @@ public sealed class ComparisonTests
         pair.ShouldBeEqual();
     }
 
+    [Theory, InlineData(0, 8, 32), InlineData(3, 64, 64)]
+    public async Task Comparisons_grow_only_while_they_are_fast(int secondsEach, int fewest, int most)
+    {
+        FakeTimeProvider time = new();
+        await using LineagePair pair = await WithExtentInDoubtAsync(p => (p.Time, p.PeerTimeout) = (time, TimeSpan.FromHours(1)));
+        LoopLink digests = new(DigestsOf(pair), "b")
+        {
+            Gate = (_, _) =>
+            {
+                time.Advance(TimeSpan.FromSeconds(secondsEach));
+                return Task.CompletedTask;
+            },
+        };
+
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Auto, link => link.Digests = digests);
+
+        (await pair.A.Primary.ResyncCompletion).ShouldBeTrue();
+        (digests.Log.Count - 1).ShouldBeInRange(fewest, most);
+    }
+
+    [Fact]
+    public async Task A_resync_stops_comparing_if_three_connections_deliver_a_key_but_no_digest()
+    {
+        await using LineagePair pair = await WithExtentInDoubtAsync();
+        int keys = 0;
+        MemoryDisk digests = new(Extent)
+        {
+            Fault = (_, offset) =>
+            {
+                Interlocked.Add(ref keys, offset == 0 ? 1 : 0);
+                return offset == 0 ? BlockStatus.Ok : BlockStatus.IoError;
+            },
+        };
+
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Auto, link => link.Digests = digests);
+
+        (await pair.A.Primary.ResyncCompletion).ShouldBeTrue();
+        keys.ShouldBeInRange(3, 4, "another worker may connect while the third one closes");
+        pair.ShouldBeEqual();
+    }
+
     [Theory]
     [InlineData(0, 32)]
     [InlineData(24, 16)]
@@ -99,9 +140,9 @@ public sealed class ComparisonTests
     private static DigestDevice DigestsOf(LineagePair pair) => new(pair.B.Device);
 
     /// <summary>The secondary has lost power, and with it one byte of a hot extent.</summary>
-    private static async Task<LineagePair> WithExtentInDoubtAsync()
+    private static async Task<LineagePair> WithExtentInDoubtAsync(Action<LineagePair>? prepare = null)
     {
-        LineagePair pair = await LineagePair.RunningAsync();
+        LineagePair pair = await LineagePair.RunningAsync(prepare);
         await pair.A.Primary.WriteAsync(0, Extent, 0x11);
         pair.LoseLink();
         await pair.DegradedAsync(pair.A);
