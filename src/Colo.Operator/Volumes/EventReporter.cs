@@ -89,9 +89,9 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
         {
             events.Send(session.Volume, new(
                 EventReason.RolledBack,
-                $"{record.Secondary} had changed up to {new ByteQuantity(primary.RolledBackBytes).ToDisplayString()} without replication "
-                + $"before term {record.Term}. "
-                + $"These blocks are overwritten with those of {record.Primary}",
+                $"{record.Secondary} may have unreplicated writes from before term {record.Term}. The resync replaces any such blocks "
+                + $"with those of {record.Primary}. They lie within {new ByteQuantity(primary.RolledBackBytes).ToDisplayString()} "
+                + "of recently used regions, most of which may be unchanged",
                 IsWarning: true));
         }
     }
