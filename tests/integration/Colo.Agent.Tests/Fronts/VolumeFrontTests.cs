@@ -270,10 +270,11 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     [Fact]
     public async Task A_guest_waits_while_the_record_has_an_older_term()
     {
+        GuestEndpoint endpoint = NewEndpoint();
         VolumeRecord older = record!;
         FailOver();
         VolumeRecord current = record!;
-        using GuestClient guest = await GuestClient.ConnectAsync(NewEndpoint());
+        using GuestClient guest = await GuestClient.ConnectAsync(endpoint);
         (record, refusesGuests) = (older, true);
         CutGuestLinks();
         int before = Volatile.Read(ref reads);
