@@ -3,10 +3,10 @@ using System.Text.RegularExpressions;
 
 namespace Colo.Architecture.Tests;
 
-/// <summary>Every test and limit that SECURITY.md names exists.</summary>
+/// <summary>Every test and limit that docs/security.md names exists.</summary>
 public sealed partial class SecurityPageTests
 {
-    private static readonly string Page = File.ReadAllText(Path.Combine(Repository.Root, "SECURITY.md"));
+    private static readonly string Page = File.ReadAllText(Path.Combine(Repository.Root, "docs", "security.md"));
     private static readonly ConcurrentDictionary<string, string[]> Sources = new(StringComparer.Ordinal);
 
     public static TheoryData<string, string> Named =>
@@ -19,7 +19,7 @@ public sealed partial class SecurityPageTests
         Sources.GetOrAdd(folder, path => [.. Repository.SourceFiles(path).Select(File.ReadAllText)])
             .Where(text => text.Contains(type, StringComparison.Ordinal))
             .Any(text => Regex.IsMatch(text, $@"\b(class|record) {type}\b") && Regex.IsMatch(text, $@"\b{member}\b"))
-            .ShouldBeTrue($"{type}.{member} is named in SECURITY.md but does not exist under {folder}");
+            .ShouldBeTrue($"{type}.{member} is named in docs/security.md but does not exist under {folder}");
     }
 
     [Fact]
