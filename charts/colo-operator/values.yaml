@@ -147,7 +147,7 @@ csi:
       requests: {cpu: 5m, memory: 32Mi}
 
 # ProtectedVirtualMachines. Their pods run in the chart's namespace. The operator may then create pods there, so its token is as powerful
-# as root on every node (SECURITY.md).
+# as root on every node (docs/security.md).
 vm:
   enabled: false
   accelerator: kvm                # kvm | tcg | auto. The emulator tcg does not isolate guests. auto uses it if the node lacks KVM
