@@ -15,6 +15,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["adopted-holes-are-data"] = 13,
         ["announced-to-any-copy"] = 70,
         ["buffers-closed-unflushed"] = 40_046,
+        ["commit-without-fua"] = 30_008,
         ["consumers-former-connection-not-cut"] = 802,
         ["dead-guests-late-writes-taken"] = 46,
         ["deleted-without-consent"] = 3,
@@ -55,7 +56,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["unknown-taken-for-known"] = 94,
         ["verify-repairs-nothing"] = 123,
         ["verify-skips-local-flush"] = 73,
-        ["widening-not-logged"] = 260,
+        ["widening-not-logged"] = 263,
         ["writes-not-paced"] = 115,
     };
 

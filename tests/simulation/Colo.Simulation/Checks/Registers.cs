@@ -35,6 +35,9 @@ internal sealed class Registers
     private readonly Clock clock;
     private readonly List<Value>[] sectors;
 
+    /// <summary>A flush makes <see cref="sectors"/> forget overwritten values. A copy that was left behind may still have them.</summary>
+    private readonly List<(int First, int Count, WriteEntry Entry)> history = [];
+
     /// <summary>By sector: writes before this time may have been dropped by a power loss.</summary>
     private readonly long[] lossFloor;
 
@@ -114,6 +117,11 @@ internal sealed class Registers
     /// <summary>Adds the other copy's later writes as possible values.</summary>
     public void AddUnsure(Registers other, long since)
     {
+        foreach ((int first, int count, WriteEntry entry) in other.history.Where(write => write.Entry.Asked > since))
+        {
+            Add(first, count, new(entry.Value, entry.Asked, entry.Term) { Ended = Now });
+        }
+
         for (int i = 0; i < sectors.Length; i++)
         {
             sectors[i].AddRange(
@@ -131,6 +139,7 @@ internal sealed class Registers
         if (visible)
         {
             Add(first, count, entry);
+            history.Add((first, count, entry));
         }
 
         return entry;
