@@ -32,15 +32,22 @@ public sealed class DurabilityTests
                 $"dd if={source} of={claim.Data()} bs={writeBytes} skip={i} seek={i} count=1 oflag=direct conv=notrunc,fdatasync");
         }
 
+        (string Node, string Disk)[] copies = [("a", DiskIn(poolOfA)), ("b", DiskIn(poolOfB))];
         poolOfA.LoseDevice();
         poolOfB.LoseDevice();
         await Task.WhenAll(cluster.Cluster["a"].KillAsync(), cluster.Cluster["b"].KillAsync());
 
-        foreach (ForgetfulPool pool in new[] { poolOfA, poolOfB })
+        // Mounting an image would wait for the claim's device. So e2fsck replays the journal, and debugfs reads the copy.
+        foreach ((string node, string disk) in copies)
         {
-            await pool.MountAgainAsync();
-            string disk = Directory.GetFiles(pool.Directory, "disk.raw", SearchOption.AllDirectories).ShouldHaveSingleItem();
-            (await Tool.RunAsync("cmp", $"--bytes={content.Length}", source, disk)).EnsureSuccess();
+            (string image, string read) = (directory.File("replayed"), directory.File(node + ".raw"));
+            (await Tool.RunAsync("cp", "--sparse=always", directory.File(node + ".image"), image)).EnsureSuccess();
+            (await Tool.RunAsync("e2fsck", "-p", "-E", "journal_only", image)).ExitCode.ShouldBeLessThanOrEqualTo(1);
+            (await Tool.RunAsync("debugfs", "-R", $"dump {disk} {read}", image)).EnsureSuccess();
+            (await Tool.RunAsync("cmp", $"--bytes={content.Length}", source, read)).EnsureSuccess();
         }
     }
+
+    private static string DiskIn(ForgetfulPool pool) =>
+        Directory.GetFiles(pool.Directory, "disk.raw", SearchOption.AllDirectories).ShouldHaveSingleItem()[pool.Directory.Length..];
 }
