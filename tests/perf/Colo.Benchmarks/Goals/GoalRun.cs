@@ -66,10 +66,19 @@ internal static class GoalRun
     private static async Task<GoalJob[]> SelectAsync(string[] groups, GoalPlan plan)
     {
         await plan.CheckDiskAsync();
+
+        // ext4 preallocates 8 MiB around each scattered write. Without room for that, its allocator slows down every stack.
+        bool fitsLarge = new DriveInfo(plan.Disk.Root).AvailableFreeSpace >= 2 * GoalJob.VolumeBytes(GoalJob.Large);
+        if (!fitsLarge && plan.HasStack(GoalJob.Large) && groups.Contains(GoalJob.Nbd, StringComparer.Ordinal))
+        {
+            await Console.Error.WriteLineAsync($"The stack {GoalJob.Large} is skipped. It needs a --directory with 2 TiB free.");
+        }
+
         List<GoalJob> jobs =
         [
             .. GoalJob.All.Where(job => groups.Contains(job.Group, StringComparer.Ordinal) && plan.HasJob(job.Name))
-                .Select(job => job with { Stacks = [.. job.Stacks.Where(plan.HasStack)] }).Where(job => job.Stacks.Length > 0),
+                .Select(job => job with { Stacks = [.. job.Stacks.Where(plan.HasStack).Where(name => fitsLarge || name != GoalJob.Large)] })
+                .Where(job => job.Stacks.Length > 0),
         ];
         if (jobs.Exists(job => job.Group == GoalJob.Claim) && !(Environment.IsPrivilegedProcess && await KubePrograms.AreAvailableAsync()))
         {
