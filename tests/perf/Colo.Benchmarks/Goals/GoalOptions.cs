@@ -35,7 +35,9 @@ internal static class GoalOptions
         string[] names = [.. values.Distinct(StringComparer.Ordinal)];
         Option<string[]> option = new("--" + kind)
         {
-            Description = $"Only these {kind}s: {string.Join(", ", names)}", HelpName = "name", AllowMultipleArgumentsPerToken = true,
+            Description = $"Only these {kind}s: {string.Join(", ", names)}",
+            HelpName = "name",
+            AllowMultipleArgumentsPerToken = true,
         };
         option.AcceptOnlyFromAmong(names);
         return option;

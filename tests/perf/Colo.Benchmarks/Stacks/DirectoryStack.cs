@@ -40,7 +40,9 @@ internal sealed class DirectoryStack : IProtectedStack
         MutualTls tls = await MutualTls.CreateAsync(place);
         AgentCluster nodes = new()
         {
-            PoolsDirectory = place.Directory, AgentArguments = tls.AgentArguments, OperatorArguments = tls.OperatorArguments,
+            PoolsDirectory = place.Directory,
+            AgentArguments = tls.AgentArguments,
+            OperatorArguments = tls.OperatorArguments,
         };
         try
         {
