@@ -156,7 +156,11 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
     public async Task One_of_many_that_start_together_leads()
     {
         string ns = await kube.NewNamespaceAsync();
-        Candidate[] all = [.. Enumerable.Range(0, 5).Select(i => new Candidate(client, ns, $"candidate-{i}", TimeProvider.System))];
+
+        // On a busy machine, a short Lease could expire, and a second candidate would rightly lead.
+        IEnumerable<LeaderElectionOptions> options = Enumerable.Range(0, 5).Select(
+            i => Options(ns, $"candidate-{i}") with { LeaseDuration = TimeSpan.FromHours(1), RenewDeadline = TimeSpan.FromMinutes(10) });
+        Candidate[] all = [.. options.Select(each => new Candidate(client, each, TimeProvider.System))];
         await Eventually.TrueAsync(() => all.Any(c => c.Acts > 50), "one leads");
         all.Count(c => c.Acts > 0).ShouldBe(1);
         foreach (Candidate candidate in all)
