@@ -30,7 +30,7 @@ internal sealed class RequestSlot
 
     public SlotQueue Queue { get; }
 
-    /// <summary>What the <see cref="CommitPredictor"/> returned when this request began.</summary>
+    /// <summary>The number of a commit, or of the last change that a flush covers. See <see cref="CommitPredictor"/>.</summary>
     public long? Ticket { get; set; }
 
     public ref readonly InHeader Header => ref MemoryMarshal.AsRef<InHeader>(memory.Span);

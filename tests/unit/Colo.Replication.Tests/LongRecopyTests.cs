@@ -12,7 +12,7 @@ public sealed class LongRecopyTests
     private readonly TaskCompletionSource compared = new();
 
     [Theory, InlineData(false, 0), InlineData(true, 0), InlineData(true, 1)]
-    public async Task It_asks_only_if_a_guest_waits_and_completes_the_recopy_if_nobody_acts(bool losesPower, int reopens)
+    public async Task A_recopy_requests_a_switchover_only_if_a_guest_waits_and_completes_without_one(bool losesPower, int reopens)
     {
         await using LineagePair pair = await RecopyingAsync(losesPower, reopens);
         PrimaryReplica primary = pair.A.Primary;
