@@ -13,6 +13,7 @@ internal static class StatusPatch
     public static JsonObject Make(
         JsonObject seen, JsonObject desired, long generation, IReadOnlySet<string> foreign, DateTimeOffset now)
     {
+        seen = WithStoredTimes(seen);
         JsonObject target = desired.DeepClone().AsObject();
         target.Remove(ObservedGeneration);
         if (target[Conditions] is JsonArray conditions)
@@ -36,6 +37,21 @@ internal static class StatusPatch
         }
 
         return patch;
+    }
+
+    /// <summary>A parsed time is serialized with "+00:00". Scripts compare the text, so a kept time must keep its "Z".</summary>
+    private static JsonObject WithStoredTimes(JsonObject seen)
+    {
+        JsonObject stored = seen.DeepClone().AsObject();
+        foreach (JsonObject condition in (stored[Conditions] as JsonArray ?? []).OfType<JsonObject>())
+        {
+            if (condition[LastTransitionTime] is JsonValue value && value.TryGetValue(out string? time))
+            {
+                condition[LastTransitionTime] = time.Replace("+00:00", "Z", StringComparison.Ordinal);
+            }
+        }
+
+        return stored;
     }
 
     private static void Compare(JsonNode? seen, JsonNode? desired, string name, JsonObject patch)
