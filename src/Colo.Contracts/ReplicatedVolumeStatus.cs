@@ -39,11 +39,14 @@ public sealed record ReplicatedVolumeStatus
     /// <summary>The node of the secondary.</summary>
     public string CurrentSecondary { get; init; } = "";
 
+    /// <summary>The node to which the secondary is moving. The field resync shows the progress.</summary>
+    public string? NextSecondary { get; init; }
+
     /// <summary>State of the secondary.</summary>
     public SecondaryState SecondaryState { get; init; } = SecondaryState.None;
 
     /// <summary>
-    /// Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, secondaryState, initialized,
+    /// Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, nextSecondary, secondaryState, initialized,
     /// consumers, minSizeBytes and the fields whose names start with "record". It increases with each change of the record.
     /// </summary>
     public long? RecordRevision { get; init; }

@@ -138,7 +138,7 @@ public sealed class AgentMetrics
 
         bufferBytes.WithLabels(labels).Set(status.BufferedBytes);
         bufferLimit.WithLabels(labels).Set(status.BufferLimitBytes);
-        ResyncReport? resync = status.Resync;
+        ResyncReport? resync = status.Resync ?? status.Move?.Progress;
         resyncRatio.WithLabels(labels).Set(resync is { TotalBytes: > 0 } ? (double)resync.DoneBytes / resync.TotalBytes : 1);
         resyncRemaining.WithLabels(labels).Set(resync is null ? 0 : resync.TotalBytes - resync.DoneBytes);
         resyncRate.WithLabels(labels).Set(resync?.BytesPerSecond ?? 0);

@@ -75,6 +75,10 @@ public sealed class AgentService(
         DetachSecondaryRequest request, ServerCallContext context) => HandleAsync(context, () =>
         replicas.DetachSecondaryAsync(PrepareParser.ParseRef(request.Volume), context.CancellationToken));
 
+    public override Task<VolumeStatus> MoveSecondary(MoveSecondaryRequest request, ServerCallContext context) => HandleAsync(context, () =>
+        replicas.MoveSecondaryAsync(
+            PrepareParser.ParseRef(request.Volume), request.Step, PrepareParser.ParsePeer(request.Peer), context.CancellationToken));
+
     public override Task<VolumeStatus> Verify(VerifyRequest request, ServerCallContext context) => HandleAsync(context, () =>
         replicas.StartVerifyAsync(PrepareParser.ParseRef(request.Volume), PrepareParser.ParseVerifyId(request), request.MaxBytesPerSecond));
 

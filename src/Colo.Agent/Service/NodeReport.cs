@@ -39,6 +39,7 @@ public sealed class NodeReport(
             ApiLevel = AgentApiLevel.Current,
             CanFill = true,
             CanImport = true,
+            CanMove = true,
             BufferMemoryBytes = memory.TotalBytes,
             BufferMemoryReservedBytes = memory.ReservedBytes,
             FreeVolumes = Math.Max(0, options.Limits.MaxVolumes - volumes.Count),

@@ -30,6 +30,8 @@ public interface IReplicaRegistry
 
     Task<VolumeStatus> DetachSecondaryAsync(VolumeRef volume, CancellationToken token);
 
+    Task<VolumeStatus> MoveSecondaryAsync(VolumeRef volume, MoveStep step, PeerSpec? peer, CancellationToken token);
+
     Task ReleaseAsync(VolumeRef volume, CancellationToken token);
 
     Task DeleteAsync(DeleteRequest request, CancellationToken token);

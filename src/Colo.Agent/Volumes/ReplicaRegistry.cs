@@ -119,6 +119,9 @@ public sealed class ReplicaRegistry(
     public Task<VolumeStatus> DetachSecondaryAsync(VolumeRef volume, CancellationToken token) =>
         ChangeAsync(volume, replica => replica.DetachAsync(volume.Term, token));
 
+    public Task<VolumeStatus> MoveSecondaryAsync(VolumeRef volume, MoveStep step, PeerSpec? peer, CancellationToken token) =>
+        ChangeAsync(volume, replica => replica.MoveAsync(volume.Term, step, peer, token));
+
     public Task ReleaseAsync(VolumeRef volume, CancellationToken token) =>
         ChangeAsync(volume, replica => replica.ReleaseAsync(volume.Term, token));
 

@@ -75,6 +75,9 @@ public sealed record VolumeRecord
 
     public SecondaryState SecondaryState { get; init; }
 
+    /// <summary>The node to which the secondary is moving, or empty. Its copy cannot take over. Only the control plane sets it.</summary>
+    public string NextSecondary { get; init => field = value ?? ""; } = "";
+
     /// <summary>The store increases this with each change. 0 means that the record is not stored yet.</summary>
     public long Revision { get; init; }
 
@@ -127,6 +130,8 @@ public sealed record VolumeRecord
 
     public static string NewRecordId() => Guid.NewGuid().ToString("N");
 
+    public bool ReplicatesTo(string node) => node == Secondary || node == NextSecondary;
+
     public VolumeConsumer? ConsumerOn(string node) => Consumers.FirstOrDefault(consumer => consumer.Node == node);
 
     /// <param name="successor">The new primary. It is the current secondary, unless a user forces an older replica into service.</param>
@@ -144,6 +149,7 @@ public sealed record VolumeRecord
             Primary = successor,
             Secondary = Primary,
             SecondaryState = former,
+            NextSecondary = "",
             RollbackTerm = isForced || point == RecoveryPoint.LastCheckpoint ? Term + 1 : RollbackTerm,
             Content = isForced ? "" : Content,
             Consumers = isForced || point == RecoveryPoint.LastCheckpoint ? [] : Consumers,
@@ -156,6 +162,7 @@ public sealed record VolumeRecord
         {
             RollbackTerm = RollbackTerm,
             Fill = Fill,
+            NextSecondary = NextSecondary,
         };
 
     private static void RequireCompatible(IReadOnlyList<VolumeConsumer> consumers)

@@ -9,6 +9,7 @@ public sealed partial class VolumeRecordObject
     private const string Primary = "currentPrimary";
     private const string Secondary = "currentSecondary";
     private const string SecondaryState = "secondaryState";
+    private const string NextSecondary = "nextSecondary";
     private const string Revision = "recordRevision";
     private const string RollbackTerm = "recordRollbackTerm";
     private const string RecordId = "recordId";
@@ -26,6 +27,7 @@ public sealed partial class VolumeRecordObject
         new HashSet<string>
         {
             Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content, Consumers, MinSizeBytes, RollbackTerm, Fill,
+            NextSecondary,
         };
 
     /// <summary>
@@ -48,6 +50,7 @@ public sealed partial class VolumeRecordObject
             {
                 RollbackTerm = status.RecordRollbackTerm ?? 0,
                 Fill = status.RecordFill,
+                NextSecondary = status.NextSecondary ?? "",
             };
         }
         catch (ArgumentException)
@@ -82,6 +85,7 @@ public sealed partial class VolumeRecordObject
                 Member(status, MinSizeBytes)?.GetInt64() ?? 0)
             {
                 RollbackTerm = Member(status, RollbackTerm)?.GetInt64() ?? 0,
+                NextSecondary = Member(status, NextSecondary)?.GetString() ?? "",
                 Fill = Member(status, Fill)?.Deserialize<VolumeFill>(VolumeDocument.JsonOptions),
             };
         }
@@ -107,6 +111,7 @@ public sealed partial class VolumeRecordObject
             [Primary] = record.Primary,
             [Secondary] = record.Secondary,
             [SecondaryState] = record.SecondaryState.ToString(),
+            [NextSecondary] = record.NextSecondary.Length == 0 ? null : record.NextSecondary,
             [RollbackTerm] = record.RollbackTerm == 0 ? null : record.RollbackTerm,
             [Revision] = record.Revision,
             [Consumers] = record.Consumers.Count == 0 ? null : new JsonArray([.. record.Consumers.Select(ToJson)]),

@@ -108,6 +108,9 @@ public sealed record LineageRecord
 
     public string PeerLife { get; init; } = "";
 
+    /// <summary>A second peer with the same writes, at the end of a move. The log, the map and the sync points hold for both.</summary>
+    public NextPeer? NextPeer { get; init; }
+
     /// <summary>
     /// A number that both copies store while they are connected. Only an attach and the primary's requests raise it, a restart does not.
     /// So a copy that was reverted to a snapshot has a lower one than its peer remembers. 0 if unknown. See RECOVERY.md, "Sync points".
@@ -182,6 +185,10 @@ public sealed record LineageRecord
     internal LineageRecord LeavePeer() =>
         this with { Copies = [.. Copies.Select(c => c.Node == PeerNode ? c with { LeftAt = SyncPoint } : c)] };
 
+    internal LineageRecord WithOnlyPeer(string node) => NextPeer?.Node == node
+        ? LeavePeer() with { PeerNode = node, PeerLife = NextPeer.Life, NextPeer = null }
+        : this with { NextPeer = null };
+
     internal LineageRecord WithCopy(string node, GenerationId content) =>
         this with { Copies = [new(node, content), .. Copies.Where(c => c.Node != node).Take(MaxCopies - 1)] };
 
@@ -203,6 +210,8 @@ public sealed record LineageRecord
         return history;
     }
 }
+
+public sealed record NextPeer(string Node, string Life);
 
 /// <param name="LeftAt">The sync point at which another node took its place, or 0.</param>
 public readonly record struct OtherCopy(string Node, GenerationId Content, long LeftAt = 0);

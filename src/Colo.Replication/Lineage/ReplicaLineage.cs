@@ -3,7 +3,7 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>Opened once per replica and used in either role. Every change is durable before it takes effect.</summary>
-public sealed class ReplicaLineage
+public sealed partial class ReplicaLineage
 {
     private readonly WatchedLineageStore store;
     private readonly DirtyMapFile map;
@@ -228,6 +228,7 @@ public sealed class ReplicaLineage
                 Base = next.MapStart,
                 UnchangedSince = next.UnchangedSince.IsNone ? next.Current : next.UnchangedSince,
                 PeerLife = "",
+                NextPeer = null,
                 AtRisk = [.. next.AtRisk.Union(RecentExtents()).Order()],
             };
         }
@@ -284,6 +285,7 @@ public sealed class ReplicaLineage
             Suspects = [],
             AtRisk = atRisk,
             PeerLife = peerMayHaveLostWrites ? "" : record.PeerLife,
+            NextPeer = record.NextPeer is { } next ? next with { Life = "" } : null,
         });
     });
 
@@ -301,6 +303,7 @@ public sealed class ReplicaLineage
             NeedsVerify = plan != AttachPlan.Full && (record is { HasNewLife: true } or { NeedsVerify: true } or { HasPendingRepair: true }
                 || peer?.Record is { HasNewLife: true } or { NeedsVerify: true } or { MayMissWrites: true }),
             PeerNode = peerNode,
+            NextPeer = null,
             PeerLife = peer?.Record.Life ?? "",
             SyncPoint = Math.Max(record.SyncPoint, peer?.Record.SyncPoint ?? 0) + 1,
             PeerSyncPoint = peer?.Record.SyncPoint ?? 0,
@@ -365,11 +368,14 @@ public sealed class ReplicaLineage
     /// Notes that the secondary has stored the announcement. A copy of it without the announcement is outdated. Called before anything is
     /// copied and before any bit is cleared.
     /// </summary>
-    internal ValueTask AnnouncedToPeerAsync(bool storesSyncPoints = true) => ChangeAsync(() => WriteAsync(
-        record.WithCopy(record.PeerNode, record.Current) with
+    internal ValueTask AnnouncedToPeerAsync(bool storesSyncPoints = true, long? attachment = null) => ChangeAsync(() =>
+    {
+        RequireAttachment(attachment ?? map.Attachment);
+        return WriteAsync(record.WithCopy(record.PeerNode, record.Current) with
         {
             PeerSyncPoint = storesSyncPoints ? record.SyncPoint : 0, UnchangedSince = default,
-        }));
+        });
+    });
 
     /// <summary>Only the attachment with this number may clear bits, and only until the primary degrades.</summary>
     internal long CurrentAttachment => map.Attachment;
@@ -429,6 +435,7 @@ public sealed class ReplicaLineage
             Suspects = [],
             AtRisk = [],
             PeerNode = announcement.PrimaryNode,
+            NextPeer = null,
             SyncPoint = announcement.SyncPoint,
             PeerSyncPoint = announcement.SyncPoint,
             UnchangedSince = default,
@@ -579,4 +586,7 @@ internal enum AttachPlan
     Bitmap,
 
     Full,
+
+    /// <summary>A full copy to a further peer. The secondary stays in sync, and the lineage does not change.</summary>
+    Move,
 }

@@ -8,7 +8,7 @@ namespace Colo.Replication;
 /// goes to both disks. It reads through the page caches, so equal grains are durable only after a flush of both disks.
 /// </remarks>
 /// <param name="localCalls">Lists the calls to the local disk, if a hang must cause a failover.</param>
-internal sealed class DiskComparison(IBlockDevice local, Attachment secondary, OwnedTasks tasks, PendingCalls? localCalls) : IDisposable
+internal sealed class DiskComparison(IBlockDevice local, PeerReplica secondary, OwnedTasks tasks, PendingCalls? localCalls) : IDisposable
 {
     /// <summary>Each attempt may wait for a timeout, so copying is faster than more attempts.</summary>
     private const int MaxFailures = 3;

@@ -19,7 +19,7 @@ internal sealed class FailedResync(TimeProvider time)
 
     private volatile Failure? last;
 
-    private sealed record Failure(Attachment Attachment, BlockStatus? Status, string Reason, long At, TimeSpan Pause);
+    private sealed record Failure(PeerReplica Peer, BlockStatus? Status, string Reason, long At, TimeSpan Pause);
 
     public bool WasFull(string node) => Of(node) is { Status: BlockStatus.NoSpace };
 
@@ -33,10 +33,10 @@ internal sealed class FailedResync(TimeProvider time)
 
     /// <summary>All failed requests of one attachment count once. The first I/O error causes no pause. It may be temporary.</summary>
     /// <param name="status">Null after a timeout.</param>
-    public void Note(Attachment secondary, BlockStatus? status, string reason = "")
+    public void Note(PeerReplica secondary, BlockStatus? status, string reason = "")
     {
         Failure? former = Of(secondary.Link.PeerNode);
-        if (former?.Attachment != secondary)
+        if (former?.Peer != secondary)
         {
             bool isFull = status == BlockStatus.NoSpace;
             TimeSpan longest = isFull ? LongestPauseIfFull : status is null ? LongestPauseIfLate : LongestPauseIfFailing;
@@ -49,5 +49,5 @@ internal sealed class FailedResync(TimeProvider time)
 
     public void Forget() => last = null;
 
-    private Failure? Of(string node) => last is { } failure && failure.Attachment.Link.PeerNode == node ? failure : null;
+    private Failure? Of(string node) => last is { } failure && failure.Peer.Link.PeerNode == node ? failure : null;
 }

@@ -23,8 +23,9 @@ public enum AttachMode
     Bitmap,
 }
 
-/// <summary>An attached secondary: its link, and what is known about its content.</summary>
-internal sealed class Attachment(IReplicationLink link, ResyncDecision decision, long lengthBytes, ReplicaLineage? lineage)
+/// <summary>What a primary knows about one attached copy: its link, its content, its pending calls and its resync.</summary>
+internal sealed class PeerReplica(
+    IReplicationLink link, ResyncDecision decision, long lengthBytes, ReplicaLineage? lineage, TimeProvider time)
 {
     /// <summary>Small, because a guest read may wait for the copy of one grain.</summary>
     private const int InDoubtGrainBytes = 64 << 10;
@@ -33,7 +34,7 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     private readonly CancellationTokenSource stop = new();
     private readonly CancellationTokenSource unthrottle = new();
     private readonly DirtyBitmap? everything =
-        lineage is null && decision.Mode == AttachMode.Full ? Of(extents: null, lengthBytes) : null;
+        decision.Plan == AttachPlan.Move || (lineage is null && decision.Mode == AttachMode.Full) ? Of(extents: null, lengthBytes) : null;
 
     private long awaitedSince = NotAwaited;
 
@@ -42,6 +43,19 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     public AttachMode Mode { get; } = decision.Mode;
 
     public AttachPlan Plan { get; } = decision.Plan;
+
+    /// <summary>The record may name it, so its failure degrades the primary. Only <see cref="PeerList"/> sets this.</summary>
+    public bool IsBound { get; set; } = decision.Plan != AttachPlan.Move;
+
+    public string Life { get; } = decision.Peer?.Record.Life ?? "";
+
+    /// <summary>The requests that count for its timeout. The quorum tracks the forwards to the secondary, without allocation.</summary>
+    public PendingCalls Calls { get; } = new(time);
+
+    public TimeSpan UnansweredFor => Calls.Oldest() is { } sent ? time.GetElapsedTime(sent) : TimeSpan.Zero;
+
+    /// <summary>Null if it was equal at the attach.</summary>
+    public PrimaryReplica.ResyncCopy? Resync { get; set; }
 
     /// <summary>True if both sides keep a lineage, so the secondary knows its generation.</summary>
     public bool KnowsContent { get; } = lineage is not null && decision.Peer is not null;
@@ -57,8 +71,8 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     /// <summary>The number of sync points in a row that the primary could not store in its own lineage.</summary>
     public int UnstoredSyncPoints { get; set; }
 
-    /// <summary>Held while a sync point is stored on both copies.</summary>
-    public SemaphoreSlim StoringSyncPoint { get; } = new(1);
+    /// <summary>Held while a sync point is stored on all copies. The peers of one list share it.</summary>
+    public SemaphoreSlim StoringSyncPoint { get; init; } = new(1);
 
     public long Number { get; } = lineage?.CurrentAttachment ?? 0;
 
@@ -66,7 +80,7 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     public DirtyBitmap? ToCopy => Mode switch
     {
         AttachMode.Recopy => InDoubt,
-        AttachMode.Full or AttachMode.Bitmap => lineage?.Dirty ?? everything,
+        AttachMode.Full or AttachMode.Bitmap => everything ?? lineage?.Dirty,
         _ => null,
     };
 
@@ -94,7 +108,7 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     public long? AwaitedSince => Volatile.Read(ref awaitedSince) is not NotAwaited and var since ? since : null;
 
     /// <summary>For a request of the guest that cannot be answered before the resync has ended.</summary>
-    public Task AwaitResyncAsync(TimeProvider time)
+    public Task AwaitResyncAsync()
     {
         Interlocked.CompareExchange(ref awaitedSince, time.GetTimestamp(), NotAwaited);
         Unthrottle();

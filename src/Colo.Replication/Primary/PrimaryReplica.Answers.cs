@@ -64,6 +64,7 @@ public sealed partial class PrimaryReplica
         if (request.Local != BlockStatus.Ok)
         {
             errors.Report(ReplicationError.PrimaryDisk, request.Local, $"{Describe(request)} on the primary disk: {request.Local}");
+            DropIncompleteCopy();
             if (request.Remote == BlockStatus.Ok && serve.State == ServeState.Replicating)
             {
                 if (Attached is { IsReadable: true })
@@ -86,6 +87,9 @@ public sealed partial class PrimaryReplica
 
         serve.HoldOrEnd(request);
     }
+
+    void IQuorumOwner.HandleFailureOf(PeerReplica next, QuorumRequest request, BlockStatus status) =>
+        PeerFailed(next, $"{Describe(request)} failed on {next.Link.PeerNode}: {status}", status);
 
     private static string Describe(QuorumRequest request) =>
         request.Kind == RequestKind.Flush ? "a flush" : $"{(request.Kind == RequestKind.Zero ? "zeroes" : "a write")} at {request.Range}";
@@ -246,7 +250,7 @@ public sealed partial class PrimaryReplica
     {
         using CancellationTokenSource answered = CancellationTokenSource.CreateLinkedTokenSource(tasks.Closing);
         Task<bool> arbiter = ProbeArbiterAsync(answered.Token);
-        Task<bool> secondary = ProbeSecondaryAsync();
+        Task<bool> secondary = ProbePeersAsync();
         tasks.Own(secondary);
         Task<bool> first = await Task.WhenAny(arbiter, secondary);
         await answered.CancelAsync();
@@ -272,13 +276,16 @@ public sealed partial class PrimaryReplica
         return false;
     }
 
-    private async Task<bool> ProbeSecondaryAsync()
+    /// <summary>Any bound peer may have been promoted.</summary>
+    private async Task<bool> ProbePeersAsync()
     {
-        if (quorum.Remote is not { } remote)
-        {
-            return false;
-        }
+        bool[] answers = await Task.WhenAll(peers.All.Where(peer => peer.IsBound).Select(ProbeAsync));
+        return answers.Length > 0 && !answers.Contains(false);
+    }
 
+    private async Task<bool> ProbeAsync(PeerReplica peer)
+    {
+        IReplicationLink remote = peer.Link;
         using PooledBuffer buffer = await BufferPool.Shared.RentAsync(ProbeBytes, CancellationToken.None);
         Task<BlockStatus> read = remote.ReadAsync(0, buffer.Memory[..(int)Math.Min(ProbeBytes, remote.LengthBytes)]).AsTask();
         try
@@ -287,7 +294,7 @@ public sealed partial class PrimaryReplica
         }
         catch (TimeoutException)
         {
-            ForwardFailed($"the secondary has not answered for {options.PeerTimeout.TotalSeconds:F1} s", BlockStatus.IoError);
+            PeerFailed(peer, $"the secondary has not answered for {options.PeerTimeout.TotalSeconds:F1} s", BlockStatus.IoError);
         }
 
         // Await the read also after a timeout. The link uses the buffer until the read completes, at the latest when it is closed.
@@ -295,7 +302,7 @@ public sealed partial class PrimaryReplica
         if (answer != BlockStatus.Ok)
         {
             Volatile.Write(ref hasProbeFailed, answer == BlockStatus.IoError);
-            ForwardFailed($"a read failed on the secondary: {answer}", answer);
+            PeerFailed(peer, $"a read failed on the secondary: {answer}", answer);
         }
 
         return answer == BlockStatus.Ok;

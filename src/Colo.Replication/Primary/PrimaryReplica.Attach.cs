@@ -9,9 +9,7 @@ namespace Colo.Replication;
 /// </summary>
 public sealed partial class PrimaryReplica
 {
-    private Attachment? attached;
-
-    private Attachment? Attached => Volatile.Read(ref attached);
+    private PeerReplica? Attached => peers.Secondary;
 
     private async ValueTask AttachAsync(Term term, IReplicationLink link, AttachMode mode, CancellationToken token)
     {
@@ -65,7 +63,7 @@ public sealed partial class PrimaryReplica
         }
 
         await Confirmed.WaitAsync(token);
-        Attachment added = await ForwardToAsync(link, mode, token);
+        PeerReplica added = await ForwardToAsync(link, mode, token);
         if (State == ReplicationState.None)
         {
             Enter(ReplicationTransitions.Next(State, ReplicationEvent.Start));
@@ -76,7 +74,7 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>Returns when writes are forwarded. If it throws, the caller still owns the link.</summary>
-    private async Task<Attachment> ForwardToAsync(IReplicationLink link, AttachMode mode, CancellationToken token)
+    private async Task<PeerReplica> ForwardToAsync(IReplicationLink link, AttachMode mode, CancellationToken token)
     {
         if (HasForgottenGrowth(link))
         {
@@ -87,6 +85,7 @@ public sealed partial class PrimaryReplica
         RequireCompatible(link);
         await WaitUntilAttachableAsync(token);
         await RequireNamedAsync(link.PeerNode, token);
+        await StoreLineageAsync(lineage is { Record.NextPeer: not null } ? lineage.AdoptIfNextPeerAsync(link.PeerNode) : default);
         ResyncDecision decision = await DecideAsync(link, mode, token);
         LineageAnnouncement? announcement = await BeginAttachAsync(link, decision);
         WantsVerify = lineage is { Record.NeedsVerify: true };
@@ -105,7 +104,7 @@ public sealed partial class PrimaryReplica
             await StoreLineageAsync(lineage!.AnnouncedToPeerAsync(decision.Peer.StoresSyncPoints));
         }
 
-        Attachment added = new(link, decision, local.LengthBytes, lineage)
+        PeerReplica added = new(link, decision, local.LengthBytes, lineage, time)
         {
             Guests = announcement?.Guests ?? default, SyncPoint = announcement?.SyncPoint ?? 0,
         };
@@ -126,7 +125,7 @@ public sealed partial class PrimaryReplica
         return added;
     }
 
-    private async Task BringInSyncAsync(Attachment added, CancellationToken token)
+    private async Task BringInSyncAsync(PeerReplica added, CancellationToken token)
     {
         tasks.Own(WatchLinkAsync(added));
         if (added.Mode == AttachMode.None)
@@ -221,7 +220,7 @@ public sealed partial class PrimaryReplica
         new(ReplicationFault.Failed, $"the replica's metadata cannot be stored: {e.Message}", inner: e);
 
     /// <summary>Drains degraded writes before the first write is forwarded. The resync would miss one that is still in flight.</summary>
-    private async Task SwitchToReplicatingAsync(Attachment added, CancellationToken token)
+    private async Task SwitchToReplicatingAsync(PeerReplica added, CancellationToken token)
     {
         gate.Hold();
         try
@@ -242,18 +241,14 @@ public sealed partial class PrimaryReplica
             if (added.Mode != AttachMode.None)
             {
                 // Create the copy before the switch, which releases reads that use it.
-                Volatile.Write(ref resync, new ResyncCopy(this, added));
+                added.Resync = new ResyncCopy(this, added);
+                Volatile.Write(ref lastResync, added.Resync);
             }
 
             if (!serve.TryChange([ServeState.Degraded, ServeState.Waiting], ServeState.Replicating, $"with {added.Link.PeerNode}"))
             {
-                Volatile.Write(ref attached, null);
-                quorum.RemoveChild();
-                if (added.Mode != AttachMode.None)
-                {
-                    resync!.End(completed: false, serve.Reason);
-                }
-
+                peers.Withdraw(added);
+                added.Resync?.End(completed: false, serve.Reason);
                 throw new ReplicationException(ReplicationFault.WrongState, $"the primary became {serve.State}: {serve.Reason}");
             }
         }
@@ -264,18 +259,18 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>Detects a lost link while the guest is idle.</summary>
-    private async Task WatchLinkAsync(Attachment watched)
+    private async Task WatchLinkAsync(PeerReplica watched)
     {
         Task<string> lost = watched.Link.Lost;
         Task stopped = Task.Delay(Timeout.InfiniteTimeSpan, time, watched.Stopped);
-        if (await Task.WhenAny(lost, stopped) == lost && ReferenceEquals(Attached, watched))
+        if (await Task.WhenAny(lost, stopped) == lost)
         {
             string reason = lost.IsCompletedSuccessfully ? await lost : "the link failed";
-            ForwardFailed($"the link to {watched.Link.PeerNode} is lost: {reason}", BlockStatus.IoError);
+            PeerFailed(watched, $"the link to {watched.Link.PeerNode} is lost: {reason}", BlockStatus.IoError);
         }
     }
 
-    private async Task RecordInSyncAtOnceAsync(Attachment added, CancellationToken token)
+    private async Task RecordInSyncAtOnceAsync(PeerReplica added, CancellationToken token)
     {
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(token, added.Stopped);
         try
@@ -290,9 +285,8 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>Called with the gate held and drained, before the state becomes Replicating.</summary>
-    private void AddSecondary(Attachment added)
+    private void AddSecondary(PeerReplica added)
     {
-        tasks.Assert(Attached is null, "the former secondary is disconnected before an attach");
         if (added.Mode is AttachMode.Full or AttachMode.Bitmap)
         {
             tasks.Assert(!HasCandidate, "a secondary cannot be promoted while a resync overwrites it");
@@ -300,19 +294,9 @@ public sealed partial class PrimaryReplica
         }
 
         pacer.Reset();
-        quorum.AddChild(added.Link);
-        Volatile.Write(ref attached, added);
+        bool isAdded = peers.TryAdd(added);
+        tasks.Assert(isAdded, "the former secondary is disconnected before an attach");
         outOfSync.Forget();
         outOfSync.InDoubt = added.InDoubt;
-    }
-
-    private void DisconnectSecondary()
-    {
-        Interlocked.Exchange(ref attached, null)?.Stop();
-        if (quorum.RemoveChild() is { } link)
-        {
-            // Closing completes the pending forwards. That is slow if the peer hangs, so only DisposeAsync waits for it.
-            tasks.Own(Task.Run(async () => await link.DisposeAsync()));
-        }
     }
 }

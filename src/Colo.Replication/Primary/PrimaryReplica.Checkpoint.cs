@@ -7,8 +7,6 @@ public sealed partial class PrimaryReplica
     /// <summary>No volume takes more checkpoints. A secondary that reports more must not make the number overflow.</summary>
     private const long MaxSequence = 1L << 52;
 
-    private long checkpointSentAt;
-
     /// <summary>The open epoch: the one that the next checkpoint closes.</summary>
     public long Epoch { get; private set; } = 1;
 
@@ -64,15 +62,9 @@ public sealed partial class PrimaryReplica
     private void ContinueSequenceOf(LineageReport? peer) =>
         Epoch = peer is { CheckpointSequence: < MaxSequence and var last } ? Math.Max(Epoch, last + 1) : Epoch;
 
-    private TimeSpan CheckpointUnansweredFor()
-    {
-        long sent = Volatile.Read(ref checkpointSentAt);
-        return sent == 0 ? TimeSpan.Zero : time.GetElapsedTime(sent);
-    }
-
     private async Task<CheckpointReport> CloseEpochAsync(CancellationToken token)
     {
-        Attachment? with = Attached;
+        PeerReplica? with = Attached;
         if (serve.State != ServeState.Replicating || with is null)
         {
             throw CheckpointFailed($"there is no secondary ({serve.State}: {serve.Reason})");
@@ -87,7 +79,7 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>Also accepts a secondary under resync, because a resync ends with a checkpoint.</summary>
-    private async Task<CheckpointReport> CloseEpochAsync(Attachment with, CancellationToken token)
+    private async Task<CheckpointReport> CloseEpochAsync(PeerReplica with, CancellationToken token)
     {
         long begun = time.GetTimestamp();
         LatchedError? before = errors.First;
@@ -127,7 +119,7 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>Fails if the secondary is lost. Writes whose forward failed are held and would never drain.</summary>
-    private async Task DrainOrFailAsync(Attachment with, CancellationToken token)
+    private async Task DrainOrFailAsync(PeerReplica with, CancellationToken token)
     {
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(token, with.Stopped);
         try
@@ -145,17 +137,12 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private async Task<BlockStatus> SendCheckpointAsync(Attachment with)
+    /// <summary>Every bound peer gets it. The checkpoint that completes a next secondary does not depend on the present one.</summary>
+    private async Task<BlockStatus> SendCheckpointAsync(PeerReplica with)
     {
-        Volatile.Write(ref checkpointSentAt, time.GetTimestamp());
-        try
-        {
-            return await with.Link.CheckpointAsync(Epoch);
-        }
-        finally
-        {
-            Volatile.Write(ref checkpointSentAt, 0);
-        }
+        BlockStatus[] answers = await Task.WhenAll(peers.Beside(with).Where(peer => peer.IsBound || peer == with)
+            .Select(peer => peer.Calls.WaitAsync(peer.Link.CheckpointAsync(Epoch)).AsTask()));
+        return with.IsBound ? answers.FirstOrDefault(answer => answer != BlockStatus.Ok, BlockStatus.Ok) : answers[^1];
     }
 
     private ReplicationException CheckpointFailed(string reason) => new(

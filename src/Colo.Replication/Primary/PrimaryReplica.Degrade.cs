@@ -37,12 +37,25 @@ public sealed partial class PrimaryReplica
 
     internal void BeginShutdown(TimeSpan peerTimeout) => Volatile.Write(ref shutdownPeerTimeoutTicks, peerTimeout.Ticks);
 
+    /// <summary>Drops a copy that is still being built. Ignores a former peer, whose requests may end late.</summary>
+    private void PeerFailed(PeerReplica peer, string reason, BlockStatus status, bool isFlush = false)
+    {
+        if (peers.TryDrop(peer))
+        {
+            failedMove.Note(peer, status, reason);
+        }
+        else if (peers.All.Contains(peer))
+        {
+            ForwardFailed(reason, status, isFlush);
+        }
+    }
+
     /// <summary>Degrades after any failed request to the secondary. Called on the I/O path.</summary>
     /// <param name="isFlush">After a failed flush, the secondary may have lost every write since the previous one. Linux reports that once
     /// and drops the pages.</param>
     private void ForwardFailed(string reason, BlockStatus status, bool isFlush = false)
     {
-        Attachment? secondary = Attached;
+        PeerReplica? secondary = Attached;
         bool isDiskError = status != BlockStatus.Shutdown && secondary is { Link.Lost.IsCompleted: false };
         bool hasFailedFlush = isFlush && isDiskError;
         if ((status == BlockStatus.NoSpace || hasFailedFlush || (isDiskError && !IsRecordedInSync)) && secondary is { IsReadable: false })
@@ -126,7 +139,7 @@ public sealed partial class PrimaryReplica
             unverified = [.. unverified, new(0, ProbeBytes)];
         }
 
-        DisconnectSecondary();
+        peers.CloseAll();
         Task<RecordOutcome> recording = RecordStaleAsync(mayRecover: from == ServeState.Replicating);
         if (await Task.WhenAny(recording, Task.Delay(HoldReadsAfter, time)) != recording)
         {
@@ -271,14 +284,22 @@ public sealed partial class PrimaryReplica
     private void CheckPeerTimeout()
     {
         // Send forwards that are stuck behind a hung local disk. They are not the secondary's fault.
-        quorum.Remote?.Push();
+        foreach (PeerReplica peer in peers.All)
+        {
+            peer.Link.Push();
+        }
+
         if (quorum.OldestLocalCall() is { } started && time.GetElapsedTime(started) >= SlowDiskCall)
         {
             Volatile.Write(ref diskSlowAt, time.GetTimestamp());
         }
 
-        TimeSpan oldest =
-            new[] { quorum.OldestForward(), CheckpointUnansweredFor(), Volatile.Read(ref resync)?.UnansweredFor() ?? TimeSpan.Zero }.Max();
+        if (peers.Next is { UnansweredFor: var waited } next && waited >= PeerDiskTimeout && IsPeerOverdue(waited))
+        {
+            PeerFailed(next, $"{next.Link.PeerNode} has not answered a request for {waited.TotalSeconds:F1} s", BlockStatus.IoError);
+        }
+
+        TimeSpan oldest = new[] { quorum.OldestForward(), Attached?.UnansweredFor ?? TimeSpan.Zero }.Max();
         if (IsPeerOverdue(oldest))
         {
             NotePeerTimeout();

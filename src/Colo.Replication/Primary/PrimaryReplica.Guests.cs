@@ -46,9 +46,12 @@ public sealed partial class PrimaryReplica
                     return own.AddGuestsAsync(guests);
                 });
                 Volatile.Write(ref storingGuestsSince, NotStoring);
-                if (Attached is { } secondary && !await TrySendGuestsAsync(secondary) && ReferenceEquals(Attached, secondary))
+                foreach (PeerReplica peer in peers.All)
                 {
-                    ForwardFailed("the secondary has not answered a request to store the newest guest", BlockStatus.IoError);
+                    if (!await TrySendGuestsAsync(peer))
+                    {
+                        PeerFailed(peer, "the secondary has not answered a request to store the newest guest", BlockStatus.IoError);
+                    }
                 }
 
                 return true;
@@ -65,7 +68,7 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>A guest may have begun since the announcement. Its first write can be waiting for this switch.</summary>
-    private async Task SendGuestsAndSwitchAsync(Attachment added, CancellationToken token)
+    private async Task SendGuestsAndSwitchAsync(PeerReplica added, CancellationToken token)
     {
         await storingGuests.WaitAsync(token);
         try
@@ -83,7 +86,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private async Task<bool> TrySendGuestsAsync(Attachment secondary)
+    private async Task<bool> TrySendGuestsAsync(PeerReplica secondary)
     {
         GuestHistory guests = lineage?.Record.Guests ?? default;
         if (!secondary.KnowsContent || guests == secondary.Guests)

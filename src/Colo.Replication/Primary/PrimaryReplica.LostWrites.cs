@@ -71,7 +71,7 @@ public sealed partial class PrimaryReplica
     /// After a reopen, the guest's writes wait for the recopy. Otherwise a write that the secondary rejects, for example because its pool
     /// is full, would end every attempt.
     /// </summary>
-    private Attachment? RepeatedRecopy =>
+    private PeerReplica? RepeatedRecopy =>
         reopens > 0 && Attached is { Mode: AttachMode.Recopy, ResyncEnded.Task.IsCompleted: false } secondary ? secondary : null;
 
     /// <summary>A recopy may have to read the whole volume. This is no fault, so the recopy continues if no switchover follows.</summary>
@@ -132,7 +132,7 @@ public sealed partial class PrimaryReplica
     /// <summary>A flushed write must survive the loss of either copy. So a flush waits until this disk has the lost writes again.</summary>
     private async Task<BlockStatus> FlushAfterRecopyAsync(GuestConnection guest)
     {
-        if (Attached is { Mode: AttachMode.Recopy } secondary && !await guest.WaitAsync(secondary.AwaitResyncAsync(time)))
+        if (Attached is { Mode: AttachMode.Recopy } secondary && !await guest.WaitAsync(secondary.AwaitResyncAsync()))
         {
             return BlockStatus.Shutdown;
         }

@@ -52,6 +52,7 @@ public sealed partial class PrimaryReplica
     private void RepairFailedWrite(BlockRange range)
     {
         outOfSync.MarkLocalFailed(range);
+        DropIncompleteCopy();
         BeginRepair();
     }
 

@@ -139,7 +139,7 @@ public sealed partial class PrimaryReplica
                     return await quorum.Flush(guest);
                 case ServeState.Replicating when RepeatedRecopy is { } recopy:
                     gate.Exit();
-                    await guest.WaitAsync(Task.WhenAny(changed, recopy.AwaitResyncAsync(time)));
+                    await guest.WaitAsync(Task.WhenAny(changed, recopy.AwaitResyncAsync()));
                     continue;
                 case ServeState.Replicating:
                     RangeLock.Held held = await inFlight.AcquireAsync(range);

@@ -5,7 +5,8 @@ namespace Colo.Replication;
 
 public sealed partial class PrimaryReplica
 {
-    private ResyncCopy? resync;
+    /// <summary>Outlives its peer, for the status.</summary>
+    private ResyncCopy? lastResync;
 
     /// <summary>The secondary has seen a newer state of this copy. So it must take over, and is never recorded as Stale.</summary>
     private volatile bool isRolledBack;
@@ -135,9 +136,9 @@ public sealed partial class PrimaryReplica
 
     private static ReplicationException Refused(string message) => new(ReplicationFault.WrongState, message);
 
-    private void StartResync(Attachment secondary)
+    private void StartResync(PeerReplica secondary)
     {
-        ResyncCopy? copy = Volatile.Read(ref resync);
+        ResyncCopy? copy = secondary.Resync;
         tasks.Assert(copy is not null, "a resync is prepared before it starts");
         ResyncCompletion = Task.Run(() => ResyncAsync(copy, secondary));
         tasks.Own(ResyncCompletion);
@@ -145,24 +146,28 @@ public sealed partial class PrimaryReplica
 
     private async ValueTask<bool> ResyncRangeAsync(BlockRange range)
     {
-        ResyncCopy? running = Volatile.Read(ref resync);
-        if (running is null || await running.CopyAsync(range))
+        if (Attached is not { Resync: { } running } secondary)
         {
-            return running is not null;
+            return false;
         }
 
-        CopyFailed(running);
+        if (await running.CopyAsync(range))
+        {
+            return true;
+        }
+
+        CopyFailed(secondary, running);
         return false;
     }
 
-    private async Task<bool> ResyncAsync(ResyncCopy copy, Attachment secondary)
+    private async Task<bool> ResyncAsync(ResyncCopy copy, PeerReplica secondary)
     {
         bool done = false;
         try
         {
             if (!await copy.CopyAllAsync())
             {
-                CopyFailed(copy);
+                CopyFailed(secondary, copy);
             }
             else
             {
@@ -187,7 +192,7 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>Flushes both disks and takes a checkpoint before it records InSync, so that a failover finds a consistent disk.</summary>
-    private async Task<bool> FinishResyncAsync(Attachment secondary)
+    private async Task<bool> FinishResyncAsync(PeerReplica secondary)
     {
         // A repair that ends during the flushes below is not durable yet.
         bool wasRepairing = outOfSync.LocalFailed is { CountSet: > 0 };
@@ -263,7 +268,7 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>The guest's flushes wait for this, so a disk that goes on failing causes a failover.</summary>
-    private async Task<bool> FinishAfterRepairAsync(Attachment secondary)
+    private async Task<bool> FinishAfterRepairAsync(PeerReplica secondary)
     {
         long began = time.GetTimestamp();
         while (outOfSync.LocalFailed is { CountSet: > 0 })
@@ -278,16 +283,13 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>Called when the secondary is durably equal, before InSync is recorded.</summary>
-    private async ValueTask<bool> EndMapAsync(Attachment secondary) => lineage is null || await lineage.TryEndAsync(secondary.Number);
+    private async ValueTask<bool> EndMapAsync(PeerReplica secondary) => lineage is null || await lineage.TryEndAsync(secondary.Number);
 
-    private void CopyFailed(ResyncCopy copy)
+    private void CopyFailed(PeerReplica peer, ResyncCopy copy)
     {
-        // A copy that waited for the local disk may end after the next attach.
-        if (copy.FailedStatus == BlockStatus.Ok || copy != Volatile.Read(ref resync))
+        if (copy.FailedStatus != BlockStatus.Ok)
         {
-            return;
+            PeerFailed(peer, $"resync: {copy.Failure}", copy.FailedStatus, copy.HasFailedFlush);
         }
-
-        ForwardFailed($"resync: {copy.Failure}", copy.FailedStatus, copy.HasFailedFlush);
     }
 }

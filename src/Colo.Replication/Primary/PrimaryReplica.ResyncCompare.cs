@@ -11,7 +11,7 @@ public sealed partial class PrimaryReplica
     /// </summary>
     private DirtyBitmap? notComparable;
 
-    private sealed partial class ResyncCopy
+    internal sealed partial class ResyncCopy
     {
         private const int ChunksPerComparison = DigestDevice.MaxRangeBytes / PrimaryReplicaOptions.DefaultResyncChunkBytes;
 

@@ -9,7 +9,7 @@ namespace Colo.Replication;
 /// </summary>
 public sealed partial class PrimaryReplica
 {
-    private sealed partial class ResyncCopy
+    internal sealed partial class ResyncCopy
     {
         /// <summary>Chunks in flight, so that reading, sending and writing overlap.</summary>
         private const int Workers = 4;
@@ -31,7 +31,7 @@ public sealed partial class PrimaryReplica
         private static readonly TimeSpan LongestReadPause = TimeSpan.FromSeconds(30);
 
         private readonly PrimaryReplica primary;
-        private readonly Attachment attachment;
+        private readonly PeerReplica attachment;
         private readonly DirtyBitmap toCopy;
         private readonly IBlockDevice local;
         private readonly ReplicaLineage? lineage;
@@ -45,7 +45,6 @@ public sealed partial class PrimaryReplica
         private readonly PrimaryReplicaOptions options;
         private readonly TimeProvider time;
         private readonly Lock counting = new();
-        private readonly List<long> unanswered = [];
         private readonly long startedAt;
         private readonly DateTimeOffset started;
         private long nextOffset;
@@ -60,7 +59,7 @@ public sealed partial class PrimaryReplica
         private string? unreadable;
         private BlockRange? unrecovered;
 
-        public ResyncCopy(PrimaryReplica primary, Attachment attachment)
+        public ResyncCopy(PrimaryReplica primary, PeerReplica attachment)
         {
             (this.primary, this.attachment) = (primary, attachment);
             (local, options, time) = (primary.local, primary.options, primary.time);
@@ -86,15 +85,6 @@ public sealed partial class PrimaryReplica
         public string? Failure => failure;
 
         public bool HasFailedFlush { get; private set; }
-
-        /// <summary>The age of the copy's oldest pending request to the secondary. Guest writes to the same range wait for it.</summary>
-        public TimeSpan UnansweredFor()
-        {
-            lock (counting)
-            {
-                return unanswered.Count == 0 ? TimeSpan.Zero : time.GetElapsedTime(unanswered.Min());
-            }
-        }
 
         /// <summary>Returns true if every chunk was copied. The data is durable only after a flush of both disks.</summary>
         public async Task<bool> CopyAllAsync()
@@ -310,8 +300,9 @@ public sealed partial class PrimaryReplica
             }
 
             // The chunks were read from the page cache. Without the local flush, a power loss would revert them on this disk only.
-            if (await FlushBatchAsync() is { Count: > 0 } batch && await local.FlushAsync() == BlockStatus.Ok
-                && await primary.TryStoreSyncPointAsync(attachment))
+            // A move has no map, so it saves no progress.
+            if (await FlushBatchAsync() is { Count: > 0 } batch && attachment.Plan != AttachPlan.Move
+                && await local.FlushAsync() == BlockStatus.Ok && await primary.TryStoreSyncPointAsync(attachment))
             {
                 lineage.Copied(attachment.Number, batch);
             }
@@ -546,6 +537,11 @@ public sealed partial class PrimaryReplica
                 int length = (int)Math.Min(options.ResyncChunkBytes, piece.Range.End - offset);
                 using PooledBuffer buffer = await BufferPool.Shared.RentAsync(length, CancellationToken.None);
                 BlockStatus read = await local.ReadAsync(offset, buffer.Memory);
+                if (read != BlockStatus.Ok && attachment.Plan == AttachPlan.Move && primary.Attached is { } inSync)
+                {
+                    read = await inSync.Calls.WaitAsync(inSync.Link.ReadAsync(offset, buffer.Memory));
+                }
+
                 if (read != BlockStatus.Ok && attachment.Mode == AttachMode.Recopy)
                 {
                     // Neither disk can read this sector. The guest's reads of it fail, until it is written.
@@ -631,22 +627,7 @@ public sealed partial class PrimaryReplica
             return true;
         }
 
-        private async ValueTask<BlockStatus> AnswerAsync(ValueTask<BlockStatus> sent)
-        {
-            long sentAt = time.GetTimestamp();
-            lock (counting)
-            {
-                unanswered.Add(sentAt);
-            }
-
-            BlockStatus answer = await sent;
-            lock (counting)
-            {
-                unanswered.Remove(sentAt);
-            }
-
-            return answer;
-        }
+        private ValueTask<BlockStatus> AnswerAsync(ValueTask<BlockStatus> sent) => attachment.Calls.WaitAsync(sent);
 
         private static TimeSpan Longer(TimeSpan pause) => pause + pause < LongestReadPause ? pause + pause : LongestReadPause;
 

@@ -32,11 +32,11 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>The second sync point proves to the secondary that the primary has stored the first.</summary>
-    private async Task<bool> TryOutdateSnapshotsAsync(Attachment secondary) =>
+    private async Task<bool> TryOutdateSnapshotsAsync(PeerReplica secondary) =>
         await TryStoreSyncPointAsync(secondary) && await TryStoreSyncPointAsync(secondary);
 
     /// <summary>Call it after a flush of both disks. Returns false unless both copies have stored it.</summary>
-    private async Task<bool> TryStoreSyncPointAsync(Attachment secondary)
+    private async Task<bool> TryStoreSyncPointAsync(PeerReplica secondary)
     {
         if (!secondary.StoresSyncPoints)
         {
@@ -48,7 +48,7 @@ public sealed partial class PrimaryReplica
         {
             // The next number claims that this copy has the previous one. This call writes only if the last one failed.
             bool isStored = await lineage!.TryStoreSyncPointAsync(secondary.Number, secondary.SyncPoint)
-                && await TrySendSyncPointAsync(secondary)
+                && !(await Task.WhenAll(peers.Beside(secondary).Select(TrySendSyncPointAsync))).Contains(false)
                 && await lineage.TryStoreSyncPointAsync(secondary.Number, secondary.SyncPoint);
             secondary.UnstoredSyncPoints = 0;
             return isStored;
@@ -65,7 +65,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private async Task<bool> TrySendSyncPointAsync(Attachment secondary)
+    private async Task<bool> TrySendSyncPointAsync(PeerReplica secondary)
     {
         BlockStatus status;
         try
@@ -80,18 +80,13 @@ public sealed partial class PrimaryReplica
         if (status != BlockStatus.Ok)
         {
             SyncPointFailed(secondary, status);
-            return false;
+            return !secondary.IsBound;
         }
 
         secondary.SyncPoint++;
         return true;
     }
 
-    private void SyncPointFailed(Attachment secondary, BlockStatus status)
-    {
-        if (ReferenceEquals(Attached, secondary))
-        {
-            ForwardFailed($"a sync point was not stored: {status}", status);
-        }
-    }
+    private void SyncPointFailed(PeerReplica peer, BlockStatus status) =>
+        PeerFailed(peer, $"a sync point was not stored: {status}", status);
 }

@@ -172,7 +172,7 @@ public sealed partial class PrimaryReplica
     private async Task RecordSyncingAsync(string secondaryNode, CancellationToken token) =>
         RequireRecorded(await records.SetSyncingAsync(secondaryNode, token), secondaryNode);
 
-    private async Task RecordInSyncAsync(Attachment equal, CancellationToken token)
+    private async Task RecordInSyncAsync(PeerReplica equal, CancellationToken token)
     {
         string content = equal.KnowsContent ? lineage!.Record.Current.ToString() : "";
         RequireRecorded(await records.SetInSyncAsync(equal.Link.PeerNode, content, token), equal.Link.PeerNode);
@@ -184,7 +184,7 @@ public sealed partial class PrimaryReplica
         {
             confirmed.TrySetException(Superseded(reason));
             fenced.TrySetResult();
-            DisconnectSecondary();
+            peers.CloseAll();
         }
     }
 

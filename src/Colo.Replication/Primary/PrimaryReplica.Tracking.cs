@@ -107,7 +107,7 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>Returns the extents without a write in flight or a failed local write, after it has flushed both disks.</summary>
-    private async ValueTask<IReadOnlyCollection<int>> SettleOnBothAsync(IReadOnlyCollection<int> extents, Attachment secondary)
+    private async ValueTask<IReadOnlyCollection<int>> SettleOnBothAsync(IReadOnlyCollection<int> extents, PeerReplica secondary)
     {
         List<BlockRange> held = [];
         inFlight.CopyTo(held);
@@ -130,21 +130,27 @@ public sealed partial class PrimaryReplica
         return await FlushAndStoreSyncPointAsync(secondary) && serve.State == ServeState.Replicating ? idle : [];
     }
 
-    private async Task<bool> FlushAndStoreSyncPointAsync(Attachment secondary) =>
-        await FlushBothAsync(secondary) && await TryStoreSyncPointAsync(secondary);
+    private async Task<bool> FlushAndStoreSyncPointAsync(PeerReplica secondary) =>
+        await FlushAllAsync(secondary) && await TryStoreSyncPointAsync(secondary);
 
     /// <summary>If the secondary fails, the primary degrades. If the local disk fails, this replica goes out of service.</summary>
-    private async Task<bool> FlushBothAsync(Attachment secondary)
+    private async Task<bool> FlushAllAsync(PeerReplica secondary)
     {
-        Task<BlockStatus> there = FlushSecondaryAsync(secondary.Link);
+        Task<bool[]> there = Task.WhenAll(peers.Beside(secondary).Select(FlushPeerAsync));
         BlockStatus here = await quorum.LocalCalls.WaitAsync(local.FlushAsync());
-        BlockStatus answered = await there;
-        if (answered != BlockStatus.Ok && ReferenceEquals(Attached, secondary))
+        return !(await there).Contains(false) && here == BlockStatus.Ok;
+    }
+
+    /// <summary>False only if a bound peer has failed.</summary>
+    private async Task<bool> FlushPeerAsync(PeerReplica peer)
+    {
+        BlockStatus answer = peer.IsBound ? await FlushSecondaryAsync(peer.Link) : await peer.Calls.WaitAsync(peer.Link.FlushAsync());
+        if (answer != BlockStatus.Ok)
         {
-            ForwardFailed($"a periodic flush failed on the secondary: {answered}", answered, isFlush: true);
+            PeerFailed(peer, $"a periodic flush failed on the secondary: {answer}", answer, isFlush: true);
         }
 
-        return here == BlockStatus.Ok && answered == BlockStatus.Ok;
+        return answer == BlockStatus.Ok || !peer.IsBound;
     }
 
     /// <summary>

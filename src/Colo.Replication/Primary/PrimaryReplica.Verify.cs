@@ -445,7 +445,7 @@ public sealed partial class PrimaryReplica
     private static ReplicationException Failed(string what, BlockStatus status) => new(ReplicationFault.Failed, $"{what} failed: {status}");
 
     /// <summary>The connections that a verify uses beside the link.</summary>
-    private sealed class VerifyConnections(Attachment secondary) : IAsyncDisposable
+    private sealed class VerifyConnections(PeerReplica secondary) : IAsyncDisposable
     {
         private IBlockDevice? repairs;
 
@@ -485,7 +485,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private sealed class VerifyRun(string id, Attachment secondary, long totalBytes, long bytesPerSecond, TimeProvider time)
+    private sealed class VerifyRun(string id, PeerReplica secondary, long totalBytes, long bytesPerSecond, TimeProvider time)
     {
         private readonly DateTimeOffset started = time.GetUtcNow();
         private long? firstDifference;
@@ -502,7 +502,7 @@ public sealed partial class PrimaryReplica
 
         public string Id => id;
 
-        public Attachment Secondary => secondary;
+        public PeerReplica Secondary => secondary;
 
         public ResyncLimit Limit { get; } = new(bytesPerSecond);
 

@@ -33,6 +33,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     private readonly ErrorLatch errors;
     private readonly OutOfSyncRegions outOfSync;
     private readonly PrimaryState serve;
+    private readonly PeerList peers;
     private readonly Quorum quorum;
     private readonly PendingCalls lineageCalls;
     private readonly ResyncLimit resyncLimit;
@@ -57,14 +58,15 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         outOfSync = new OutOfSyncRegions(local.LengthBytes);
         serve = new PrimaryState(gate, outOfSync, observer);
         defaultConnection = new GuestConnection(this, serve);
-        quorum = new Quorum(local, this, time);
+        peers = new PeerList(tasks);
+        quorum = new Quorum(local, peers, this, time);
         lineageCalls = new PendingCalls(time);
         lineage?.TrackCallsIn(lineageCalls);
         records = new ArbiterClient(options, arbiter, time, observer, lineage);
         (hasEarlierLoss, reopens) = (options.HasUnreportedLoss, options.Reopens ?? MaxReopens);
         resyncSettings = options.ResyncSettings;
         resyncLimit = new ResyncLimit(resyncSettings.MaxBytesPerSecond);
-        failedResync = new FailedResync(time);
+        (failedResync, failedMove) = (new FailedResync(time), new FailedResync(time));
         failedWrites = new FailureStreak(time, DiskTimeout);
 
         // Observe the exception, so that an unawaited Confirmed does not raise UnobservedTaskException.
@@ -86,7 +88,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     /// <summary>The record as last read or written. Null before the arbiter's first answer.</summary>
     public VolumeRecord? Record => records.Current;
 
-    public ResyncProgress? ResyncProgress => Volatile.Read(ref resync)?.Progress;
+    public ResyncProgress? ResyncProgress => Volatile.Read(ref lastResync)?.Progress;
 
     /// <summary>The volume's spec.resync. It can change while a resync runs. A new rate limit applies at once.</summary>
     public ResyncSpec ResyncSettings
@@ -214,7 +216,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         confirmed.TrySetCanceled(CancellationToken.None);
         await tasks.CancelAsync();
         await (peerTimeoutTimer?.DisposeAsync() ?? ValueTask.CompletedTask);
-        DisconnectSecondary();
+        peers.CloseAll();
         await tasks.EndAsync();
     }
 
@@ -236,7 +238,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
             confirmed.TrySetException(Refused(reason));
             _ = tasks.CancelAsync();
             reopenRequested.TrySetResult();
-            DisconnectSecondary();
+            peers.CloseAll();
         }
     }
 

@@ -5,37 +5,26 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// Sends a write to the local disk and the secondary, and waits for both answers. It corresponds to QEMU's quorum driver with two children.
-/// The remote child can be added and removed while requests run (x-blockdev-change). The owner decides what the answers mean.
+/// Sends a write to the local disk and the peers, and waits for all answers. It corresponds to QEMU's quorum driver. The peers are its
+/// children, which can be added and removed while requests run (x-blockdev-change). The owner decides what the answers mean.
 /// </summary>
-internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvider time)
+internal sealed class Quorum(IBlockDevice local, PeerList peers, IQuorumOwner owner, TimeProvider time)
 {
     private readonly Lock pool = new();
     private readonly Stack<QuorumRequest> idle = new();
     private QuorumRequest[] all = [];
-    private IReplicationLink? remote;
     private long requests;
     private long remoteAnsweredAt;
 
     /// <summary>Local calls that bypass the quorum, and that a guest may wait for: reads, repairs and the periodic flush.</summary>
     public PendingCalls LocalCalls { get; } = new(time);
 
-    public IReplicationLink? Remote => Volatile.Read(ref remote);
+    public IReplicationLink? Remote => peers.Secondary?.Link;
 
     /// <summary>The approximate number of guest requests so far.</summary>
     public long Requests => Volatile.Read(ref requests);
 
     public IQuorumOwner Owner { get; } = owner;
-
-    public void AddChild(IReplicationLink child)
-    {
-        if (Interlocked.CompareExchange(ref remote, child, null) is not null)
-        {
-            throw new ReplicationException(ReplicationFault.WrongState, "a secondary is already attached. Detach it first");
-        }
-    }
-
-    public IReplicationLink? RemoveChild() => Interlocked.Exchange(ref remote, null);
 
     /// <summary>Queues the write on the link first, so that it travels while the local disk works.</summary>
     public ValueTask<BlockStatus> Write(
@@ -43,7 +32,13 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
     {
         QuorumRequest request = Rent();
         request.Begin(guest, RequestKind.Write, new(offsetBytes, source.Length), flags, held, time.GetTimestamp());
-        request.Forward(Remote is { } child ? child.WriteAsync(offsetBytes, source, flags) : Gone);
+        PeerReplica[] children = peers.All;
+        request.Forward(children is [var child, ..] ? child.Link.WriteAsync(offsetBytes, source, flags) : Gone);
+        if (children is [_, var next])
+        {
+            _ = request.ForwardToNextAsync(next, next.Link.WriteAsync(offsetBytes, source, flags));
+        }
+
         return request.Run(local.WriteAsync(offsetBytes, source, flags));
     }
 
@@ -51,7 +46,13 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
     {
         QuorumRequest request = Rent();
         request.Begin(guest, RequestKind.Zero, range, flags, held, time.GetTimestamp());
-        request.Forward(Remote is { } child ? child.WriteZeroesAsync(range, flags) : Gone);
+        PeerReplica[] children = peers.All;
+        request.Forward(children is [var child, ..] ? child.Link.WriteZeroesAsync(range, flags) : Gone);
+        if (children is [_, var next])
+        {
+            _ = request.ForwardToNextAsync(next, ZeroFallback.WriteZeroesAsync(next.Link, range, flags));
+        }
+
         return request.Run(local.WriteZeroesAsync(range, flags));
     }
 
@@ -59,7 +60,13 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
     {
         QuorumRequest request = Rent();
         request.Begin(guest, RequestKind.Flush, default, RequestFlags.None, default, time.GetTimestamp());
-        request.Forward(Remote is { } child ? child.FlushAsync() : Gone);
+        PeerReplica[] children = peers.All;
+        request.Forward(children is [var child, ..] ? child.Link.FlushAsync() : Gone);
+        if (children is [_, var next])
+        {
+            _ = request.ForwardToNextAsync(next, next.Link.FlushAsync());
+        }
+
         return request.Run(local.FlushAsync());
     }
 
@@ -146,6 +153,9 @@ internal interface IQuorumOwner
 
     /// <summary>The owner must call <see cref="QuorumRequest.Finish"/>, now or later.</summary>
     void HandleFailedOrLate(QuorumRequest request);
+
+    /// <summary>Called before the request is settled. The owner must drop that peer, or stop acknowledging.</summary>
+    void HandleFailureOf(PeerReplica next, QuorumRequest request, BlockStatus status);
 }
 
 /// <summary>
@@ -216,7 +226,21 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
         Take(ref remoteAnswer, onRemote);
     }
 
-    /// <summary>Waits for both answers. The request belongs to the owner from here on.</summary>
+    /// <summary>Makes the request wait for a further peer. Call it before <see cref="Run"/>.</summary>
+    public async Task ForwardToNextAsync(PeerReplica next, ValueTask<BlockStatus> sent)
+    {
+        Interlocked.Increment(ref pending);
+        Task<BlockStatus> answer = next.Calls.WaitAsync(sent).AsTask();
+        await ((Task)answer).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if ((answer.IsCompletedSuccessfully ? await answer : BlockStatus.IoError) is not BlockStatus.Ok and var status)
+        {
+            quorum.Owner.HandleFailureOf(next, this, status);
+        }
+
+        Answered();
+    }
+
+    /// <summary>Waits for all answers. The request belongs to the owner from here on.</summary>
     public ValueTask<BlockStatus> Run(ValueTask<BlockStatus> local)
     {
         short version = result.Version;

@@ -238,9 +238,9 @@ public sealed partial class Replica
     /// <summary>True if the record says that this copy is out of date. A copy that is in sync may be needed for a failover.</summary>
     /// <exception cref="VolumeFaultException">The record does not allow this node to be a secondary in that term.</exception>
     private async Task<bool> MayReplaceAsync(ReplicaSpec spec, CancellationToken token) =>
-        await RecordCheck.RequireAsync(environment.RecordsOf(spec), spec, environment.NodeName, token)
-            is { SecondaryState: not SecondaryState.InSync } record
-        && record.Secondary == environment.NodeName;
+        await RecordCheck.RequireAsync(environment.RecordsOf(spec), spec, environment.NodeName, token) is { } record
+        && record.ReplicatesTo(environment.NodeName)
+        && (record.SecondaryState != SecondaryState.InSync || record.Secondary != environment.NodeName);
 
     /// <summary>Opens a replica that was released, or whose pool was mounted late, so that it reports what it holds.</summary>
     /// <param name="begunTerm">A term that has begun according to the control plane, or 1 if it knows none.</param>

@@ -16,7 +16,7 @@ public sealed class QuorumRequestTests
             Answer[] local = [.. Requests.Select(request => new Answer(request.Local))];
             Answer[] remote = [.. Requests.Select(request => new Answer(request.Remote))];
             Owner owner = new();
-            QuorumRequest request = new(new Quorum(local: null!, owner, TimeProvider.System));
+            QuorumRequest request = new(new Quorum(local: null!, peers: null!, owner, TimeProvider.System));
             return [WriteAsync, () => AnswerAsync(local), () => AnswerAsync(remote)];
 
             async Task WriteAsync()
@@ -54,6 +54,8 @@ public sealed class QuorumRequestTests
             Judged++;
             return request is { Local: BlockStatus.Ok, Remote: BlockStatus.Ok };
         }
+
+        public void HandleFailureOf(PeerReplica next, QuorumRequest request, BlockStatus status) => throw new NotSupportedException();
 
         public void HandleFailedOrLate(QuorumRequest request) =>
             request.Finish(request.Local != BlockStatus.Ok ? request.Local : request.Remote);

@@ -381,6 +381,9 @@ spec:
               currentSecondary:
                 description: The node of the secondary.
                 type: string
+              nextSecondary:
+                description: The node to which the secondary is moving. The field resync shows the progress.
+                type: string
               secondaryState:
                 description: "State of the secondary. None: The volume has no secondary. Syncing: A resync is running. InSync: It has every acknowledged write, so it may take over. Stale: It lacks acknowledged writes."
                 type: string
@@ -390,7 +393,7 @@ spec:
                 - InSync
                 - Stale
               recordRevision:
-                description: "Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, secondaryState, initialized, consumers, minSizeBytes and the fields whose names start with \"record\". It increases with each change of the record."
+                description: "Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, nextSecondary, secondaryState, initialized, consumers, minSizeBytes and the fields whose names start with \"record\". It increases with each change of the record."
                 type: integer
                 format: int64
               recordRollbackTerm:

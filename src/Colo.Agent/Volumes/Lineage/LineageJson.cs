@@ -164,6 +164,7 @@ internal static class LineageJson
         Life = lineage.Life,
         PeerNode = lineage.PeerNode,
         PeerLife = lineage.PeerLife,
+        NextPeer = lineage.NextPeer,
         PeerSyncPoint = lineage.PeerSyncPoint,
         SyncPointBeforeResync = lineage.SyncPointBeforeResync,
         BeforeRejoin = lineage.UnchangedSince.Value,
@@ -201,6 +202,7 @@ internal static class LineageJson
             Life = lineage.Life,
             PeerNode = lineage.PeerNode,
             PeerLife = lineage.PeerLife,
+            NextPeer = lineage.NextPeer is { Node.Length: <= MaxNameLength, Life.Length: <= MaxNameLength } next ? next : null,
             PeerSyncPoint = lineage.PeerSyncPoint,
             SyncPointBeforeResync = lineage.SyncPointBeforeResync,
             UnchangedSince = new(lineage.BeforeRejoin),
@@ -289,6 +291,10 @@ internal sealed record StoredLineage
     public string PeerNode { get; init; } = "";
 
     public string PeerLife { get; init; } = "";
+
+    /// <summary>An older agent ignores this. It then copies the whole disk to that peer.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public NextPeer? NextPeer { get; init; }
 
     public long PeerSyncPoint { get; init; }
 

@@ -121,6 +121,8 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
         try
         {
             await using NbdClientDevice export = await connectWithSuffix!(LineageExport.NameOf(""), token);
+            await using CancellationTokenRegistration abort = token.Register(export.Abort);
+            lineage = null;
             await LineageExport.AnnounceAsync(export, announcement);
         }
         catch (NbdClientException e)

@@ -41,7 +41,7 @@ public static class RecordCheck
         }
 
         // The call may be meant for a node that had this address before.
-        if (!isPrimary && record.Secondary.Length > 0 && record.Secondary != node)
+        if (!isPrimary && record.Secondary.Length > 0 && !record.ReplicatesTo(node))
         {
             throw new VolumeFaultException(
                 VolumeFaultKind.Precondition, $"node {node} cannot be Secondary: the record names {record.Secondary}");

@@ -19,7 +19,7 @@ internal sealed class StaleCheck(IReplicaEnvironment environment, ReplicaMetadat
         string node = environment.NodeName;
         return await TryReadAsync(token) is { } record
             && record.Primary != node
-            && (record.Term != spec.Term || record.Secondary != node || record.SecondaryState != SecondaryState.InSync);
+            && (record.Term != spec.Term || !record.ReplicatesTo(node) || record.SecondaryState != SecondaryState.InSync);
     }
 
     /// <summary>Null if the record cannot be read in time.</summary>

@@ -10,7 +10,7 @@ namespace Colo.Replication;
 /// A replica that is open as primary. Owns the <see cref="PrimaryReplica"/>, its disk and the guest's export, and connects to the
 /// secondary. Guest requests go straight from the export to the PrimaryReplica.
 /// </summary>
-public sealed class PrimaryRole
+public sealed partial class PrimaryRole
 {
     private readonly IReplicaEnvironment environment;
     private readonly ReplicaMetadata metadata;
@@ -149,15 +149,7 @@ public sealed class PrimaryRole
         catch (SecondaryConnectionException e)
         {
             link.Failed(e.Message);
-            if (e.Error == SecondaryConnectionError.Tls)
-            {
-                environment.TlsFailed(peer, e.Message);
-            }
-
-            VolumeFaultKind kind = e.Error is SecondaryConnectionError.Unreachable or SecondaryConnectionError.Stalled
-                ? VolumeFaultKind.Unavailable
-                : VolumeFaultKind.Precondition;
-            throw new VolumeFaultException(kind, $"secondary {peer.Node} at {peer.ReplicationAddress}: {e.Message}", e);
+            throw ConnectionFault(peer, e);
         }
     }
 
@@ -246,6 +238,7 @@ public sealed class PrimaryRole
         status.CheckpointSequence = observer.Checkpoints;
         ProtoMapping.Fill(status, replica.LastCheckpoint);
         status.Resync = ProtoMapping.ToProto(replica.ResyncProgress);
+        status.Move = replica.Move;
         status.ResyncMaxBytesPerSecond = replica.ResyncSettings.MaxBytesPerSecond;
         status.Verify = ProtoMapping.ToProto(replica.VerifyProgress, replica.VerifyBytesPerSecond);
         status.Verify.Wanted = replica.WantsVerify;
@@ -310,6 +303,19 @@ public sealed class PrimaryRole
         {
             log.CheckpointFailed(uid, term.Value, e.Message);
         }
+    }
+
+    private VolumeFaultException ConnectionFault(PeerSpec peer, SecondaryConnectionException e)
+    {
+        if (e.Error == SecondaryConnectionError.Tls)
+        {
+            environment.TlsFailed(peer, e.Message);
+        }
+
+        VolumeFaultKind kind = e.Error is SecondaryConnectionError.Unreachable or SecondaryConnectionError.Stalled
+            ? VolumeFaultKind.Unavailable
+            : VolumeFaultKind.Precondition;
+        return new(kind, $"secondary {peer.Node} at {peer.ReplicationAddress}: {e.Message}", e);
     }
 
     /// <summary>Fails if a secondary is attached, because a new connection would cut the working one.</summary>

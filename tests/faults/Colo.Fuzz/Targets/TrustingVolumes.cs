@@ -89,6 +89,9 @@ internal sealed class TrustingVolumes(AgentOptions options) : IReplicaRegistry
 
     public Task<VolumeStatus> DetachSecondaryAsync(VolumeRef volume, CancellationToken token) => Answer(volume);
 
+    public Task<VolumeStatus> MoveSecondaryAsync(VolumeRef volume, MoveStep step, PeerSpec? peer, CancellationToken token) =>
+        Answer(volume);
+
     public Task ReleaseAsync(VolumeRef volume, CancellationToken token) => Answer(volume);
 
     public Task DeleteAsync(DeleteRequest request, CancellationToken token) => Answer(request.Volume);
