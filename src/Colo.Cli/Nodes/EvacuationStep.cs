@@ -20,8 +20,8 @@ internal static class EvacuationStep
 
         if (status.Resync is { } resync)
         {
-            return string.Create(CultureInfo.InvariantCulture, $"copying to {status.CurrentSecondary}, {resync.Percent:0} %. ")
-                + status.Message;
+            string target = status is { SecondaryState: SecondaryState.InSync, NextSecondary: { } next } ? next : status.CurrentSecondary;
+            return string.Create(CultureInfo.InvariantCulture, $"copying to {target}, {resync.Percent:0} %. ") + status.Message;
         }
 
         // Until two other copies are in sync, the former one may be needed.

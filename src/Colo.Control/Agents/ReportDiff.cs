@@ -27,7 +27,7 @@ internal static class ReportDiff
             LastPause = null,
         };
         rest.Fill?.DoneBytes = 0;
-        if (rest.Resync is { } resync)
+        if ((rest.Resync ?? rest.Move?.Progress) is { } resync)
         {
             (resync.DoneBytes, resync.TotalBytes, resync.BytesPerSecond) = (0, 0, 0);
         }

@@ -49,6 +49,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
                 VolumeAction.StartPrimary start => await StartPrimaryAsync(start, seen, token),
                 VolumeAction.AttachSecondary attach => await AttachAsync(attach, seen, token),
                 VolumeAction.DetachSecondary detach => await DetachAsync(detach, token),
+                VolumeAction.MoveSecondary move => await MoveAsync(move, seen, token),
                 VolumeAction.ApplySettings apply => await ApplySettingsAsync(apply, token),
                 VolumeAction.Grow grow => await GrowAsync(grow, token),
                 VolumeAction.UpdatePeer update => await UpdatePeerAsync(update, seen, token),
@@ -86,6 +87,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         VolumeAction.StartPrimary a => a.Node,
         VolumeAction.AttachSecondary a => a.Node,
         VolumeAction.DetachSecondary a => a.Node,
+        VolumeAction.MoveSecondary a => a.Node,
         VolumeAction.ApplySettings a => a.Node,
         VolumeAction.Grow a => a.Node,
         VolumeAction.UpdatePeer a => a.Node,
@@ -130,6 +132,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             ? ActionOutcome.Failure("the API server drops status.recordId: install the CustomResourceDefinition of this version")
             : change is { Done: true, Current.Consumers.Count: 0 } && replace.Next.Consumers.Count > 0
             ? ActionOutcome.Failure("the API server drops status.consumers: install the CustomResourceDefinition of this version")
+            : change is { Done: true, Current.NextSecondary.Length: 0 } && replace.Next.NextSecondary.Length > 0
+            ? ActionOutcome.Failure("the API server drops status.nextSecondary: install the CustomResourceDefinition of this version")
             : change.Done
             ? ActionOutcome.Success(
                 $"record: term {replace.Next.Term}, primary {replace.Next.Primary} ({replace.Reason})") with { Written = change.Current }
@@ -200,6 +204,18 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
     {
         await Client(action.Node).DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(action.Term) }, Options(token));
         return ActionOutcome.Success($"{action.Node} detached its secondary");
+    }
+
+    private async Task<ActionOutcome> MoveAsync(VolumeAction.MoveSecondary action, VolumeObservation seen, CancellationToken token)
+    {
+        Peer peer = await PeerAsync(action.PeerNode, seen, token);
+        await Client(action.Node).MoveSecondaryAsync(new() { Volume = Ref(action.Term), Step = action.Step, Peer = peer }, Options(token));
+        return ActionOutcome.Success(action.Step switch
+        {
+            MoveStep.Copy => $"{action.Node} copies its disk to {peer.Node}",
+            MoveStep.Bind => $"{peer.Node} has every write",
+            _ => $"{action.Node} replicates only to {peer.Node}",
+        });
     }
 
     private async Task<ActionOutcome> ApplySettingsAsync(VolumeAction.ApplySettings action, CancellationToken token)

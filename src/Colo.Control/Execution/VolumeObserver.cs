@@ -85,8 +85,8 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         bool hasNewRecord = current is not null && current != lastRecord;
         if (current is not null)
         {
-            List<string> named =
-                [.. new[] { current.Primary, current.Secondary }.Where(n => n.Length > 0).Except(nodes, StringComparer.Ordinal)];
+            string[] recorded = [current.Primary, current.Secondary, current.NextSecondary];
+            List<string> named = [.. recorded.Where(n => n.Length > 0).Except(nodes, StringComparer.Ordinal)];
             observed.AddRange(named.Count > 0 ? await LookAsync(named, poll, token) : []);
             Remember(current);
         }

@@ -22,6 +22,7 @@ public static class VolumeStatusBuilder
             CurrentPrimary = record?.Primary ?? "",
             TargetPrimary = plan.TargetPrimary ?? record?.Primary ?? "",
             CurrentSecondary = record?.Secondary ?? "",
+            NextSecondary = record is { NextSecondary.Length: > 0 } ? record.NextSecondary : null,
             SecondaryState = record?.SecondaryState ?? SecondaryState.None,
             WaitingConsumers = plan.Consumers.Waiting.Count > 0 ? plan.Consumers.Waiting : null,
             Size = input.DiskSize,
@@ -32,7 +33,7 @@ public static class VolumeStatusBuilder
             Buffer = secondary is { BufferLimitBytes: > 0 }
                 ? new BufferStatus { Used = new(secondary.BufferedBytes), Limit = new(secondary.BufferLimitBytes) }
                 : null,
-            Resync = primary?.Resync is { } progress ? Resync(progress) : null,
+            Resync = (primary?.Resync ?? primary?.Move?.Progress) is { } progress ? Resync(progress) : null,
             Verify = input.Verify,
             Errors = [.. seen.Agents.Values.OrderBy(s => s.Node, StringComparer.Ordinal).Where(s => s.Volume is not null)
                 .SelectMany(s => Errors(s.Node, s.Volume!))],

@@ -19,6 +19,9 @@ public sealed record NodeFacts(string Name)
 
     public bool AgentAnswers { get; init; }
 
+    /// <summary>False for an older agent, which cannot take part in a <see cref="Move"/>.</summary>
+    public bool CanMove { get; init; }
+
     /// <summary>False: cordoned. Its primaries are switched over. A secondary stays while its primary's node is schedulable.</summary>
     public bool Schedulable { get; init; } = true;
 

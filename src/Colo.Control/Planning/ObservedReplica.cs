@@ -107,6 +107,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>The fill state that the replica has stored. It outlives a lost record.</summary>
     public FillState Fill { get; init; }
 
+    /// <summary>Primary: the further peer of a move, or null.</summary>
+    public MoveReport? Move { get; init; }
+
     /// <summary>Primary: the running fill.</summary>
     public FillReport? FillReport { get; init; }
 
@@ -281,6 +284,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         IsDiskHung = status.DiskHung,
         Fill = status.FillState,
         FillReport = status.Fill,
+        Move = status.Move,
         CheckpointFailoverTerm = status.CheckpointFailoverTerm,
         ForcedTerm = status.ForcedTerm,
         RecoversWrites = status.RecoversWrites,

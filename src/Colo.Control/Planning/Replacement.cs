@@ -5,7 +5,7 @@ namespace Colo.Control;
 /// <summary>
 /// Moves the secondary off a lost or excluded node, or to a node that stays if both are drained. The primary must be serving under the
 /// record's term, so that the old copy is not the only one. After the record changes, only a forced failover promotes the old copy. It is
-/// deleted when the new one is in sync.
+/// deleted when the new one is in sync. A secondary that is still in sync leaves by a <see cref="Move"/>.
 /// </summary>
 public static class Replacement
 {
@@ -116,8 +116,12 @@ public static class Replacement
                 record, record with { Secondary = target, SecondaryState = SecondaryState.Syncing, Initialized = true }, reason);
 
     /// <summary>The primary replicates to a node that the record no longer names. It would reject an additional secondary.</summary>
-    public static bool IsMisattached(VolumeRecord record, ObservedReplica primary) =>
-        IsAttached(primary) && primary.PeerNode is { } peer && peer != record.Secondary;
+    public static bool IsMisattached(VolumeRecord record, ObservedReplica primary)
+    {
+        // A primary that has restarted at the end of a move only needs the new address.
+        bool endsMove = record.SecondaryState == SecondaryState.InSync && (primary.Suspended || primary.Move?.Node == record.Secondary);
+        return IsAttached(primary) && primary.PeerNode is { } peer && peer != record.Secondary && !endsMove;
+    }
 
     /// <summary>The primary replicates to another agent than the one that has the secondary's name now, such as its clone.</summary>
     public static bool IsAttachedToFormerAgent(ObservedReplica primary, ObservedReplica? secondary) =>
@@ -129,7 +133,7 @@ public static class Replacement
 
     public static IEnumerable<VolumeAction.DeleteReplica> Leftovers(VolumeInput input, VolumeRecord record) =>
         from node in input.Nodes
-        where node is { Answers: true, IsOpening: false } && node.Node != record.Primary && node.Node != record.Secondary
+        where node is { Answers: true, IsOpening: false } && node.Node != record.Primary && !record.ReplicatesTo(node.Node)
         where node.State != ReplicaState.Absent || input.Holders.Contains(node.Node)
         where !ReportTrust.IsStranger(input, node.Node)
         select new VolumeAction.DeleteReplica(node.Node, Math.Max(record.Term, node.Term), record)

@@ -46,7 +46,7 @@ internal static class SecondaryPlanner
             plan = plan with { Message = plan.Message + diagnosis.ReplacementRefusal };
         }
 
-        return plan;
+        return diagnosis.Move?.AddTo(plan, input.Spec) ?? plan;
     }
 
     /// <summary>The secondary must start first, or the primary rejects its Start call.</summary>

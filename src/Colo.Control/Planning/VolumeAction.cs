@@ -35,6 +35,8 @@ public abstract record VolumeAction
     /// <summary>The primary records Stale before it acknowledges another write.</summary>
     public sealed record DetachSecondary(string Node, long Term) : VolumeAction;
 
+    public sealed record MoveSecondary(string Node, long Term, MoveStep Step, string PeerNode) : VolumeAction;
+
     /// <summary>Sends changed <see cref="ReplicaSettings"/> to the primary. The guest does not notice.</summary>
     public sealed record ApplySettings(string Node, long Term) : VolumeAction;
 

@@ -23,6 +23,8 @@ internal sealed record VolumeDiagnosis(VolumeState State, Failover Failover)
 
     public string ReplacementRefusal { get; private init; } = "";
 
+    public Move? Move { get; private init; }
+
     public string? SpecFault { get; private init; }
 
     public Growth? Growth { get; private init; }
@@ -126,13 +128,17 @@ internal sealed record VolumeDiagnosis(VolumeState State, Failover Failover)
             };
         }
 
+        if (Move.Continue(input, record, Primary) is { } begun)
+        {
+            return WithRebuild(input, record) with { Move = begun };
+        }
+
         if (Replacement.Due(input, record, Primary, Secondary) is not { } reason)
         {
             return Gathering.Of(input, record) switch
             {
                 null => WithRebuild(input, record),
-                { NewSecondary: { } node } move =>
-                    this with { State = VolumeState.Replacing, ReplacementReason = move.Message, ReplacementNode = node },
+                { NewSecondary: { } node } move => WithNewSecondary(input, record, node, move.Message),
                 var wait => WithRebuild(input, record) with { ReplacementRefusal = $". The disks are apart: {wait.Message}" },
             };
         }
@@ -140,7 +146,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, Failover Failover)
         string? target = Replacement.Target(input, record, out string refusal);
         if (target is not null && !Replacement.WaitsForGuest(input, Secondary))
         {
-            return this with { State = VolumeState.Replacing, ReplacementReason = reason, ReplacementNode = target };
+            return WithNewSecondary(input, record, target, reason);
         }
 
         string obstacle = target is null
@@ -154,6 +160,11 @@ internal sealed record VolumeDiagnosis(VolumeState State, Failover Failover)
             ReplacementReason = reason,
         };
     }
+
+    private VolumeDiagnosis WithNewSecondary(VolumeInput input, VolumeRecord record, string node, string reason) =>
+        Move.Begin(input, record, node, reason) is { } move
+            ? WithRebuild(input, record) with { Move = move }
+            : this with { State = VolumeState.Replacing, ReplacementReason = reason, ReplacementNode = node };
 
     private VolumeDiagnosis WithRebuild(VolumeInput input, VolumeRecord record)
     {

@@ -91,6 +91,7 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
         (VolumeState.Unrecorded, VolumeAction.CreateRecord create) => [create.Record.Primary, create.Record.Secondary],
         (VolumeState.PrimaryLost, VolumeAction.ReplaceRecord again) => [again.Next.Primary, again.Next.Secondary],
         (VolumeState.Replacing, VolumeAction.ReplaceRecord replace) => [replace.Next.Secondary],
+        (_, VolumeAction.ReplaceRecord { Expected.NextSecondary: "", Next.NextSecondary: not "" and var next }) => [next],
         _ => Enumerable.Empty<string>(),
     });
 

@@ -134,7 +134,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
         ILookup<string, Resource<ReplicatedVolume>> primaries =
             cluster.Volumes.ToLookup(v => v.Value.Status?.CurrentPrimary ?? "", StringComparer.Ordinal);
         ILookup<string, Resource<ReplicatedVolume>> secondaries =
-            cluster.Volumes.ToLookup(v => v.Value.Status?.CurrentSecondary ?? "", StringComparer.Ordinal);
+            cluster.Volumes.ToLookup(v => v.Value.Status?.NextSecondary ?? v.Value.Status?.CurrentSecondary ?? "", StringComparer.Ordinal);
 
         // A reachable agent counts even without a Node object, because a cluster without kubelets has none.
         IEnumerable<string> names =
@@ -160,6 +160,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
         {
             Labels = labels,
             AgentAnswers = agent.Answers,
+            CanMove = agent.Status is not { CanMove: false },
             Schedulable = node?.IsDraining() != true,
             IsAvoided = node?.IsAvoided() == true,
             Excluded = labels.GetValueOrDefault(ExcludedLabel) == "true",

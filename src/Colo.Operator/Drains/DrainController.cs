@@ -74,6 +74,7 @@ internal sealed partial class DrainController(
             {
                 Orphans = [.. OrphansOn(node.Key.Name, owned)],
                 IsDraining = node.Value.IsDraining(),
+                IsExcluded = node.Value.GetLabel(NodeInventory.ExcludedLabel) == "true",
                 IsDrainAllowed = node.Value.GetAnnotation(DrainPlanner.OverrideAnnotation) == "true",
                 IsReady = node.Value.Status?.Conditions?.Any(c => c is { Type: "Ready", Status: "True" }) == true,
                 AgentAnswers = cluster.Agents.Describe(node.Key.Name).Answers,

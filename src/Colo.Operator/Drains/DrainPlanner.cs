@@ -13,6 +13,8 @@ internal sealed record DrainNode(string Name, IReadOnlyList<ReplicatedVolume> Vo
     /// <summary>The Node has <see cref="DrainPlanner.OverrideAnnotation"/>.</summary>
     public bool IsDrainAllowed { get; init; }
 
+    public bool IsExcluded { get; init; }
+
     public bool IsReady { get; init; }
 
     public bool AgentAnswers { get; init; }
@@ -46,7 +48,7 @@ internal static class DrainPlanner
         string[] obstacles =
         [
             .. from volume in node.Volumes
-               let obstacle = Obstacle(volume, nodes)
+               let obstacle = Obstacle(volume, nodes) ?? UnfinishedMove(volume.Status, node)
                where obstacle is not null
                select $"{volume.Metadata.Namespace}/{volume.Metadata.Name}: {obstacle}",
 
@@ -78,12 +80,22 @@ internal static class DrainPlanner
 
         if (nodes.GetValueOrDefault(status.CurrentPrimary) is not { IsDraining: false, AgentAnswers: true } primary || !IsServed(status))
         {
-            return status.Conditions.FirstOrDefault(c => c is { Type: ConditionType.SpecApplied, Status: "False" })?.Message
+            return Unapplied(status)
                 ?? (status.Phase == VolumePhase.Protected ? $"its primary is still on {status.CurrentPrimary}" : status.Message);
         }
 
         return primary.IsGuarded ? null : $"the pod {DrainGuards.NameFor(primary.Name)} does not run yet";
     }
+
+    /// <summary>The copy on an excluded node is leaving. The volume would have one copy if the node stopped before that.</summary>
+    private static string? UnfinishedMove(ReplicatedVolumeStatus? status, DrainNode node) =>
+        status is { SecondaryState: SecondaryState.InSync, Phase: not VolumePhase.Deleting } && status.CurrentSecondary == node.Name
+        && (status.NextSecondary is not null || (node.IsExcluded && Unapplied(status) is null))
+            ? $"its secondary is moving to {status.NextSecondary ?? "another node"}"
+            : null;
+
+    private static string? Unapplied(ReplicatedVolumeStatus status) =>
+        status.Conditions.FirstOrDefault(c => c is { Type: ConditionType.SpecApplied, Status: "False" })?.Message;
 
     /// <summary>A change of the primary sets the phase before the conditions. A volume is not Ready during its fill.</summary>
     private static bool IsServed(ReplicatedVolumeStatus status) =>

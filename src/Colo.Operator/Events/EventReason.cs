@@ -41,6 +41,9 @@ public static class EventReason
     /// <summary>Normal on a volume. A resync between the two copies has started.</summary>
     public const string ResyncStarted = "ResyncStarted";
 
+    /// <summary>Normal on a volume. A move of the secondary has begun, ended or was cancelled.</summary>
+    public const string SecondaryMoves = "SecondaryMoves";
+
     /// <summary>Normal on a volume. The secondary is in sync after a resync.</summary>
     public const string ResyncFinished = "ResyncFinished";
 

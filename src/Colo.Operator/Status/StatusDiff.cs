@@ -35,6 +35,7 @@ public static class StatusDiff
         Term = 0,
         CurrentPrimary = "",
         CurrentSecondary = "",
+        NextSecondary = null,
         SecondaryState = default,
         RecordRevision = null,
         RecordRollbackTerm = null,

@@ -50,8 +50,19 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
         }
 
         ReportConsumers(session, outcome);
+        ReportMove(session, outcome);
         ReportRollback(session, outcome);
         ReportOutdatedAgents(session, outcome);
+    }
+
+    private void ReportMove(VolumeSession session, VolumeOutcome outcome)
+    {
+        if (outcome is { Worked: true, ChangedConsumers: false, Plan: { } plan }
+            && plan.Actions.OfType<VolumeAction.ReplaceRecord>().FirstOrDefault() is var (before, after, reason)
+            && before.NextSecondary != after.NextSecondary && before.Term == after.Term)
+        {
+            events.Send(session.Volume, new(EventReason.SecondaryMoves, reason));
+        }
     }
 
     private void ReportConsumers(VolumeSession session, VolumeOutcome outcome)

@@ -43,11 +43,12 @@ internal sealed class DiskGroups
         }
 
         (ReplicatedVolumeSpec spec, ReplicatedVolumeStatus status) = (volume.Value.Spec, volume.Value.Status ?? new());
+        string secondary = status.NextSecondary ?? status.CurrentSecondary;
         return volume.IsBeingDeleted || status.Consumers is [_, ..] || OwnerOf(key)?.Metadata.Name != vm.Metadata.Name
             ? null
-            : new(key.Name, spec with { Size = status.Size ?? spec.Size }, status.CurrentPrimary, status.CurrentSecondary)
+            : new(key.Name, spec with { Size = status.Size ?? spec.Size }, status.CurrentPrimary, secondary)
             {
-                IsInSync = status.SecondaryState == SecondaryState.InSync,
+                IsInSync = status is { SecondaryState: SecondaryState.InSync, NextSecondary: null },
             };
     }
 

@@ -10,6 +10,36 @@ public sealed class ClaimTests(KubeCluster cluster) : Scenario(cluster)
     public Task Claim_whose_node_is_killed() => WithDatabaseAsync((_, client, node) => LoseAsync(node, client));
 
     [Fact]
+    public Task Claim_whose_primary_is_killed_while_its_copy_moves() => WithDatabaseAsync(async (claim, client, node) =>
+    {
+        const string Since = "status.conditions[?(@.type==\"Protected\")].lastTransitionTime";
+        await claim.WaitProtectedAsync();
+        (await claim.FieldAsync("status.currentPrimary")).ShouldBe(node.Name);
+        (string first, string since) = (await claim.FieldAsync("status.currentSecondary"), await claim.FieldAsync(Since));
+        try
+        {
+            await Cluster.Kubectl.OutputAsync("label", "node", first, "colo.dev/excluded=true");
+            await Poll.UntilAsync("the copy has moved", async () => await claim.FieldAsync("status.replicas[*].node") is var nodes
+                && nodes.Contains(first, StringComparison.Ordinal) ? nodes : null);
+            (await claim.FieldAsync(Since)).ShouldBe(since);
+            client.Errors.ShouldBe(0);
+
+            await LimitResyncAsync(claim, bytesPerSecond: 1 << 20);
+            await Cluster.Kubectl.OutputAsync("label", "node", first, "colo.dev/excluded-");
+            await Cluster.Kubectl.OutputAsync("label", "node", await claim.FieldAsync("status.currentSecondary"), "colo.dev/excluded=true");
+            await Poll.UntilAsync("it moves back", async () => await claim.FieldAsync("status.resync") is "" ? "no progress" : null);
+            await client.WaitForCommitsAsync();
+            (await claim.FieldAsync("status.nextSecondary")).ShouldBe(first);
+            await LoseAsync(node, client);
+            await LimitResyncAsync(claim, bytesPerSecond: 0);
+        }
+        finally
+        {
+            await Cluster.Kubectl.OutputAsync("label", "nodes", "--all", "colo.dev/excluded-");
+        }
+    });
+
+    [Fact]
     public Task Claim_whose_node_loses_its_network() => WithDatabaseAsync(async (_, client, node) =>
     {
         await node.CutAsync();
@@ -203,6 +233,10 @@ public sealed class ClaimTests(KubeCluster cluster) : Scenario(cluster)
         await Cluster.HealthyAsync();
         client.Errors.ShouldBe(0);
     });
+
+    private async Task LimitResyncAsync(Claim claim, long bytesPerSecond) => await Cluster.Kubectl.OutputAsync(
+        "patch", "rvol", "-n", await claim.FieldAsync("metadata.namespace"), await claim.FieldAsync("metadata.name"), "--type=merge",
+        "-p", $"spec: {{resync: {{maxBytesPerSecond: {bytesPerSecond}}}}}");
 
     private static async Task LoseAsync(Node node, DatabaseClient client)
     {

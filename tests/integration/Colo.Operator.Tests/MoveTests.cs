@@ -1,0 +1,140 @@
+using Colo.Contracts;
+using Colo.Operator.Tests.Kit;
+using Colo.Testing;
+using Colo.Testing.Kube;
+
+namespace Colo.Operator.Tests;
+
+/// <summary>The primary is on a. The secondary moves from b to c while a guest writes.</summary>
+public sealed class MoveTests(KubeApiServerFixture kube) : ClusterTest(kube)
+{
+    protected override IReadOnlyList<string> Letters => [];
+
+    [Fact]
+    public async Task A_volume_stays_protected_while_its_secondary_moves()
+    {
+        await HostNodesAsync("a", "b", "c");
+        await HostOperatorAsync();
+        await using GuestWriter guest = await StartVolumeAsync();
+        string? since = await Cluster.ConditionAsync("v", "Protected", "lastTransitionTime");
+
+        await ExcludeAsync("b");
+        await ExpectCopiesAsync(guest, "a", "c");
+
+        (await Cluster.ConditionAsync("v", "Protected", "lastTransitionTime")).ShouldBe(since);
+        Cluster["a"].Log.ShouldNotContain("Stale");
+        await Cluster.EventAsync("v", "SecondaryMoves");
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task The_loss_of_the_new_node_leaves_the_secondary_in_sync()
+    {
+        await HostNodesAsync("a", "b");
+        await Cluster.AddNodeAsync("c");
+        await using GuestWriter guest = await MoveUntilAsync("Copy");
+
+        await Cluster["c"].KillAsync();
+        await guest.WaitForWritesAsync(50);
+        await HostNodesAsync("d");
+        await HostOperatorAsync();
+
+        await ExpectCopiesAsync(guest, "a", "d");
+        Cluster["a"].Log.ShouldNotContain("Stale");
+    }
+
+    [Theory, Trait("Run", "rare")]
+    [InlineData("Copy")]
+    [InlineData("Bind")]
+    public async Task A_cancelled_move_keeps_the_secondary_and_deletes_the_new_copy(string step)
+    {
+        await HostNodesAsync("a", "b", "c");
+        await using GuestWriter guest = await MoveUntilAsync(step);
+
+        await Cluster.Admin.OutputAsync("label", "node", Cluster.Node("b"), "colo.dev/excluded-");
+        await HostOperatorAsync();
+
+        await ExpectCopiesAsync(guest, "a", "b");
+        Cluster["a"].Log.ShouldNotContain("Stale");
+    }
+
+    [Theory, Trait("Run", "rare")]
+    [InlineData("Copy", "b")]
+    [InlineData("Bind", "b")]
+    [InlineData("Swap", "c")]
+    public async Task A_failover_in_a_move_loses_no_write(string step, string successor)
+    {
+        await Cluster.AddNodeAsync("a");
+        await HostNodesAsync("b", "c");
+        await using GuestWriter guest = await MoveUntilAsync(step);
+
+        await Cluster["a"].KillAsync();
+        await HostOperatorAsync();
+
+        await Cluster.StatusIsAsync("v", "currentPrimary", Cluster.Node(successor));
+        await guest.WaitForWritesAsync(20);
+        await guest.VerifyAsync();
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_primary_that_restarts_after_the_swap_does_not_copy_its_disk_again()
+    {
+        await Cluster.AddNodeAsync("a");
+        await HostNodesAsync("b", "c");
+        await using GuestWriter guest = await MoveUntilAsync("Swap");
+
+        await Cluster["a"].KillAsync();
+        await Cluster["a"].StartAsync();
+        await HostOperatorAsync();
+
+        await ExpectCopiesAsync(guest, "a", "c");
+        Cluster["a"].Log.ShouldNotContain("Full", Case.Sensitive);
+    }
+
+    private async Task<GuestWriter> StartVolumeAsync()
+    {
+        await ExcludeAsync("c");
+        await ProtectedVolumeAsync(WithPrimaryOn("a"));
+        await Cluster.Admin.OutputAsync("label", "node", Cluster.Node("c"), "colo.dev/excluded-");
+        GuestWriter guest = StartGuest();
+        await guest.WaitForWritesAsync(50);
+        return guest;
+    }
+
+    private Task<string> ExcludeAsync(string letter) =>
+        Cluster.Admin.OutputAsync("label", "node", Cluster.Node(letter), "colo.dev/excluded=true");
+
+    /// <summary>The operator dies after this step, and the guest writes some more.</summary>
+    private async Task<GuestWriter> MoveUntilAsync(string step)
+    {
+        await using MortalOperator first = await MortalOperator.StartAsync(Cluster, int.MaxValue);
+        GuestWriter guest = await StartVolumeAsync();
+        int binds = 0;
+        first.Mortality.AfterStep = name =>
+        {
+            // The second Bind comes just before the change of the record.
+            if (name == step || binds == 2)
+            {
+                first.Mortality.Kill();
+            }
+
+            binds += name == nameof(MoveStep.Bind) ? 1 : 0;
+        };
+        await ExcludeAsync("b");
+        await first.Mortality.Died;
+        (await Cluster.StatusAsync("v", step == "Swap" ? "currentSecondary" : "nextSecondary")).ShouldBe(Cluster.Node("c"));
+        await guest.WaitForWritesAsync(50);
+        return guest;
+    }
+
+    private async Task ExpectCopiesAsync(GuestWriter guest, string primary, string secondary)
+    {
+        string uid = (string)(await Cluster.VolumeAsync("v"))["metadata"]!["uid"]!;
+        await Cluster.StatusIsAsync("v", "currentSecondary", Cluster.Node(secondary));
+        await Eventually.TrueAsync(
+            () => Cluster.Agents.Values.Count(agent => !agent.HasExited && File.Exists(agent.DiskPath(uid))) == 2, "two copies are left");
+        await Cluster.PhaseAsync("v", "Protected");
+        await guest.WaitForWritesAsync(20);
+        await guest.VerifyAsync();
+        (await Tool.RunAsync("cmp", Cluster[primary].DiskPath(uid), Cluster[secondary].DiskPath(uid))).EnsureSuccess();
+    }
+}

@@ -1,0 +1,92 @@
+using Colo.Contracts;
+
+namespace Colo.Control.Tests.Planning;
+
+public sealed class MoveTests
+{
+    private static readonly NodeFacts A = PlacementTests.Node("node-a") with { CanMove = true };
+    private static readonly NodeFacts B = PlacementTests.Node("node-b") with { Excluded = true };
+    private static readonly NodeFacts C = PlacementTests.Node("node-c") with { CanMove = true };
+    private static readonly VolumeRecord Moving = Given.Record() with { NextSecondary = "node-c" };
+    private static readonly VolumeRecord Moved = Given.Record() with { Secondary = "node-c" };
+    private static readonly ObservedReplica Next = Given.Secondary() with { Node = "node-c", Connected = true };
+
+    [Fact]
+    public void A_move_begins_with_a_reservation_and_keeps_the_volume_protected()
+    {
+        VolumePlan plan = Plan(Input(Given.Record(), Given.Primary(), Given.Secondary()));
+
+        Written(plan).ShouldBe(Moving);
+        plan.NewCopies.ShouldBe(["node-c"]);
+        plan.Phase.ShouldBe(VolumePhase.Protected);
+    }
+
+    [Theory]
+    [InlineData(false, true)]
+    [InlineData(true, false)]
+    public void With_an_older_agent_the_secondary_is_detached_first(bool primary, bool target) => Plan(
+        Input(Given.Record(), Given.Primary(), Given.Secondary()) with
+        {
+            Candidates = [A with { CanMove = primary }, B, C with { CanMove = target }],
+        }).Actions.ShouldBe([new VolumeAction.DetachSecondary("node-a", 7)]);
+
+    [Fact]
+    public void The_swap_follows_a_bind_in_the_same_plan()
+    {
+        VolumePlan plan = Plan(Input(Moving, Primary(MoveState.Bound), Given.Secondary(), Next));
+
+        (plan.Actions[0], plan.Actions[2]).ShouldBe((Step(MoveStep.Bind), Step(MoveStep.End)));
+        Written(plan).ShouldBe(Moved);
+    }
+
+    [Fact]
+    public void A_copy_that_could_not_take_over_is_not_swapped_in()
+    {
+        ObservedReplica faulted = Next with { State = ReplicaState.Faulted, Error = "read-only" };
+
+        VolumePlan plan = Plan(Input(Moving, Primary(MoveState.Bound), Given.Secondary(), faulted));
+
+        plan.Actions.ShouldBeEmpty();
+        plan.Message.ShouldContain("read-only");
+    }
+
+    [Fact]
+    public void The_former_copy_is_not_deleted_while_the_primary_forwards_to_it() =>
+        Plan(Input(Moved, Primary(MoveState.Bound), Given.Secondary(), Next)).Actions.ShouldBe([Step(MoveStep.End)]);
+
+    [Fact]
+    public void A_failover_promotes_the_recorded_secondary_and_ends_the_move()
+    {
+        VolumeRecord? record = Written(Plan(Input(Moving, Given.Silent("node-a", 60), Given.Secondary() with { Connected = false }, Next)));
+
+        (record?.Primary, record?.NextSecondary).ShouldBe(("node-b", ""));
+    }
+
+    [Theory]
+    [InlineData(29, false)]
+    [InlineData(30, true)]
+    public void A_move_waits_briefly_for_a_secondary_that_restarts(int seconds, bool isCancelled)
+    {
+        VolumeRecord stale = Moving with { SecondaryState = SecondaryState.Stale };
+        VolumeInput input = Input(stale, Given.Primary(stage: ReplicaState.Degraded), Given.Silent("node-b", seconds), Next);
+
+        Written(Plan(input with { Stalls = new() { SecondaryUnreachable = TimeSpan.FromSeconds(seconds) } }))
+            .ShouldBe(isCancelled ? Given.Record(SecondaryState.Stale) : null);
+    }
+
+    [Fact]
+    public void A_running_copy_outlasts_a_short_silence_of_its_agent() =>
+        Plan(Input(Moving, Primary(MoveState.Copying), Given.Secondary(), Given.Silent("node-c", 5))).Actions.ShouldBeEmpty();
+
+    private static ObservedReplica Primary(MoveState state) =>
+        Given.Primary() with { PeerNode = "node-b", Move = new() { Node = "node-c", State = state } };
+
+    private static VolumeAction.MoveSecondary Step(MoveStep step) => new("node-a", 7, step, "node-c");
+
+    private static VolumeRecord? Written(VolumePlan plan) => plan.Actions.OfType<VolumeAction.ReplaceRecord>().SingleOrDefault()?.Next;
+
+    private static VolumePlan Plan(VolumeInput input) => VolumePlanner.Plan(input);
+
+    private static VolumeInput Input(VolumeRecord record, params ObservedReplica[] views) =>
+        new(Given.Uid, Given.Spec(), record, views, VolumeIntent.None) { Candidates = [A, B, C] };
+}
