@@ -51,6 +51,7 @@ internal sealed class Run
         {
             { HasSingleLoss: true } when SingleLoss.Of(seed) is var single => (single, SingleLoss.PeriodOf(single)),
             { HasBuffersInPool: true } => (BufferLoss.Of(seed), BufferLoss.Period),
+            { HasMoves: true } => (Evacuations.FaultsOf(seed, Schedule.Of(seed, FaultPeriod)), FaultPeriod),
             _ => (Schedule.Of(seed, FaultPeriod), FaultPeriod),
         };
         IReadOnlyList<Fault> faults = [.. drawn.Where(f => !without.Contains(f.Number))];
@@ -84,6 +85,7 @@ internal sealed class Run
         SimProcess watcher = world.NewProcess("watcher");
         world.Own(watcher, WatchAsync(watcher));
         world.Own(watcher, LookAsync(watcher));
+        world.Own(watcher, world.Profile.HasMoves ? Evacuations.RunAsync(world, watcher, faultPeriod) : Task.CompletedTask);
     }
 
     private async Task WatchAsync(SimProcess watcher)
@@ -164,7 +166,10 @@ internal sealed class Run
 
     private bool IsProtected() =>
         world.Operator!.Situation == VolumeState.Protected && world.Arbiter.Record is { SecondaryState: SecondaryState.InSync }
-        && world.Sizes.HasGrown();
+        && world.Sizes.HasGrown() && !IsMoving(world.Arbiter.Record);
+
+    private bool IsMoving(VolumeRecord record) =>
+        record.NextSecondary.Length > 0 || world.Machine(record.Primary).Agent?.Volume.Primary?.Replica.Move is not null;
 
     /// <summary>Pauses the guests, then checks every sector and compares both copies.</summary>
     private async Task QuiesceAsync(SimProcess watcher)

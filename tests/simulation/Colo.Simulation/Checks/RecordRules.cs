@@ -63,6 +63,26 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
         {
             inSync(now);
         }
+
+        CheckMove(before, now);
+    }
+
+    private void CheckMove(VolumeRecord before, VolumeRecord now)
+    {
+        if (before.SecondaryState != SecondaryState.InSync)
+        {
+            return;
+        }
+
+        if (now.SecondaryState != SecondaryState.InSync && world.Profile.HasOnlyMoves && world.Profile.Users != UserKind.Lockstep)
+        {
+            violated(new("9 a move drops no copy", $"{before} became {now}"));
+        }
+        else if (now.SecondaryState == SecondaryState.InSync && now.Term == before.Term && now.Secondary != before.Secondary)
+        {
+            world.Coverage.Count(Faults.Evacuations.Swapped);
+            world.Swapped(now);
+        }
     }
 
     private bool IsUnused(long term) =>

@@ -66,7 +66,11 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
         }
 
         // The primary cannot know that the copy was replaced since its report. That is a violation only if the new copy accepts.
-        if (parts.World.Machine(PeerNode).State?.Generation == report?.Record.Life)
+        if (parts.Profile.HasMoves && (hasBegun || !(announcement.IsEqual || announcement.History.Contains(announcement.From))))
+        {
+            await AnnounceInMoveAsync(announcement, token);
+        }
+        else if (parts.World.Machine(PeerNode).State?.Generation == report?.Record.Life)
         {
             Begin(announcement);
             await base.AnnounceAsync(announcement, token);
@@ -84,6 +88,22 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
         {
             await parts.Process.Time.DelayAsync(parts.Machine.AnnouncementDelay);
         }
+    }
+
+    /// <summary>A move copies everything without a map. Its end only renames the content of both disks.</summary>
+    private async Task AnnounceInMoveAsync(LineageAnnouncement announcement, CancellationToken token)
+    {
+        World.Machine peer = parts.World.Machine(PeerNode);
+        peer.Medium?.Generations.UnionWith(parts.Machine.Medium?.Generations ?? []);
+        if (!hasBegun && !parts.Process.IsDead)
+        {
+            parts.World.Verifies.Heal(peer);
+            parts.World.Forced.ResyncBegins(parts.Machine, peer, report);
+            peer.HasLostWrites = false;
+        }
+
+        hasBegun = true;
+        await base.AnnounceAsync(announcement, token);
     }
 
     private void Begin(LineageAnnouncement announcement)

@@ -112,6 +112,10 @@ internal static class Planted
             Record = report.Record with { SyncPoint = Math.Max(report.Record.SyncPoint, parts.Machine.Lineage!.Record.PeerSyncPoint) },
         })),
         ["recent-extents-ignored"] = () => new OnLink((link, _) => new MisreadLineage(link, report => report with { RecentExtents = [] })),
+        ["bound-peer-skipped"] = () =>
+            new OnLink((link, parts) => new Moves.BoundPeerSkipped(link, parts)) { FirstSeed = Profile.FirstMoveSeed },
+        ["swapped-early"] = () => new Moves.SwappedEarly { FirstSeed = Profile.FirstMoveSeed },
+        ["detached-before-the-move"] = () => new Moves.DetachedFirst { FirstSeed = Profile.FirstMoveSeed },
         ["rejoin-not-recorded"] = () => new RejoinNotRecorded(),
         ["peers-life-ignored"] = () => new OnLink((link, parts) => new MisreadLineage(link, report =>
             report with { Record = report.Record with { Life = parts.Machine.Lineage!.Record.PeerLife } })),

@@ -45,6 +45,9 @@ internal sealed record Profile
     /// <summary>The seeds from here to <see cref="FirstBufferLossSeed"/> have <see cref="Commits"/>.</summary>
     public const int FirstCommitSeed = 30_000;
 
+    /// <summary>10,000 seeds from here have <see cref="HasMoves"/>. The range repeats every 100,000 seeds.</summary>
+    public const int FirstMoveSeed = 20_000;
+
     /// <summary>A seed has <see cref="HasSparseDisks"/> if its value modulo 10,000 is at least this.</summary>
     public const int FirstSparseSeed = 5_000;
 
@@ -59,6 +62,12 @@ internal sealed record Profile
     public required bool HasSparseDisks { get; init; }
 
     public bool HasSingleLoss { get; init; }
+
+    /// <summary>A user empties nodes. False simulates older agents, which detach a secondary to replace it.</summary>
+    public bool HasMoves { get; init; }
+
+    /// <summary>Nothing fails, so the volume must stay in sync.</summary>
+    public bool HasOnlyMoves { get; init; }
 
     public bool HasBuffersInPool { get; init; }
 
@@ -181,6 +190,11 @@ internal sealed record Profile
             GuestPause = TimeSpan.FromMilliseconds(500),
         };
         drawn = seed is < FirstCommitSeed or >= FirstBufferLossSeed ? drawn : drawn with { Commits = true, Users = UserKind.LocalGuests };
+        drawn = (seed % 100_000) - FirstMoveSeed is < 0 or >= 10_000 ? drawn : drawn with
+        {
+            HasMoves = true, HasOnlyMoves = seed % 20 == 0, HasThirdNode = true, KeepsLineage = true, CarriesCheckpoints = true,
+            DiskBytes = Math.Min(drawn.DiskBytes, 1 << 20),
+        };
         drawn = drawn.Users == UserKind.LocalGuests ? drawn : drawn with { KeepsLineage = true, Grows = false };
         drawn = drawn.Users == UserKind.Lockstep
             ? drawn with { IsLatestWrite = true, CheckpointInterval = null, DiskBytes = 512 << 10 }

@@ -113,6 +113,7 @@ internal sealed class SimWorld : IDisposable
         .. Machines.Select(m => new NodeFacts(m.Node)
         {
             AgentAnswers = m.IsRunning && !m.Process!.IsPaused,
+            CanMove = Profile.HasMoves,
             Excluded = Excluded.Contains(m.Node),
             Pools = new Dictionary<string, PoolFacts> { ["default"] = new(1L << 40) },
         }),
@@ -267,6 +268,20 @@ internal sealed class SimWorld : IDisposable
                 RequestVerb.Resync => Intent with { Resync = null },
                 _ => Intent,
             };
+        }
+    }
+
+    /// <summary>The record names another secondary as InSync. It must have every acknowledged write, unless it has just failed.</summary>
+    public void Swapped(VolumeRecord record)
+    {
+        Machine next = Machine(record.Secondary);
+        if (next is { Lineage: null, IsRunning: true } && next.Attaches == 0)
+        {
+            Violated(new("9 the replicas are equal", $"{next.Node} has no copy, and the record says InSync"));
+        }
+        else if (!next.HasLostWrites && !Machine(record.Primary).HasLostWrites && next.Agent?.Volume.Secondary is { IsConnected: true })
+        {
+            Synced(record);
         }
     }
 
