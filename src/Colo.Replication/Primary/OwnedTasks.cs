@@ -26,9 +26,45 @@ internal sealed class OwnedTasks(IReplicationObserver observer)
     {
         if (!holds)
         {
-            ReplicationException error = new(ReplicationFault.Failed, $"assertion failed: {invariant}");
-            Fail(error);
-            throw error;
+            throw Violated(invariant);
+        }
+    }
+
+    /// <summary>Like <see cref="Assert"/>, for a request, which must leave its gate and answer with a status.</summary>
+    public bool Check(bool holds, string invariant)
+    {
+        if (!holds)
+        {
+            Violated(invariant);
+        }
+
+        return holds;
+    }
+
+    public void ThrowIfStopped()
+    {
+        if (Crash is { } reason)
+        {
+            throw new ReplicationException(ReplicationFault.Failed, reason.Message);
+        }
+    }
+
+    /// <summary>Any exception of the callback stops the replica. With a plain timer, it would end the process.</summary>
+    /// <param name="period">Null for a timer that fires once.</param>
+    public ITimer CreateTimer(TimeProvider time, Action callback, TimeSpan dueTime, TimeSpan? period = null)
+    {
+        return time.CreateTimer(Tick, null, dueTime, period ?? Timeout.InfiniteTimeSpan);
+
+        void Tick(object? state)
+        {
+            try
+            {
+                callback();
+            }
+            catch (Exception e)
+            {
+                Fail(e);
+            }
         }
     }
 
@@ -75,4 +111,35 @@ internal sealed class OwnedTasks(IReplicationObserver observer)
             Fail(error);
         }
     }
+
+    private ReplicationException Violated(string invariant)
+    {
+        ReplicationException error = new(ReplicationFault.Failed, $"assertion failed: {invariant}");
+        Fail(error);
+        return error;
+    }
+}
+
+/// <summary>Background work of a primary's exports. A bug stops the primary. The task still succeeds, so the export can close.</summary>
+public static class ExportTasks
+{
+    public static Task RunOrStopAsync(this PrimaryReplica primary, Func<Task> work) => primary.RunOrStopAsync(async () =>
+    {
+        await work();
+        return true;
+    });
+
+    /// <returns>The default value after a bug.</returns>
+    public static Task<T?> RunOrStopAsync<T>(this PrimaryReplica primary, Func<Task<T>> work) => Task.Run<T?>(async () =>
+    {
+        try
+        {
+            return await work();
+        }
+        catch (Exception e) when (OwnedTasks.IsBug(e))
+        {
+            primary.Tasks.Fail(e);
+            return default;
+        }
+    });
 }

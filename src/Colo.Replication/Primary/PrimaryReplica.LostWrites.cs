@@ -257,7 +257,7 @@ public sealed partial class PrimaryReplica
 
     /// <summary>The secondary may return while the record cannot be written. Only a reopened primary connects to it again.</summary>
     private ITimer? ReopenIfStaleIsDelayed() => IsSecondaryBetter && MayReopen && serve.State == ServeState.Suspended
-        ? time.CreateTimer(_ => reopenRequested.TrySetResult(), null, GiveUpLifetime, Timeout.InfiniteTimeSpan)
+        ? tasks.CreateTimer(time, () => reopenRequested.TrySetResult(), GiveUpLifetime)
         : null;
 
     /// <summary>Waits for a disk call that may hang. Returns early if this primary is fenced or closed.</summary>

@@ -30,10 +30,13 @@ internal sealed class BufferRotation(
     /// <summary>The last write of the record failed, so a restart may find the old or the new one.</summary>
     public bool IsRecordInDoubt => isRecordInDoubt;
 
+    /// <summary>The record that a restart would find. Read it after <see cref="IsRecordInDoubt"/>.</summary>
+    public EpochRecord Stored { get; private set; } = EpochRecord.None;
+
     /// <summary>Reads the epoch record and reopens its buffers. They are null if they are missing or the phase does not use them.</summary>
     public async ValueTask<(EpochRecord Record, CheckpointBuffers? Adopted)> OpenAsync()
     {
-        EpochRecord record = await store.ReadAsync();
+        EpochRecord record = Stored = await store.ReadAsync();
         nextEpoch = record.Epoch + 1;
         EpochOverlays? pair = await store.OpenAsync(record.HasBuffers ? record.Epoch : 0);
         if (pair is null)
@@ -108,6 +111,7 @@ internal sealed class BufferRotation(
             throw Failed($"epoch {record.Epoch} ({record.Phase}) cannot be recorded: {e.Message}", e);
         }
 
+        Stored = record;
         isRecordInDoubt = false;
         if (record.Epoch == nextEpoch)
         {

@@ -7,7 +7,8 @@ namespace Colo.Replication;
 /// Saves a grain of the secondary disk to the hidden disk before its first overwrite in an epoch. If the copy fails, the write must not
 /// happen.
 /// </summary>
-internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, ErrorLatch errors, IReplicationObserver observer)
+internal sealed class CopyBeforeWrite(
+    IBlockDevice disk, BufferPolicy policy, ErrorLatch errors, OwnedTasks tasks, IReplicationObserver observer)
 {
     /// <summary>The largest single copy. A 1 MiB request needs one read and one write.</summary>
     private const int MaxRunBytes = 1 << 20;
@@ -19,7 +20,7 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
 
     /// <param name="isZeroing">Such a request can cover gigabytes of holes. It does not change them, so they are not saved.</param>
     /// <returns>Ok if the range may be overwritten. Overflow if the buffer is at its limit. NoSpace if its medium is full.
-    /// Any other status is latched as <see cref="ReplicationError.Backup"/>.</returns>
+    /// Shutdown after a failed assertion. Any other status is latched as <see cref="ReplicationError.Backup"/>.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<BlockStatus> CopyAsync(CheckpointBuffers buffers, BlockRange range, bool isZeroing)
     {
@@ -103,6 +104,11 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
         if (status != BlockStatus.Ok)
         {
             return Failed(status, $"reading the old content of {run} from the secondary disk: {status}");
+        }
+
+        if (!tasks.Check(!buffers.Copied.IsAnySet(run), "a grain is saved only once in an epoch"))
+        {
+            return -(long)BlockStatus.Shutdown;
         }
 
         if (old.Span.IsAllZero())

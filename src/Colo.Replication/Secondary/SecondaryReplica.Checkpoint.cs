@@ -17,7 +17,7 @@ public sealed partial class SecondaryReplica
     /// The buffers over the disk give the last checkpoint, or during a resync the content from before it. If false, nothing is copied
     /// before a write.
     /// </summary>
-    public bool HoldsCheckpoint { get; private set; }
+    public bool HoldsCheckpoint { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
 
     /// <summary>
     /// True if the secondary preserves the last checkpoint by copy-before-write. If false, there are no buffers and only LatestWrite is
@@ -117,6 +117,7 @@ public sealed partial class SecondaryReplica
     private async ValueTask<long> SwapForCheckpointAsync()
     {
         await gate.DrainAsync();
+        Tasks.ThrowIfStopped();
         if (ForwardFailure is { } failure)
         {
             throw new ReplicationException(
@@ -153,6 +154,7 @@ public sealed partial class SecondaryReplica
         try
         {
             await gate.DrainAsync();
+            AssertMayBegin(phase);
             if (!HoldsCheckpoint)
             {
                 // The buffers of a dropped checkpoint may take the space that the new ones need.
@@ -170,6 +172,8 @@ public sealed partial class SecondaryReplica
                 record = record with { Phase = endsResync ? EpochPhase.Viewless : EpochPhase.Filling };
             }
 
+            Tasks.Assert(fresh is null || fresh.Pair.Epoch == record.Epoch, "an epoch has its own buffers");
+            Tasks.Assert(fresh is null or { Copied.CountSet: 0, Written.CountSet: 0 }, "an epoch begins with empty buffers");
             try
             {
                 await rotation.CommitAsync(record, fresh);
@@ -187,6 +191,16 @@ public sealed partial class SecondaryReplica
         {
             gate.Release();
         }
+    }
+
+    private void AssertMayBegin(EpochPhase phase)
+    {
+        bool isCheckpoint = phase == EpochPhase.Replicating;
+        Tasks.ThrowIfStopped();
+        Tasks.Assert(serving is Serving.Nothing or Serving.Replicating, "no epoch begins after a failover");
+        Tasks.Assert(rotation.NextEpoch > Epoch, "the number of an epoch is never used again");
+        Tasks.Assert(!(isCheckpoint && IsPartlyResynced), "a partly resynced disk is not a checkpoint");
+        Tasks.Assert(isCheckpoint || Follower is not { State: FollowerState.Following }, "a follower ends before it loses its view");
     }
 
     private void NoteWriteAfterCheckpoint()

@@ -168,6 +168,7 @@ public sealed partial class SecondaryReplica
 
         // Drain first, because a write in flight may still drop the checkpoint.
         await gate.DrainAsync();
+        Tasks.ThrowIfStopped();
         if (commits)
         {
             await DropCheckpointIfLostAsync();
@@ -183,11 +184,13 @@ public sealed partial class SecondaryReplica
             await SwapForCheckpointAsync();
         }
 
+        Tasks.Assert(rotation.Stored.Epoch == Epoch, "replication ends in the stored epoch");
         endedUnder = term;
         if (commits)
         {
             // A commit that restarts reads the bitmaps from the buffers. It must find no grain that a guest wrote to the disk only.
             CheckpointBuffers kept = buffers!;
+            Tasks.Assert(!kept.IsLost, "buffers that failed a flush are never committed");
             await (kept.HasFailedWrite ? kept.ReadBitmapsAsync() : ValueTask.CompletedTask);
 
             // A partly resynced disk must still count as inconsistent, so BeginCommitAsync changes its lineage.
@@ -218,9 +221,10 @@ public sealed partial class SecondaryReplica
     private ValueTask RollBackLineageAsync(CheckpointBuffers kept) =>
         lineage?.RollBackAsync(kept.Copied.SetRanges().Concat(kept.Written.SetRanges())) ?? default;
 
-    /// <summary>The epoch record must say Committing.</summary>
     private async ValueTask BeginCommitAsync(CheckpointBuffers buffered)
     {
+        Tasks.Assert(rotation.Stored == new EpochRecord(buffered.Pair.Epoch, EpochPhase.Committing), "a commit is stored before it writes");
+
         // This makes a partly resynced disk count as consistent. That is safe only now that a restart would repeat the commit.
         await (IsPartlyResynced ? RollBackLineageAsync(buffered) : default);
         failoverCommit = new FailoverCommit(disk, buffered, view, errors, time);
@@ -236,7 +240,7 @@ public sealed partial class SecondaryReplica
         {
             return await CommitAsync();
         }
-        catch (Exception e) when (OwnedTasks.IsBug(e))
+        catch (Exception e) when (OwnedTasks.IsBug(e) || Tasks.Crash is not null)
         {
             Tasks.Fail(e);
             failoverCommit?.End(BlockStatus.Shutdown);
@@ -276,6 +280,7 @@ public sealed partial class SecondaryReplica
         try
         {
             await gate.DrainAsync();
+            Tasks.ThrowIfStopped();
             if (copied && await commit.TryRecordAsync(rotation, Epoch) && await StoreCommittedAsync())
             {
                 Promote(ReplicationTransitions.Next(State, ReplicationEvent.CommitDone));
@@ -319,6 +324,8 @@ public sealed partial class SecondaryReplica
     /// <summary>Switches to serving the secondary disk only. The caller holds the gate.</summary>
     private void Promote(ReplicationState next)
     {
+        Tasks.Assert(rotation.Stored.Phase == EpochPhase.Done, "a promotion is stored before the buffers are deleted");
+        Tasks.Assert(!IsPartlyResynced, "a partly resynced disk is never promoted");
         serving = Serving.Promoted;
         (Epoch, HoldsCheckpoint) = (0, false);
         failoverCommit = null;

@@ -218,6 +218,6 @@ public sealed class Follower
         outcome.TrySetResult(reason);
 
         // The caller may be inside the gate, which this drains.
-        _ = Task.Run(replica.FreeBuffersAsync);
+        _ = replica.Tasks.ReportBugAsync(Task.Run(replica.FreeBuffersAsync));
     }
 }

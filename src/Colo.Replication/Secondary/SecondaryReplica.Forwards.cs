@@ -43,7 +43,7 @@ public sealed partial class SecondaryReplica
             return WriteSlowAsync(target, entered: true, zeroes: false, range, source, flags);
         }
 
-        ValueTask<BlockStatus> write = disk.WriteAsync(offsetBytes, source, flags);
+        ValueTask<BlockStatus> write = BeginWrite(zeroes: false, range, source, flags);
         if (!write.IsCompletedSuccessfully)
         {
             return FinishWriteAsync(write, range);
@@ -104,15 +104,57 @@ public sealed partial class SecondaryReplica
             await gate.EnterAsync();
         }
 
-        BlockStatus prepared = await PrepareWriteAsync(target, range, zeroes);
+        BlockStatus prepared;
+        try
+        {
+            prepared = await PrepareWriteAsync(target, range, zeroes);
+        }
+        catch (Exception e) when (OwnedTasks.IsBug(e))
+        {
+            prepared = Crashed(e);
+        }
+
         if (prepared != BlockStatus.Ok)
         {
             gate.Exit();
             return prepared;
         }
 
-        return await FinishWriteAsync(
-            zeroes ? ZeroFallback.WriteZeroesAsync(disk, range, flags) : disk.WriteAsync(range.Offset, source, flags), range);
+        // Zeroes skip the holes, and a repair restores the old content.
+        return Tasks.Check(zeroes || target.IsForRepairs || !NeedsCopy(range), "a grain is saved before it is overwritten")
+            ? await FinishWriteAsync(BeginWrite(zeroes, range, source, flags), range)
+            : FinishWrite(BlockStatus.Shutdown, range);
+    }
+
+    private ValueTask<BlockStatus> BeginWrite(bool zeroes, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)
+    {
+        try
+        {
+            return !CheckBeforeWrite() ? new(BlockStatus.Shutdown)
+                : zeroes ? ZeroFallback.WriteZeroesAsync(disk, range, flags)
+                : disk.WriteAsync(range.Offset, source, flags);
+        }
+        catch (Exception e) when (OwnedTasks.IsBug(e))
+        {
+            return new(Crashed(e));
+        }
+    }
+
+    /// <summary>Asserts that a restart would find the checkpoint that this write preserves. False if the replica has stopped.</summary>
+    private bool CheckBeforeWrite()
+    {
+        Tasks.Check(rotation.Stored.Epoch == Epoch, "a write belongs to the stored epoch");
+        Tasks.Check(
+            HoldsCheckpoint || rotation.IsRecordInDoubt || !rotation.Stored.HasBuffers,
+            "the loss of a checkpoint is stored before its content is overwritten");
+        return Tasks.Crash is null;
+    }
+
+    /// <summary>The request must still leave the gate, or the replica could not be closed.</summary>
+    private BlockStatus Crashed(Exception bug)
+    {
+        Tasks.Fail(bug);
+        return BlockStatus.Shutdown;
     }
 
     /// <summary>Saves the old content. The write stays inside the gate meanwhile, so that no checkpoint can overtake it.</summary>
@@ -168,13 +210,29 @@ public sealed partial class SecondaryReplica
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<BlockStatus> FinishWriteAsync(ValueTask<BlockStatus> write, BlockRange range) =>
-        FinishWrite(await write, range);
+    private async ValueTask<BlockStatus> FinishWriteAsync(ValueTask<BlockStatus> write, BlockRange range)
+    {
+        BlockStatus status;
+        try
+        {
+            status = await write;
+        }
+        catch (Exception e) when (OwnedTasks.IsBug(e))
+        {
+            status = Crashed(e);
+        }
+
+        return FinishWrite(status, range);
+    }
 
     /// <summary>Records a failure before it leaves the gate. Otherwise a waiting checkpoint could succeed without this write.</summary>
     private BlockStatus FinishWrite(BlockStatus status, BlockRange range)
     {
-        if (status != BlockStatus.Ok)
+        if (!Tasks.Check(serving == Serving.Replicating, "a failover waits for the forwards in flight"))
+        {
+            status = BlockStatus.Shutdown;
+        }
+        else if (status != BlockStatus.Ok)
         {
             ForwardFailed(ReplicationError.SecondaryDisk, status, $"a forwarded write at {range} on the secondary disk: {status}");
         }

@@ -78,6 +78,7 @@ public sealed partial class SecondaryReplica
         await calls.WaitAsync(CancellationToken.None);
         try
         {
+            Tasks.ThrowIfStopped();
             if (lineage is null || serving != Serving.Replicating || !terms.IsCurrent(announcement.Term))
             {
                 throw new ReplicationException(ReplicationFault.WrongState, "the secondary is not started under the announced term");
@@ -104,6 +105,10 @@ public sealed partial class SecondaryReplica
                 // This copy could not read from the record that it is out of date, so it was not reset.
                 await SwapAsync(mayKeepOlder ? EpochPhase.FillingOverOlder : EpochPhase.Filling);
             }
+
+            Tasks.Assert(
+                announcement.IsEqual || rotation.Stored.Phase is not (EpochPhase.Replicating or EpochPhase.Viewless),
+                "a resync is stored in the epoch record before it writes");
         }
         finally
         {

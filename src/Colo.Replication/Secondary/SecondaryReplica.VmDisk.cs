@@ -103,6 +103,8 @@ public sealed partial class SecondaryReplica
 
         private bool HoldsCheckpoint => replica.serving == Serving.Replicating && replica.HoldsCheckpoint && replica.Follower == viewer;
 
+        private bool MayWrite() => !hasEnded && !replica.IsResyncing && replica.CheckBeforeWrite();
+
         /// <summary>Zeroes take less than a byte of tables per grain, and data only for the partial grains at both ends.</summary>
         private static long SpaceFor(IOverlayDevice active, BlockRange range, bool zeroes)
         {
@@ -134,7 +136,7 @@ public sealed partial class SecondaryReplica
             {
                 await replica.gate.EnterAsync();
                 CheckpointBuffers? buffers = replica.buffers;
-                if (!HoldsCheckpoint || buffers is null || hasEnded || replica.IsResyncing)
+                if (!HoldsCheckpoint || buffers is null || !MayWrite())
                 {
                     replica.gate.Exit();
                     return BlockStatus.Shutdown;

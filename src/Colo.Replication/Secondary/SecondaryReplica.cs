@@ -47,9 +47,10 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         (this.lineage, this.epochs) = (lineage, epochs);
         policy = options.Buffer;
         (storeCommitted, beforeOverwrite) = (options.StoreCommittedAsync, options.BeforeOverwriteAsync);
-        copyBeforeWrite = new CopyBeforeWrite(disk, policy, errors, observer);
-        view = new ActiveDisk(disk, errors);
         Tasks = new OwnedTasks(observer);
+        Tasks.OnCrash(() => _ = closing.CancelAsync());
+        copyBeforeWrite = new CopyBeforeWrite(disk, policy, errors, Tasks, observer);
+        view = new ActiveDisk(disk, errors);
         rotation = new BufferRotation(epochs, disk.LengthBytes, errors, Tasks, DropCheckpointOfAsync, time);
         KeepsCheckpoint = options.KeepsCheckpoint;
         SecondaryVmDisk = new VmDevice(this, viewer: null);
