@@ -94,8 +94,7 @@ public abstract partial class Front
 
         return Task.Run(async () =>
         {
-            Task watching = Follows ? WatchRecordAsync(Ended) : Task.Delay(Timeout.InfiniteTimeSpan, time, Ended);
-            await watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await FailOnCrashAsync(Follows ? WatchRecordAsync(Ended) : Task.Delay(Timeout.InfiniteTimeSpan, time, Ended));
             await LeaveAsync();
         });
     }
@@ -119,6 +118,18 @@ public abstract partial class Front
         _ = ending.CancelAsync();
         return true;
     }
+
+    /// <summary>Without either loop, the requests would wait forever.</summary>
+    private async Task FailOnCrashAsync(Task loop)
+    {
+        await loop.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (loop.Exception?.InnerException is { } bug)
+        {
+            FailAfter(bug);
+        }
+    }
+
+    private void FailAfter(Exception bug) => Fail($"the agent had an internal error ({bug.GetType().Name}: {bug.Message})");
 
     /// <summary>Reads the record while there is no link or a request is stalled.</summary>
     private async Task WatchRecordAsync(CancellationToken token)
@@ -220,7 +231,7 @@ public abstract partial class Front
     private void Follow(PrimaryTerm primary, PrimaryLink? open = null)
     {
         CancellationTokenSource left = new();
-        following = (primary, left, Task.Run(() => KeepLinkAsync(primary, open, left.Token)));
+        following = (primary, left, Task.Run(() => FailOnCrashAsync(KeepLinkAsync(primary, open, left.Token))));
     }
 
     private async Task LeaveAsync()

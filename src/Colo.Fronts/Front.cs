@@ -249,7 +249,19 @@ public abstract partial class Front : RequestDevice
                 return;
             }
 
-            ValueTask<BlockStatus> result = attempt is { } finished ? front.Finish(finished, status) : new(status);
+            ValueTask<BlockStatus> result;
+            try
+            {
+                result = attempt is { } finished ? front.Finish(finished, status) : new(status);
+            }
+            catch (Exception e)
+            {
+                // No task surrounds this callback, so the exception would end the process.
+                front.FailAfter(e);
+                core.SetException(e);
+                return;
+            }
+
             if (result.IsCompletedSuccessfully)
             {
                 core.SetResult(result.Result);

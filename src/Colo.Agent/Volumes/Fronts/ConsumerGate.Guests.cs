@@ -169,7 +169,7 @@ internal sealed partial class ConsumerGate
         lock (guard)
         {
             RequireServingLocked();
-            cache = describing ??= Task.Run(DescribeCacheAsync, CancellationToken.None);
+            cache = describing ??= primary.Replica.RunOrStopAsync(DescribeCacheAsync);
         }
 
         return await cache.WaitAsync(token) ?? throw new IOException("it no longer serves the volume");
@@ -325,7 +325,7 @@ internal sealed partial class ConsumerGate
         {
             guests.Remove(admission);
             admission.Cut.SetResult();
-            evicted = Task.WhenAll(evicted, Task.Run(admission.CloseAsync));
+            evicted = Task.WhenAll(evicted, primary.Replica.RunOrStopAsync(admission.CloseAsync));
         }
     }
 

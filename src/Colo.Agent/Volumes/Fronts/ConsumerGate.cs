@@ -228,7 +228,7 @@ internal sealed partial class ConsumerGate
         {
             RequireNamedLocked(target);
             stored = StoreRevocationsLocked();
-            cache = describing ??= Task.Run(DescribeCacheAsync, CancellationToken.None);
+            cache = describing ??= primary.Replica.RunOrStopAsync(DescribeCacheAsync);
         }
 
         return await stored.WaitAsync(token) && await cache.WaitAsync(token) is { } described
@@ -349,7 +349,7 @@ internal sealed partial class ConsumerGate
         foreach (Admission admission in admissions.FindAll(isReplaced))
         {
             admissions.Remove(admission);
-            evicted = Task.WhenAll(evicted, Task.Run(() => CloseAsync(admission)));
+            evicted = Task.WhenAll(evicted, primary.Replica.RunOrStopAsync(() => CloseAsync(admission)));
         }
     }
 

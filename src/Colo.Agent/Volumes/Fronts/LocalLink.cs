@@ -183,7 +183,7 @@ internal sealed class LocalLink(IClientDevice client, PrimaryCache cache, NbdExp
         {
             this.link = link;
             Start = Execute;
-            completed = () => link.Completed(this, awaiter.GetResult());
+            completed = Complete;
         }
 
         public Call Call { get; set; }
@@ -237,6 +237,23 @@ internal sealed class LocalLink(IClientDevice client, PrimaryCache cache, NbdExp
             {
                 awaiter.UnsafeOnCompleted(completed);
             }
+        }
+
+        private void Complete()
+        {
+            BlockStatus status;
+            try
+            {
+                status = awaiter.GetResult();
+            }
+            catch (Exception e)
+            {
+                // No task surrounds this callback, so the exception would end the process.
+                link.Completed(this, BlockStatus.IoError, e);
+                return;
+            }
+
+            link.Completed(this, status);
         }
     }
 }

@@ -28,7 +28,15 @@ public sealed partial class GuestEndpoints
         {
             foreach (VolumeSocket socket in sockets.Values)
             {
-                UpdateGuestNote(socket);
+                try
+                {
+                    UpdateGuestNote(socket);
+                }
+                catch (Exception e)
+                {
+                    // In a timer's callback, the exception would end the process.
+                    log.PeriodicWorkCrashed(socket.Spec.Uid, e);
+                }
             }
         }
     }

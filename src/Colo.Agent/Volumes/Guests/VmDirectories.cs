@@ -10,7 +10,7 @@ namespace Colo.Agent.Volumes;
 /// Links the sockets of a VM's disks into its <see cref="VmDirectory"/>, so that its pod needs no access to the other sockets. Removes the
 /// directory after the instance has ended.
 /// </summary>
-public sealed class VmDirectories(AgentOptions options, TimeProvider time) : BackgroundService
+public sealed class VmDirectories(AgentOptions options, TimeProvider time, ILogger<VmDirectories>? log = null) : BackgroundService
 {
     /// <summary>A pod that starts has no sockets yet, but it gets orders. This time covers a change of the operator's leader.</summary>
     public static readonly TimeSpan AbandonedAfter = TimeSpan.FromMinutes(1);
@@ -75,6 +75,11 @@ public sealed class VmDirectories(AgentOptions options, TimeProvider time) : Bac
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
                 // One instance must not keep the others from their links. The next sweep retries.
+            }
+            catch (Exception e) when (!token.IsCancellationRequested)
+            {
+                // The host would stop the agent.
+                log?.PeriodicWorkCrashed(root, e);
             }
         }
     }
