@@ -39,19 +39,21 @@ public sealed class FlushNote(string path)
 
     /// <summary>
     /// Call this before the disk is opened. If a former process died in a fast flush, its note stays only if the file system reports a
-    /// failed writeback. Otherwise every crash under load would count as a loss.
+    /// failed writeback. Otherwise every crash under load would count as a loss. The note of a slow flush always stays.
     /// </summary>
     public void CheckInterruptedFlush(string disk)
     {
-        if (new FileInfo(runningPath) is { Exists: true, Length: 0 } && !File.Exists(path))
+        if (new FileInfo(runningPath) is { Exists: true, Length: 0 } && !HasFailed)
         {
+            bool wasSlow = File.Exists(path);
+
             // The check consumes the error, so the note comes first.
-            File.Move(runningPath, path);
+            File.Move(runningPath, path, overwrite: true);
             if (WritebackErrors.ExistOn(disk))
             {
                 WriteFailure();
             }
-            else
+            else if (!wasSlow)
             {
                 File.Move(path, interruptedPath, overwrite: true);
             }
