@@ -245,7 +245,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     private void Begin(bool isReopened)
     {
         tasks.OnCrash(Halt);
-        peerTimeoutTimer = time.CreateTimer(_ => CheckPeerTimeout(), null, PeerCheckInterval, PeerCheckInterval);
+        peerTimeoutTimer = tasks.CreateTimer(time, CheckPeerTimeout, PeerCheckInterval, PeerCheckInterval);
         tasks.Own(Task.Run(() => BeginTermAsync(isReopened)));
         tasks.Own(WatchRecordAsync(tasks.Closing));
         if (lineage is not null)

@@ -274,7 +274,7 @@ public sealed partial class PrimaryRole
         storage.EndCommit(after: drain);
 
         // Closing flushes the disks. A suspended primary could hold those flushes forever, so they get a time limit.
-        await using ITimer limit = environment.Time.CreateTimer(_ => replica.EndOwnRequests(), null, drain, Timeout.InfiniteTimeSpan);
+        await using ITimer limit = replica.Tasks.CreateTimer(environment.Time, replica.EndOwnRequests, drain);
         bool drained = await guest.CloseAsync(drain);
         if (takesCheckpoint && replica.ServeState == ServeState.Replicating && !metadata.Current.Spec.WithoutCheckpoints)
         {
