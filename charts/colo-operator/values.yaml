@@ -106,6 +106,7 @@ agent:
     - operator: Exists
   affinity: {}                    # affinity of the pods
   updateStrategy:
+    type: RollingUpdate           # with OnDelete, an agent is upgraded when you delete its pod
     maxUnavailable: 1             # a higher number could stop both replicas of a volume
   minReadySeconds: 5              # how long a new agent must be ready before an upgrade continues
   terminationGracePeriodSeconds: 40  # time for an agent to flush and close its replicas

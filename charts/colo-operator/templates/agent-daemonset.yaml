@@ -38,7 +38,7 @@ spec:
       app.kubernetes.io/component: agent
   minReadySeconds: {{ .Values.agent.minReadySeconds }}
   updateStrategy:
-    type: RollingUpdate
+    type: {{ .Values.agent.updateStrategy.type | default "RollingUpdate" }}
     rollingUpdate: {maxUnavailable: {{ .Values.agent.updateStrategy.maxUnavailable }}}
   template:
     metadata:
