@@ -8,6 +8,7 @@ public sealed class SeedRangeTests
     [Theory]
     [InlineData(World.Profile.FirstPodSeed)]
     [InlineData(World.Profile.FirstFollowingSeed)]
+    [InlineData(World.Profile.FirstMoveSeed)]
     [InlineData(World.Profile.FirstLockstepSeed)]
     [InlineData(World.Profile.FirstSparseSeed)]
     [InlineData(World.Profile.FirstCommitSeed)]
@@ -18,6 +19,7 @@ public sealed class SeedRangeTests
     [InlineData(World.Profile.FirstPodSeed, "case:a consumer is replaced while it runs")]
     [InlineData(World.Profile.FirstFollowingSeed, "case:a request of FollowingGuests waits for a promotion")]
     [InlineData(World.Profile.FirstFreezingSeed + 10, "case:a replaced guest wakes with requests in flight")]
+    [InlineData(World.Profile.FirstMoveSeed, Faults.Evacuations.Swapped)]
     [InlineData(World.Profile.FirstLockstepSeed, "case:a VM takes over across a restart of its agent")]
     public async Task More_seeds_with_fronts_keep_every_promise(int first, string exercised) =>
         (await Simulator.RunAsync("--first", $"{first}", "--seeds", "20", "--coverage")).EnsureSuccess().ShouldContain(exercised);

@@ -164,6 +164,37 @@ public sealed class ClaimTests(KubeCluster cluster) : Scenario(cluster)
         client.Errors.ShouldBe(0);
     });
 
+    /// <summary>With FROM, the agents have two versions meanwhile.</summary>
+    [Fact]
+    public Task Claim_whose_copies_move_in_the_middle_of_an_upgrade() => WithDatabaseAsync(async (claim, client, _) =>
+    {
+        string values = $"agent.updateStrategy.type=OnDelete,image.tag={await Cluster.OtherTagAsync()}";
+        await KubeCluster.RunAsync("helm", "upgrade", ClusterSettings.Release, ClusterSettings.Chart, "--reuse-values", "--set", values);
+        await KubeCluster.RunAsync("kubectl", "rollout", "status", "deployment", "--timeout=200s");
+        try
+        {
+            foreach (Node upgraded in Cluster.Nodes.Take(2))
+            {
+                string onNode = $"--field-selector=spec.nodeName={upgraded.Name}";
+                await KubeCluster.RunAsync("kubectl", "delete", "pod", "-l", "app.kubernetes.io/component=agent", onNode);
+                await Cluster.HealthyAsync();
+                foreach (Node emptied in Cluster.Nodes)
+                {
+                    await KubeCluster.ColoctlAsync("evacuate", emptied.Name, "--timeout=80s");
+                    await KubeCluster.ColoctlAsync("evacuate", emptied.Name, "--undo");
+                    await claim.WaitProtectedAsync();
+                    await client.WaitForCommitsAsync();
+                }
+            }
+        }
+        finally
+        {
+            await Cluster.SetValueAsync("agent.updateStrategy.type=RollingUpdate");
+        }
+
+        client.Errors.ShouldBe(0);
+    });
+
     [Fact]
     public Task Claim_whose_node_is_lost_while_it_mounts() => WithDatabaseAsync(async (claim, client, node) =>
     {

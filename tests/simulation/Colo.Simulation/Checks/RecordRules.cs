@@ -74,7 +74,7 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
             return;
         }
 
-        if (now.SecondaryState != SecondaryState.InSync && world.Profile.HasOnlyMoves && world.Profile.Users != UserKind.Lockstep)
+        if (now.SecondaryState != SecondaryState.InSync && world.Profile.HasOnlyMoves)
         {
             violated(new("9 a move drops no copy", $"{before} became {now}"));
         }

@@ -192,7 +192,8 @@ internal sealed record Profile
         drawn = seed is < FirstCommitSeed or >= FirstBufferLossSeed ? drawn : drawn with { Commits = true, Users = UserKind.LocalGuests };
         drawn = (seed % 100_000) - FirstMoveSeed is < 0 or >= 10_000 ? drawn : drawn with
         {
-            HasMoves = true, HasOnlyMoves = seed % 20 == 0, HasThirdNode = true, KeepsLineage = true, CarriesCheckpoints = true,
+            HasOnlyMoves = seed % 20 == 0 && drawn.Users == UserKind.LocalGuests, // The other users cause faults of their own.
+            HasMoves = true, HasThirdNode = true, KeepsLineage = true, CarriesCheckpoints = true,
             DiskBytes = Math.Min(drawn.DiskBytes, 1 << 20),
         };
         drawn = drawn.Users == UserKind.LocalGuests ? drawn : drawn with { KeepsLineage = true, Grows = false };
