@@ -101,6 +101,13 @@ spec:
                 maximum: 576460752303423488
                 maxLength: 32
                 pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
+              replicas:
+                description: Number of copies. You can change it while the disk is in use. With 1, the volume cannot fail over, and is lost with its node's disk. This field must be from 1 to 2. It must be 2 with checkpoints or a mode other than HighAvailability, because the secondary holds the checkpoint.
+                type: integer
+                format: int32
+                minimum: 1
+                maximum: 2
+                default: 2
               mode:
                 description: "How your own VM management uses the disk. A ProtectedVirtualMachine needs HighAvailability. HighAvailability: You restart the VM after a failover. MicroCheckpoint: You save VM state at each checkpoint. A failover discards later writes. Colo: Like MicroCheckpoint, with a writable disk for your secondary VM. This field cannot be changed back from Colo."
                 type: string
@@ -116,7 +123,7 @@ spec:
                 pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
                 default: default
               placement:
-                description: Selects the nodes for the two replicas.
+                description: Selects the nodes for the replicas.
                 type: object
                 properties:
                   topologyKey:
@@ -134,7 +141,7 @@ spec:
                     maxProperties: 64
                     default: {}
                   primaryNode:
-                    description: The node for the primary. If it is empty, or the node cannot take the volume, the operator chooses a node. If no node has this name, the volume is not placed. If you change it to the node of the secondary, the operator switches the volume over. This field must be a node name or empty.
+                    description: The node for the primary. If it is empty, or the node cannot take the volume, the operator chooses a node. If no node has this name, the volume is not placed. If you change it to the node of the secondary, the operator switches the volume over. A volume with one copy moves to the node that you change it to. This field must be a node name or empty.
                     type: string
                     maxLength: 253
                     pattern: "^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*)?$"
@@ -252,7 +259,7 @@ spec:
                     default: 67108864
                 default: {}
               source:
-                description: Initial content of a new volume. The volume is not Ready until both replicas hold it. This field must have at most one of url, nbd, volume and pvc. It cannot be changed after the volume was filled or has started empty.
+                description: Initial content of a new volume. The volume is not Ready until all replicas hold it. This field must have at most one of url, nbd, volume and pvc. It cannot be changed after the volume was filled or has started empty.
                 type: object
                 properties:
                   url:
@@ -327,6 +334,9 @@ spec:
             - rule: "self.mode == 'HighAvailability' || !has(self.checkpoint.interval) || !self.checkpoint.interval.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.checkpoint.interval) > duration('0s')"
               message: must not be 0 unless the mode is HighAvailability, because a failover returns to the last checkpoint
               fieldPath: .checkpoint.interval
+            - rule: "self.replicas != 1 || (self.mode == 'HighAvailability' && !has(self.checkpoint.interval) && (!has(self.failover.recoveryPoint) || self.failover.recoveryPoint == 'LatestWrite'))"
+              message: must be 2 with checkpoints or a mode other than HighAvailability, because the secondary holds the checkpoint
+              fieldPath: .replicas
             - rule: "[has(self.source.url), has(self.source.nbd), has(self.source.volume), has(self.source.pvc)].filter(isSet, isSet).size() <= 1"
               message: must have at most one of url, nbd, volume and pvc
               fieldPath: .source
@@ -344,7 +354,7 @@ spec:
             type: object
             properties:
               phase:
-                description: "Summary of the volume's state. It is not updated while no operator runs. Check lastUpdateTime. Pending: The volume has no nodes yet. Provisioning: Its copies are being created. Syncing: The secondary is catching up. Protected: Both copies are in sync. Degraded: A copy is unavailable or behind. FailingOver: The primary is changing. Faulted: No copy can be served. Deleting: Its copies are being deleted."
+                description: "Summary of the volume's state. It is not updated while no operator runs. Check lastUpdateTime. Pending: The volume has no nodes yet. Provisioning: Its copies are being created. Syncing: The secondary is catching up. Protected: Both copies are in sync. Degraded: A copy is unavailable or behind. FailingOver: The primary is changing. Faulted: No copy can be served. Deleting: Its copies are being deleted. SingleCopy: The volume is served, and spec.replicas is 1."
                 type: string
                 enum:
                 - Pending
@@ -355,6 +365,7 @@ spec:
                 - FailingOver
                 - Faulted
                 - Deleting
+                - SingleCopy
               message:
                 description: Explanation of the phase.
                 type: string
@@ -369,7 +380,7 @@ spec:
                 description: The node of the primary. Only this node may acknowledge writes in this term.
                 type: string
               targetPrimary:
-                description: The node that is to be the primary. It differs from currentPrimary during a failover or switchover.
+                description: The node that is to be the primary. It differs from currentPrimary during a failover or switchover. With one copy, it is the target of a requested move, or empty.
                 type: string
               observedPrimaryNode:
                 description: The last spec.placement.primaryNode that the operator processed. If the spec differs, a switchover is pending.

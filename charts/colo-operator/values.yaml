@@ -143,7 +143,7 @@ csi:
     reclaimPolicy: Delete         # Retain keeps the volume when its claim is deleted
     volumeBindingMode: WaitForFirstConsumer   # Immediate creates the volume before the pod's node is known
     # Fields of a volume's spec, such as {storagePool: fast, resync.maxBytesPerSecond: "100000000", csi.storage.k8s.io/fstype: xfs}.
-    # The default of storagePool is the first of agent.pools. See docs/claims.md.
+    # The default of storagePool is the first of agent.pools. A cluster of one node needs {replicas: "1"}. See docs/claims.md.
     parameters: {}
   kubeletDirectory: /var/lib/kubelet    # the kubelet's --root-dir
   # This value, lockMemory and ioFlusher keep volumes moving on a node that is short of memory.

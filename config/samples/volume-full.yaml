@@ -6,6 +6,7 @@ metadata:
   namespace: vms
 spec:
   size: 20Gi                      # may be raised while the disk is in use
+  replicas: 2                     # 1 | 2
   mode: HighAvailability          # HighAvailability | MicroCheckpoint | Colo
   storagePool: default            # one of the chart's agent.pools
   placement:

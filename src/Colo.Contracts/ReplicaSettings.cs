@@ -31,6 +31,8 @@ public sealed record ReplicaSettings
     /// <summary>Null if an older operator has sent the settings.</summary>
     public VolumeMode? Mode { get; init; }
 
+    public int Replicas { get; init; } = 2;
+
     public BufferSpec Buffer { get; init; } = new();
 
     public CheckpointSpec Checkpoint { get; init; } = new();

@@ -12,6 +12,12 @@ public sealed record ReplicatedVolumeSpec
     [Bounds(Max = VolumeRules.MaxSize)]
     public required ByteQuantity Size { get; init; }
 
+    /// <summary>
+    /// Number of copies. You can change it while the disk is in use. With 1, the volume cannot fail over, and is lost with its node's disk.
+    /// </summary>
+    [Bounds(Min = "1", Max = "2")]
+    public int Replicas { get; init; } = 2;
+
     /// <summary>How your own VM management uses the disk. A ProtectedVirtualMachine needs HighAvailability.</summary>
     public VolumeMode Mode { get; init; } = VolumeMode.HighAvailability;
 
@@ -20,7 +26,7 @@ public sealed record ReplicatedVolumeSpec
     [Text(63, Pattern = VolumeRules.NamePattern, Allowed = VolumeRules.NameAllowed)]
     public string StoragePool { get; init; } = "default";
 
-    /// <summary>Selects the nodes for the two replicas.</summary>
+    /// <summary>Selects the nodes for the replicas.</summary>
     public PlacementSpec Placement { get; init; } = new();
 
     /// <summary>
@@ -41,7 +47,7 @@ public sealed record ReplicatedVolumeSpec
     /// <summary>A verify compares the two replicas while the guest runs. It copies blocks that differ from the primary.</summary>
     public VerifySpec Verify { get; init; } = new();
 
-    /// <summary>Initial content of a new volume. The volume is not Ready until both replicas hold it.</summary>
+    /// <summary>Initial content of a new volume. The volume is not Ready until all replicas hold it.</summary>
     public SourceSpec Source { get; init; } = new();
 
     /// <summary>The recovery point with its default. A mode that saves VM state returns to the disk of that state.</summary>
@@ -83,6 +89,7 @@ public sealed record PlacementSpec
     /// <summary>
     /// The node for the primary. If it is empty, or the node cannot take the volume, the operator chooses a node. If no node has this name,
     /// the volume is not placed. If you change it to the node of the secondary, the operator switches the volume over.
+    /// A volume with one copy moves to the node that you change it to.
     /// </summary>
     [Text(253, Pattern = NodePattern, Allowed = "a node name or empty")]
     public string PrimaryNode { get; init; } = "";

@@ -24,7 +24,10 @@ public sealed record ReplicatedVolumeStatus
     /// <summary>The node of the primary. Only this node may acknowledge writes in this term.</summary>
     public string CurrentPrimary { get; init; } = "";
 
-    /// <summary>The node that is to be the primary. It differs from <see cref="CurrentPrimary"/> during a failover or switchover.</summary>
+    /// <summary>
+    /// The node that is to be the primary. It differs from <see cref="CurrentPrimary"/> during a failover or switchover.
+    /// With one copy, it is the target of a requested move, or empty.
+    /// </summary>
     public string TargetPrimary { get; init; } = "";
 
     /// <summary>The last spec.placement.primaryNode that the operator processed. If the spec differs, a switchover is pending.</summary>
@@ -148,6 +151,9 @@ public enum VolumePhase
 
     /// <summary>Its copies are being deleted.</summary>
     Deleting,
+
+    /// <summary>The volume is served, and spec.replicas is 1.</summary>
+    SingleCopy,
 }
 
 public sealed record ReplicaStatus

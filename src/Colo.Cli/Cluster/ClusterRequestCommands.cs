@@ -123,7 +123,7 @@ internal static class ClusterRequestCommands
 
         return follow is not null && outcome is { Outcome: RequestOutcome.Fulfilled }
             ? await follow(client, volume, request)
-            : Report(what, outcome, Stopwatch.GetElapsedTime(start));
+            : Report(what, outcome, ContinuesAfterwards(request, volume), Stopwatch.GetElapsedTime(start));
     }
 
     private static async Task TurnOnCheckpointsAsync(VolumeClient client, ClusterVolume volume, CancellationToken token)
@@ -154,10 +154,13 @@ internal static class ClusterRequestCommands
         await Console.Error.WriteLineAsync(CheckpointsOnRequest.Notice(volume.Name));
     }
 
-    private static int Report(string what, RequestStatus? outcome, TimeSpan took) => outcome switch
+    private static bool ContinuesAfterwards(VolumeRequest request, ClusterVolume volume) =>
+        request.Verb == "resync" || (request.Verb == "switchover" && volume.Volume?.Spec.Replicas == 1);
+
+    private static int Report(string what, RequestStatus? outcome, bool continues, TimeSpan took) => outcome switch
     {
         { Outcome: RequestOutcome.Fulfilled } =>
-            Say($"{what} {(outcome.Verb == "resync" ? "has begun" : "is done")}: {outcome.Message} ({took.TotalMilliseconds:0} ms)"),
+            Say($"{what} {(continues ? "has begun" : "is done")}: {outcome.Message} ({took.TotalMilliseconds:0} ms)"),
         { Outcome: RequestOutcome.Refused } => throw new CommandException(ExitCode.Failed, $"{what} was refused: {outcome.Message}"),
         { } => throw new CommandException(ExitCode.Failed, $"{what} failed: {outcome.Message}"),
         null =>

@@ -93,18 +93,21 @@ internal static class RequestCommands
     public static Command Wait()
     {
         Argument<string?> volume = CommonOptions.Volume();
-        Option<VolumePhase?> phase = CommonOptions.Choice<VolumePhase>("The phase to wait for (default: Protected)", "--for");
+        Option<VolumePhase?> phase =
+            CommonOptions.Choice<VolumePhase>("The phase to wait for (default: Protected, or SingleCopy with one copy)", "--for");
         Option<string?> primary = new("--primary") { Description = "Also wait until this node serves as primary", HelpName = "NODE" };
         Option<bool> serving = new("--serving") { Description = "Wait for a serving primary only, whatever the phase" };
         Option<Duration> timeout = CommonOptions.Timeout("How long to wait", 60);
         Command command = new("wait", "Wait until a volume (or all) has reached a phase") { volume, phase, primary, serving, timeout };
         command.SetAction(async (parsed, token) =>
         {
-            VolumePhase wanted = parsed.GetValue(phase) ?? VolumePhase.Protected;
+            VolumePhase? wanted = parsed.GetValue(phase);
             string? node = parsed.GetValue(primary);
             bool onlyServing = parsed.GetValue(serving);
             bool Reached(ReplicatedVolumeStatus s) =>
-                (onlyServing ? s.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" }) : s.Phase == wanted) &&
+                (onlyServing ? s.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" })
+                    : wanted is null ? s.HasWantedCopies()
+                    : s.Phase == wanted) &&
                 (node is null || s.CurrentPrimary == node);
             TimeSpan bound = parsed.GetValue(timeout);
             return await new VolumeWaiter(parsed.Layout(), Console.Error).UntilAsync(parsed.GetValue(volume), Reached, bound, token) is null

@@ -69,7 +69,7 @@ internal static class UpCommand
 
         IReadOnlyList<VolumeReport>? ready = await new VolumeWaiter(layout, Console.Error).UntilAsync(
             null,
-            status => (status.Phase == VolumePhase.Protected && Unapplied(status, UnappliedSpec.Growing) is null)
+            status => (status.HasWantedCopies() && Unapplied(status, UnappliedSpec.Growing) is null)
                 || status.Fill?.Step == FillStep.Failed,
             timeout,
             token);
@@ -83,7 +83,7 @@ internal static class UpCommand
         if (ready is null)
         {
             ControlReply? last = await new ControlClient(layout).TrySendAsync(new ControlRequest("status"), token);
-            string reasons = string.Concat((last?.Volumes ?? []).Where(v => v.Volume.Status!.Phase != VolumePhase.Protected)
+            string reasons = string.Concat((last?.Volumes ?? []).Where(v => !v.Volume.Status!.HasWantedCopies())
                 .Select(v => $"{v.Volume.Metadata.Name} is {v.Volume.Status!.Phase}: {v.Volume.Status.Message}{Environment.NewLine}"));
             throw new CommandException(ExitCode.TimedOut,
                 $"{reasons}not every volume is Protected after {new Duration(timeout)}. It continues in the background: "

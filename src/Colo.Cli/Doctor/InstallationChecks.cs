@@ -150,6 +150,8 @@ internal sealed class InstallationChecks(Installation installation, PodAnswers a
         yield return usable switch
         {
             <= 2 when installation.PodsOf(Workloads.Agent).Any(pod => pod.IsStarting()) => NodeChecks.StartingAgent.Finding,
+            1 when installation.Published.Count(node => !node.Status.Removed) == 1 => Finding.Warning(
+                "There is one node, so only volumes with one copy work.", "Set the parameter replicas of the StorageClass to \"1\"."),
             < 2 => Finding.Problem($"A volume needs 2 nodes, but {usable} can take copies.", Remedy, $"{CalledAs.Command} nodes"),
             2 => Finding.Warning("Only 2 nodes can take copies, so none is left to rebuild a lost copy.", Remedy),
             _ => Finding.Ok($"{usable} can take copies"),

@@ -68,7 +68,9 @@ internal sealed class NodeChecks(Installation installation, PodAnswers answers, 
     {
         RequireAgent();
         _ = installation.Leases.Value;
-        return OfAgent(AgentChecks.Ports, ifNone: "No other agent runs.");
+        return installation.PodsOf(Workloads.Agent).Take(2).Count() == 1
+            ? [Finding.Ok("there is one agent")]
+            : OfAgent(AgentChecks.Ports, ifNone: "No other agent runs.");
     }
 
     public IEnumerable<Finding> Registration()

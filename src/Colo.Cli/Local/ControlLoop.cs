@@ -71,6 +71,8 @@ public sealed class ControlLoop : IDisposable
             VolumeLoop loop = new(layout, volume, polled, intent => Save(volume.Name, v => v with { Intent = intent }), time, log)
             {
                 Source = state.SourceOf(volume.Manifest),
+                Vm = state.Vms.Select(vm => vm.Manifest)
+                    .FirstOrDefault(vm => vm.VolumeNames().Contains(volume.Name, StringComparer.Ordinal))?.Metadata.Name,
                 SaveHolders = holders => Save(volume.Name, v => v with { Holders = holders }),
             };
             loops.Add(volume.Name, loop);

@@ -41,6 +41,9 @@ public sealed class VolumeLoop
     /// <summary>The volume that spec.source names, if any.</summary>
     public SourceVolume? Source { get; init; }
 
+    /// <inheritdoc cref="VolumeInput.Vm"/>
+    public string? Vm { get; init; }
+
     /// <summary>Stores <see cref="LocalVolume.Holders"/>.</summary>
     public required Action<IReadOnlyList<string>> SaveHolders { get; init; }
 
@@ -129,10 +132,10 @@ public sealed class VolumeLoop
         VolumeIntent intent = volume.Intent;
         ReconcileRequest request = new(Describe(Latest.Status!), intent)
         {
-            GuestSocket = layout.GuestSocket(Name), SourceVolume = Source, Holders = volume.Holders ?? [],
+            GuestSocket = layout.GuestSocket(Name), SourceVolume = Source, Vm = Vm, Holders = volume.Holders ?? [],
         };
         VolumeObservation seen = await reconciler.ObserveAsync(request, token);
-        AddHolders(seen);
+        ChangeHolders(known => known.Union(seen.Replicas.Where(r => r.Serves || r.Connected).Select(r => r.Node)));
         request = request with { Intent = DropExpired(request.Intent, seen.Record) };
         ReconcileDecision decision = await reconciler.PlanAsync(request, seen, token);
 
@@ -142,20 +145,21 @@ public sealed class VolumeLoop
 
         VolumeOutcome outcome = await reconciler.ExecuteAsync(request, decision, token);
 
+        ChangeHolders(known => known.Except(outcome.Deleted.Where(node => node != outcome.Seen.Record?.Secondary)));
         Publish(outcome.Status, outcome.Seen, outcome.Events);
         Settle(request.Intent, outcome.Settled);
         return outcome;
     }
 
-    private void AddHolders(VolumeObservation seen)
+    private void ChangeHolders(Func<IReadOnlyList<string>, IEnumerable<string>> change)
     {
         lock (requestLock)
         {
             IReadOnlyList<string> known = volume.Holders ?? [];
-            string[] holders = [.. known.Union(seen.Replicas.Where(r => r.Serves || r.Connected).Select(r => r.Node))];
+            string[] holders = [.. change(known)];
             try
             {
-                if (holders.Length > known.Count)
+                if (holders.Length != known.Count)
                 {
                     SaveHolders(holders);
                     volume = volume with { Holders = holders };

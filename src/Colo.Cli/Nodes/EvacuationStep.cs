@@ -24,8 +24,8 @@ internal static class EvacuationStep
             return string.Create(CultureInfo.InvariantCulture, $"copying to {target}, {resync.Percent:0} %. ") + status.Message;
         }
 
-        // Until two other copies are in sync, the former one may be needed.
-        if (status is not { Phase: VolumePhase.Protected, SecondaryState: SecondaryState.InSync })
+        // Until the other copies are complete, the former one may be needed.
+        if (!status.HasWantedCopies())
         {
             return volume.Problem ?? $"{status.Phase}: {status.Message}";
         }
@@ -39,6 +39,11 @@ internal static class EvacuationStep
         // The message of a Protected volume does not say why its secondary cannot move.
         string detail = status.Conditions.FirstOrDefault(c => c is { Type: ConditionType.SpecApplied, Status: "False" })?.Message
             ?? status.Message;
+        if (status.Phase == VolumePhase.SingleCopy)
+        {
+            return $"the only copy must move. {detail}";
+        }
+
         if (status.CurrentSecondary == name)
         {
             return $"the secondary must move. {detail}";

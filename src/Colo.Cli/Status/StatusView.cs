@@ -290,7 +290,7 @@ public static class StatusView
     public static Style PhaseStyle(VolumePhase phase) => new(
         phase switch
         {
-            VolumePhase.Protected => Color.Green,
+            VolumePhase.Protected or VolumePhase.SingleCopy => Color.Green,
             VolumePhase.Faulted => Color.Red,
             VolumePhase.Pending or VolumePhase.Provisioning or VolumePhase.Deleting => Color.Grey,
             _ => Color.Yellow,

@@ -7,6 +7,9 @@ internal static class RequestResults
     private const string ByRollback = ", but a failover came before this request, and may have discarded acknowledged writes";
 
     public static IReadOnlyList<SettledRequest> Evaluate(string name, VolumePlan plan, VolumeInput input) =>
+        [.. SingleCopyRequests.Evaluate(name, plan, input).UnionBy(OfAnyVolume(name, plan, input), request => request.Verb)];
+
+    private static SettledRequest[] OfAnyVolume(string name, VolumePlan plan, VolumeInput input) =>
         [.. new[] { Switchover(plan, input), Failover(plan, input), Checkpoint(name, plan, input), Resync(plan), Verify(name, plan, input) }
             .OfType<SettledRequest>()];
 

@@ -45,7 +45,7 @@ internal static class Requeue
             VolumeState.Syncing or VolumeState.Committing or VolumeState.LinkBroken or VolumeState.PrimaryWaiting
                 or VolumeState.Unrecorded or VolumeState.Unplaced or VolumeState.RecordLost or VolumeState.PrimaryLost
                     or VolumeState.SecondaryLost or VolumeState.Deleting => Progress,
-            VolumeState.SpecInvalid => Rest,
+            VolumeState.SpecInvalid or VolumeState.SingleCopy => Rest,
             _ => plan.RecheckAfter,
         };
 

@@ -28,6 +28,9 @@ public sealed record ReconcileRequest(ReplicatedVolume Volume, VolumeIntent Inte
     /// <inheritdoc cref="VolumeInput.Group"/>
     public DiskGroup? Group { get; init; }
 
+    /// <inheritdoc cref="VolumeInput.Vm"/>
+    public string? Vm { get; init; }
+
     /// <summary>The socket path to show in the status. Null: the agent's own path.</summary>
     public string? GuestSocket { get; init; }
 }
@@ -65,8 +68,8 @@ public sealed record ReconcileDecision(
         .Select(ActionExecutor.NodeOf).OfType<string>().Union(NodesInService, StringComparer.Ordinal);
 
     /// <summary>The nodes of a volume that is in sync. `kubectl replace` removes their finalizers.</summary>
-    private IEnumerable<string> NodesInService => Plan is { IsInSync: true } && Input.Record is { } record
-        ? [record.Primary, record.Secondary]
+    private IEnumerable<string> NodesInService => Plan is { HasCompleteCopies: true } && Input.Record is { } record
+        ? new[] { record.Primary, record.Secondary }.Where(node => node.Length > 0)
         : [];
 
     /// <summary>The state as a log entry. It omits messages that keep changing while the state lasts.</summary>
@@ -75,7 +78,7 @@ public sealed record ReconcileDecision(
         null => new("RecordUnreadable", Seen.RecordFault!, IsWarning: true),
         { State: VolumeState.PrimarySuspect or VolumeState.SecondaryLost or VolumeState.PrimaryLost or VolumeState.Syncing } =>
             new(Plan.State.ToString(), ""),
-        { Fill: { } fill, IsInSync: true } => new(fill.Step == FillStep.Failed ? "FillFailed" : "Filling", fill.Message),
+        { Fill: { } fill, HasCompleteCopies: true } => new(fill.Step == FillStep.Failed ? "FillFailed" : "Filling", fill.Message),
         _ => new(Plan.State.ToString(), Plan.Message),
     };
 

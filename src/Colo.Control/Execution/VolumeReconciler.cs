@@ -92,7 +92,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         }
 
         hasDiscardedRollback &= plan.State is VolumeState.TakingOver or VolumeState.Promoting;
-        if (plan is { State: VolumeState.Protected, Actions.Count: 0 })
+        if (plan is { IsSteady: true, Actions.Count: 0 })
         {
             // Any failure belonged to a request that has been answered since.
             lastFailure = null;
@@ -156,6 +156,9 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             UnheardNodes = request.UnheardNodes,
             PrimaryNodeBefore = request.Volume.Status?.ObservedPrimaryNode,
             PrimaryChosenAtRevision = request.Volume.Status?.PrimaryChosenAtRevision,
+            TargetPrimaryBefore =
+                request.Volume.Status is { } last && last.TargetPrimary != last.CurrentPrimary ? last.TargetPrimary : null,
+            Vm = request.Vm,
             DiskSizeBefore = request.Volume.Status?.Size,
             DeadNodeGrace = options.DeadNodeGrace,
             HighestRevision = observer.HighestRevision,
@@ -197,7 +200,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         }
 
         // A missed notification must not make the volume wait forever.
-        return plan.State != VolumeState.Protected && time.GetElapsedTime(polledAt) >= PollInterval;
+        return !plan.IsSteady && time.GetElapsedTime(polledAt) >= PollInterval;
     }
 
     /// <summary>

@@ -20,7 +20,7 @@ public static class VolumeStatusBuilder
             FailoverHold = plan.Hold,
             Term = record?.Term ?? 0,
             CurrentPrimary = record?.Primary ?? "",
-            TargetPrimary = plan.TargetPrimary ?? record?.Primary ?? "",
+            TargetPrimary = plan.TargetPrimary ?? (input.WantsSingleCopy ? null : record?.Primary) ?? "",
             CurrentSecondary = record?.Secondary ?? "",
             NextSecondary = record is { NextSecondary.Length: > 0 } ? record.NextSecondary : null,
             SecondaryState = record?.SecondaryState ?? SecondaryState.None,

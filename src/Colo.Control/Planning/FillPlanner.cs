@@ -37,7 +37,8 @@ internal static class FillPlanner
         }
 
         ObservedReplica? primary = input.Replica(record.Primary);
-        bool mayAct = plan.State is not (VolumeState.RecordLost or VolumeState.SpecInvalid) && (plan.Actions.Count == 0 || plan.IsInSync);
+        bool mayAct = plan.State is not (VolumeState.RecordLost or VolumeState.SpecInvalid)
+            && (plan.Actions.Count == 0 || plan.HasCompleteCopies);
         bool serves = primary is { Serves: true, Suspended: false } && primary.IsPrimaryOf(record.Term);
         if (mayAct && serves && Actions(input, plan, record, primary!) is [_, ..] actions)
         {
@@ -53,8 +54,10 @@ internal static class FillPlanner
         return plan with
         {
             Fill = status,
-            Phase = plan.Phase is VolumePhase.Protected or VolumePhase.Syncing ? VolumePhase.Provisioning : plan.Phase,
-            Message = plan.IsInSync ? Describe(status) : $"{plan.Message}, and {Describe(status)}",
+            Phase = plan.Phase is VolumePhase.Protected or VolumePhase.Syncing or VolumePhase.SingleCopy
+                ? VolumePhase.Provisioning
+                : plan.Phase,
+            Message = plan.HasCompleteCopies ? Describe(status) : $"{plan.Message}, and {Describe(status)}",
         };
     }
 
@@ -90,7 +93,7 @@ internal static class FillPlanner
         {
             // A failover to an earlier checkpoint would yield a half-filled disk.
             bool hasCheckpoint = input.Spec.EffectiveCheckpointInterval is not null || secondary?.HoldsCheckpoint == true;
-            return secondary is null ? []
+            return !plan.HasCompleteCopies ? []
                 : hasCheckpoint ? [new VolumeAction.Checkpoint(primary.Node, record.Term, "the volume is filled"), complete, .. notify]
                 : [complete, .. notify];
         }
@@ -127,7 +130,7 @@ internal static class FillPlanner
         { Step: FillStep.Failed } => $"the volume cannot be filled. {status.Message}",
         { Step: FillStep.Waiting, Message.Length: > 0 } => $"the fill waits. {status.Message}",
         { Step: FillStep.Waiting } => "the fill has not started yet",
-        { Step: FillStep.Replicating } => "the source is copied, and the volume is ready when both replicas hold it",
+        { Step: FillStep.Replicating } => "the source is copied, and the volume is ready when all replicas hold it",
         _ => $"the volume is being filled ({status.Step}, {status.Percent:0} %)",
     };
 

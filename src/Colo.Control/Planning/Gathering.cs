@@ -55,7 +55,7 @@ internal sealed record Gathering(string Message)
             : null;
     }
 
-    private static bool NeedsItsCopy(ObservedReplica primary)
+    internal static bool NeedsItsCopy(ObservedReplica primary)
     {
         bool isRepairing = primary.RecoversWrites || primary.CannotRepair || primary is { State: ReplicaState.Running, ResyncRatio: < 1 };
         return isRepairing || primary.Suspended || primary.RejectsSecondary || primary.PoolFailingFor is not null;

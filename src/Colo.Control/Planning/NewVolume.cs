@@ -27,18 +27,19 @@ internal static class NewVolume
                 : Placement.Choose(input.Spec.Placement, [.. input.Nodes.Select(n => n.Node)]);
 
             // The volume's own obstacles come first, because their messages are more precise.
-            (primary, secondary) = input.Group?.Place(input.Metadata.Name, input.Candidates!) ?? (primary, secondary);
+            (primary, secondary) = input.WantsSingleCopy
+                ? (primary, "")
+                : input.Group?.Place(input.Metadata.Name, input.Candidates!) ?? (primary, secondary);
             if (ReasonNotToCreate(input) is { } obstacle)
             {
                 return Unplaced(VolumeState.Unplaced, obstacle, UnappliedSpec.NoPlacement);
             }
 
-            // Use Syncing, which is never promoted, because the two replicas have not been compared yet.
-            VolumeRecord first = new(input.Uid, 1, primary, secondary, SecondaryState.Syncing)
+            VolumeRecord first = new(input.Uid, 1, primary, secondary, FirstState(secondary))
             {
                 Fill = input.Spec.Source.IsEmpty ? null : new(),
             };
-            return Act(VolumeState.Unrecorded, $"{primary} becomes primary, {secondary} secondary",
+            return Act(VolumeState.Unrecorded, Roles(primary, secondary),
                 new VolumeAction.CreateRecord(first)) with
             { Phase = VolumePhase.Pending };
         }
@@ -84,14 +85,22 @@ internal static class NewVolume
         try
         {
             (string primary, string secondary) = Placement.Choose(input.Uid, input.SpecWithDiskSize with { Placement = wanted }, nodes);
-            return Act(VolumeState.PrimaryLost, $"{reason}, so {primary} becomes primary, {secondary} secondary",
-                new VolumeAction.ReplaceRecord(record, record with { Primary = primary, Secondary = secondary }, "placed again"));
+            return Act(VolumeState.PrimaryLost, $"{reason}, so {Roles(primary, secondary)}",
+                new VolumeAction.ReplaceRecord(
+                    record, record with { Primary = primary, Secondary = secondary, SecondaryState = FirstState(secondary) },
+                    "placed again"));
         }
         catch (PlacementException e)
         {
             return steps.Lost() with { Hold = null, Message = $"{reason}, and cannot be placed elsewhere: {e.Message}" };
         }
     }
+
+    /// <summary>Syncing is never promoted. The two replicas have not been compared yet.</summary>
+    private static SecondaryState FirstState(string secondary) => secondary.Length > 0 ? SecondaryState.Syncing : SecondaryState.None;
+
+    private static string Roles(string primary, string secondary) =>
+        secondary.Length > 0 ? $"{primary} becomes primary, {secondary} secondary" : $"{primary} gets the only copy";
 
     private static VolumePlan Unplaced(VolumeState state, string message, string reason) =>
         Wait(state, message, IdleRecheck) with { Phase = VolumePhase.Pending, Unapplied = new(reason, message) };

@@ -33,17 +33,16 @@ public static class Placement
         string[] names = [.. nodes.Select(n => n.Name)];
         Known(spec.Placement.PrimaryNode, "placement.primaryNode", names);
         Known(spec.Placement.SecondaryNode, "placement.secondaryNode", names);
+        if (spec.Replicas == 1)
+        {
+            return (ChooseSingle(uid, spec, nodes), "");
+        }
+
         NodeFilter filter = new();
         List<NodeFacts> usable = [.. nodes.Where(n => filter.Admits(n, spec))];
 
         // Skip a primary for which no secondary fits.
-        foreach (NodeFacts primary in usable
-            .OrderByDescending(n => n.Name == spec.Placement.PrimaryNode)
-            .ThenBy(n => n.Name == spec.Placement.SecondaryNode)
-            .ThenBy(n => n.IsAvoided)
-            .ThenBy(n => n.Primaries)
-            .ThenBy(n => n.Secondaries)
-            .ThenBy(n => StableHash(uid, n.Name)))
+        foreach (NodeFacts primary in RankedAsPrimary(uid, spec, usable))
         {
             if (BestSecondary(uid, spec, primary, usable) is { } secondary)
             {
@@ -51,7 +50,16 @@ public static class Placement
             }
         }
 
-        throw new PlacementException(Text("two nodes are needed", spec, filter, usable, nodes.Count));
+        throw new PlacementException(Text("two nodes are needed", spec, filter, usable, nodes.Count)
+            + (nodes.Count == 1 ? ". On a cluster of one node, set spec.replicas to 1" : ""));
+    }
+
+    /// <summary>Chooses the node of a volume with one copy.</summary>
+    internal static string ChooseSingle(string uid, ReplicatedVolumeSpec spec, IReadOnlyList<NodeFacts> nodes)
+    {
+        NodeFilter filter = new();
+        return RankedAsPrimary(uid, spec, [.. nodes.Where(n => filter.Admits(n, spec))]).FirstOrDefault()?.Name
+            ?? throw new PlacementException(Text("a node is needed", spec, filter, [], nodes.Count));
     }
 
     /// <summary>Chooses a new node for the secondary of a running volume.</summary>
@@ -78,18 +86,28 @@ public static class Placement
                 .GroupBy(n => NodeFilter.Domain(n, spec.Placement.TopologyKey), StringComparer.Ordinal)
                 .Select(domain => domain.Select(n => n.Pools[spec.StoragePool]).ToArray()),
         ];
-        if (domains.Length < 2)
+        if (domains.Length < spec.Replicas)
         {
             return default;
         }
 
-        // Each byte needs space in two domains. The sums are wide, because an agent may report any number.
+        // Each copy needs its own domain. The sums are wide, because an agent may report any number.
         Int128[] sums = [.. domains.Select(d => d.Aggregate(Int128.Zero, (sum, pool) => sum + pool.FreeBytes))];
         Int128 all = sums.Aggregate((left, right) => left + right);
         return new(
-            TotalBytes: long.CreateSaturating(Int128.Min(all / 2, all - sums.Max())),
-            LargestBytes: domains.Select(d => d.Max(pool => Math.Min(pool.FreeBytes, pool.MaxFileBytes))).OrderDescending().ElementAt(1));
+            TotalBytes: long.CreateSaturating(spec.Replicas == 1 ? all : Int128.Min(all / 2, all - sums.Max())),
+            LargestBytes: domains.Select(d => d.Max(pool => Math.Min(pool.FreeBytes, pool.MaxFileBytes)))
+                .OrderDescending().ElementAt(spec.Replicas - 1));
     }
+
+    private static IOrderedEnumerable<NodeFacts> RankedAsPrimary(string uid, ReplicatedVolumeSpec spec, List<NodeFacts> usable) =>
+        usable
+            .OrderByDescending(n => n.Name == spec.Placement.PrimaryNode)
+            .ThenBy(n => n.Name == spec.Placement.SecondaryNode)
+            .ThenBy(n => n.IsAvoided)
+            .ThenBy(n => n.Primaries)
+            .ThenBy(n => n.Secondaries)
+            .ThenBy(n => StableHash(uid, n.Name));
 
     private static NodeFacts? BestSecondary(string uid, ReplicatedVolumeSpec spec, NodeFacts primary, IEnumerable<NodeFacts> usable)
     {

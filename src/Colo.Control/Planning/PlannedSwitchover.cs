@@ -11,7 +11,7 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
 
     public static PlannedSwitchover? Find(VolumeInput input, VolumeRecord record)
     {
-        if (input.Intent.SwitchOverTo is { } target)
+        if (input.Intent.SwitchOverTo is { } target && !input.WantsSingleCopy)
         {
             return new(target, true, "requested");
         }
@@ -26,6 +26,11 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
         {
             string cause = primary.RecoversWrites ? "takes too long to recover from a crash" : "rejects writes";
             return new(record.Secondary, false, $"the disk of {record.Primary} {cause}");
+        }
+
+        if (input.WantsSingleCopy)
+        {
+            return Relocation.Of(input, record) is { Target: { } node } move ? new(node, false, move.Reason) : null;
         }
 
         if (input.Facts(record.Secondary) is { Schedulable: false })

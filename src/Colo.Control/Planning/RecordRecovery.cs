@@ -59,7 +59,7 @@ internal static class RecordRecovery
         long term = replicas.Select(r => Math.Max(r.Term, r.HighestTerm)).Append(input.Record?.Term ?? 0)
             .Append(input.NewestRecord?.Term ?? 0).Max();
         ObservedReplica[] primaries =
-            [.. replicas.Where(r => r.IsPrimaryOf(term) && (r.State != ReplicaState.Fenced || HasNoSuccessor(input, r)))];
+            [.. replicas.Where(r => term > 0 && r.IsPrimaryOf(term) && (r.State != ReplicaState.Fenced || HasNoSuccessor(input, r)))];
         ObservedReplica? secondary =
             primaries is [var serving] && !IsOutdated(serving, input.KnownRecord) ? InSyncSecondaryOf(serving, replicas) : null;
         string[] silent = [.. input.Nodes.Where(n => MayHoldUnseenData(input, n)).Select(n => n.Node).Union(SilentPeers(input, primaries))];
@@ -290,7 +290,8 @@ internal static class RecordRecovery
 
     /// <summary>The primary serves, and the newest known record has no other copy in sync. So no other node was promoted.</summary>
     private static bool HasNewestCopy(VolumeInput input, ObservedReplica primary) =>
-        primary is { Serves: true, RecordedSecondary: SecondaryState.Stale or SecondaryState.Syncing or SecondaryState.None }
+        (primary is { Serves: true, RecordedSecondary: SecondaryState.Stale or SecondaryState.Syncing or SecondaryState.None }
+            || SingleCopy.IsOnlyCopy(input, primary))
         && primary.RecordRevision >= NewestRevision(input);
 
     /// <summary>

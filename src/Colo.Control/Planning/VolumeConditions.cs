@@ -23,6 +23,8 @@ public static class VolumeConditions
                 or VolumeState.Recopying => VolumePhase.Degraded,
             VolumeState.Syncing => VolumePhase.Syncing,
             VolumeState.Protected => primary is { Suspended: true } ? VolumePhase.Degraded : VolumePhase.Protected,
+            VolumeState.SingleCopy => VolumePhase.SingleCopy,
+            VolumeState.RemovingSecondary => VolumePhase.Degraded,
             _ => throw new InvalidOperationException($"state {state} has no phase"),
         };
     }
@@ -39,7 +41,7 @@ public static class VolumeConditions
         bool failingOver = plan.Phase == VolumePhase.FailingOver;
         ObservedReplica? full =
             input.Nodes.FirstOrDefault(n => n.BufferLimitBytes > 0 && n.BufferedBytes >= n.BufferLimitBytes * CheckpointSchedule.HighWater);
-        string reason = plan.State.ToString();
+        string reason = (plan.Phase == VolumePhase.SingleCopy ? VolumeState.SingleCopy : plan.State).ToString();
         string? filling = plan.Fill is null || !serves ? null
             : plan.Fill.Step == FillStep.Failed ? ConditionReason.FillFailed : ConditionReason.Filling;
         UnappliedSpec? unapplied = plan.Unapplied;

@@ -25,6 +25,11 @@ internal sealed record VolumeDiagnosis(VolumeState State, Failover Failover)
 
     public Move? Move { get; private init; }
 
+    public VolumePlan? SingleCopyPlan { get; private init; }
+
+    /// <summary>The primary serves under the record's term, and is not being replaced.</summary>
+    public bool IsPrimarySettled { get; private init; }
+
     public string? SpecFault { get; private init; }
 
     public Growth? Growth { get; private init; }
@@ -44,10 +49,14 @@ internal sealed record VolumeDiagnosis(VolumeState State, Failover Failover)
         {
             PlannedSwitchover = move,
             Switchover = switchover,
+            IsPrimarySettled = urgent is null,
         };
         if (urgent is null)
         {
-            found = found.WithReplacementOrRebuild(input, record);
+            found = SingleCopy.Plan(input, record, primary) is { } plan
+                ? found with { State = plan.State, SingleCopyPlan = plan }
+                : input.WantsSingleCopy && !Replacement.IsMisattached(record, primary) ? found.WithRebuild(input, record)
+                : found.WithReplacementOrRebuild(input, record);
         }
 
         return (found with { Growth = Growth.Of(input, record, primary, secondary, mayAct: urgent is null) }).WithSpec(input, record);

@@ -38,6 +38,15 @@ public sealed record VolumeInput(
     /// <summary>The last applied value of spec.placement.primaryNode. Null: unknown.</summary>
     public string? PrimaryNodeBefore { get; init; }
 
+    /// <summary>The last status.targetPrimary, if it differed from the primary.</summary>
+    public string? TargetPrimaryBefore { get; init; }
+
+    /// <summary>The name of the ProtectedVirtualMachine that has this volume as a disk, or null.</summary>
+    public string? Vm { get; init; }
+
+    /// <summary>A VM's disk keeps its secondary, whatever the spec says.</summary>
+    public bool WantsSingleCopy => Spec.Replicas == 1 && (Vm is null || Record is not { Secondary.Length: > 0 });
+
     /// <summary>The value in the last status. See <see cref="ReplicatedVolumeStatus.PrimaryChosenAtRevision"/>.</summary>
     public long? PrimaryChosenAtRevision { get; init; }
 

@@ -104,7 +104,7 @@ public static class VolumePlanner
                 state, $"{primary.Node} is waiting for access to the volume's record. If that lasts, see its agent's log", BusyRecheck),
             VolumeState.SpecInvalid => Wait(state, diagnosis.SpecFault!, IdleRecheck),
             VolumeState.Growing => Act(state, diagnosis.Growth!.Progress.Message, diagnosis.Growth.Actions),
-            _ => SecondaryPlanner.Plan(input, record, diagnosis),
+            _ => diagnosis.SingleCopyPlan ?? SecondaryPlanner.Plan(input, record, diagnosis),
         };
         VolumeAction.Checkpoint? checkpoint = CheckpointSchedule.DueWhileReplicating(input.Spec, record, primary, secondary);
         if (state is VolumeState.PrimarySuspect or VolumeState.PrimaryLost && checkpoint is not null)
@@ -119,7 +119,7 @@ public static class VolumePlanner
 
         // The guest is frozen only for a plan that has a checkpoint among its actions.
         bool lacksFreeze = input.Spec.Checkpoint.Quiesce != QuiesceMode.None && !plan.Actions.Any(a => a is VolumeAction.Checkpoint);
-        return plan with
+        plan = plan with
         {
             Phase = VolumeConditions.PhaseOf(diagnosis.Underlying, record, primary),
             Switchover = diagnosis.PlannedSwitchover is { IsRequested: true } ? diagnosis.Switchover : null,
@@ -131,6 +131,7 @@ public static class VolumePlanner
             FollowsConsumer = state == VolumeState.SwitchingOver && diagnosis.PlannedSwitchover!.FollowsConsumer,
             Unapplied = diagnosis.Unapplied,
         };
+        return SingleCopy.Describe(plan, input, record, diagnosis);
     }
 
     private static VolumePlan SwitchOver(

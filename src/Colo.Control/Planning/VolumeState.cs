@@ -4,10 +4,10 @@ namespace Colo.Control;
 
 public enum VolumeState
 {
-    /// <summary>The volume is new, and its two nodes are not recorded yet.</summary>
+    /// <summary>The volume is new, and its nodes are not recorded yet.</summary>
     Unrecorded,
 
-    /// <summary>No two nodes fit the volume. The message says why.</summary>
+    /// <summary>Too few nodes fit the volume. The message says why.</summary>
     Unplaced,
 
     /// <summary>The record in the status is missing, outdated or edited. The operator recovers it from the replicas.</summary>
@@ -78,6 +78,12 @@ public enum VolumeState
 
     /// <summary>The secondary is in sync.</summary>
     Protected,
+
+    /// <summary><c>spec.replicas</c> is 1, and the secondary is being removed.</summary>
+    RemovingSecondary,
+
+    /// <summary><c>spec.replicas</c> is 1, and the only copy serves.</summary>
+    SingleCopy,
 }
 
 /// <param name="Actions">The actions to run, in order. Empty: wait.</param>
@@ -93,7 +99,7 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
         (VolumeState.Replacing, VolumeAction.ReplaceRecord replace) => [replace.Next.Secondary],
         (_, VolumeAction.ReplaceRecord { Expected.NextSecondary: "", Next.NextSecondary: not "" and var next }) => [next],
         _ => Enumerable.Empty<string>(),
-    });
+    }).Where(node => node.Length > 0);
 
     /// <summary>The larger size that the actions write into the record, or null.</summary>
     public long? GrowsToBytes =>
@@ -104,6 +110,12 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
 
     /// <summary>The secondary is attached and has every write, so the copies can be checkpointed and compared.</summary>
     public bool IsInSync => State is VolumeState.Protected or VolumeState.Recopying or VolumeState.CheckpointMissing;
+
+    /// <summary>Each copy that the volume should have is in service.</summary>
+    public bool HasCompleteCopies => IsInSync || State == VolumeState.SingleCopy;
+
+    /// <summary>The volume waits for nothing.</summary>
+    public bool IsSteady => State is VolumeState.Protected or VolumeState.SingleCopy;
 
     /// <summary>Reopens copies if the one that should serve refuses. Each action runs, even if another fails.</summary>
     public IReadOnlyList<VolumeAction> IfRefused { get; init; } = [];

@@ -92,6 +92,8 @@ public sealed record ObservedDisk(string Volume)
                 : status.Consumers is [_, ..] ? new(VmStatusReason.VolumeInUse, $"a pod uses the volume {name}")
                 : volume.Spec.EffectiveCheckpointInterval is not null
                     ? new(VmStatusReason.VolumeUnsuitable, $"the volume {name} must have mode HighAvailability and take no checkpoints")
+                : volume.Spec.Replicas == 1 && status.CurrentSecondary.Length == 0
+                    ? new(VmStatusReason.VolumeUnsuitable, $"the volume {name} has one copy. Set its spec.replicas to 2")
                 : !isReady && status.Fill is { } fill
                     ? new(
                         fill.Step == FillStep.Failed ? VmStatusReason.ImportFailed : VmStatusReason.Importing, $"{name}: {status.Message}")

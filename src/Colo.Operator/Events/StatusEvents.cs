@@ -42,7 +42,7 @@ public static class StatusEvents
 
         if (before.Fill is not null && now.Fill is null && Holds(now, ConditionType.Ready))
         {
-            yield return new(EventReason.Filled, "both replicas hold the content of spec.source");
+            yield return new(EventReason.Filled, "all replicas hold the content of spec.source");
         }
 
         if (before.Phase is VolumePhase.Pending or VolumePhase.Provisioning && !Holds(before, ConditionType.Ready)
@@ -50,7 +50,9 @@ public static class StatusEvents
             && now.Term == 1)
         {
             yield return new(
-                EventReason.Provisioned, $"{now.CurrentPrimary} serves the guest, {now.CurrentSecondary} holds the second copy");
+                EventReason.Provisioned,
+                $"{now.CurrentPrimary} serves the guest"
+                + (now.CurrentSecondary.Length > 0 ? $", {now.CurrentSecondary} holds the second copy" : " from the only copy"));
         }
 
         if (now.Size?.Bytes > before.Size?.Bytes)

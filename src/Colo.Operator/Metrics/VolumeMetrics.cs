@@ -15,6 +15,7 @@ internal sealed class VolumeMetrics
     private readonly ObjectSeries phases;
     private readonly ObjectSeries info;
     private readonly ObjectSeries replicas;
+    private readonly ObjectSeries wantedCopies;
     private readonly Counter failovers;
     private readonly Counter switchovers;
     private readonly Counter failedFailovers;
@@ -32,6 +33,7 @@ internal sealed class VolumeMetrics
             [.. VolumeLabels, "claim", "primary", "secondary"]));
         replicas = new(make.CreateGauge(
             "colo_replica_reachable", "1 if the operator reaches the agent of the replica", [.. VolumeLabels, "node", "pool", "role"]));
+        wantedCopies = new(make.CreateGauge("colo_volume_spec_replicas", "number of copies that the volume should have", VolumeLabels));
         failovers = make.CreateCounter("colo_failover_total", "failovers that were completed", VolumeLabels);
         switchovers = make.CreateCounter("colo_switchover_total", "planned changes of primary that were completed", VolumeLabels);
         failedFailovers = make.CreateCounter("colo_failover_failed_total", "attempts of a failover that failed", VolumeLabels);
@@ -52,6 +54,7 @@ internal sealed class VolumeMetrics
         phases.Forget(key);
         info.Forget(key);
         replicas.Forget(key);
+        wantedCopies.Forget(key);
         failovers.RemoveLabelled(key.Namespace, key.Name);
         switchovers.RemoveLabelled(key.Namespace, key.Name);
         failedFailovers.RemoveLabelled(key.Namespace, key.Name);
@@ -62,6 +65,7 @@ internal sealed class VolumeMetrics
         ObjectKey key = session.Volume.Key;
         VolumePhase phase = plan.Phase;
         phases.Show(key, ([phase.ToString()], 1));
+        wantedCopies.Show(key, ([], session.Volume.Value.Spec.Replicas));
         ShowPlacement(session.Volume, seen);
 
         // Prometheus misses the first increase of a counter that it has not seen at 0.

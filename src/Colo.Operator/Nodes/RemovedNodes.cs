@@ -73,7 +73,7 @@ internal sealed class RemovedNodes(
 
         foreach (ObjectKey key in cluster.Volumes.Where(v => HasFinalizer(v, node)).Select(v => v.Key))
         {
-            if (cluster.Volume(key) is { } volume && IsProtectedWithout(volume, node))
+            if (cluster.Volume(key) is { } volume && IsCompleteWithout(volume, node))
             {
                 await RemoveFinalizerAsync(volume, node, token);
             }
@@ -89,14 +89,16 @@ internal sealed class RemovedNodes(
         }
     }
 
-    /// <summary>The phase may be outdated, so both agents must also report their copies now.</summary>
-    private bool IsProtectedWithout(Resource<ReplicatedVolume> volume, string node) =>
-        volume.Value.Status is { Phase: VolumePhase.Protected, SecondaryState: SecondaryState.InSync, RecordRevision: not null } status
-        && new[] { status.CurrentPrimary, status.CurrentSecondary }
-            .All(other => other != node && HasFinalizer(volume, other) && Replicates(other, volume.Value.DataUid));
+    /// <summary>The phase may be outdated, so the agents must also report their copies now.</summary>
+    private bool IsCompleteWithout(Resource<ReplicatedVolume> volume, string node) =>
+        volume.Value.Status is { RecordRevision: not null } status && status.HasWantedCopies()
+        && new[] { status.CurrentPrimary, status.CurrentSecondary }.Where(other => other.Length > 0)
+            .All(other => other != node && HasFinalizer(volume, other) && IsInService(other, volume.Value));
 
-    private bool Replicates(string node, string uid) =>
-        cluster.Agents.Describe(node) is { Answers: true } agent && agent.Volumes.Any(v => v.Uid == uid && v.State == ReplicaState.Running);
+    private bool IsInService(string node, ReplicatedVolume volume) =>
+        cluster.Agents.Describe(node) is { Answers: true } agent && agent.Volumes.Any(v => v.Uid == volume.DataUid && (volume.Status!.Phase == VolumePhase.SingleCopy
+            ? v.State is ReplicaState.Prepared or ReplicaState.Degraded
+            : v.State == ReplicaState.Running));
 
     private bool MayWaitFor(ReplicatedVolume volume, string node) =>
         volume.Status is not { RecordRevision: not null } status || status.CurrentPrimary == node || status.CurrentSecondary == node

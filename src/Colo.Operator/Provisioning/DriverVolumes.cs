@@ -41,7 +41,8 @@ internal sealed class DriverVolumes(
 
     /// <summary>A new volume is not usable until its second copy is complete or has failed.</summary>
     public static bool IsUsable(ReplicatedVolume volume) =>
-        volume is { Metadata.DeletionTimestamp: null, Status: { Phase: VolumePhase.Protected or VolumePhase.Degraded } status }
+        volume is { Metadata.DeletionTimestamp: null, Status: { } status }
+        && status.Phase is VolumePhase.Protected or VolumePhase.Degraded or VolumePhase.SingleCopy
         && status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });
 
     public static bool IsCreatedByDriver(ReplicatedVolume volume) =>
@@ -105,11 +106,14 @@ internal sealed class DriverVolumes(
         catch (PlacementException e)
         {
             long largestBytes = Capacity(order.Spec).LargestBytes;
-            string remedy = largestBytes == 0
+            string nobody = order.Spec.Replicas == 1 ? "No node" : "No two nodes";
+            string remedy = Nodes.Count == 1 && order.Spec.Replicas > 1
+                ? "The cluster has one node. Add another, or use a StorageClass with the parameter replicas: \"1\""
+                : largestBytes == 0
                 ? "Add nodes or space, or correct the StorageClass"
                 : $"Request at most {new ByteQuantity(largestBytes >> 20 << 20)}, or add space";
             throw CsiError.Of(
-                StatusCode.ResourceExhausted, $"No two nodes can hold a volume of {order.Spec.Size}. {remedy}. Details: {e.Message}");
+                StatusCode.ResourceExhausted, $"{nobody} can hold a volume of {order.Spec.Size}. {remedy}. Details: {e.Message}");
         }
     }
 

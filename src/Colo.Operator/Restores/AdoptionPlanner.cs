@@ -79,8 +79,9 @@ internal static class AdoptionPlanner
                 "the nodes hold copies of a former volume with this name. To use them, an administrator runs "
                 + $"`{CommandFor(input)}`. To start with an empty disk, add --empty"),
             _ when hadCopies => Missing(input),
-            _ when input.UnreadNodes is [var first, var second, ..] => new AdoptionPlan.Wait(
-                $"the pools of {first} and {second} cannot be read yet, and may hold a former volume with this name. "
+            _ when input.UnreadNodes.Count >= input.Volume.Spec.Replicas => new AdoptionPlan.Wait(
+                $"the pools of {string.Join(" and ", input.UnreadNodes.Take(2))} cannot be read yet, "
+                + "and may hold a former volume with this name. "
                 + $"If this volume is new, `{CommandFor(input)} --empty` starts it now"),
             _ => new AdoptionPlan.Proceed(),
         };

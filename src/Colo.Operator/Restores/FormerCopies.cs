@@ -36,7 +36,9 @@ internal sealed class FormerCopies(IKubernetes api, ClusterWatch cluster, Unread
             IsOfFormerClaim = isOfDriver && requested is null && await IsOfFormerClaimAsync(volume, token),
             IsFromTemplate = requested is not null
                 && cluster.Volumes.Any(v => v.Value.DataUid == requested && v.Key.Name != volume.Key.Name),
-            UnreadNodes = isOfDriver || requested is not null ? [] : await unread.NodesAsync(volume.Value.Spec.StoragePool, token),
+            UnreadNodes = isOfDriver || requested is not null
+                ? []
+                : await unread.NodesAsync(volume.Value.Spec.StoragePool, volume.Value.Spec.Replicas, token),
         };
     }
 

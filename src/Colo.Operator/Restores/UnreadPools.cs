@@ -8,31 +8,29 @@ using k8s;
 
 namespace Colo.Operator.Restores;
 
-/// <summary>Finds the nodes on which both copies of a former volume could be hidden, while other nodes could start it empty.</summary>
+/// <summary>Finds the nodes on which all copies of a former volume could be hidden, while other nodes could start it empty.</summary>
 internal sealed class UnreadPools(IKubernetes api, ClusterWatch cluster, OperatorOptions options, TimeProvider time)
 {
-    private const int CopiesOfVolume = 2;
-
     private static readonly TimeSpan MaxListAge = TimeSpan.FromSeconds(5);
 
     private readonly ResourceClient<Pod> pods = new(api, new("", "v1", "pods", JsonSerializerOptions.Web), time);
     private volatile AgentPods? listed;
 
-    public async Task<IReadOnlyList<string>> NodesAsync(string pool, CancellationToken token)
+    public async Task<IReadOnlyList<string>> NodesAsync(string pool, int copies, CancellationToken token)
     {
         ILookup<bool?, string> byHealth = cluster.Nodes.Select(n => n.Key.Name).ToLookup(node =>
             cluster.Agents.Describe(node).Status is { } status ? status.Pools.FirstOrDefault(p => p.Name == pool)?.Healthy : false);
 
         // A node that a record names has served this cluster, so its outage is an ordinary one and must not delay new volumes.
         string[] unread = [.. byHealth[false].Except(cluster.Volumes.SelectMany(v => RecordedNodesOf(v.Value)), StringComparer.Ordinal)];
-        if (unread.Length < CopiesOfVolume || byHealth[true].Count() < CopiesOfVolume)
+        if (unread.Length < copies || byHealth[true].Count() < copies)
         {
             return [];
         }
 
         // An agent has a pod long before it has a Lease, while its node pulls the image.
         unread = [.. unread.Intersect([.. cluster.Agents.Nodes, .. await NodesWithPodAsync(token)], StringComparer.Ordinal)];
-        return unread.Length < CopiesOfVolume ? [] : [.. unread.Order(StringComparer.Ordinal)];
+        return unread.Length < copies ? [] : [.. unread.Order(StringComparer.Ordinal)];
     }
 
     private static string[] RecordedNodesOf(ReplicatedVolume volume) =>

@@ -114,7 +114,7 @@ internal sealed class VolumeWorker(
         }
 
         // 3. Ensure finalizers. From here on, a deletion waits until the side effects are undone.
-        if ((plan.Actions.Count > 0 || plan.IsInSync) && !session.Volume.IsBeingDeleted
+        if ((plan.Actions.Count > 0 || plan.HasCompleteCopies) && !session.Volume.IsBeingDeleted
             && !await finalizers.EnsureAsync(session, decision.Nodes, token))
         {
             return Soon;
@@ -140,7 +140,7 @@ internal sealed class VolumeWorker(
         VolumeOutcome outcome = await session.Reconciler.ExecuteAsync(request, decision, token);
         session.OpenedAt =
             plan.State is VolumeState.TakingOver or VolumeState.PrimaryUnprepared && outcome.Worked ? time.GetTimestamp() : null;
-        if (plan.State == VolumeState.Protected || (plan.Actions.Count > 0 && !outcome.Worked))
+        if (plan.IsSteady || (plan.Actions.Count > 0 && !outcome.Worked))
         {
             session.WaitingSince = null;
         }
@@ -161,6 +161,7 @@ internal sealed class VolumeWorker(
                 volume.Metadata.Finalizers, [.. cluster.KnownNodes, .. NamedIn(volume.Value.Status), .. adoption.AwaitedNodesOf(volume)]),
             Candidates = nodes.Facts(),
             Group = groups?.Of(volume.Key),
+            Vm = groups?.OwnerOf(volume.Key)?.Metadata.Name,
             UnheardNodes = cluster.UnheardNodesFor(volume.Uid),
         };
 

@@ -400,6 +400,14 @@ public sealed partial class ReplicaLineage
         return true;
     });
 
+    /// <summary>Ends the map of a degraded primary. No other copy has the new generation, so the next attach copies everything.</summary>
+    internal ValueTask StopTrackingAsync() => ChangeAsync(async () =>
+    {
+        await WriteAsync(record.Begin(newGeneration()) with { Base = default, Attached = false, AtRisk = [] });
+        await EndMapAsync();
+        await Activity.ClearAsync();
+    });
+
     /// <summary>Returns false if the mark cannot be stored. The write must not start then.</summary>
     internal bool TryMark(BlockRange range) => map.TryMark(range);
 

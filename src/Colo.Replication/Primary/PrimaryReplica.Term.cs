@@ -121,8 +121,7 @@ public sealed partial class PrimaryReplica
             }
 
             // All volumes of a node start polling together. Jitter spreads their reads on the API server.
-            TimeSpan every = state == ServeState.Degraded ? DegradedPollInterval : ReplicatingPollInterval;
-            TimeSpan wait = every * JitterOf(options.Uid);
+            TimeSpan wait = PollInterval * JitterOf(options.Uid);
             while (serve.State == state)
             {
                 Task ended = await Task.WhenAny(changed, Task.Delay(wait, time, token));
@@ -133,7 +132,8 @@ public sealed partial class PrimaryReplica
                 }
 
                 await PollRecordAsync();
-                wait = every;
+                await StopTrackingIfSingleAsync();
+                wait = PollInterval;
             }
         }
     }
@@ -141,7 +141,7 @@ public sealed partial class PrimaryReplica
     private async Task PollRecordAsync()
     {
         bool wasInSync = IsRecordedInSync;
-        if (await records.PollAsync(tasks.Closing) == RecordOutcome.Superseded)
+        if (await records.PollAsync(WantsSingleCopy, tasks.Closing) == RecordOutcome.Superseded)
         {
             Fence($"the record names {records.Primary}");
         }

@@ -88,7 +88,10 @@ public sealed partial class Replica
         if (sameTerm && IsOpen && LostFlush is null && selfCheckFailure is null && spec.SizeBytes == known.Spec.SizeBytes)
         {
             // A repeated call. The peer's address or a setting may have changed.
-            await metadata.UpdateAsync(s => s with { Spec = MergeSpec(s, spec) });
+            // A single copy forgets its former peer, for which the rebuild of a lost record would wait.
+            bool isSingle = spec.Settings.Replicas == 1 && record is { Secondary.Length: 0 }
+                && primary is { Replica.ServeState: ServeState.Degraded };
+            await metadata.UpdateAsync(s => s with { Spec = isSingle ? MergeSpec(s, spec) with { Peer = null } : MergeSpec(s, spec) });
             primary?.Apply(spec);
             secondary?.Apply(spec);
             return false;

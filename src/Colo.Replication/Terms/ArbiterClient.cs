@@ -105,7 +105,8 @@ internal sealed class ArbiterClient(
         token);
 
     /// <summary>Reads the record once, and reverts an InSync that this primary did not write. No answer counts as Recorded.</summary>
-    public async Task<RecordOutcome> PollAsync(CancellationToken token)
+    /// <param name="expectsRemoval">The control plane may have removed the secondary from the record.</param>
+    public async Task<RecordOutcome> PollAsync(bool expectsRemoval, CancellationToken token)
     {
         await mutex.WaitAsync(token);
         try
@@ -122,6 +123,10 @@ internal sealed class ArbiterClient(
                 {
                     // An edit keeps the revision. This primary must raise it before it degrades, so that the edit cannot be undone.
                     uncertain = true;
+                    Remember(record);
+                }
+                else if (expectsRemoval && record.Secondary.Length == 0 && current is { Secondary.Length: > 0 })
+                {
                     Remember(record);
                 }
 

@@ -32,7 +32,7 @@ internal sealed class DiskGroups
     }
 
     /// <summary>A volume is in one group at most. Otherwise two VMs could move it back and forth.</summary>
-    private ProtectedVirtualMachine? OwnerOf(ObjectKey volume) => VmWatch.OwnerAmong(watch.UsersOf(volume), volume.Name);
+    public ProtectedVirtualMachine? OwnerOf(ObjectKey volume) => VmWatch.OwnerAmong(watch.UsersOf(volume), volume.Name);
 
     private GroupDisk? Describe(ProtectedVirtualMachine vm, VmDiskSpec disk)
     {

@@ -123,6 +123,7 @@ public sealed partial class PrimaryRole
                 Directory = Path.GetDirectoryName(files.Disk) ?? "",
             });
             PrimaryRole role = new(environment, metadata, observer, replica, guest, storage, files, start.MayHaveInFlight);
+            role.Apply(spec);
             storage.Tasks?.OnCrash(() => replica.Tasks.Stop(storage.Tasks.Crash!));
             role.watching = Task.WhenAll(replica.Tasks.ReportBugAsync(role.ReattachAsync()), role.WatchForEndAsync(ended));
             return role;
@@ -201,7 +202,8 @@ public sealed partial class PrimaryRole
 
     public Task DetachAsync(CancellationToken token) => MapFaultsAsync(async () => await replica.DetachSecondaryAsync(term, token));
 
-    public void Apply(ReplicaSpec spec) => replica.ResyncSettings = spec.Settings.Resync;
+    public void Apply(ReplicaSpec spec) =>
+        (replica.ResyncSettings, replica.WantsSingleCopy) = (spec.Settings.Resync, spec.Settings.Replicas == 1);
 
     /// <summary>An empty ID selects the running verify, or starts a new one. A rate of 0 means no limit.</summary>
     public Task StartVerifyAsync(string id, long bytesPerSecond)
