@@ -12,6 +12,7 @@ public sealed class SeedRangeTests
     [InlineData(World.Profile.FirstLockstepSeed)]
     [InlineData(World.Profile.FirstSparseSeed)]
     [InlineData(World.Profile.FirstCommitSeed)]
+    [InlineData(World.Profile.FirstCopyChangeSeed)]
     public async Task The_first_seed_of_a_range_keeps_every_promise(int first) =>
         (await Simulator.RunAsync("--first", $"{first}", "--seeds", "1")).EnsureSuccess();
 
@@ -50,6 +51,16 @@ public sealed class SeedRangeTests
 
         coverage.ShouldContain("case:a commit needs no flush");
         coverage.ShouldContain($"fault:{Faults.FaultKind.PowerLostOnBoth}");
+    }
+
+    [Fact, Trait("Run", "faults")]
+    public async Task No_write_is_lost_while_the_number_of_copies_changes()
+    {
+        string coverage =
+            (await Simulator.RunAsync("--first", $"{World.Profile.FirstCopyChangeSeed}", "--seeds", "60", "--coverage")).EnsureSuccess();
+
+        Faults.CopyChanges.OwnKinds.ShouldAllBe(kind => coverage.Contains($"fault:{kind}\n"));
+        coverage.ShouldContain("check:20 single copy");
     }
 
     /// <summary>Each of these seeds has found a bug.</summary>

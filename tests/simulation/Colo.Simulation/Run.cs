@@ -50,6 +50,7 @@ internal sealed class Run
         (IReadOnlyList<Fault> drawn, TimeSpan period) = Profile.Of(seed) switch
         {
             { HasSingleLoss: true } when SingleLoss.Of(seed) is var single => (single, SingleLoss.PeriodOf(single)),
+            { ChangesCopies: true } => (CopyChanges.Of(seed, FaultPeriod), FaultPeriod),
             { HasBuffersInPool: true } => (BufferLoss.Of(seed), BufferLoss.Period),
             { HasMoves: true } => (Evacuations.FaultsOf(seed, Schedule.Of(seed, FaultPeriod)), FaultPeriod),
             _ => (Schedule.Of(seed, FaultPeriod), FaultPeriod),
@@ -95,6 +96,12 @@ internal sealed class Run
         injector.End();
         world.Users.Calm();
         world.Vms.Calm();
+        if (world.Volume.Spec.Replicas == 1)
+        {
+            await SingleCopyChecks.SettleAsync(world, watcher, Recovery);
+            world.SetReplicas(2);
+        }
+
         if (!await RecoverAsync(watcher, mayRefuse: !world.Profile.HasSingleLoss))
         {
             return;

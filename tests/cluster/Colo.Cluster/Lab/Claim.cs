@@ -82,7 +82,7 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
             return volume.Length > 0 ? null : "pending";
         });
         uid = await FieldAsync("metadata.uid");
-        await WaitProtectedAsync();
+        await (await FieldAsync("spec.replicas") == "1" ? Task.CompletedTask : WaitProtectedAsync());
     }
 
     /// <summary>Waits until the pod runs, and returns its node.</summary>

@@ -27,6 +27,29 @@ tests:
         exp_samples:
           - labels: 'ALERTS{alertname="ColoVolumeNotProtected",alertstate="firing",namespace="vms",volume="db",severity="warning"}'
             value: 1
+  - name: A volume with one copy raises an alert only when it is not served
+    interval: 30s
+    input_series:
+      - *operator
+      - series: 'colo_volume_spec_replicas{namespace="vms",volume="db"}'
+        values: '1x60'
+      - series: 'colo_volume_primary{namespace="vms",volume="db",node="a"}'
+        values: '1x60'
+      - series: 'colo_volume_connected{namespace="vms",volume="db",node="a"}'
+        values: '0x60'
+      - series: 'colo_volume_in_sync{namespace="vms",volume="db",node="a"}'
+        values: '0x60'
+      - series: 'colo_volume_phase{namespace="vms",volume="db",phase="Faulted"}'
+        values: '_x44 1x16'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS[20m])
+        eval_time: 20m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - labels: '{alertname="ColoFailoverFailed"}'
+            value: 1
   - name: ColoVolumeNotProtected does not fire for a pair, nor while its nodes change places
     interval: 30s
     input_series:

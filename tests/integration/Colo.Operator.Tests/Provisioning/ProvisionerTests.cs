@@ -98,7 +98,7 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
     }
 
     [Theory]
-    [InlineData(""" "parameters": {"pool": "a"} """, "", "16Mi", "'pool' of the StorageClass is unknown (allowed: storagePool, ")]
+    [InlineData(""" "parameters": {"pool": "a"} """, "", "16Mi", "'pool' of the StorageClass is unknown (allowed: replicas, ")]
     [InlineData(""" "parameters": {"mode": "Colo"} """, "", "16Mi", "'mode' of the StorageClass is not allowed, because")]
     [InlineData(""" "parameters": {"verify.interval": "1s"} """, "", "16Mi", "'verify.interval' of the StorageClass must be 0")]
     [InlineData(""" "parameters": {"failover.policy": "x"} """, "", "16Mi", "'x' is not one of Automatic, Manual")]

@@ -29,6 +29,8 @@ public sealed class StorageCluster : IAsyncLifetime
 
     public ColoCluster Colo => colo ?? throw KubePrograms.Skip();
 
+    public IReadOnlyList<string> Letters { get; init; } = ["a", "b"];
+
     public string Socket => directory.File("csi.sock");
 
     public async ValueTask InitializeAsync()
@@ -43,8 +45,11 @@ public sealed class StorageCluster : IAsyncLifetime
             "persistentvolume-binder-controller", "persistentvolume-protection-controller", "persistentvolumeclaim-protection-controller");
         await server.CreateAsync("/api/v1/namespaces", Namespace);
         colo = await ColoCluster.StartAsync(server, Namespace);
-        await Colo.HostNodeAsync(Hosted.Agent, "a", "--source-allow", "127.0.0.1/32");
-        await Colo.HostNodeAsync(Hosted.Agent, "b", "--source-allow", "127.0.0.1/32");
+        foreach (string letter in Letters)
+        {
+            await Colo.HostNodeAsync(Hosted.Agent, letter, "--source-allow", "127.0.0.1/32");
+        }
+
         await Colo.Admin.OutputAsync("apply", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_imagesources.yaml"));
     }
 

@@ -142,7 +142,9 @@ internal sealed class SimAgent
                     check.Volume.Term, new(check.RecoveryPoint, check.MaxUncheckpointedSeconds), check.AcceptDataLoss, token);
             case DeleteRequest delete:
                 parts.Machine.LastDelete = delete;
-                if (Volume.HasReplica)
+
+                // A move of a single copy can leave a released replica. The agent finds that in its pool.
+                if (Volume.HasReplica || (parts.World.Profile.ChangesCopies && parts.Machine.State is not null))
                 {
                     await Volume.DeleteAsync(delete, token);
                 }

@@ -301,6 +301,12 @@ internal enum FaultKind
 
     /// <summary>The guest pauses, and writes again while the primary flushes both disks to clear the activity log.</summary>
     WriteDuringClearing,
+
+    /// <summary>The user changes spec.replicas to its other value.</summary>
+    ReplicasChanged,
+
+    /// <summary>The user moves a volume with one copy, by a request or by excluding its node.</summary>
+    SingleCopyMoved,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

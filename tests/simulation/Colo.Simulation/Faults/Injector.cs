@@ -379,6 +379,8 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
             case FaultKind.DeleteArrivesLate
                 when world.Excluded.Count == 0 && world.Arbiter.Record is { SecondaryState: Contracts.SecondaryState.InSync } whole:
                 return DeleteLate(fault, world.Machine(whole.Secondary));
+            case FaultKind.ReplicasChanged or FaultKind.SingleCopyMoved:
+                return CopyChanges.Begin(world, fault);
             case FaultKind.SecondaryReplaced
                 when world.Profile.HasThirdNode && world.Excluded.Count == 0 && world.Arbiter.Record is { Secondary.Length: > 0 } placed:
                 return MoveAway(fault, world.Machine(placed.Secondary));

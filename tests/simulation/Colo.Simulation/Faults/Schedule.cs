@@ -49,7 +49,8 @@ internal static class Schedule
     ];
 
     private static readonly FaultKind[] Kinds =
-        [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate, .. SingleLoss.OwnKinds, .. BufferLoss.OwnKinds])];
+        [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate, .. SingleLoss.OwnKinds, .. BufferLoss.OwnKinds])
+            .Except(CopyChanges.OwnKinds)];
 
     /// <summary>The faults of a seed with fronts. Their users expect no disk error, and the other faults command a local guest.</summary>
     private static readonly FaultKind[] WithFronts =

@@ -97,6 +97,7 @@ internal static class Planted
         ["lineage-term-unchecked"] = () => new OnLineage((store, _) => new Lineages.TermUnchecked(store)),
         ["unannounced-resync-forgotten"] = () => new OnLineage((store, _) => new Lineages.UnannouncedResyncNotStored(store)),
         ["announced-to-any-copy"] = () => new OnLink((link, _) => new AnnouncesToAnyCopy(link)),
+        ["ended-map-trusted"] = () => new EndedMapTrusted { FirstSeed = Profile.FirstCopyChangeSeed },
         ["bit-cleared-early"] = () => new ClearsEarly(),
         ["generation-kept"] = () => new KeepsGeneration(),
         ["unknown-taken-for-known"] = () => new OnLink((link, parts) => new MisreadLineage(link, report =>

@@ -54,6 +54,9 @@ internal sealed record Profile
     /// <summary>From here on, twenty seeds of each thousand have a disk of four extents. The others have one or two.</summary>
     public const int FirstWideSeed = 260;
 
+    /// <summary>Ten thousand seeds from here on have the faults of <see cref="Faults.CopyChanges"/> instead of a single loss.</summary>
+    public const int FirstCopyChangeSeed = 70_000;
+
     public const long PacedWindowBytes = 32 << 10;
 
     public required UserKind Users { get; init; }
@@ -68,6 +71,8 @@ internal sealed record Profile
 
     /// <summary>Nothing fails, so the volume must stay in sync.</summary>
     public bool HasOnlyMoves { get; init; }
+
+    public bool ChangesCopies { get; init; }
 
     public bool HasBuffersInPool { get; init; }
 
@@ -178,6 +183,11 @@ internal sealed record Profile
         drawn = seed % 1000 is < FirstWideSeed or >= FirstWideSeed + 20
             ? drawn
             : drawn with { DiskBytes = 13 << 20, ResyncBytesPerSecond = 0, VerifyBytesPerSecond = 0 };
+        if (seed is >= FirstCopyChangeSeed and < FirstCopyChangeSeed + 10_000)
+        {
+            return Faults.CopyChanges.Adapt(drawn, seed);
+        }
+
         drawn = seed is < FirstSingleLossSeed or >= FirstLockstepSeed ? drawn : drawn with
         {
             HasSingleLoss = true, Users = UserKind.LocalGuests, KeepsLineage = true, CarriesCheckpoints = true, HasThirdNode = false,

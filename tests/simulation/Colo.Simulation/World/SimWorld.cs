@@ -251,6 +251,12 @@ internal sealed class SimWorld : IDisposable
         Volume = Volume with { Spec = Volume.Spec with { Size = new(sizeBytes) } };
     }
 
+    public void SetReplicas(int replicas)
+    {
+        Trace.Log($"the user sets spec.replicas to {replicas}");
+        Volume = Volume with { Spec = Volume.Spec with { Replicas = replicas } };
+    }
+
     public void SetMode(VolumeMode mode) => Volume = Volume with { Spec = Volume.Spec with { Mode = mode } };
 
     public void Settle(VolumeIntent judged, IEnumerable<SettledRequest> settled)
