@@ -107,7 +107,7 @@ internal sealed record Move(string Message, params VolumeAction[] Actions)
         TimeSpan?[] outages = [secondary?.PoolFailingFor, input.Stalls.SecondaryUnreachable, input.Stalls.SecondaryUnfilled];
         return next switch
         {
-            _ when !isWanted || record.Names(next.Node) => "it is no longer needed",
+            _ when !isWanted || input.WantsSingleCopy || record.Names(next.Node) => "it is no longer needed",
             _ when input.Facts(next.Node) is not { Excluded: false, Schedulable: true, IsRemoved: false } => "that node takes no copies",
 
             // A new operator has not heard every agent yet. That must not end a copy that is running.

@@ -55,7 +55,6 @@ internal sealed record VolumeDiagnosis(VolumeState State, Failover Failover)
         {
             found = SingleCopy.Plan(input, record, primary) is { } plan
                 ? found with { State = plan.State, SingleCopyPlan = plan }
-                : input.WantsSingleCopy && !Replacement.IsMisattached(record, primary) ? found.WithRebuild(input, record)
                 : found.WithReplacementOrRebuild(input, record);
         }
 
@@ -140,6 +139,12 @@ internal sealed record VolumeDiagnosis(VolumeState State, Failover Failover)
         if (Move.Continue(input, record, Primary) is { } begun)
         {
             return WithRebuild(input, record) with { Move = begun };
+        }
+
+        if (input.WantsSingleCopy)
+        {
+            // Its secondary is temporary, so it is removed and not replaced.
+            return WithRebuild(input, record);
         }
 
         if (Replacement.Due(input, record, Primary, Secondary) is not { } reason)

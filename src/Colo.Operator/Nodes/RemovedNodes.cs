@@ -96,7 +96,8 @@ internal sealed class RemovedNodes(
             .All(other => other != node && HasFinalizer(volume, other) && IsInService(other, volume.Value));
 
     private bool IsInService(string node, ReplicatedVolume volume) =>
-        cluster.Agents.Describe(node) is { Answers: true } agent && agent.Volumes.Any(v => v.Uid == volume.DataUid && (volume.Status!.Phase == VolumePhase.SingleCopy
+        cluster.Agents.Describe(node) is { Answers: true } agent
+        && agent.Volumes.Any(v => v.Uid == volume.DataUid && (volume.Status!.Phase == VolumePhase.SingleCopy
             ? v.State is ReplicaState.Prepared or ReplicaState.Degraded
             : v.State == ReplicaState.Running));
 

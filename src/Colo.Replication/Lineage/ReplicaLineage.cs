@@ -403,7 +403,7 @@ public sealed partial class ReplicaLineage
     /// <summary>Ends the map of a degraded primary. No other copy has the new generation, so the next attach copies everything.</summary>
     internal ValueTask StopTrackingAsync() => ChangeAsync(async () =>
     {
-        await WriteAsync(record.Begin(newGeneration()) with { Base = default, Attached = false, AtRisk = [] });
+        await WriteAsync(record.Begin(newGeneration()) with { Base = default, Attached = false, AtRisk = [], NextPeer = null });
         await EndMapAsync();
         await Activity.ClearAsync();
     });

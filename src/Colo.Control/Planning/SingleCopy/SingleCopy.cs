@@ -12,7 +12,8 @@ internal static class SingleCopy
     /// <summary>Null: the volume needs its secondary, which is then brought in sync as usual.</summary>
     public static VolumePlan? Plan(VolumeInput input, VolumeRecord record, ObservedReplica primary)
     {
-        if (!Replacement.MayLeaveSecondary(record, primary))
+        bool hasMoveToEnd = record.NextSecondary.Length > 0 || primary.Move is not null;
+        if (hasMoveToEnd || !Replacement.MayLeaveSecondary(record, primary))
         {
             return null;
         }

@@ -1,3 +1,4 @@
+using Colo.Contracts;
 using Colo.Simulation.Engine;
 using Colo.Simulation.World;
 
@@ -29,7 +30,8 @@ internal static class CopyChanges
         CheckpointInterval = null,
         KeepsLineage = true,
         CarriesCheckpoints = true,
-        HasThirdNode = Dice.For(seed, "third node").Chance(0.7),
+        HasThirdNode = seed % 3 != 0,
+        HasMoves = seed % 3 == 1,
         DiskBytes = 512 << 10,
     };
 
@@ -47,6 +49,12 @@ internal static class CopyChanges
             faults.Add(Draw(dice.Pick(Interruptions), length));
             faults.Add(
                 Draw(dice.Pick(Interruptions), TimeSpan.FromMilliseconds(30)) with { After = dice.Pick(Steps), Nth = 1 + dice.Below(3) });
+        }
+
+        if (profile.HasMoves)
+        {
+            string step = dice.Pick([Evacuations.Done(MoveStep.Copy), Evacuations.Done(MoveStep.Bind), Evacuations.Swapped]);
+            faults.Add(Draw(FaultKind.ReplicasChanged, TimeSpan.FromMilliseconds(5)) with { After = step });
         }
 
         return profile.Grows ? [.. faults, Draw(FaultKind.GrowthAsked, length)] : faults;

@@ -82,6 +82,19 @@ public sealed class SingleCopyTests
     }
 
     [Fact]
+    public void A_change_to_one_copy_cancels_a_move_of_the_secondary()
+    {
+        VolumeInput moving = Pair with
+        {
+            Record = Given.Record() with { NextSecondary = "node-c" },
+            Nodes = [.. Pair.Nodes, Given.Empty("node-c")],
+            Candidates = [A with { CanMove = true }, B with { Excluded = true }, PlacementTests.Node("node-c") with { CanMove = true }],
+        };
+
+        Step<VolumeAction.ReplaceRecord>(moving).Next.ShouldBe(Given.Record());
+    }
+
+    [Fact]
     public void One_copy_cannot_hold_a_checkpoint()
     {
         SpecValidation.OfNew(Spec with { Mode = VolumeMode.Colo })!.ShouldContain("spec.replicas must be 2");
