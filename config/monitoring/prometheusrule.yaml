@@ -26,11 +26,12 @@ spec:
             group by (namespace, volume) (colo_volume_phase{phase=~"FailingOver|Faulted"})
             or group by (namespace, volume) (
               max by (namespace, volume) (colo_volume_primary) == 0
-              unless on (namespace, volume) colo_volume_phase{phase=~"Protected|Syncing|Deleting"})
+              unless on (namespace, volume) colo_volume_phase{phase=~"Protected|SingleCopy|Syncing|Deleting"})
           record: colo:volume:unserved
         - expr: |-
             group by (namespace, volume) (colo_volume_primary == 1)
             unless on (namespace, volume) (colo_volume_primary * colo_volume_in_sync * colo_volume_connected == 1)
+            unless on (namespace, volume) colo_volume_spec_replicas == 1
           record: colo:volume:unprotected
         - alert: ColoOperatorDown
           annotations:

@@ -22,6 +22,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["doubtful-cache-compared"] = 121,
         ["empty-replica-allowed"] = 27,
         ["ended-guests-request-carried-out"] = 9,
+        ["ended-map-trusted"] = 70_000,
         ["equal-grains-not-flushed"] = 50_036,
         ["failed-buffer-flush-ignored"] = 40_040,
         ["failed-flush-not-seen"] = 73,
