@@ -17,6 +17,8 @@ public sealed class InvalidManifestTests(CrdFixture crd)
     [InlineData("{'size': 4096.5}", "spec.size: Invalid value")]
     [InlineData("{'size': true}", "spec.size: Invalid value")]
     [InlineData("{'size': '99999999999999999999'}", "spec.size: Invalid value")]
+    [InlineData("{'size': '1Gi', 'replicas': 3}",
+        "spec.replicas: Invalid value: 3: spec.replicas in body should be less than or equal to 2")]
     [InlineData(
         "{'size': '1Gi', 'mode': 'Fast'}",
         "spec.mode: Unsupported value: \"Fast\": supported values: \"HighAvailability\", \"MicroCheckpoint\", \"Colo\"")]
@@ -126,7 +128,6 @@ public sealed class InvalidManifestTests(CrdFixture crd)
         { "{'size': '1Gi', 'failover': {'heartbeatTimeout': '5m1s'}}", "failover.heartbeatTimeout" },
         { "{'size': '1Gi', 'failover': {'replaceAfter': '29s'}}", "failover.replaceAfter" },
         { "{'size': '1Gi', 'verify': {'interval': '59s'}}", "verify.interval" },
-        { "{'size': '1Gi', 'replicas': 3}", "replicas" },
         { "{'size': '1Gi', 'replicas': 1, 'mode': 'Colo'}", "replicas" },
         { "{'size': '1Gi', 'replicas': 1, 'checkpoint': {'interval': '0s'}}", "replicas" },
         { "{'size': '1Gi', 'mode': 'Colo', 'failover': {'recoveryPoint': 'LatestWrite'}}", "failover.recoveryPoint" },
