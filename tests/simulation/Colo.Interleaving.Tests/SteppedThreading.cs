@@ -12,6 +12,12 @@ internal static class Interlocked
         return --location;
     }
 
+    public static int Increment(ref int location)
+    {
+        Interleavings.Point();
+        return ++location;
+    }
+
     public static long Increment(ref long location)
     {
         Interleavings.Point();
