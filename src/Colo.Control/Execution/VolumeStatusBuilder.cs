@@ -33,7 +33,9 @@ public static class VolumeStatusBuilder
             Buffer = secondary is { BufferLimitBytes: > 0 }
                 ? new BufferStatus { Used = new(secondary.BufferedBytes), Limit = new(secondary.BufferLimitBytes) }
                 : null,
-            Resync = (primary?.Resync ?? primary?.Move?.Progress) is { } progress ? Resync(progress) : null,
+            Resync = (primary?.Resync ?? primary?.Move?.Progress) is { } progress ? Resync(progress)
+                : primary?.Move is { State: MoveState.Copied or MoveState.Bound } ? new() { Percent = 100 }
+                : null,
             Verify = input.Verify,
             Errors = [.. seen.Agents.Values.OrderBy(s => s.Node, StringComparer.Ordinal).Where(s => s.Volume is not null)
                 .SelectMany(s => Errors(s.Node, s.Volume!))],

@@ -10,9 +10,16 @@ public sealed record GroupDisk(string Name, ReplicatedVolumeSpec Spec, string Pr
 
     public bool IsInSync { get; init; }
 
+    /// <summary>The target of its <see cref="Move"/>, or empty.</summary>
+    public string NextSecondary { get; init; } = "";
+
+    public bool IsNextComplete { get; init; }
+
     public bool IsPlaced => Primary.Length > 0;
 
     public bool IsOn(string node) => Primary == node || Secondary == node;
+
+    public bool HasSpaceOn(string node) => IsOn(node) || NextSecondary == node;
 }
 
 /// <summary>
@@ -51,8 +58,17 @@ public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string
     /// <summary>The group comes from a cache, which may be older than the record that a planner has.</summary>
     public DiskGroup With(string volume, VolumeRecord record) => this with
     {
-        Disks = [.. Disks.Select(d => d.Name == volume ? d with { Primary = record.Primary, Secondary = record.Secondary } : d)],
+        Disks =
+        [
+            .. Disks.Select(d => d.Name != volume
+                ? d
+                : d with { Primary = record.Primary, Secondary = record.Secondary, NextSecondary = record.NextSecondary }),
+        ],
     };
+
+    /// <summary>Another disk that still needs the node. If this volume left first, no secondary node could run the VM.</summary>
+    public GroupDisk? LastToLeave(string volume, string node) =>
+        Disks.FirstOrDefault(d => d.Name != volume && d.IsOn(node) && d is { IsInSync: true, IsNextComplete: false });
 
     private string[] ChoosePair(IReadOnlyList<NodeFacts> nodes, out string refusal)
     {
@@ -77,7 +93,7 @@ public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string
     {
         // An ignored copy is known only to the planner of its own volume.
         NodeFacts left = node with { HasIgnoredCopy = false };
-        foreach (GroupDisk disk in Disks.Where(disk => !disk.IsOn(node.Name)))
+        foreach (GroupDisk disk in Disks.Where(disk => !disk.HasSpaceOn(node.Name)))
         {
             if (!filter.Admits(left, disk.Spec))
             {
@@ -101,8 +117,8 @@ public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string
 
     private IOrderedEnumerable<NodeFacts> Ranked(IEnumerable<NodeFacts> nodes, NodeFacts? partner) => nodes
         .OrderByDescending(node => node.Name == VmNode)
-        .ThenByDescending(node => Disks.Where(disk => disk.IsOn(node.Name)).Sum(disk => disk.Spec.Size.Bytes))
-        .ThenBy(node => Disks.TakeWhile(disk => !disk.IsOn(node.Name)).Count())
+        .ThenByDescending(node => Disks.Where(disk => disk.HasSpaceOn(node.Name)).Sum(disk => disk.Spec.Size.Bytes))
+        .ThenBy(node => Disks.TakeWhile(disk => !disk.HasSpaceOn(node.Name)).Count())
         .ThenByDescending(node => partner is null && Disks.Any(disk => disk.Spec.Placement.PrimaryNode == node.Name))
         .ThenBy(node => Disks.Any(disk => disk.Spec.Placement.SecondaryNode == node.Name) == (partner is null && IsNew))
         .ThenBy(node => node.IsAvoided)

@@ -22,7 +22,9 @@ internal sealed class UnreadPools(IKubernetes api, ClusterWatch cluster, Operato
             cluster.Agents.Describe(node).Status is { } status ? status.Pools.FirstOrDefault(p => p.Name == pool)?.Healthy : false);
 
         // A node that a record names has served this cluster, so its outage is an ordinary one and must not delay new volumes.
-        string[] unread = [.. byHealth[false].Except(cluster.Volumes.SelectMany(v => RecordedNodesOf(v.Value)), StringComparer.Ordinal)];
+        // A single copy waits all the same, because one such outage hides all its data.
+        IEnumerable<string> known = copies == 1 ? [] : cluster.Volumes.SelectMany(v => RecordedNodesOf(v.Value));
+        string[] unread = [.. byHealth[false].Except(known, StringComparer.Ordinal)];
         if (unread.Length < copies || byHealth[true].Count() < copies)
         {
             return [];

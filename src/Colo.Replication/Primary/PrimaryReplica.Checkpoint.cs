@@ -137,12 +137,12 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Every bound peer gets it. The checkpoint that completes a next secondary does not depend on the present one.</summary>
+    /// <summary>Every bound peer gets it. The checkpoint that completes a next secondary leaves that of the present one alone.</summary>
     private async Task<BlockStatus> SendCheckpointAsync(PeerReplica with)
     {
-        BlockStatus[] answers = await Task.WhenAll(peers.Beside(with).Where(peer => peer.IsBound || peer == with)
+        BlockStatus[] answers = await Task.WhenAll(peers.Beside(with).Where(peer => peer.IsBound == with.IsBound)
             .Select(peer => peer.Calls.WaitAsync(peer.Link.CheckpointAsync(Epoch)).AsTask()));
-        return with.IsBound ? answers.FirstOrDefault(answer => answer != BlockStatus.Ok, BlockStatus.Ok) : answers[^1];
+        return answers.FirstOrDefault(answer => answer != BlockStatus.Ok, BlockStatus.Ok);
     }
 
     private ReplicationException CheckpointFailed(string reason) => new(

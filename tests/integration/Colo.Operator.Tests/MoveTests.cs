@@ -90,10 +90,22 @@ public sealed class MoveTests(KubeApiServerFixture kube) : ClusterTest(kube)
         Cluster["a"].Log.ShouldNotContain("Full", Case.Sensitive);
     }
 
-    private async Task<GuestWriter> StartVolumeAsync()
+    [Fact, Trait("Run", "rare")]
+    public async Task The_present_secondary_keeps_its_checkpoint_until_the_swap()
+    {
+        await HostNodesAsync("a", "b", "c");
+        await using GuestWriter guest = await MoveUntilAsync("Bind", ", checkpoint: {interval: 0s}");
+
+        await guest.PauseAsync();
+        string view = (await Cluster.StatusAsync("v", "endpoint.secondaryUri"))!;
+        (await Tool.RunAsync("qemu-io", "-r", "-f", "raw", "-c", "read -P 0 0 16M", view)).EnsureSuccess();
+    }
+
+    private async Task<GuestWriter> StartVolumeAsync(string spec = "")
     {
         await ExcludeAsync("c");
-        await ProtectedVolumeAsync(WithPrimaryOn("a"));
+        await ProtectedVolumeAsync(
+            $"size: 16Mi, placement: {{primaryNode: {Cluster.Node("a")}, secondaryNode: {Cluster.Node("b")}}}{spec}");
         await Cluster.Admin.OutputAsync("label", "node", Cluster.Node("c"), "colo.dev/excluded-");
         GuestWriter guest = StartGuest();
         await guest.WaitForWritesAsync(50);
@@ -104,10 +116,10 @@ public sealed class MoveTests(KubeApiServerFixture kube) : ClusterTest(kube)
         Cluster.Admin.OutputAsync("label", "node", Cluster.Node(letter), "colo.dev/excluded=true");
 
     /// <summary>The operator dies after this step, and the guest writes some more.</summary>
-    private async Task<GuestWriter> MoveUntilAsync(string step)
+    private async Task<GuestWriter> MoveUntilAsync(string step, string spec = "")
     {
         await using MortalOperator first = await MortalOperator.StartAsync(Cluster, int.MaxValue);
-        GuestWriter guest = await StartVolumeAsync();
+        GuestWriter guest = await StartVolumeAsync(spec);
         int binds = 0;
         first.Mortality.AfterStep = name =>
         {

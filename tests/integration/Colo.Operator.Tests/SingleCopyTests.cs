@@ -17,8 +17,9 @@ public sealed class SingleCopyTests(KubeApiServerFixture kube) : ClusterTest(kub
     [Fact]
     public async Task A_guest_loses_no_write_while_its_volume_gets_a_second_copy_drops_it_and_moves()
     {
-        await HostNodesAsync("a", "b");
+        await HostNodesAsync("a");
         await CreateAsync();
+        await HostNodesAsync("b");
         (await Cluster.ConditionAsync("v", "Protected", "reason")).ShouldBe("SingleCopy");
         await using GuestWriter guest = StartGuest();
         await guest.WaitForWritesAsync(10);
@@ -39,12 +40,12 @@ public sealed class SingleCopyTests(KubeApiServerFixture kube) : ClusterTest(kub
     public async Task A_single_copy_keeps_its_data_through_moves_a_growth_a_crash_a_restore_and_a_clone()
     {
         AgentUnderTest agent = await Cluster.AddNodeAsync("a");
-        await HostNodesAsync("b", "c");
         MortalOperator running = await CreateAsync();
+        await HostNodesAsync("b");
         await GuestAsync("v", "write -f -P 7 0 1M");
         await Cluster.Admin.OutputAsync("label", "node", agent.Node, "colo.dev/excluded=true");
-        await Cluster.AnnotateAsync("v", $"colo.dev/switchover={Cluster.Node("b")}");
         await OnlyOnAsync("b");
+        await HostNodesAsync("c");
         await Cluster.Admin.OutputAsync("label", "node", agent.Node, "colo.dev/excluded-");
         await PatchAsync($$"""{"spec": {"size": "32Mi", "placement": {"primaryNode": "{{Cluster.Node("c")}}"} } }""");
         await OnlyOnAsync("c");
@@ -67,6 +68,27 @@ public sealed class SingleCopyTests(KubeApiServerFixture kube) : ClusterTest(kub
         await Cluster.CreateVolumeAsync("clone", "size: 32Mi, replicas: 1, source: {volume: v}");
         await Cluster.PhaseAsync("clone", "SingleCopy");
         await GuestAsync("clone", "read -P 7 0 1M");
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_manifest_that_is_applied_again_waits_for_a_node_that_also_holds_other_volumes()
+    {
+        AgentUnderTest agent = await Cluster.AddNodeAsync("a");
+        MortalOperator running = await CreateAsync();
+        await HostNodesAsync("b");
+        await Cluster.CreateVolumeAsync("other");
+        await Cluster.PhaseAsync("other", "Protected");
+        await running.DisposeAsync();
+        await agent.KillAsync();
+        await PatchAsync("""{"metadata": {"finalizers": null}}""");
+        (await Cluster.Server.SendAsync(HttpMethod.Delete, $"{Volumes}/v")).IsSuccess.ShouldBeTrue();
+
+        await Cluster.CreateVolumeAsync("v", "size: 16Mi, replicas: 1");
+        await HostOperatorAsync();
+
+        await Eventually.TrueAsync(
+            async () => (await Cluster.StatusAsync("v", "message"))?.Contains($"{agent.Node} cannot be read") == true, "the volume waits");
+        (await Cluster.StatusAsync("v", "currentPrimary")).ShouldBeNullOrEmpty();
     }
 
     private async Task<MortalOperator> CreateAsync()

@@ -48,7 +48,7 @@ internal sealed record Relocation(string? Target, string Reason)
             return input.Replica(node!) is { IsAvailable: true } ? new(node, cause) : Refused($"{node} is unknown or unavailable");
         }
 
-        NodeFacts[] nodes = [.. input.Candidates.Where(n => n.Name != record.Primary && IsWanted(n.Name))];
+        NodeFacts[] nodes = [.. input.Candidates.Where(n => node is null ? !record.Names(n.Name) : n.Name == node)];
         try
         {
             return nodes.Length == 0

@@ -31,16 +31,22 @@ internal static class SingleCopy
         if (record.Secondary.Length > 0)
         {
             bool isNeeded = move?.Target == record.Secondary || Gathering.NeedsItsCopy(primary) || HasGuestOnSecondary(input, record);
-            return isNeeded ? null : Remove(record, primary);
+
+            // A target that has failed is replaced in one step. After its removal it could be chosen again.
+            return isNeeded ? null
+                : move is { Target: { } next } && record.SecondaryState != SecondaryState.InSync ? MoveTo(next, move.Reason)
+                : Remove(record, primary);
         }
 
         VolumeAction[] forgetPeer = primary.PeerNode is null ? [] : [new VolumeAction.ApplySettings(primary.Node, record.Term)];
 
         // A late call may have attached the former secondary again.
         return Replacement.IsAttached(primary) ? Remove(record, primary)
-            : move is { Target: { } target } ? Add(target, $"the only copy moves to {target} ({move.Reason})")
+            : move is { Target: { } target } ? MoveTo(target, move.Reason)
             : new(VolumeState.SingleCopy, [.. forgetPeer, .. Replacement.Leftovers(input, record)],
                 $"{primary.Node} holds the only copy, because spec.replicas is 1", VolumePlanner.IdleRecheck);
+
+        VolumePlan MoveTo(string node, string reason) => Add(node, $"the only copy moves to {node} ({reason})");
 
         VolumePlan Add(string node, string why) => Act(VolumeState.Replacing, why, Replacement.Step(input, record, primary, node, why));
     }

@@ -43,12 +43,13 @@ internal sealed class DiskGroups
         }
 
         (ReplicatedVolumeSpec spec, ReplicatedVolumeStatus status) = (volume.Value.Spec, volume.Value.Status ?? new());
-        string secondary = status.NextSecondary ?? status.CurrentSecondary;
         return volume.IsBeingDeleted || status.Consumers is [_, ..] || OwnerOf(key)?.Metadata.Name != vm.Metadata.Name
             ? null
-            : new(key.Name, spec with { Size = status.Size ?? spec.Size }, status.CurrentPrimary, secondary)
+            : new(key.Name, spec with { Size = status.Size ?? spec.Size }, status.CurrentPrimary, status.CurrentSecondary)
             {
-                IsInSync = status is { SecondaryState: SecondaryState.InSync, NextSecondary: null },
+                IsInSync = status.SecondaryState == SecondaryState.InSync,
+                NextSecondary = status.NextSecondary ?? "",
+                IsNextComplete = IsNextComplete(status),
             };
     }
 
@@ -79,6 +80,8 @@ internal sealed class DiskGroups
 
     private static string? NodeOf(ProtectedVirtualMachine? vm) => (vm?.Status?.Record.Primary ?? vm?.Status?.Record.Secondary)?.Node;
 
-    private static (string? Primary, string? Secondary, SecondaryState? State) PlaceOf(ReplicatedVolumeStatus? status) =>
-        (status?.CurrentPrimary, status?.CurrentSecondary, status?.SecondaryState);
+    private static (string? Primary, string? Secondary, SecondaryState? State, bool MayLeave) PlaceOf(ReplicatedVolumeStatus? status) =>
+        (status?.CurrentPrimary, status?.CurrentSecondary, status?.SecondaryState, IsNextComplete(status));
+
+    private static bool IsNextComplete(ReplicatedVolumeStatus? status) => status is { NextSecondary: not null, Resync.Percent: >= 100 };
 }

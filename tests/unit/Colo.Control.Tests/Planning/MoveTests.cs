@@ -78,6 +78,40 @@ public sealed class MoveTests
     public void A_running_copy_outlasts_a_short_silence_of_its_agent() =>
         Plan(Input(Moving, Primary(MoveState.Copying), Given.Secondary(), Given.Silent("node-c", 5))).Actions.ShouldBeEmpty();
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_disk_of_a_VM_leaves_its_node_only_with_the_other_disks(bool isOtherComplete)
+    {
+        GroupDisk disk = new("NAME", Given.Spec(), "node-a", "node-b") { IsInSync = true, NextSecondary = "node-c" };
+        DiskGroup group = new("vm", [disk, disk with { Name = "large", IsNextComplete = isOtherComplete }]);
+
+        Plan(Input(Moving, Primary(MoveState.Copied), Given.Secondary(), Next) with { Group = group })
+            .Actions.Contains(Step(MoveStep.Bind)).ShouldBe(isOtherComplete);
+    }
+
+    [Fact]
+    public void A_gathering_continues_when_its_new_copy_has_taken_the_last_room() => Plan(
+        Input(Moving, Primary(MoveState.Copying), Given.Secondary(), Next) with
+        {
+            Candidates = [A, B with { Excluded = false }, C with { FreeVolumes = 0 }],
+            Group = new("vm", [new("large", Given.Spec(), "node-a", "node-c") { IsInSync = true }, new("NAME", Given.Spec())]),
+        }).Actions.ShouldBeEmpty();
+
+    [Fact]
+    public void A_single_copy_leaves_a_target_that_it_cannot_reach()
+    {
+        ObservedReplica primary = Given.Primary(stage: ReplicaState.Degraded);
+        VolumeInput input = Input(Given.Record(SecondaryState.Syncing), primary, Given.Empty("node-b")) with
+        {
+            Spec = new() { Size = Given.Spec().Size, Replicas = 1 },
+            Candidates = [A with { Schedulable = false }, B with { Excluded = false }, C with { Primaries = 9 }],
+            Stalls = new() { SecondaryUnfilled = TimeSpan.FromHours(1) },
+        };
+
+        Written(Plan(input)).ShouldNotBeNull().Secondary.ShouldBe("node-c");
+    }
+
     private static ObservedReplica Primary(MoveState state) =>
         Given.Primary() with { PeerNode = "node-b", Move = new() { Node = "node-c", State = state } };
 
