@@ -57,7 +57,10 @@ public sealed partial class Replica
             GuardedRecordStore records = RecordsOf(spec);
             VolumeRecord? record = await RecordCheck.RequireAsync(records, spec, environment.NodeName, token);
             RecordCheck.RequireSecondary(record, spec.Role == Role.Primary ? spec.Peer : null);
-            bool mustExist = spec.Role == Role.Primary && record is { RecordId.Length: > 0, Initialized: true };
+
+            // A late call must not create the secondary that a change to one copy has deleted.
+            bool mustExist = record is { RecordId.Length: > 0, Initialized: true }
+                && (spec.Role == Role.Primary || record.Secondary.Length == 0);
 
             // The caller may not know the size of an existing replica. Only the record changes it.
             long sizeBytes = Math.Max(WantedBytes(record), metadata.Known is null ? spec.SizeBytes : 0);

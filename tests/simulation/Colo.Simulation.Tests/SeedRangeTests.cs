@@ -78,6 +78,7 @@ public sealed class SeedRangeTests
     [InlineData(51894)]
     [InlineData(52322)]
     [InlineData(60152)]
+    [InlineData(70230)]
     public async Task A_rare_order_of_faults_loses_no_write(int seed) => (await Simulator.RunAsync("--seed", $"{seed}")).EnsureSuccess();
 
     [Fact, Trait("Run", "faults")]
