@@ -33,9 +33,7 @@ public static class VolumeStatusBuilder
             Buffer = secondary is { BufferLimitBytes: > 0 }
                 ? new BufferStatus { Used = new(secondary.BufferedBytes), Limit = new(secondary.BufferLimitBytes) }
                 : null,
-            Resync = (primary?.Resync ?? primary?.Move?.Progress) is { } progress ? Resync(progress)
-                : primary?.Move is { State: MoveState.Copied or MoveState.Bound } ? new() { Percent = 100 }
-                : null,
+            Resync = primary?.Resync is { } progress ? Resync(progress) : MoveProgress(primary?.Move),
             Verify = input.Verify,
             Errors = [.. seen.Agents.Values.OrderBy(s => s.Node, StringComparer.Ordinal).Where(s => s.Volume is not null)
                 .SelectMany(s => Errors(s.Node, s.Volume!))],
@@ -157,6 +155,14 @@ public static class VolumeStatusBuilder
                 : null,
         };
     }
+
+    /// <summary>Reaches 100 only when the copy is flushed. The other disks of a VM wait for that.</summary>
+    private static ResyncStatus? MoveProgress(MoveReport? move) => move switch
+    {
+        { State: MoveState.Copied or MoveState.Bound } => new() { Percent = 100 },
+        { Progress: { } progress } when Resync(progress) is var copying => copying with { Percent = Math.Min(copying.Percent, 99.9) },
+        _ => null,
+    };
 
     private static IEnumerable<VolumeError> Errors(string node, VolumeStatus status)
     {

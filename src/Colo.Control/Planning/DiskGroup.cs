@@ -67,8 +67,8 @@ public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string
     };
 
     /// <summary>Another disk that still needs the node. If this volume left first, no secondary node could run the VM.</summary>
-    public GroupDisk? LastToLeave(string volume, string node) =>
-        Disks.FirstOrDefault(d => d.Name != volume && d.IsOn(node) && d is { IsInSync: true, IsNextComplete: false });
+    public GroupDisk? LastToLeave(string volume, string node, string target) =>
+        Disks.FirstOrDefault(d => d.Name != volume && d.IsOn(node) && !d.IsOn(target) && d is { IsInSync: true, IsNextComplete: false });
 
     private string[] ChoosePair(IReadOnlyList<NodeFacts> nodes, out string refusal)
     {

@@ -91,6 +91,15 @@ public sealed class MoveTests
     }
 
     [Fact]
+    public void A_disk_does_not_wait_for_one_that_has_reached_its_target()
+    {
+        DiskGroup group = new("vm", [new("NAME", Given.Spec()), new("other", Given.Spec(), "node-c", "node-b") { IsInSync = true }]);
+
+        Plan(Input(Moving, Primary(MoveState.Copied), Given.Secondary(), Next) with { Group = group })
+            .Actions.ShouldBe([Step(MoveStep.Bind)]);
+    }
+
+    [Fact]
     public void A_gathering_continues_when_its_new_copy_has_taken_the_last_room() => Plan(
         Input(Moving, Primary(MoveState.Copying), Given.Secondary(), Next) with
         {
