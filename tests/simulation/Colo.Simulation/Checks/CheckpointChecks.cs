@@ -53,7 +53,7 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
             ? null
             : FirstWrong(registers) is { } found && (atLoss is null || FirstWrong(atLoss) is not null) ? found : null;
 
-        string? FirstWrong(Registers model) => Enumerable.Range(0, values.Length)
+        string? FirstWrong(Registers model) => Enumerable.Range(0, values.Length).Except(machine.Medium.Rotten)
             .Select(s => model.Check(s, values[s], askedAt, observes: false)).FirstOrDefault(w => w is not null);
     }
 
