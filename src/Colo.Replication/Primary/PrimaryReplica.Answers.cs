@@ -91,6 +91,8 @@ public sealed partial class PrimaryReplica
     void IQuorumOwner.HandleFailureOf(PeerReplica next, QuorumRequest request, BlockStatus status) =>
         PeerFailed(next, $"{Describe(request)} failed on {next.Link.PeerNode}: {status}", status);
 
+    void IQuorumOwner.HandleBug(Exception bug) => tasks.Fail(bug);
+
     private static string Describe(QuorumRequest request) =>
         request.Kind == RequestKind.Flush ? "a flush" : $"{(request.Kind == RequestKind.Zero ? "zeroes" : "a write")} at {request.Range}";
 

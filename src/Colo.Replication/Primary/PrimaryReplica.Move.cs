@@ -239,6 +239,7 @@ public sealed partial class PrimaryReplica
         string node = kept.Link.PeerNode;
         LineageReport? report = await kept.Link.ReadLineageAsync(kept.Stopped);
         LineageAnnouncement announcement = await lineage!.EndMoveAsync(kept.Number, options.Node, node, report);
+        tasks.Assert(kept.IsBound, "only a bound peer remains after a move");
         await ChangePeersAsync(kept, () => peers.TryKeepOnly(kept), kept.Stopped);
 
         // This also wakes a read that the other peer has not answered.

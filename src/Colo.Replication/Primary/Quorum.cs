@@ -156,6 +156,9 @@ internal interface IQuorumOwner
 
     /// <summary>Called before the request is settled. The owner must drop that peer, or stop acknowledging.</summary>
     void HandleFailureOf(PeerReplica next, QuorumRequest request, BlockStatus status);
+
+    /// <summary>The owner must stop acknowledging.</summary>
+    void HandleBug(Exception bug);
 }
 
 /// <summary>
@@ -234,10 +237,10 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
         await ((Task)answer).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if ((answer.IsCompletedSuccessfully ? await answer : BlockStatus.IoError) is not BlockStatus.Ok and var status)
         {
-            quorum.Owner.HandleFailureOf(next, this, status);
+            RunOrStop(() => quorum.Owner.HandleFailureOf(next, this, status));
         }
 
-        Answered();
+        RunOrStop(Answered);
     }
 
     /// <summary>Waits for all answers. The request belongs to the owner from here on.</summary>
@@ -295,6 +298,19 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
         else
         {
             answer.UnsafeOnCompleted(answered);
+        }
+    }
+
+    /// <summary>No caller awaits the forward to a further peer, so its exception would go unnoticed.</summary>
+    private void RunOrStop(Action step)
+    {
+        try
+        {
+            step();
+        }
+        catch (Exception e)
+        {
+            quorum.Owner.HandleBug(e);
         }
     }
 

@@ -35,6 +35,22 @@ public sealed class QuorumRequestTests
             }
         }).ShouldBeGreaterThan(1000);
 
+    [Fact]
+    public async Task A_bug_after_the_answer_of_a_further_peer_reaches_the_owner_and_the_request_ends()
+    {
+        Owner owner = new();
+        QuorumRequest request = new(new Quorum(local: null!, peers: null!, owner, TimeProvider.System));
+        PeerReplica next = new(link: null!, new(AttachMode.None, AttachPlan.Move, Peer: null), 4096, lineage: null, TimeProvider.System);
+        request.Begin(guest: null!, RequestKind.Write, new(0, 512), RequestFlags.None, default, timestamp: 1);
+        request.Forward(new(BlockStatus.Ok));
+
+        await request.ForwardToNextAsync(next, new(BlockStatus.IoError));
+
+        owner.Bug.ShouldBeOfType<NotSupportedException>();
+        await request.Run(new(BlockStatus.Ok));
+        owner.Judged.ShouldBe(1);
+    }
+
     private static Task AnswerAsync(Answer[] answers)
     {
         foreach (Answer answer in answers)
@@ -48,6 +64,10 @@ public sealed class QuorumRequestTests
     private sealed class Owner : IQuorumOwner
     {
         public int Judged { get; private set; }
+
+        public Exception? Bug { get; private set; }
+
+        public void HandleBug(Exception bug) => Bug = bug;
 
         public bool TryAcknowledge(QuorumRequest request)
         {
