@@ -33,6 +33,8 @@ internal static class SingleCopyRequests
         Relocation.Requested(input, record) switch
         {
             null when node.Length == 0 => new(RequestVerb.Switchover, Done: false, $"{name} has one copy. Name its new node with --to"),
+            null when Relocation.Of(input, record) is { Target: { } target } move =>
+                new(RequestVerb.Switchover, Done: false, $"the only copy moves to {target}, because {move.Reason}. Undo that to keep it"),
             null => new(RequestVerb.Switchover, Done: true, $"the only copy stays on {node}"),
             { Target: null } refused => new(RequestVerb.Switchover, Done: false, refused.Reason),
             _ when input.TargetPrimaryBefore == node && record.Secondary == node =>

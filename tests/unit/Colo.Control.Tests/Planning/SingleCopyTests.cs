@@ -81,6 +81,16 @@ public sealed class SingleCopyTests
         Step<VolumeAction.DetachSecondary>(moving with { Intent = new() { SwitchOverTo = "node-a" } });
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_request_to_stay_is_refused_while_the_node_is_cordoned(bool isCordoned)
+    {
+        VolumeInput input = Alone with { Intent = new() { SwitchOverTo = "node-a" }, Candidates = [A with { Schedulable = !isCordoned }, B] };
+
+        SingleCopyRequests.Evaluate("v", VolumePlanner.Plan(input), input).ShouldHaveSingleItem().Done.ShouldBe(!isCordoned);
+    }
+
     [Fact]
     public void A_change_to_one_copy_cancels_a_move_of_the_secondary()
     {
