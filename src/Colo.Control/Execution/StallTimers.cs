@@ -15,6 +15,9 @@ public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, 
     /// <summary>The primary's agent answers no call. It may still renew its Lease.</summary>
     public TimeSpan PrimaryUnreachable { get; init; }
 
+    /// <summary>The agent of the next secondary answers no call. It may still renew its Lease.</summary>
+    public TimeSpan NextUnreachable { get; init; }
+
     /// <summary>The primary's agent answers, but its disk does not. This time runs on until the primary serves again.</summary>
     public TimeSpan PrimaryDiskSilent { get; init; }
 
@@ -54,6 +57,7 @@ internal sealed class StallTimers(TimeProvider time)
     private enum Stall
     {
         Lost, Held, Attached, Unfilled, Unreachable, PrimaryUnreachable, DiskSilent, BothDisksSilent, ConsumerAway, Follow, Pair,
+        NextUnreachable,
     }
 
     /// <param name="record">Null if it is unreadable or in doubt.</param>
@@ -61,6 +65,7 @@ internal sealed class StallTimers(TimeProvider time)
     {
         ObservedReplica? primary = replicas.FirstOrDefault(r => r.Node == record?.Primary);
         ObservedReplica? secondary = replicas.FirstOrDefault(r => r.Node == record?.Secondary);
+        ObservedReplica? next = replicas.FirstOrDefault(r => r.Node == record?.NextSecondary);
         bool isInSync = record is { SecondaryState: SecondaryState.InSync };
         bool isSteady =
             timer.Measure(Stall.Attached, primary is { Connected: true, PeerNode: not null }, primary?.PeerNode) >= SteadyResync;
@@ -87,6 +92,7 @@ internal sealed class StallTimers(TimeProvider time)
         {
             PairWithoutRecord = MeasurePair(isLost, HasPair(replicas)),
             PrimaryUnreachable = timer.Measure(Stall.PrimaryUnreachable, primary is { Answers: false }, primary?.Node),
+            NextUnreachable = timer.Measure(Stall.NextUnreachable, next is { Answers: false }, next?.Node),
             SecondaryAlone = MeasureAlone(primary, secondary),
             PrimaryDiskSilent = timer.Measure(Stall.DiskSilent, awaitsDisk, primary?.Node),
             CheckpointDelayedByDisk = MeasureCheckpointDelay(isAwaited, secondary),

@@ -3,21 +3,21 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>
-/// The next step in moving a secondary that is in sync. The primary builds the new copy as a further peer, and one change of the record
-/// swaps it in. The volume keeps its state meanwhile. A secondary that is not in sync gets a <see cref="Replacement"/>.
+/// The next step in moving a secondary. The primary builds the new copy as a further peer, and one change of the record
+/// swaps it in. The volume keeps its state meanwhile. A secondary that is lost gets a <see cref="Replacement"/>.
 /// </summary>
 internal sealed record Move(string Message, params VolumeAction[] Actions)
 {
-    /// <summary>Null if the secondary must be detached first, because it is not in sync or an agent is too old.</summary>
+    /// <summary>Null if the secondary must be detached first, because it is lost or an agent is too old.</summary>
     public static Move? Begin(VolumeInput input, VolumeRecord record, string target, string reason)
     {
-        if (record.SecondaryState != SecondaryState.InSync || !AreAgentsAble(input, record, target))
+        if (IsSecondaryLost(input, record) || !AreAgentsAble(input, record, target))
         {
             return null;
         }
 
         string message = $"The secondary moves to {target}, because {reason}";
-        return !IsReplicating(input.Replica(record.Primary)!) ? new(message)
+        return !IsReplicating(record, input.Replica(record.Primary)!) ? new($"{message}. That begins when {record.Secondary} is in sync")
             : Replacement.Leftovers(input, record).FirstOrDefault(copy => copy.Node == target) is { } former ? new(message, former)
             : new(message, new VolumeAction.ReplaceRecord(record, record with { NextSecondary = target }, message));
     }
@@ -44,9 +44,9 @@ internal sealed record Move(string Message, params VolumeAction[] Actions)
         }
 
         string message = $"The secondary moves to {target}";
-        return record.SecondaryState != SecondaryState.InSync || !IsReplicating(primary)
-            ? new($"{message} when {record.Secondary} is in sync")
-            : Advance(input, record, primary, next, message);
+        return IsReplicating(record, primary)
+            ? Advance(input, record, primary, next, message)
+            : new($"{message} when {record.Secondary} is in sync");
     }
 
     /// <summary>The plan's own actions come first. A guest that is frozen for a checkpoint must not wait for a move.</summary>
@@ -66,6 +66,7 @@ internal sealed record Move(string Message, params VolumeAction[] Actions)
     private static Move Advance(VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica next, string message) =>
         primary.Move switch
         {
+            null when !next.IsAvailable => new($"{message} when that node is available again"),
             null => new(
                 message,
                 new VolumeAction.PrepareSecondary(next.Node, record.Term, primary.Node),
@@ -106,27 +107,38 @@ internal sealed record Move(string Message, params VolumeAction[] Actions)
     {
         ObservedReplica? secondary = input.Replica(record.Secondary);
         bool isWanted = Replacement.Due(input, record, primary, secondary) is not null || Gathering.Of(input, record) is not null;
-        TimeSpan?[] outages = [secondary?.PoolFailingFor, input.Stalls.SecondaryUnreachable, input.Stalls.SecondaryUnfilled];
+        TimeSpan?[] outages = [next.PoolFailingFor, next.SilentFor, input.Stalls.NextUnreachable];
         return next switch
         {
             _ when !isWanted || input.WantsSingleCopy || record.Names(next.Node) => "it is no longer needed",
             _ when input.Facts(next.Node) is not { Excluded: false, Schedulable: true, IsRemoved: false } => "that node takes no copies",
 
-            // A new operator has not heard every agent yet. That must not end a copy that is running.
-            { IsAvailable: false } when primary.Move is null || (next.PoolFailingFor ?? next.SilentFor) >= Replacement.GoneGrace =>
-                "that node is unavailable",
+            // A cancelled move releases a drain. So it outlasts the restart of any of its three agents.
+            { IsAvailable: false } when outages.Max() >= Replacement.GoneGrace => "that node is unavailable",
             { Answers: true } when !AreAgentsAble(input, record, next.Node) => "an agent is too old",
-            _ when record.SecondaryState != SecondaryState.InSync && outages.Max() >= Replacement.GoneGrace =>
-                $"the copy on {record.Secondary} is lost",
+            _ when IsSecondaryLost(input, record) => $"the copy on {record.Secondary} is lost",
             _ => null,
         };
+    }
+
+    /// <summary>A secondary that catches up after a switchover or a restart is in sync much sooner than a new copy.</summary>
+    private static bool IsSecondaryLost(VolumeInput input, VolumeRecord record)
+    {
+        if (input.Replica(record.Secondary) is not { } secondary)
+        {
+            return record.SecondaryState != SecondaryState.InSync;
+        }
+
+        TimeSpan unfilled = Replacement.IsAttached(input.Replica(record.Primary)!) ? TimeSpan.Zero : input.Stalls.SecondaryUnfilled;
+        TimeSpan?[] outages = [secondary.PoolFailingFor, secondary.SilentFor, input.Stalls.SecondaryUnreachable, unfilled];
+        return record.SecondaryState != SecondaryState.InSync && outages.Max() >= Replacement.GoneGrace;
     }
 
     private static bool AreAgentsAble(VolumeInput input, VolumeRecord record, string target) =>
         input.Facts(record.Primary) is { CanMove: true } && input.Facts(target) is { CanMove: true };
 
-    private static bool IsReplicating(ObservedReplica primary) =>
-        primary is { State: ReplicaState.Running, Connected: true, ResyncRatio: null };
+    private static bool IsReplicating(VolumeRecord record, ObservedReplica primary) =>
+        record.SecondaryState == SecondaryState.InSync && primary is { State: ReplicaState.Running, Connected: true, ResyncRatio: null };
 
     private static VolumeAction.MoveSecondary Step(VolumeRecord record, MoveStep step, string peer) =>
         new(record.Primary, record.Term, step, peer);

@@ -5,7 +5,7 @@ namespace Colo.Control;
 /// <summary>
 /// Moves the secondary off a lost or excluded node, or to a node that stays if both are drained. The primary must be serving under the
 /// record's term, so that the old copy is not the only one. After the record changes, only a forced failover promotes the old copy. It is
-/// deleted when the new one is in sync. A secondary that is still in sync leaves by a <see cref="Move"/>.
+/// deleted when the new one is in sync. A secondary that is not lost leaves by a <see cref="Move"/>.
 /// </summary>
 public static class Replacement
 {

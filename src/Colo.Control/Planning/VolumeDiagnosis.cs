@@ -219,8 +219,8 @@ internal sealed record VolumeDiagnosis(VolumeState State, Failover Failover)
         {
             State = Growth?.GoesBefore(State) == true ? VolumeState.Growing : State,
             Underlying = State,
-            Unapplied = (Growth?.Progress ?? SpecValidation.WithoutEffect(input.Spec, input.Nodes)) is { } ignored ? ignored
-                : ReplacementRefusal.Length > 0 ? new(UnappliedSpec.NoPlacement, ReplacementRefusal[2..])
+            Unapplied = ReplacementRefusal.Length > 0 ? new(UnappliedSpec.NoPlacement, ReplacementRefusal[2..])
+                : (Growth?.Progress ?? SpecValidation.WithoutEffect(input.Spec, input.Nodes)) is { } ignored ? ignored
                 : isNewlyWanted && !record.Names(wanted)
                     ? new(UnappliedSpec.NotAReplica, $"placement.primaryNode: {wanted} holds no copy to switch over to")
                 : null,

@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Colo.Control;
 
 namespace Colo.Operator.Drains;
 
@@ -80,19 +81,25 @@ internal static class DrainPlanner
 
         if (nodes.GetValueOrDefault(status.CurrentPrimary) is not { IsDraining: false, AgentAnswers: true } primary || !IsServed(status))
         {
-            return Unapplied(status)
-                ?? (status.Phase == VolumePhase.Protected ? $"its primary is still on {status.CurrentPrimary}" : status.Message);
+            bool isUnexplained = status is { Phase: VolumePhase.Protected, NextSecondary: null };
+            return Unapplied(status) ?? (isUnexplained ? $"its primary is still on {status.CurrentPrimary}" : status.Message);
         }
 
         return primary.IsGuarded ? null : $"the pod {DrainGuards.NameFor(primary.Name)} does not run yet";
     }
 
     /// <summary>The copy on an excluded node is leaving. The volume would have one copy if the node stopped before that.</summary>
-    private static string? UnfinishedMove(ReplicatedVolumeStatus? status, DrainNode node) =>
-        status is { SecondaryState: SecondaryState.InSync, Phase: not VolumePhase.Deleting } && status.CurrentSecondary == node.Name
-        && (status.NextSecondary is not null || (node.IsExcluded && Unapplied(status) is null))
-            ? $"its secondary is moving to {status.NextSecondary ?? "another node"}"
-            : null;
+    private static string? UnfinishedMove(ReplicatedVolumeStatus? status, DrainNode node)
+    {
+        if (status is null or { Phase: VolumePhase.Deleting } || status.CurrentSecondary != node.Name)
+        {
+            return null;
+        }
+
+        bool cannotMove = status.Conditions.Any(
+            c => c is { Type: ConditionType.SpecApplied, Reason: UnappliedSpec.NoPlacement or UnappliedSpec.InvalidSpec });
+        return status.NextSecondary is not null || (node.IsExcluded && !cannotMove) ? status.Message : null;
+    }
 
     private static string? Unapplied(ReplicatedVolumeStatus status) =>
         status.Conditions.FirstOrDefault(c => c is { Type: ConditionType.SpecApplied, Status: "False" })?.Message;

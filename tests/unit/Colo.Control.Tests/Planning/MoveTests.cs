@@ -74,6 +74,44 @@ public sealed class MoveTests
             .ShouldBe(isCancelled ? Given.Record(SecondaryState.Stale) : null);
     }
 
+    [Theory]
+    [InlineData(SecondaryState.Stale, ReplicaState.Degraded)]
+    [InlineData(SecondaryState.Syncing, ReplicaState.Syncing)]
+    public void A_secondary_that_catches_up_is_not_given_up_for_a_move(SecondaryState state, ReplicaState primary)
+    {
+        VolumePlan plan = Plan(Input(Given.Record(state), Given.Primary(stage: primary), Given.Secondary()));
+
+        plan.State.ShouldNotBe(VolumeState.Replacing);
+        Written(plan).ShouldBeNull();
+        plan.Message.ShouldContain("when node-b is in sync");
+    }
+
+    [Fact]
+    public void A_lost_secondary_is_replaced_without_a_move() =>
+        Written(Plan(Input(Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded), Given.Silent("node-b", 30))))
+            .ShouldNotBeNull().Secondary.ShouldBe("node-c");
+
+    [Theory]
+    [InlineData(29, false)]
+    [InlineData(30, true)]
+    public void A_move_waits_briefly_for_a_target_that_restarts(int seconds, bool isCancelled) =>
+        Plan(Input(Moving, Given.Primary(), Given.Secondary(), Given.Silent("node-c", seconds)))
+            .Actions.Select(action => ((VolumeAction.ReplaceRecord)action).Next).ShouldBe(isCancelled ? [Given.Record()] : []);
+
+    [Fact]
+    public void A_move_leaves_a_target_that_only_renews_its_Lease() => Written(Plan(
+        Input(Moving, Given.Primary(), Given.Secondary(), Given.Silent("node-c", 1)) with
+        {
+            Stalls = new() { NextUnreachable = Replacement.GoneGrace },
+        })).ShouldBe(Given.Record());
+
+    [Fact]
+    public void A_long_resync_does_not_make_the_secondary_count_as_lost() => Plan(
+        Input(Given.Record(SecondaryState.Syncing), Given.Primary(stage: ReplicaState.Syncing), Given.Secondary()) with
+        {
+            Stalls = new() { SecondaryUnfilled = Replacement.GoneGrace },
+        }).State.ShouldNotBe(VolumeState.Replacing);
+
     [Fact]
     public void A_running_copy_outlasts_a_short_silence_of_its_agent() =>
         Plan(Input(Moving, Primary(MoveState.Copying), Given.Secondary(), Given.Silent("node-c", 5))).Actions.ShouldBeEmpty();

@@ -1,0 +1,53 @@
+using Colo.Contracts;
+using Colo.Operator.Drains;
+
+namespace Colo.Operator.Tests;
+
+public sealed class DrainPlannerTests
+{
+    private static readonly ReplicatedVolumeStatus Served = new()
+    {
+        Phase = VolumePhase.Protected,
+        CurrentPrimary = "a",
+        CurrentSecondary = "b",
+        SecondaryState = SecondaryState.InSync,
+        Replicas = [new() { Node = "a", InSync = true }],
+        Conditions = [new() { Type = ConditionType.Ready, Status = "True", Reason = "Serving", Message = "" }],
+    };
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_secondary_that_catches_up_holds_the_drain_only_of_an_excluded_node(bool isExcluded) =>
+        Drain("b", Served with { SecondaryState = SecondaryState.Stale }, isExcluded).NeedsGuard.ShouldBe(isExcluded);
+
+    [Theory]
+    [InlineData("a")]
+    [InlineData("b")]
+    public void A_drain_names_the_obstacle_of_a_move(string node) =>
+        Drain(node, Served with { NextSecondary = "c", Message = "the pool of c is full" }, isExcluded: false)
+            .WaitReason.ShouldNotBeNull().ShouldContain("the pool of c is full");
+
+    [Theory]
+    [InlineData("NoPlacement", false)]
+    [InlineData("Growing", true)]
+    public void Only_a_copy_that_cannot_move_releases_an_excluded_node(string reason, bool waits)
+    {
+        VolumeCondition unapplied = new() { Type = ConditionType.SpecApplied, Status = "False", Reason = reason };
+
+        Drain("b", Served with { Conditions = [.. Served.Conditions, unapplied] }, isExcluded: true).NeedsGuard.ShouldBe(waits);
+    }
+
+    private static DrainPlan Drain(string name, ReplicatedVolumeStatus status, bool isExcluded)
+    {
+        ReplicatedVolume volume = new() { Metadata = new() { Name = "v" }, Spec = new() { Size = new(1 << 20) }, Status = status };
+        Dictionary<string, DrainNode> nodes = new[] { "a", "b" }.ToDictionary(
+            node => node,
+            node => new DrainNode(node, [volume])
+            {
+                AgentAnswers = true, IsGuarded = true, IsDraining = node == name, IsExcluded = isExcluded && node == name,
+            },
+            StringComparer.Ordinal);
+        return DrainPlanner.Plan(nodes[name], nodes);
+    }
+}
