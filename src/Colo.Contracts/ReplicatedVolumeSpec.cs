@@ -47,6 +47,9 @@ public sealed record ReplicatedVolumeSpec
     /// <summary>A verify compares the two replicas while the guest runs. It copies blocks that differ from the primary.</summary>
     public VerifySpec Verify { get; init; } = new();
 
+    /// <summary>Limits for the volume's snapshots. Beyond them, new snapshots wait.</summary>
+    public SnapshotLimits Snapshots { get; init; } = new();
+
     /// <summary>Initial content of a new volume. The volume is not Ready until all replicas hold it.</summary>
     public SourceSpec Source { get; init; } = new();
 
@@ -195,6 +198,16 @@ public sealed record VerifySpec
     public long MaxBytesPerSecond { get; init; } = 64 << 20;
 }
 
+public sealed record SnapshotLimits
+{
+    /// <summary>Maximum number of snapshots on the volume's nodes.</summary>
+    [Bounds(Min = "0", Max = "64")] // A replica's state lists them, and must fit into its preallocated slot.
+    public int MaxCount { get; init; } = 64;
+
+    /// <summary>Maximum space that the snapshots take on each node. The default is twice the size of the disk.</summary>
+    public ByteQuantity? MaxSize { get; init; }
+}
+
 public sealed record SourceSpec
 {
     /// <summary>URL of a raw, ISO, qcow2, VMDK, VHD, VHDX or VDI image. It may be compressed, or in a tar archive or OVA.</summary>
@@ -225,12 +238,16 @@ public sealed record SourceSpec
     [Text(253, Pattern = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$", Allowed = "the name of a claim in the same namespace", ForNewVolumes = true)]
     public string? Pvc { get; init; }
 
+    /// <summary>Name of a ReplicatedVolumeSnapshot in the same namespace. It is read from a node, or else from its backup.</summary>
+    [Text(253, Pattern = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$", Allowed = "the name of a snapshot in the same namespace")]
+    public string? Snapshot { get; init; }
+
     [JsonIgnore]
-    public bool IsEmpty => (Url ?? Nbd ?? Volume ?? Pvc) is null;
+    public bool IsEmpty => (Url ?? Nbd ?? Volume ?? Pvc ?? Snapshot) is null;
 
     /// <summary>Stands for these settings in the record. A source without a format has the same ID as in older versions.</summary>
     [JsonIgnore]
-    public string Id => Format is null
-        ? VolumeFill.IdOf(Url, Nbd, Checksum, Volume, Pvc)
+    public string Id => Snapshot is not null ? VolumeFill.IdOf(nameof(Snapshot), Snapshot)
+        : Format is null ? VolumeFill.IdOf(Url, Nbd, Checksum, Volume, Pvc)
         : VolumeFill.IdOf(Url, Nbd, Checksum, Volume, Pvc, Format);
 }

@@ -42,6 +42,10 @@ public static partial class VolumeRules
             "[has(self.source.url), has(self.source.nbd), has(self.source.volume), has(self.source.pvc)].filter(isSet, isSet).size() <= 1",
             "must have at most one of url, nbd, volume and pvc",
             s => new[] { s.Source.Url, s.Source.Nbd, s.Source.Volume, s.Source.Pvc }.Count(value => value is not null) <= 1),
+        new("source.snapshot",
+            "!has(self.source.snapshot) || !(has(self.source.url) || has(self.source.nbd) || has(self.source.volume) || has(self.source.pvc))",
+            "cannot be combined with url, nbd, volume or pvc",
+            s => s.Source.Snapshot is null || (s.Source.Url ?? s.Source.Nbd ?? s.Source.Volume ?? s.Source.Pvc) is null),
         new("source.checksum",
             "!has(self.source.checksum) || has(self.source.url) || has(self.source.nbd)",
             "needs source.url or source.nbd",
@@ -103,7 +107,8 @@ public static partial class VolumeRules
         "self.spec.source == oldSelf.spec.source || !has(oldSelf.status) || !has(oldSelf.status.recordRevision)"
             + " || (has(oldSelf.status.recordFill)"
             + " ? has(oldSelf.status.recordFill.state) && oldSelf.status.recordFill.state != 'Complete'"
-            + " : !has(self.spec.source.url) && !has(self.spec.source.nbd) && !has(self.spec.source.volume) && !has(self.spec.source.pvc))",
+            + " : !has(self.spec.source.url) && !has(self.spec.source.nbd) && !has(self.spec.source.volume) && !has(self.spec.source.pvc)"
+            + " && !has(self.spec.source.snapshot))",
         "cannot be changed after the volume was filled or has started empty",
         (old, now) => now.Source == old.Source);
 

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
+using System.Text.Json.Serialization;
 
 namespace Colo.Contracts;
 
@@ -9,7 +10,7 @@ namespace Colo.Contracts;
 /// </summary>
 public sealed record VolumeFill
 {
-    /// <summary>The primary changes Pending to Copied. The operator changes Copied to Complete, which is final.</summary>
+    /// <summary>The primary changes Pending to Copied. The operator changes Copied to Complete, which ends the round.</summary>
     public FillState State { get; init; } = FillState.Pending;
 
     /// <summary>Hash of the spec.source that is copied. Only the operator changes it.</summary>
@@ -24,9 +25,20 @@ public sealed record VolumeFill
     /// <summary>The disk is filled and flushed up to this offset. An interrupted copy resumes here.</summary>
     public long Bytes { get; init; }
 
+    /// <summary>Each revert begins a new round. Round 0 is the first content of the volume.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long Round { get; init; }
+
+    /// <summary>ID of the snapshot to which this round reverts the disk.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? Revert { get; init; }
+
+    public static VolumeFill Reverting(string snapshotId, long round) =>
+        new() { Source = IdOf(nameof(Revert), snapshotId, FormattableString.Invariant($"{round}")), Round = round, Revert = snapshotId };
+
     public static string IdOf(params ReadOnlySpan<string?> parts) =>
         Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\n', parts))).AsSpan(..16));
 
     /// <summary>Forgets the progress, unless the fill is complete.</summary>
-    public VolumeFill Restarted() => State == FillState.Complete ? this : new() { Source = Source, SourceUid = SourceUid };
+    public VolumeFill Restarted() => State == FillState.Complete ? this : this with { State = FillState.Pending, Version = "", Bytes = 0 };
 }

@@ -1,0 +1,133 @@
+namespace Colo.Contracts;
+
+/// <summary>The content of a ReplicatedVolume at one point in time. It is kept on the volume's nodes, in a backup, or both.</summary>
+public sealed record ReplicatedVolumeSnapshot
+{
+    public const string KindName = "ReplicatedVolumeSnapshot";
+    public const string Plural = "replicatedvolumesnapshots";
+
+    /// <summary>
+    /// Names the snapshot on the volume's copies. It is set once, by compare-and-swap, so a name never has two contents. Unlike the
+    /// status, it survives a restore from YAML.
+    /// </summary>
+    public const string IdAnnotation = "colo.dev/snapshot-id";
+
+    /// <summary>API group and version of the object.</summary>
+    public string ApiVersion { get; init; } = ReplicatedVolume.GroupVersion;
+
+    /// <summary>Kind of the object.</summary>
+    public string Kind { get; init; } = KindName;
+
+    public required ObjectMetadata Metadata { get; init; }
+
+    /// <summary>Desired state of the snapshot.</summary>
+    public required SnapshotSpec Spec { get; init; }
+
+    /// <summary>Current state of the snapshot. The operator writes it.</summary>
+    public SnapshotStatus? Status { get; init; }
+}
+
+public sealed record SnapshotSpec
+{
+    /// <summary>Name of a ReplicatedVolume in the same namespace. A snapshot that was imported from a backup has none.</summary>
+    [Immutable]
+    [Text(63, Pattern = VolumeRules.NamePattern, Allowed = "the name of a volume in the same namespace")]
+    public string? Volume { get; init; }
+
+    /// <summary>Snapshots of one namespace that have the same group get one point in time.</summary>
+    [Immutable]
+    [Text(63, Pattern = VolumeRules.NamePattern, Allowed = VolumeRules.NameAllowed)]
+    public string? Group { get; init; }
+
+    /// <summary>Number of snapshots in the group. None is taken until all of them exist.</summary>
+    [Immutable]
+    [Bounds(Min = "1", Max = "32")]
+    public int GroupSize { get; init; } = 1;
+
+    /// <summary>Name of a backup target of the chart. The snapshot is Ready when its upload is complete.</summary>
+    [Text(40, Pattern = VolumeRules.NamePattern, Allowed = "the name of a backup target")]
+    public string? BackupTarget { get; init; }
+
+    /// <summary>If false, the snapshot is removed from the nodes as soon as a newer one of its volume is in the same target.</summary>
+    public bool KeepLocal { get; init; } = true;
+
+    /// <summary>An existing backup in the target, as REPOSITORY/ID. `kubectl colo backup import` sets it.</summary>
+    [Immutable]
+    [Text(200, Pattern = "^[a-z0-9][-a-z0-9/]*/[0-9a-f]{64}$", Allowed = "REPOSITORY/ID")]
+    public string? Backup { get; init; }
+}
+
+public sealed record SnapshotStatus
+{
+    /// <summary>Summary of the state.</summary>
+    public SnapshotPhase Phase { get; init; }
+
+    /// <summary>Explanation of the phase.</summary>
+    public string Message { get; init; } = "";
+
+    /// <summary>ID of the snapshot on the volume's copies.</summary>
+    public string? Id { get; init; }
+
+    /// <summary>Time at which the snapshot was taken.</summary>
+    public DateTimeOffset? Time { get; init; }
+
+    /// <summary>Size of the disk at that time. A volume that is restored from it needs at least this size.</summary>
+    public ByteQuantity? Size { get; init; }
+
+    /// <summary>Nodes that hold the snapshot.</summary>
+    public IReadOnlyList<string> Nodes { get; init; } = [];
+
+    /// <summary>Space that the snapshot takes on each node.</summary>
+    public long UsedBytes { get; init; }
+
+    /// <summary>State of the backup, if the snapshot has a target.</summary>
+    public BackupStatus? Backup { get; init; }
+
+    /// <summary>The conditions Ready and Protected.</summary>
+    public IReadOnlyList<VolumeCondition> Conditions { get; init; } = [];
+}
+
+public enum SnapshotPhase
+{
+    /// <summary>It has not been taken yet. The message says why.</summary>
+    Pending,
+
+    /// <summary>It was taken, and its backup is not complete.</summary>
+    Uploading,
+
+    /// <summary>It can be restored.</summary>
+    Ready,
+
+    /// <summary>No node that answers holds it, and it has no complete backup.</summary>
+    Unavailable,
+
+    /// <summary>It is being removed.</summary>
+    Deleting,
+}
+
+public sealed record BackupStatus
+{
+    /// <summary>The complete backup as REPOSITORY/ID. The repository is relative to the target, and the ID is restic's.</summary>
+    public string? Reference { get; init; }
+
+    /// <summary>Share of the upload that is done.</summary>
+    public double Percent { get; init; }
+
+    /// <summary>Rate at which the snapshot is read.</summary>
+    public long BytesPerSecond { get; init; }
+
+    /// <summary>Estimated time until the upload is complete.</summary>
+    public Duration? Remaining { get; init; }
+
+    /// <summary>Bytes that this backup has added to the repository.</summary>
+    public long StoredBytes { get; init; }
+
+    /// <summary>Time at which the upload was complete.</summary>
+    public DateTimeOffset? CompletedAt { get; init; }
+
+    /// <summary>Cause of the last failure in CamelCase, such as WrongPassword. The upload is repeated.</summary>
+    public string? Reason { get; init; }
+
+    /// <summary>Explanation of the last failure.</summary>
+    public string? Message { get; init; }
+}
