@@ -21,6 +21,8 @@ internal static class ReportDiff
             BufferedBytes = 0,
             BytesOutOfSync = 0,
             UncheckpointedSeconds = 0,
+            SnapshotsUsedBytes = 0,
+            GuestConnections = 0,
             Epoch = 0,
             CheckpointSequence = 0,
             LastCheckpoint = null,

@@ -37,6 +37,12 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             return ActionOutcome.Failure($"the agent of {import.Node} is too old for source.format and source.secretName. Upgrade it");
         }
 
+        if (action is VolumeAction.Fill restore && Spec.Source.Snapshot is not null
+            && seen.Agents.GetValueOrDefault(restore.Node) is { Status.CanSnapshot: false })
+        {
+            return ActionOutcome.Failure($"the agent of {restore.Node} is too old to restore a snapshot. Upgrade it");
+        }
+
         try
         {
             return action switch
@@ -57,6 +63,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
                 VolumeAction.Checkpoint checkpoint => await CheckpointAsync(checkpoint, token),
                 VolumeAction.Verify verify => await VerifyAsync(verify, token),
                 VolumeAction.Fill fill => await FillAsync(fill, token),
+                VolumeAction.Revert revert => await RevertAsync(revert, token),
                 VolumeAction.CheckCandidate check => await CheckAsync(check, seen, token),
                 VolumeAction.Promote promote => await PromoteAsync(promote, seen, token),
                 VolumeAction.HoldWrites hold => await HoldAsync(hold, token),
@@ -95,6 +102,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         VolumeAction.Checkpoint a => a.Node,
         VolumeAction.Verify a => a.Node,
         VolumeAction.Fill a => a.Node,
+        VolumeAction.Revert a => a.Node,
         VolumeAction.CheckCandidate a => a.Node,
         VolumeAction.Promote a => a.Node,
         VolumeAction.HoldWrites a => a.Node,
@@ -284,6 +292,13 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         };
         await Client(action.Node).FillAsync(request, Options(token));
         return ActionOutcome.Success($"{action.Node} fills the volume");
+    }
+
+    private async Task<ActionOutcome> RevertAsync(VolumeAction.Revert action, CancellationToken token)
+    {
+        FillRequest request = new() { Volume = Ref(action.Term), Source = action.Round.Source, RevertTo = action.Round.Revert };
+        await Client(action.Node).FillAsync(request, Options(token));
+        return ActionOutcome.Success($"{action.Node} reverts the volume to the snapshot {action.Round.Revert}");
     }
 
     private async Task<ActionOutcome> CheckAsync(VolumeAction.CheckCandidate action, VolumeObservation seen, CancellationToken token)

@@ -22,6 +22,9 @@ public sealed record ReconcileRequest(ReplicatedVolume Volume, VolumeIntent Inte
 
     public SourceSecret? SourceSecret { get; init; }
 
+    /// <inheritdoc cref="VolumeInput.SourceSnapshot"/>
+    public SourceSnapshot? SourceSnapshot { get; init; }
+
     /// <inheritdoc cref="VolumeInput.UnfinishedCopy"/>
     public string? UnfinishedCopy { get; init; }
 

@@ -166,6 +166,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             Pods = request.Pods,
             SourceVolume = request.SourceVolume,
             SourceSecret = request.SourceSecret,
+            SourceSnapshot = request.SourceSnapshot,
             UnfinishedCopy = request.UnfinishedCopy,
             Group = request.Group,
             Stalls = observer.Stalls,

@@ -20,6 +20,11 @@ internal static class FillPlanner
     /// <summary>A fill that any replica saw complete is never repeated.</summary>
     public static VolumeFill? Recovered(VolumeInput input)
     {
+        if (RevertPlanner.Recovered(input) is { } revert)
+        {
+            return revert;
+        }
+
         VolumeFill[] recorded = [.. new[] { input.NewestRecord?.Fill, input.Record?.Fill }.OfType<VolumeFill>()];
         FillState[] reported = [.. input.Nodes.Where(n => ReportTrust.MayBeNamed(input, n.Node)).Select(n => n.KnownFill)];
         return recorded.FirstOrDefault(f => f.State == FillState.Complete)
@@ -40,7 +45,7 @@ internal static class FillPlanner
         bool mayAct = plan.State is not (VolumeState.RecordLost or VolumeState.SpecInvalid)
             && (plan.Actions.Count == 0 || plan.HasCompleteCopies);
         bool serves = primary is { Serves: true, Suspended: false } && primary.IsPrimaryOf(record.Term);
-        if (mayAct && serves && Actions(input, plan, record, primary!) is [_, ..] actions)
+        if (mayAct && serves && (RevertPlanner.Announce(input, plan, record) ?? Actions(input, plan, record, primary!)) is [_, ..] actions)
         {
             plan = plan with { Actions = actions };
         }
@@ -89,13 +94,18 @@ internal static class FillPlanner
         }
 
         SourceSpec source = input.Spec.Source;
-        if (fill.State == FillState.Copied && fill.Source == source.Id)
+        if (IsCopied(fill, source))
         {
             // A failover to an earlier checkpoint would yield a half-filled disk.
             bool hasCheckpoint = input.Spec.EffectiveCheckpointInterval is not null || secondary?.HoldsCheckpoint == true;
             return !plan.HasCompleteCopies ? []
                 : hasCheckpoint ? [new VolumeAction.Checkpoint(primary.Node, record.Term, "the volume is filled"), complete, .. notify]
                 : [complete, .. notify];
+        }
+
+        if (fill.Revert is not null)
+        {
+            return ReportOf(input, primary) is null ? [new VolumeAction.Revert(primary.Node, record.Term, fill)] : [];
         }
 
         if (SourceFault(input) is not null)
@@ -105,17 +115,20 @@ internal static class FillPlanner
         }
 
         string uid = input.SourceVolume?.Uid ?? "";
-        VolumeAction start = new VolumeAction.Fill(primary.Node, record.Term, input.SourceVolume, input.SourceSecret);
+        SourceSecret? secret = input.SourceSnapshot?.Secret ?? input.SourceSecret;
+        VolumeAction start = new VolumeAction.Fill(primary.Node, record.Term, input.SourceVolume, secret);
         return (fill.Source, fill.SourceUid) != (source.Id, uid)
             ? [Change(new() { Source = source.Id, SourceUid = uid }, "the source is set"), start]
-            : ReportOf(input, primary)?.AccessVersion != (input.SourceSecret?.Access.Version ?? "") ? [start] : [];
+            : ReportOf(input, primary)?.AccessVersion != (secret?.Access.Version ?? "") ? [start] : [];
     }
 
+    private static bool IsCopied(VolumeFill fill, SourceSpec source) =>
+        fill.State == FillState.Copied && (fill.Revert is not null || fill.Source == source.Id);
+
     private static FillStatus Status(VolumeInput input, VolumeRecord record, ObservedReplica? primary) =>
-        record.Fill is { } fill
-        && (fill.State == FillState.Complete || (fill.State, fill.Source) == (FillState.Copied, input.Spec.Source.Id))
+        record.Fill is { } fill && (fill.State == FillState.Complete || IsCopied(fill, input.Spec.Source))
             ? new() { Step = FillStep.Replicating }
-        : SourceFault(input) is { } fault ? new() { Step = FillStep.Failed, Message = fault }
+        : record.Fill?.Revert is null && SourceFault(input) is { } fault ? new() { Step = FillStep.Failed, Message = fault }
         : ReportOf(input, primary) is not { } report ? new() { Step = FillStep.Waiting }
         : new()
         {
@@ -134,14 +147,19 @@ internal static class FillPlanner
         _ => $"the volume is being filled ({status.Step}, {status.Percent:0} %)",
     };
 
-    private static FillReport? ReportOf(VolumeInput input, ObservedReplica? primary) =>
-        primary?.FillReport is { } report && (report.Source, report.SourceUid) == (input.Spec.Source.Id, input.SourceVolume?.Uid ?? "")
-            ? report
-            : null;
+    private static FillReport? ReportOf(VolumeInput input, ObservedReplica? primary)
+    {
+        (string, string) wanted = input.Record!.Fill is { Revert: not null } revert
+            ? (revert.Source, "")
+            : (input.Spec.Source.Id, input.SourceVolume?.Uid ?? "");
+        return primary?.FillReport is { } report && (report.Source, report.SourceUid) == wanted ? report : null;
+    }
 
     private static string? SourceFault(VolumeInput input) => input.Spec.Source switch
     {
         { IsEmpty: true } => "spec.source is empty. Set it again, or delete the volume.",
+        { Snapshot: not null } => input.SourceSnapshot is { Location: not null } ? null
+            : input.SourceSnapshot?.Fault ?? "The source has not been looked up yet.",
         { SecretName: not null } =>
             input.SourceSecret is { } secret ? secret.Fault : "There are no Secrets without Kubernetes. Remove spec.source.secretName.",
         { Volume: null, Pvc: null } => null,
@@ -154,7 +172,7 @@ internal static class FillPlanner
     private static UnappliedSpec? Ignored(SourceSpec source, VolumeFill? fill) =>
         fill is null
             ? source.IsEmpty ? null : new(UnappliedSpec.NotSupported, "spec.source has no effect, because the volume started empty")
-            : fill.Source.Length > 0 && fill.Source != source.Id
+            : fill is { Revert: null, Source.Length: > 0 } && fill.Source != source.Id
                 ? new(UnappliedSpec.NotSupported, "spec.source has no effect, because the volume was filled from another source")
                 : null;
 }

@@ -107,6 +107,14 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>The fill state that the replica has stored. It outlives a lost record.</summary>
     public FillState Fill { get; init; }
 
+    /// <summary>The round to which <see cref="Fill"/> belongs, if that is a revert. Only its round and snapshot count.</summary>
+    public VolumeFill? Revert { get; init; }
+
+    public long FillRound => Revert?.Round ?? 0;
+
+    /// <summary>It holds snapshots that can be read.</summary>
+    public bool HasSnapshots { get; init; }
+
     /// <summary>Primary: the further peer of a move, or null.</summary>
     public MoveReport? Move { get; init; }
 
@@ -144,7 +152,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     /// <summary>A guest is admitted only after the fill. A secondary may learn of that guest before it reads the record.</summary>
     public FillState KnownFill =>
-        Fill == FillState.Pending && RevokedBelow > 0 && !IsPartlyFilled && !HoldsOlder ? FillState.Complete : Fill;
+        this is { Fill: FillState.Pending, Revert: null, RevokedBelow: > 0 } && !IsPartlyFilled && !HoldsOlder ? FillState.Complete : Fill;
 
     /// <summary>The generations that came before <see cref="Content"/>, newest first.</summary>
     public IReadOnlyList<string> FormerContents { get; init; } = [];
@@ -283,6 +291,10 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         HasRebooted = status.Rebooted,
         IsDiskHung = status.DiskHung,
         Fill = status.FillState,
+        Revert = status.FillRound > 0 && SnapshotIdentity.IsId(status.FillRevert)
+            ? VolumeFill.Reverting(status.FillRevert, status.FillRound)
+            : null,
+        HasSnapshots = status is { Snapshots: > 0, State: not ReplicaState.Faulted },
         FillReport = status.Fill,
         Move = status.Move,
         CheckpointFailoverTerm = status.CheckpointFailoverTerm,

@@ -136,6 +136,7 @@ public static class Replacement
         where node is { Answers: true, IsOpening: false } && node.Node != record.Primary && !record.ReplicatesTo(node.Node)
         where node.State != ReplicaState.Absent || input.Holders.Contains(node.Node)
         where !ReportTrust.IsStranger(input, node.Node)
+        where !node.HasSnapshots // The snapshots' planner removes them when the current copies have them.
         select new VolumeAction.DeleteReplica(node.Node, Math.Max(record.Term, node.Term), record)
         {
             MayHaveOwnWrites = (node.IsReplicating && node.Term < record.Term)

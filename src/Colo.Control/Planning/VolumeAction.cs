@@ -58,6 +58,9 @@ public abstract record VolumeAction
     /// <summary>Starts to copy spec.source into the disk. The record already names that source.</summary>
     public sealed record Fill(string Node, long Term, SourceVolume? Volume, SourceSecret? Secret = null) : VolumeAction;
 
+    /// <summary>Starts the fill that the record names, from a snapshot of the volume itself.</summary>
+    public sealed record Revert(string Node, long Term, VolumeFill Round) : VolumeAction;
+
     /// <summary>Checks that the candidate can serve as primary now. If the check fails, the record stays unchanged.</summary>
     /// <param name="Term">The term that the candidate would serve under.</param>
     /// <param name="AcceptDataLoss">

@@ -66,6 +66,9 @@ public sealed record VolumeInput(
 
     public SourceSecret? SourceSecret { get; init; }
 
+    /// <summary>Needed only while the volume is restored from a snapshot.</summary>
+    public SourceSnapshot? SourceSnapshot { get; init; }
+
     /// <summary>The name of a volume that is still being filled from this one. A deletion waits for it.</summary>
     public string? UnfinishedCopy { get; init; }
 

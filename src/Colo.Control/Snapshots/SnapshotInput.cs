@@ -1,0 +1,53 @@
+using Colo.Contracts;
+
+namespace Colo.Control;
+
+/// <summary>A copy whose agent has listed its snapshots.</summary>
+/// <param name="Address">The address of its replication listener.</param>
+internal sealed record SnapshotCopy(string Node, string Address, IReadOnlyList<SnapshotReport> Reports)
+{
+    /// <summary>Its agent knows no snapshots, so it holds none and can get none.</summary>
+    public bool IsTooOld { get; init; }
+
+    public IEnumerable<SnapshotReport> Complete => Reports.Where(report => report.Stage == SnapshotStage.Complete);
+
+    public SnapshotReport? Find(string id) => Complete.FirstOrDefault(report => report.Snapshot.Id == id);
+
+    public bool HoldsUndamaged(string id) => Find(id) is { Damaged: false };
+
+    public SnapshotLocation LocationOf(string id) => new() { Id = id, Node = Node, Address = Address, Export = Find(id)!.Export };
+}
+
+/// <summary>The whole input of <see cref="SnapshotPlanner"/>.</summary>
+/// <param name="Copies">Includes former copies. A node whose snapshots are unknown is absent.</param>
+internal sealed record SnapshotInput(VolumeRecord Record, IReadOnlyList<WantedSnapshot> Objects, IReadOnlyList<SnapshotCopy> Copies)
+{
+    /// <summary>The nodes that should hold every snapshot.</summary>
+    public IReadOnlyList<string> CurrentNodes => Record.Secondary.Length > 0 ? [Record.Primary, Record.Secondary] : [Record.Primary];
+
+    public SnapshotCopy? CopyOn(string node) => Copies.FirstOrDefault(copy => copy.Node == node);
+
+    /// <summary>A reader should spare the primary. A former copy comes last, because it is about to be deleted.</summary>
+    public IEnumerable<SnapshotCopy> HoldersOf(string id) => Copies.Where(copy => copy.Find(id) is not null)
+        .OrderBy(copy => (!copy.HoldsUndamaged(id), copy.Node != Record.Secondary, copy.Node != Record.Primary));
+
+    /// <summary>A revert keeps its snapshot, even if the object is deleted meanwhile.</summary>
+    public bool IsRecorded(string id) =>
+        Objects.Any(wanted => wanted.Id == id && !wanted.IsDeleted) || (Record.AwaitsFill && Record.Fill!.Revert == id);
+
+    /// <summary>Its object is deleted, or has recorded another attempt.</summary>
+    public bool IsGivenUp(SnapshotIdentity snapshot) => !IsRecorded(snapshot.Id) && ObjectsOf(snapshot).Any(IsSettled);
+
+    public bool IsOrphan(SnapshotIdentity snapshot) => !snapshot.IsTemporary && !IsRecorded(snapshot.Id) && !ObjectsOf(snapshot).Any();
+
+    /// <summary>The primary's orphans are replicated too, because their objects may be restored.</summary>
+    public bool IsKept(SnapshotIdentity snapshot) =>
+        IsRecorded(snapshot.Id) || (IsOrphan(snapshot) && CopyOn(Record.Primary)?.Find(snapshot.Id) is not null);
+
+    public static bool BelongsTo(SnapshotIdentity snapshot, WantedSnapshot wanted) =>
+        wanted.Id == snapshot.Id || wanted.Owner == snapshot.Owner;
+
+    private IEnumerable<WantedSnapshot> ObjectsOf(SnapshotIdentity snapshot) => Objects.Where(wanted => BelongsTo(snapshot, wanted));
+
+    private static bool IsSettled(WantedSnapshot wanted) => wanted.IsDeleted || wanted.Id is not null;
+}

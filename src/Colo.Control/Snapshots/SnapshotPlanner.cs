@@ -1,0 +1,122 @@
+using Colo.Contracts;
+
+namespace Colo.Control;
+
+internal abstract record SnapshotAction
+{
+    public sealed record Remove(string Node, string Id) : SnapshotAction;
+
+    /// <param name="CommonId">Empty if the two copies have no snapshot in common.</param>
+    public sealed record Fetch(string Node, SnapshotIdentity Snapshot, SnapshotCopy Source, string CommonId) : SnapshotAction;
+
+    /// <summary>A fetch stores its differences from a newer snapshot. If both copies have that one, it reads only those.</summary>
+    public sealed record CutTemporary : SnapshotAction;
+}
+
+/// <summary>Gives both copies of a volume every snapshot, and removes the layers that are not needed. A pure function.</summary>
+internal static class SnapshotPlanner
+{
+    /// <summary>Call this only while no snapshot of the volume is being taken. It removes unfinished attempts.</summary>
+    public static IReadOnlyList<SnapshotAction> Plan(SnapshotInput input)
+    {
+        SnapshotAction[] steps = [.. input.CurrentNodes.Select(node => NextFetch(input, node)).OfType<SnapshotAction>()];
+        SnapshotAction[] fetches = [.. steps.OfType<SnapshotAction.Fetch>()];
+        IEnumerable<SnapshotAction> removals =
+            from copy in input.Copies
+            from report in copy.Reports
+            where report.Stage != SnapshotStage.Removing
+            where report.Snapshot.IsTemporary ? fetches.Length == 0 : IsUnneeded(input, copy, report)
+            select new SnapshotAction.Remove(copy.Node, report.Snapshot.Id);
+        return [.. removals, .. fetches.Length > 0 ? fetches : steps.Take(1)];
+    }
+
+    public static VolumeSnapshots Describe(SnapshotInput input)
+    {
+        ObservedSnapshot[] all =
+        [
+            .. input.Copies.SelectMany(copy => copy.Complete).Where(report => !report.Snapshot.IsTemporary)
+                .GroupBy(report => report.Snapshot.Id, StringComparer.Ordinal)
+                .Select(reports => Observe(input, reports.First().Snapshot, reports.Max(report => report.UsedBytes)))
+                .OrderBy(snapshot => snapshot.Identity.Order),
+        ];
+        string[] silent = [.. input.CurrentNodes.Where(node => input.CopyOn(node) is null)];
+        SnapshotReport[] reports = [.. input.Copies.SelectMany(copy => copy.Reports)];
+        SnapshotIdentity[] held =
+            [.. reports.Where(r => r.Stage != SnapshotStage.Removing).Select(r => r.Snapshot).Where(s => !IsAlsoWanted(input, s))];
+        return new()
+        {
+            All = all,
+            Orphans = [.. all.Where(snapshot => input.IsOrphan(snapshot.Identity))],
+            SilentNodes = silent,
+            RemovedOwners =
+            [
+                .. from wanted in input.Objects
+                   where wanted.IsDeleted && silent.Length == 0 && !held.Any(snapshot => SnapshotInput.BelongsTo(snapshot, wanted))
+                   select wanted.Owner,
+            ],
+            Failures =
+            [
+                .. from copy in input.Copies
+                   from report in copy.Reports
+                   where report.Failure.Length > 0
+                   select $"snapshot {report.Snapshot.Id} on {copy.Node}: {ReportCheck.Cut(report.Failure)}",
+            ],
+            IsBusy = reports.Any(report => report.Stage != SnapshotStage.Complete),
+        };
+    }
+
+    private static bool IsAlsoWanted(SnapshotInput input, SnapshotIdentity snapshot) =>
+        input.Objects.Any(wanted => wanted.Id == snapshot.Id && !wanted.IsDeleted);
+
+    private static ObservedSnapshot Observe(SnapshotInput input, SnapshotIdentity snapshot, long usedBytes) =>
+        new(snapshot, usedBytes, [.. input.HoldersOf(snapshot.Id).Select(copy => copy.LocationOf(snapshot.Id))])
+        {
+            Unprotected = input.CurrentNodes.Select(node => input.CopyOn(node) switch
+            {
+                null => $"{node} does not report its snapshots",
+                { IsTooOld: true } => $"the agent of {node} is too old for snapshots. Upgrade it",
+                var copy when copy.Find(snapshot.Id) is { } report => report.Damaged ? $"it is damaged on {node}" : null,
+                _ => $"{node} does not have it yet",
+            }).FirstOrDefault(reason => reason is not null),
+        };
+
+    /// <summary>The volume's planner deletes a former copy only when it has no snapshot left.</summary>
+    private static bool IsUnneeded(SnapshotInput input, SnapshotCopy copy, SnapshotReport report)
+    {
+        if (report.Stage == SnapshotStage.Cutting || input.IsGivenUp(report.Snapshot))
+        {
+            return true;
+        }
+
+        bool isFormer = copy.Node != input.Record.Primary && !input.Record.ReplicatesTo(copy.Node);
+        return isFormer && input.CurrentNodes.Select(input.CopyOn).All(current => current is not null && IsEnough(current));
+
+        bool IsEnough(SnapshotCopy current) => !input.IsKept(report.Snapshot) || current.HoldsUndamaged(report.Snapshot.Id);
+    }
+
+    /// <summary>The newest comes first, so that each later fetch has a close neighbour. A repeated call changes nothing.</summary>
+    private static SnapshotAction? NextFetch(SnapshotInput input, string node)
+    {
+        bool isInSync = input.Record.SecondaryState == SecondaryState.InSync;
+        if (input.CopyOn(node) is not { IsTooOld: false } target || (node != input.Record.Primary && !isInSync))
+        {
+            return null;
+        }
+
+        SnapshotIdentity? missing = input.Copies.SelectMany(copy => copy.Complete).Where(report => !report.Damaged)
+            .Select(report => report.Snapshot).Where(snapshot => input.IsKept(snapshot) && !target.HoldsUndamaged(snapshot.Id))
+            .MaxBy(snapshot => snapshot.Order);
+        if (missing is null)
+        {
+            return null;
+        }
+
+        SnapshotCopy source = input.HoldersOf(missing.Id).First();
+        SnapshotIdentity[] own = [.. target.Complete.Select(report => report.Snapshot).OrderBy(snapshot => snapshot.Order)];
+        SnapshotIdentity[] common = [.. own.Where(snapshot => source.Find(snapshot.Id) is not null)];
+        bool canCutBoth = isInSync && input.CurrentNodes.Contains(source.Node, StringComparer.Ordinal);
+        bool hasNeighbour = target.Find(missing.Id) is not null || (canCutBoth ? common : own).Any(other => other.IsNewerThan(missing));
+        SnapshotIdentity? nearest = common.FirstOrDefault(other => other.IsNewerThan(missing)) ?? common.LastOrDefault();
+        return hasNeighbour ? new SnapshotAction.Fetch(node, missing, source, nearest?.Id ?? "") : new SnapshotAction.CutTemporary();
+    }
+}

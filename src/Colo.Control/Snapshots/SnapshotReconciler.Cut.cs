@@ -1,0 +1,148 @@
+using Colo.Contracts;
+
+namespace Colo.Control;
+
+/// <summary>One snapshot that is to be taken.</summary>
+/// <param name="Owner">The UID of its object.</param>
+public sealed record SnapshotOrder(SnapshotReconciler Volume, string Owner, SnapshotLimits Limits);
+
+public sealed partial class SnapshotReconciler
+{
+    /// <summary>
+    /// Takes one snapshot, or a group with one point in time. The caller must then record each ID in its object, unless that has one
+    /// already. A later reconcile removes the attempts whose ID was not recorded.
+    /// </summary>
+    /// <returns>The snapshots, in the order of the orders.</returns>
+    /// <exception cref="SnapshotException">No snapshot was taken.</exception>
+    public static async Task<IReadOnlyList<SnapshotIdentity>> TakeAsync(IReadOnlyList<SnapshotOrder> orders, CancellationToken token)
+    {
+        if (orders.DistinctBy(order => order.Volume.Uid, StringComparer.Ordinal).Count() < orders.Count)
+        {
+            throw new SnapshotException("InvalidGroup", "the group names a volume twice");
+        }
+
+        List<SemaphoreSlim> held = [];
+        try
+        {
+            // A fixed order prevents a deadlock between two groups.
+            foreach (SnapshotOrder order in orders.OrderBy(order => order.Volume.Uid, StringComparer.Ordinal))
+            {
+                await order.Volume.turn.WaitAsync(token);
+                held.Add(order.Volume.turn);
+            }
+
+            return await CutAsync(await Task.WhenAll(orders.Select(order => order.Volume.AdmitAsync(order, token))), token);
+        }
+        finally
+        {
+            held.ForEach(each => each.Release());
+        }
+    }
+
+    /// <summary>All primaries of a group hold their writes until the last one has switched.</summary>
+    private static async Task<IReadOnlyList<SnapshotIdentity>> CutAsync(Attempt[] attempts, CancellationToken token)
+    {
+        try
+        {
+            long time = attempts.Max(attempt => attempt.EarliestTime);
+            await Task.WhenAll(attempts.Select(attempt => attempt.PrepareAsync(time, token)));
+            await Task.WhenAll(attempts.Select(attempt => attempt.SwitchAsync(hold: attempts.Length > 1, token)));
+            return await Task.WhenAll(attempts.Select(attempt => attempt.CompleteAsync(token)));
+        }
+        catch (SnapshotException)
+        {
+            await Task.WhenAll(attempts.Select(attempt => attempt.DiscardAsync(token)));
+            throw;
+        }
+    }
+
+    private async Task<Attempt> AdmitAsync(SnapshotOrder order, CancellationToken token)
+    {
+        SnapshotInput input = await ReadAsync([], [], token);
+        RequireFilled(input.Record);
+        string node = input.Record.Primary;
+        SnapshotCopy primary = input.CopyOn(node) ?? throw new SnapshotException("VolumeNotReady", $"its primary on {node} does not answer");
+        if (primary.IsTooOld)
+        {
+            throw new SnapshotException("AgentTooOld", $"the agent of {node} is too old for snapshots. Upgrade it");
+        }
+
+        RequireWithin(order.Limits, [.. primary.Complete.Where(report => !report.Snapshot.IsTemporary)]);
+
+        // The snapshot is crash-consistent without this. With it, it also has the files that a pod has only just written.
+        await Task.WhenAll(input.Record.Consumers.Select(consumer => TryAsync(
+            CallAsync(consumer.Node, (agent, options) => agent.SyncFilesystemAsync(new() { Uid = uid }, options), token))));
+        return new(this, input, order.Owner);
+    }
+
+    private static void RequireWithin(SnapshotLimits limits, SnapshotReport[] existing)
+    {
+        long usedBytes = existing.Sum(report => report.UsedBytes);
+        ByteQuantity maxSize = limits.MaxSize ?? new(2 * existing.Select(report => report.Snapshot.SizeBytes).DefaultIfEmpty().Max());
+        string? excess = existing.Length >= limits.MaxCount ? $"the volume has {existing.Length} snapshots (spec.snapshots.maxCount)"
+            : usedBytes > maxSize.Bytes ? $"the volume's snapshots take more than {maxSize} (spec.snapshots.maxSize)"
+            : null;
+        if (excess is not null)
+        {
+            throw new SnapshotException("LimitReached", $"{excess}. Delete one, or raise the limit");
+        }
+    }
+
+    private static async Task<bool> TryAsync(Task call)
+    {
+        try
+        {
+            await call;
+            return true;
+        }
+        catch (SnapshotException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>One attempt on one volume. It succeeds without the secondary, which then fetches the snapshot.</summary>
+    private sealed class Attempt(SnapshotReconciler volume, SnapshotInput input, string owner)
+    {
+        private readonly SnapshotIdentity snapshot = new() { Id = SnapshotIdentity.IdOf(volume.DrawNumber()), Owner = owner };
+        private bool withSecondary;
+
+        /// <summary>Later than all known snapshots, even if this clock is behind that of a former operator.</summary>
+        public long EarliestTime => input.Copies.SelectMany(copy => copy.Reports).Select(report => report.Snapshot.TimeUnixMilliseconds + 1)
+            .Append(volume.Now.ToUnixTimeMilliseconds()).Max();
+
+        private VolumeRecord Record => input.Record;
+
+        public async Task PrepareAsync(long time, CancellationToken token)
+        {
+            snapshot.TimeUnixMilliseconds = time;
+            bool isWanted = Record.SecondaryState == SecondaryState.InSync && input.CopyOn(Record.Secondary) is { IsTooOld: false };
+            Task<bool> secondary = isWanted ? TryAsync(StepAsync(Record.Secondary, CutStep.Prepare, token)) : Task.FromResult(false);
+            await Task.WhenAll(secondary, StepAsync(Record.Primary, CutStep.Prepare, token));
+            withSecondary = await secondary;
+        }
+
+        public Task<CutSnapshotReply> SwitchAsync(bool hold, CancellationToken token) =>
+            StepAsync(Record.Primary, CutStep.Switch, token, hold);
+
+        public async Task<SnapshotIdentity> CompleteAsync(CancellationToken token)
+        {
+            CutSnapshotReply reply = await StepAsync(Record.Primary, CutStep.Complete, token);
+            await (withSecondary ? TryAsync(StepAsync(Record.Secondary, CutStep.Complete, token)) : Task.CompletedTask);
+            return new(snapshot) { SizeBytes = reply.Snapshot?.SizeBytes ?? 0 };
+        }
+
+        /// <summary>A later reconcile removes what these calls miss.</summary>
+        public Task<bool[]> DiscardAsync(CancellationToken token) =>
+            Task.WhenAll(input.Copies.Select(copy => TryAsync(volume.RemoveAsync(copy.Node, snapshot.Id, token))));
+
+        private Task<CutSnapshotReply> StepAsync(string node, CutStep step, CancellationToken token, bool hold = false)
+        {
+            CutSnapshotRequest request = new()
+            {
+                Uid = volume.Uid, Term = Record.Term, Step = step, Snapshot = snapshot, WithSecondary = withSecondary, Hold = hold,
+            };
+            return volume.CallAsync(node, (agent, options) => agent.CutSnapshotAsync(request, options), token);
+        }
+    }
+}

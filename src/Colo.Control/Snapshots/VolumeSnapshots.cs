@@ -1,0 +1,67 @@
+using Colo.Contracts;
+
+namespace Colo.Control;
+
+/// <summary>A snapshot object of a volume.</summary>
+/// <param name="Owner">The object's UID.</param>
+/// <param name="Id">The recorded ID. Null until it has been taken.</param>
+/// <param name="IsDeleted">Its layers must be removed from all copies.</param>
+public sealed record WantedSnapshot(string Owner, string? Id, bool IsDeleted = false);
+
+/// <summary>A snapshot that at least one reachable copy holds.</summary>
+/// <param name="Locations">One for each such copy, the best one to read from first. The exports are secrets.</param>
+public sealed record ObservedSnapshot(SnapshotIdentity Identity, long UsedBytes, IReadOnlyList<SnapshotLocation> Locations)
+{
+    public string Id => Identity.Id;
+
+    public DateTimeOffset Time => DateTimeOffset.FromUnixTimeMilliseconds(Identity.TimeUnixMilliseconds);
+
+    public IReadOnlyList<string> Nodes => [.. Locations.Select(location => location.Node).Order(StringComparer.Ordinal)];
+
+    /// <summary>Why the primary or the recorded secondary lacks an undamaged copy. Null if neither does.</summary>
+    public string? Unprotected { get; init; }
+}
+
+/// <summary>The snapshots of one volume, as its agents report them.</summary>
+public sealed record VolumeSnapshots
+{
+    /// <summary>Oldest first, without temporary ones.</summary>
+    public IReadOnlyList<ObservedSnapshot> All { get; init; } = [];
+
+    /// <summary>Those that have no object. They are kept.</summary>
+    public IReadOnlyList<ObservedSnapshot> Orphans { get; init; } = [];
+
+    /// <summary>The nodes of the record whose snapshots are unknown, because they do not answer.</summary>
+    public IReadOnlyList<string> SilentNodes { get; init; } = [];
+
+    /// <summary>The owners of deleted snapshots that every copy of the record has given up. Their objects can go.</summary>
+    public IReadOnlyList<string> RemovedOwners { get; init; } = [];
+
+    /// <summary>The failures of this reconcile's calls, and those that the agents report.</summary>
+    public IReadOnlyList<string> Failures { get; init; } = [];
+
+    /// <summary>Work is running or waits, so the next reconcile should follow within about a second.</summary>
+    public bool IsBusy { get; init; }
+
+    public ObservedSnapshot? Find(string? id) => All.FirstOrDefault(snapshot => snapshot.Id == id);
+}
+
+/// <summary>A snapshot cannot be taken or reverted to now. Nothing has changed, and the call can be repeated.</summary>
+/// <param name="reason">The cause in CamelCase, for a condition.</param>
+public sealed class SnapshotException(string reason, string message, Exception? inner = null) : Exception(message, inner)
+{
+    public string Reason { get; } = reason;
+}
+
+/// <summary>The snapshot that spec.source.snapshot names. The caller of the volume's reconciler looks it up.</summary>
+/// <param name="Location">Null while it cannot be read.</param>
+/// <param name="Fault">Why it cannot be read, and what to do.</param>
+public sealed record SourceSnapshot(SnapshotLocation? Location, string? Fault = null)
+{
+    /// <summary>Its version changes with the location, so that a running fill gets the new one.</summary>
+    internal SourceSecret? Secret => Location is null ? null
+        : new(new FillAccess { Snapshot = Location, Version = VolumeFill.IdOf(Location.Address, Location.Export) });
+
+    /// <summary>A printed input must not show the export.</summary>
+    public override string ToString() => Fault ?? nameof(SourceSnapshot);
+}
