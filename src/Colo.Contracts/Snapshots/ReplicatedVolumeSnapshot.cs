@@ -12,6 +12,9 @@ public sealed record ReplicatedVolumeSnapshot
     /// </summary>
     public const string IdAnnotation = "colo.dev/snapshot-id";
 
+    /// <summary>Asks to return the volume to this snapshot. The value is the time of the request, which expires after a minute.</summary>
+    public const string RevertAnnotation = "colo.dev/revert";
+
     /// <summary>API group and version of the object.</summary>
     public string ApiVersion { get; init; } = ReplicatedVolume.GroupVersion;
 
@@ -83,6 +86,9 @@ public sealed record SnapshotStatus
     /// <summary>State of the backup, if the snapshot has a target.</summary>
     public BackupStatus? Backup { get; init; }
 
+    /// <summary>Answer to the last annotation colo.dev/revert.</summary>
+    public RevertStatus? LastRevert { get; init; }
+
     /// <summary>The conditions Ready and Protected.</summary>
     public IReadOnlyList<VolumeCondition> Conditions { get; init; } = [];
 }
@@ -103,6 +109,18 @@ public enum SnapshotPhase
 
     /// <summary>It is being removed.</summary>
     Deleting,
+}
+
+public sealed record RevertStatus
+{
+    /// <summary>Value of the annotation.</summary>
+    public string RequestedAt { get; init; } = "";
+
+    /// <summary>True if the revert has begun, and false if it was refused. The volume shows its progress as a fill.</summary>
+    public bool Done { get; init; }
+
+    /// <summary>Why it was refused, or which snapshot holds the former content.</summary>
+    public string Message { get; init; } = "";
 }
 
 public sealed record BackupStatus

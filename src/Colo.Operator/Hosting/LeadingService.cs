@@ -3,6 +3,7 @@ using Colo.Operator.Cluster;
 using Colo.Operator.Events;
 using Colo.Operator.LostNodes;
 using Colo.Operator.Options;
+using Colo.Operator.Snapshots;
 using Colo.Operator.Tls;
 using Colo.Operator.Volumes;
 using k8s.Models;
@@ -12,6 +13,7 @@ namespace Colo.Operator.Hosting;
 /// <summary>Watches the cluster even as a standby. Stops the process if the Lease is lost or a loop fails.</summary>
 internal sealed class LeadingService(
     ClusterWatch cluster,
+    SnapshotWatch snapshots,
     WorkQueue queue,
     VolumeWorker worker,
     EventRecorder recorder,
@@ -58,7 +60,7 @@ internal sealed class LeadingService(
     }
 
     private Task WatchAsync(CancellationToken token) =>
-        lostNodes is null ? cluster.RunAsync(token) : Together.RunAsync(token, cluster.RunAsync, lostNodes.WatchAsync);
+        Together.RunAsync(token, [cluster.RunAsync, snapshots.RunAsync, .. Loop(lostNodes, l => l.WatchAsync)]);
 
     /// <summary>Signing starts at once, because an agent without a certificate is unreachable.</summary>
     private Task LeadAsync(CancellationToken stop, CancellationToken token) => Together.RunAsync(

@@ -15,6 +15,7 @@ using Colo.Operator.Provisioning;
 using Colo.Operator.Quiesce;
 using Colo.Operator.Requests;
 using Colo.Operator.Restores;
+using Colo.Operator.Snapshots;
 using Colo.Operator.Status;
 using Colo.Operator.Tls;
 using Colo.Operator.VmAccess;
@@ -51,6 +52,7 @@ public static class OperatorHost
         builder.Services.AddCluster(options);
         builder.Services.AddAgents(options);
         builder.Services.AddVolumes();
+        builder.Services.AddSnapshots();
         builder.Services.AddDrains(options);
         builder.Services.AddNodes();
         builder.Services.AddVms(options);
@@ -133,6 +135,11 @@ public static class OperatorHost
         services.AddSingleton<Adoption>();
         services.AddSingleton<WorkerLimit>();
         services.AddSingleton<VolumeWorker>();
+    }
+
+    private static void AddSnapshots(this IServiceCollection services)
+    {
+        services.AddSingleton<SnapshotWatch>();
     }
 
     private static void AddDrains(this IServiceCollection services, OperatorOptions options)
