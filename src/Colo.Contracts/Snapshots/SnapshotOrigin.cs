@@ -1,0 +1,14 @@
+namespace Colo.Contracts;
+
+/// <summary>
+/// What the snapshot of a claim records besides the claim's name in colo.dev/claim. Its backup and its restore need it after the claim's
+/// PersistentVolume is gone.
+/// </summary>
+public static class SnapshotOrigin
+{
+    /// <summary>Annotation on a snapshot. The volumeMode of its claim, <c>Filesystem</c> or <c>Block</c>.</summary>
+    public const string VolumeModeAnnotation = "colo.dev/volume-mode";
+
+    /// <summary>Annotation on a snapshot. The filesystem of its claim, <c>ext4</c> or <c>xfs</c>.</summary>
+    public const string FilesystemAnnotation = "colo.dev/filesystem";
+}
