@@ -43,6 +43,9 @@ public interface IReplicationLink : IBlockDevice
     /// <summary>Completes when the secondary has stored the number. Called only if its report has RecentExtents.</summary>
     ValueTask<BlockStatus> StoreSyncPointAsync(long number) => new(BlockStatus.NotSupported);
 
+    /// <summary>Makes the secondary switch to the layer that it has prepared for this snapshot. No request may be in flight.</summary>
+    ValueTask<BlockStatus> SwitchLayerAsync(long number) => new(BlockStatus.NotSupported);
+
     /// <summary>Opens a <see cref="ChecksumDevice"/>, which the caller disposes. Null for QEMU or an older agent.</summary>
     ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token) => new((IBlockDevice?)null);
 

@@ -122,6 +122,10 @@ public static class AgentHost
         builder.Services.AddSingleton<FrontReports>();
         builder.Services.AddSingleton<IVolumeFronts, VolumeFronts>();
         builder.Services.AddSingleton<FillablePrimaries>().AddSingleton<SourceAddresses>().AddSingleton<VolumeFiller>();
+        builder.Services.AddSingleton<SnapshotExports>().AddSingleton(services => new SnapshotCalls(
+            services.GetRequiredService<ReplicaRegistry>().Require,
+            services.GetRequiredService<SnapshotExports>(),
+            services.GetRequiredService<PeerClients>().OptionsFor));
         builder.Services.AddSingleton<ReplicaRegistry>();
         builder.Services.AddSingleton<IReplicaRegistry>(services => services.GetRequiredService<ReplicaRegistry>());
         builder.Services.AddHostedService(services => services.GetRequiredService<ReplicaRegistry>());

@@ -6,9 +6,10 @@ using Grpc.Core;
 
 namespace Colo.Agent.Service;
 
-public sealed class AgentService(
+public sealed partial class AgentService(
     IReplicaRegistry replicas,
     VolumeFiller filler,
+    SnapshotCalls snapshots,
     PrepareParser parser,
     StatusBroadcaster broadcaster,
     NodeReport node,

@@ -40,6 +40,7 @@ public sealed class NodeReport(
             CanFill = true,
             CanImport = true,
             CanMove = true,
+            CanSnapshot = true,
             BufferMemoryBytes = memory.TotalBytes,
             BufferMemoryReservedBytes = memory.ReservedBytes,
             FreeVolumes = Math.Max(0, options.Limits.MaxVolumes - volumes.Count),

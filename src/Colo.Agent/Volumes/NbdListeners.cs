@@ -5,6 +5,7 @@ using Colo.Agent.Service;
 using Colo.Hosting;
 using Colo.Linux;
 using Colo.Nbd.Server;
+using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
 
@@ -16,6 +17,7 @@ public sealed class NbdListeners(
     ReplicationExports replication,
     ConsumerGates consumers,
     FillablePrimaries fillable,
+    SnapshotExports snapshots,
     BoundAddresses bound,
     ILogger<NbdServer> log) : IAsyncDisposable
 {
@@ -51,7 +53,7 @@ public sealed class NbdListeners(
 
     public string GuestScheme => options.GuestTlsRequired ? "nbds" : "nbd";
 
-    public async Task StartAsync(INbdExportProvider guests, CancellationToken token)
+    public async Task StartAsync(INbdExportProvider guests, Func<string, Replica?> findReplica, CancellationToken token)
     {
         ListenAddress address = ListenAddress.Parse(options.ReplicationListen).Widen(options.PodIps);
         replicationServer = new(
@@ -66,7 +68,7 @@ public sealed class NbdListeners(
                 Handshakes = handshakes,
                 Connections = connections,
             },
-            consumers.Beside(fillable.Beside(replication)),
+            consumers.Beside(fillable.Beside(snapshots.Beside(replication, findReplica))),
             log);
         await replicationServer.StartAsync(token);
         bound.Replication = address.UnixPath is null

@@ -1,8 +1,10 @@
 using Colo.Agent.Hosting;
 using Colo.Agent.Options;
+using Colo.Contracts;
 using Colo.Hosting;
 using Colo.Nbd.Client;
 using Colo.Replication;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Colo.Agent.Volumes;
 
@@ -13,10 +15,20 @@ public sealed class PeerClients(
     /// <summary>Bounds the requests to a secondary that the peer timeout does not cover, such as the flushes of a resync.</summary>
     private static readonly TimeSpan SlowestRequest = TimeSpan.FromSeconds(30);
 
+    private static readonly TimeSpan SlowestSnapshotRead = TimeSpan.FromMinutes(5);
+
     /// <summary>The limit for requests to a secondary: enough for a guest with 16 QEMU connections, plus a resync.</summary>
     private const int MaxInFlight = 320;
 
     public void TlsFailed(PeerSpec peer, string reason) => peers.Refused(PeerNames.Outgoing, peer.ReplicationAddress, reason);
+
+    /// <summary>It logs nothing, because the export's name is a secret. A backup may need minutes to load its index or to retry.</summary>
+    public NbdClientOptions OptionsFor(SnapshotLocation location) => OptionsFor(new(location.Node, location.Address, "", ""), location.Export) with
+    {
+        RequestCheckpoint = false,
+        RequestTimeout = SlowestSnapshotRead,
+        Logger = NullLogger.Instance,
+    };
 
     public NbdClientOptions OptionsFor(PeerSpec peer, string export)
     {

@@ -45,7 +45,7 @@ public sealed class ReplicaRegistry(
     /// <summary>Does not wait for a pool that hangs or cannot be read. Its replicas are opened when it answers.</summary>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        await listeners.StartAsync(guests.OverTcp, cancellationToken);
+        await listeners.StartAsync(guests.OverTcp, Find, cancellationToken);
         await guests.StartAsync(Find, cancellationToken);
         listings = options.Pools.ToDictionary(pool => pool.Key, pool => ListAsync(pool.Value), StringComparer.Ordinal);
         await WaitForDisksAsync(Task.WhenAll(listings.Values));
@@ -99,7 +99,7 @@ public sealed class ReplicaRegistry(
     public Task<VolumeStatus> StartVerifyAsync(VolumeRef volume, string id, long bytesPerSecond) =>
         ChangeAsync(volume, replica => replica.StartVerifyAsync(volume.Term, id, bytesPerSecond));
 
-    public ReplicaError? GetError(VolumeRef volume) => (Find(volume.Uid) ?? throw NotFound(volume.Uid)).GetError(volume.Term);
+    public ReplicaError? GetError(VolumeRef volume) => Require(volume.Uid).GetError(volume.Term);
 
     public Task<VolumeStatus> StopAsync(
         VolumeRef volume, bool failover, RecoveryTarget recovery, bool waitForSecondary, CancellationToken token) =>
@@ -147,7 +147,7 @@ public sealed class ReplicaRegistry(
     }
 
     public IReadOnlyList<VolumeStatus> Status(string uid) =>
-        uid.Length > 0 ? [(Find(uid) ?? throw NotFound(uid)).Status()]
+        uid.Length > 0 ? [Require(uid).Status()]
         : [.. Replicas().Where(r => r.HasReplica).Select(r => r.Status()).OrderBy(s => s.Name, StringComparer.Ordinal)];
 
     /// <summary>Includes released replicas. Does no I/O.</summary>
@@ -269,7 +269,7 @@ public sealed class ReplicaRegistry(
             : throw new VolumeFaultException(VolumeFaultKind.Unavailable, $"node {options.NodeName} is still opening its replicas"));
 
     private Task<VolumeStatus> ChangeAsync(VolumeRef volume, Func<Replica, Task> call) =>
-        CallAsync(volume.Uid, (Find(volume.Uid) ?? throw NotFound(volume.Uid)).Pool, async replica =>
+        CallAsync(volume.Uid, Require(volume.Uid).Pool, async replica =>
         {
             await call(replica);
             return Post(replica);
@@ -330,6 +330,8 @@ public sealed class ReplicaRegistry(
             }
         }
     }
+
+    internal Replica Require(string uid) => Find(uid) ?? throw NotFound(uid);
 
     private Replica? Find(string uid)
     {

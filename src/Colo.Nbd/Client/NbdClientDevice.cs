@@ -178,6 +178,10 @@ public sealed class NbdClientDevice : IBlockDevice
     public ValueTask<BlockStatus> StoreSyncPointAsync(long number) =>
         pipeline.Submit(pipeline.Rent(NbdCommand.ColoSyncPoint, NbdCommandFlags.None, number, 0));
 
+    /// <summary>The caller must know that the server supports it. Other servers answer InvalidArgument.</summary>
+    public ValueTask<BlockStatus> SnapshotAsync(long number) =>
+        pipeline.Submit(pipeline.Rent(NbdCommand.ColoSnapshot, NbdCommandFlags.None, number, 0));
+
     public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue)
     {
         ArgumentNullException.ThrowIfNull(extents);

@@ -47,6 +47,9 @@ public sealed class NbdExport
     /// <summary>Enables the command ColoSyncPoint, and receives its number. Other requests may run meanwhile.</summary>
     public Func<long, ValueTask<BlockStatus>>? SyncPoint { get; init; }
 
+    /// <summary>Enables the command ColoSnapshot, and receives its number. The client must drain its requests first.</summary>
+    public Func<long, ValueTask<BlockStatus>>? Snapshot { get; init; }
+
     /// <summary>If set, a new connection replaces the ones before it. Exports of the same device share one.</summary>
     public ExclusiveAccess? Access { get; init; }
 

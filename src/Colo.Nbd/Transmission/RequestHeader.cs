@@ -47,6 +47,7 @@ internal sealed class RequestValidator
     private readonly bool anyContext;
     private readonly bool checkpoint;
     private readonly bool syncPoint;
+    private readonly bool snapshot;
 
     public RequestValidator(NegotiatedSession session)
     {
@@ -59,6 +60,7 @@ internal sealed class RequestValidator
         baseAllocation = session.BaseAllocation;
         checkpoint = session.Checkpoint;
         syncPoint = session.Export.SyncPoint is not null;
+        snapshot = session.Export.Snapshot is not null;
         anyContext = baseAllocation || checkpoint;
     }
 
@@ -90,6 +92,7 @@ internal sealed class RequestValidator
                     ?? CheckNotEmpty(request, ref reason) ?? CheckRange(request, BlockStatus.InvalidArgument, ref reason);
             case NbdCommand.ColoCheckpoint when checkpoint:
             case NbdCommand.ColoSyncPoint when syncPoint:
+            case NbdCommand.ColoSnapshot when snapshot:
                 return CheckFlags(request, NbdCommandFlags.None, ref reason) ?? CheckEpoch(request, ref reason);
             default:
                 reason = "unknown command"u8;

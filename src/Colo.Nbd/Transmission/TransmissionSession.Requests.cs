@@ -67,6 +67,8 @@ internal sealed partial class TransmissionSession
                     return export.Checkpoint!(offset);
                 case NbdCommand.ColoSyncPoint:
                     return export.SyncPoint!(offset);
+                case NbdCommand.ColoSnapshot:
+                    return export.Snapshot!(offset);
                 case var _ when request.Length == 0:
                     return new(BlockStatus.Ok);
                 case NbdCommand.Read:
@@ -270,7 +272,7 @@ internal sealed partial class TransmissionSession
     {
         NbdCommand.Read => NbdOperation.Read,
         NbdCommand.Write => NbdOperation.Write,
-        NbdCommand.Flush or NbdCommand.ColoSyncPoint => NbdOperation.Flush,
+        NbdCommand.Flush or NbdCommand.ColoSyncPoint or NbdCommand.ColoSnapshot => NbdOperation.Flush,
         NbdCommand.Trim => NbdOperation.Trim,
         NbdCommand.Cache => NbdOperation.Cache,
         NbdCommand.WriteZeroes => NbdOperation.WriteZeroes,

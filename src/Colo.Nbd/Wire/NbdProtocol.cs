@@ -77,6 +77,9 @@ public enum NbdCommand : ushort
 
     /// <summary>Stores the number in the offset field. The length is 0. This command is not in the NBD specification.</summary>
     ColoSyncPoint = 0xC011,
+
+    /// <summary>Fixes the snapshot whose number is in the offset field. The length is 0. It is not in the NBD specification.</summary>
+    ColoSnapshot = 0xC012,
 }
 
 /// <summary>NBD_REPLY_TYPE_*: kinds of structured reply chunks. The upper bit marks an error.</summary>

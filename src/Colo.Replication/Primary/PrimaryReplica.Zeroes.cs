@@ -48,7 +48,9 @@ public sealed partial class PrimaryReplica
                 continue;
             }
 
-            status = serve.State == ServeState.Degraded || serve.IsOver || (isHole && IsRecordedInSync)
+            // With a snapshot, the local disk saves the data too.
+            bool savesNothing = serve.State == ServeState.Degraded && options.Disk is not LayeredDisk { SavesOldContent: true };
+            status = savesNothing || serve.IsOver || (isHole && IsRecordedInSync)
                 ? await WriteInSlotAsync(uncachedWriteSlots, guest, RequestKind.Zero, part, default, flags)
                 : await ZeroPiecesAsync(guest, part, flags);
         }

@@ -95,6 +95,7 @@ public sealed partial class Replica
     private async Task CloseLockedAsync(string why, TimeSpan drain, bool takesCheckpoint = false)
     {
         Volatile.Write(ref closingSince, environment.Time.GetTimestamp());
+        await CloseSnapshotsAsync();
         PrimaryRole? closed = primary;
         bool? clean = closed is not null ? await closed.CloseAsync(drain, takesCheckpoint)
             : secondary is { } target ? await target.CloseAsync(drain)

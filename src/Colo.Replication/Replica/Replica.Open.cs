@@ -10,6 +10,7 @@ public sealed partial class Replica
     private async Task OpenAsync(string how, int reopens = 0)
     {
         replaced = null;
+        await CloseSnapshotsAsync();
         await CreateDiskIfNewAsync();
         bool hadFailedFlush = files.HasFailedFlush;
         await files.CheckBeforeOpenAsync(metadata, log);
@@ -92,7 +93,7 @@ public sealed partial class Replica
         {
             PrimaryStorage storage = before.Promoting
                 ? await SecondaryRole.ResumePromotionAsync(environment, metadata, files, opened)
-                : PrimaryStorage.Disk(files.OpenDisk(before.Spec));
+                : PrimaryStorage.Disk(await files.OpenLayeredAsync(metadata, environment));
             if (takesOver && !before.Promoting)
             {
                 // A former primary. It has no checkpoint to go back to.

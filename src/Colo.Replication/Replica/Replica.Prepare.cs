@@ -130,7 +130,7 @@ public sealed partial class Replica
             files.Create();
             await metadata.BeginAsync(new()
             {
-                Version = StoredReplica.CurrentVersion,
+                Version = StoredReplica.VersionWithoutLayers,
                 Spec = spec,
                 HighestTerm = spec.Term,
                 Generation = environment.NewLife(),

@@ -26,7 +26,8 @@ public sealed partial class Replica
             status.Generation = known.Generation;
             primary?.Fill(status);
             secondary?.Fill(status);
-            status.FillState = known.Fill;
+            (status.FillState, status.FillRound, status.FillRevert) = (known.Fill, known.FillRound, known.FillRevert ?? "");
+            DescribeSnapshots(known, status);
             status.RecordId = known.RecordId;
             status.CheckpointFailoverTerm = known.CheckpointFailoverTerm;
             status.ForcedTerm = known.ForcedTerm;

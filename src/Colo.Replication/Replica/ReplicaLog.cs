@@ -122,4 +122,10 @@ internal static partial class ReplicaLog
 
     [LoggerMessage(1431, LogLevel.Information, "volume {Volume}: the secondary VM with fencing token {Token} no longer follows: {Reason}")]
     public static partial void FollowerEnded(this ILogger log, string volume, long token, string reason);
+
+    [LoggerMessage(
+        1440,
+        LogLevel.Error,
+        "volume {Volume}: the file of snapshot {Snapshot} is missing or damaged. This copy has lost it and the older snapshots")]
+    public static partial void SnapshotsLost(this ILogger log, string volume, string snapshot);
 }

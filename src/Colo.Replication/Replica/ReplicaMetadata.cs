@@ -1,7 +1,7 @@
 namespace Colo.Replication;
 
 /// <summary>The state of one replica, and its term store. A change is durable when <see cref="UpdateAsync"/> returns.</summary>
-public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) : ITermStore
+public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) : ITermStore, ILayerList
 {
     /// <summary>The timeout of <see cref="TryUpdateAsync"/>. A healthy disk takes milliseconds.</summary>
     private static readonly TimeSpan UpdateTimeout = TimeSpan.FromSeconds(1);
@@ -91,6 +91,10 @@ public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) :
 
     public async ValueTask WriteAsync(Term term) =>
         await UpdateAsync(known => term.Value > known.HighestTerm ? known with { HighestTerm = term.Value } : known);
+
+    IReadOnlyList<StoredLayer> ILayerList.Layers => Current.Layers;
+
+    Task ILayerList.StoreAsync(IReadOnlyList<StoredLayer> layers) => UpdateAsync(known => known.WithLayers(layers), always: true);
 
     private async Task<StoredReplica?> SerialAsync(Func<Task<StoredReplica?>> work)
     {

@@ -7,7 +7,10 @@ namespace Colo.Replication;
 public sealed record StoredReplica
 {
     /// <summary>Raise this if an older agent could misread the file. An agent rejects a version above its own.</summary>
-    public const int CurrentVersion = 1;
+    public const int CurrentVersion = 2;
+
+    /// <summary>Written while there are no layers. An older agent would overwrite the grains of a snapshot, so it must reject version 2.</summary>
+    public const int VersionWithoutLayers = 1;
 
     public required int Version { get; init; }
 
@@ -40,6 +43,17 @@ public sealed record StoredReplica
     /// So a copy with a guest's writes is never filled again, even if the record is lost.
     /// </summary>
     public FillState Fill { get; init; }
+
+    /// <summary>The <see cref="VolumeFill.Round"/> to which <see cref="Fill"/> belongs.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long FillRound { get; init; }
+
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? FillRevert { get; init; }
+
+    /// <summary>The layers of the disk, oldest first.</summary>
+    public IReadOnlyList<StoredLayer> Layers { get; init => field = value is { Count: > 0 } ? value : Array.Empty<StoredLayer>(); } =
+        Array.Empty<StoredLayer>();
 
     public bool Started { get; init; }
 
@@ -132,8 +146,11 @@ public sealed record StoredReplica
     /// <summary>The disk's modification time at the clean close, in microseconds. 0 if unknown.</summary>
     public long DiskChanged { get; init; }
 
-    /// <summary>Returns the state after a user has accepted the disk. The next open resets its lineage.</summary>
-    public StoredReplica Accepted(string life) => this with
+    public StoredReplica WithLayers(IReadOnlyList<StoredLayer> layers) =>
+        this with { Layers = layers, Version = layers.Count > 0 ? CurrentVersion : VersionWithoutLayers };
+
+    /// <summary>Returns the state after a user has accepted the disk. The next open resets its lineage and deletes its layers.</summary>
+    public StoredReplica Accepted(string life) => WithLayers([]) with
     {
         Clean = false, Generation = life, PeerGeneration = "", IsAcceptedByUser = true, AcceptedContent = null, LineageWrites = null,
     };

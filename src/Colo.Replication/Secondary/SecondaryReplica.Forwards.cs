@@ -348,6 +348,8 @@ public sealed class ReplicationTarget : IBlockDevice
 
     public ValueTask<BlockStatus> StoreSyncPointAsync(long number) => replica.StoreSyncPointAsync(this, number);
 
+    public ValueTask<BlockStatus> SwitchLayerAsync(long number) => replica.SwitchLayerAsync(this, number);
+
     public ValueTask DisposeAsync()
     {
         isClosed = true;

@@ -21,7 +21,7 @@ public abstract class ComputedDevice : IBlockDevice
 
     public ValueTask<BlockStatus> FlushAsync() => new(BlockStatus.Ok);
 
-    public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue)
+    public virtual ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue)
     {
         extents.Add(new(range, ExtentKind.Data));
         return new(BlockStatus.Ok);

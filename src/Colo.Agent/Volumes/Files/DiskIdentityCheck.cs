@@ -93,6 +93,7 @@ internal static class DiskIdentityCheck
 
         // The checkpoint and the map describe the former disk. Its blocks must not be mixed into the accepted one.
         paths.Buffers(known.Spec).Clear();
+        paths.Layers.DropDeferredWrites();
         string identity = FileIdentity.Of(paths.Disk).Name;
         if (identity != known.DiskIdentity)
         {

@@ -80,6 +80,10 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     public bool HasDisk => Paths.Exists(Disk);
 
+    internal LayerFiles Layers => new(Directory, Buffer(BufferMedium.Memory));
+
+    ILayerFiles IReplicaFiles.Layers => Layers;
+
     public IReplicaStateFile OpenState() => new StoredReplicaFile(State, GuardPaths);
 
     public void Create() => OnPoolDisk(() => PrivateDirectory.Create(Directory));
@@ -87,6 +91,7 @@ public sealed class ReplicaFiles : IReplicaFiles
     public string CreateDisk(long sizeBytes)
     {
         File.Delete(Disk);
+        Layers.DropDeferredWrites();
         try
         {
             // There is no I/O to wait for.
@@ -167,6 +172,7 @@ public sealed class ReplicaFiles : IReplicaFiles
                 // The disk may have discarded its cache unnoticed. A primary's recopy finds that if it reads from the disk.
                 HasFlushedFormerWrites = disk.FlushFormerWrites(Disk, evicts: last.Spec.Role == Role.Primary);
                 HasFlushedFormerWrites &= map.FlushFormerWrites(Path.Combine(Directory, LineageStore.MapName), evicts: true);
+                HasFlushedFormerWrites &= !Layers.HasDeferredWrites;
                 if (DiskCache.Of(Disk).FailedFlushes != (lastDisk?.FailedCacheFlushesAtClose ?? 0))
                 {
                     // The cache failed while the replica was closed. The map's note starts a new life, as after a power loss.
@@ -274,6 +280,12 @@ public sealed class ReplicaFiles : IReplicaFiles
         // Delete the disk first. After an interruption the state still exists, so the deletion can be retried.
         Directories.DeleteFile(Disk);
         Directories.Delete(Directory);
+    }
+
+    public async Task<ILocalDisk> OpenDiskToReadAsync(StoredReplica state)
+    {
+        await RequireInPlaceAsync(state);
+        return await FileThread.RunAsync(() => RawFile.Open(Disk, new() { ReadOnly = true }));
     }
 
     /// <exception cref="FileOpenException">The disk is missing, or another process has locked it.</exception>

@@ -8,7 +8,7 @@ namespace Colo.Agent.Volumes;
 
 public sealed class StoredReplicaFile(string path, IReadOnlyList<string>? guardPaths = null) : IReplicaStateFile
 {
-    /// <summary>Enough for the longest allowed names and paths.</summary>
+    /// <summary>Enough for the longest allowed names and paths, or for 64 layers. A larger state gets larger slots.</summary>
     private const int SlotBytes = 16 << 10;
 
     // The slots are preallocated, because a restarted agent must write the state before it serves, even if the pool is full.
@@ -71,6 +71,10 @@ public sealed class StoredReplicaFile(string path, IReadOnlyList<string>? guardP
         && Enum.IsDefined(state.Spec.RecoveryPoint) && Enum.IsDefined(buffer.Medium) && Enum.IsDefined(buffer.OnFull)
         && (state.Spec.ArbiterDirectory.Length == 0 || Path.IsPathFullyQualified(state.Spec.ArbiterDirectory));
 
+    private static bool AreValid(IReadOnlyList<StoredLayer> layers, long diskBytes) =>
+        layers.All(layer => layer is { Id: not null, Owner: not null, Size: > 0 } && layer.Size <= diskBytes && layer.ToIdentity().IsValid)
+        && layers.DistinctBy(layer => layer.Id, StringComparer.Ordinal).Count() == layers.Count;
+
     private static StoredReplica Checked(string path, StoredReplica state)
     {
         string? fault =
@@ -78,6 +82,7 @@ public sealed class StoredReplicaFile(string path, IReadOnlyList<string>? guardP
                 ? $"version {state.Version} is newer than this agent ({StoredReplica.CurrentVersion})"
             : state.Version < 1 ? $"version {state.Version} does not exist"
             : !IsComplete(state) ? "a field is missing or has an unknown value"
+            : !AreValid(state.Layers, state.Spec.SizeBytes) ? "its list of snapshots is invalid"
             : state.Spec.SizeBytes < 4096 || state.Spec.SizeBytes % 4096 != 0 ? $"invalid size {state.Spec.SizeBytes}"
             : state.Spec.Term < 1 || state.HighestTerm < state.Spec.Term ? $"invalid terms {state.Spec.Term} and {state.HighestTerm}"
             : Path.GetFileName(Path.GetDirectoryName(path)) != state.Spec.Uid ? $"is the state of volume {state.Spec.Uid}"

@@ -81,6 +81,11 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
     {
         await SaveAsync(saved with { Version = version, Bytes = offsetBytes }, token);
         savedAt = null;
+        await EraseFromAsync(offsetBytes, token);
+    }
+
+    private async Task EraseFromAsync(long offsetBytes, CancellationToken token)
+    {
         for (long offset = offsetBytes; offset < LengthBytes;)
         {
             token.ThrowIfCancellationRequested();
@@ -158,6 +163,30 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
             await WriteAsync(offset, chunk, source.LengthBytes, token);
             offset += chunk.Length;
         }
+    }
+
+    /// <summary>Copies some ranges over the present content. Those past the end of the source become zeroes.</summary>
+    public async Task OverwriteAsync(IBlockDevice source, DirtyBitmap ranges, CancellationToken token)
+    {
+        await SaveAsync(saved with { Version = request.RevertTo }, token);
+        byte[] buffer = new byte[ChunkBytes];
+        long doneBytes = 0;
+        for (long at = 0; at < source.LengthBytes && ranges.TryFindSet(at, out BlockRange run, ChunkBytes); at = run.End)
+        {
+            token.ThrowIfCancellationRequested();
+            Memory<byte> chunk = buffer.AsMemory(0, (int)Math.Clamp(source.LengthBytes - run.Offset, 0, run.Length));
+            if (!chunk.IsEmpty && await source.ReadAsync(run.Offset, chunk) != BlockStatus.Ok)
+            {
+                throw new FillException($"The snapshot cannot be read at offset {run.Offset}. It is repaired from the other copy.");
+            }
+
+            Require(await (chunk.Span.IsAllZero()
+                ? disk.WriteZeroesAsync(new(run.Offset, chunk.Length), RequestFlags.MayUnmap)
+                : disk.WriteAsync(run.Offset, chunk)));
+            Show(FillStep.Copying, doneBytes += run.Length, ranges.SetBytes);
+        }
+
+        await EraseFromAsync(source.LengthBytes, token);
     }
 
     /// <summary>Reads the disk back, so the checksum also covers what was copied before an interruption.</summary>

@@ -14,6 +14,7 @@ public sealed class VolumeFiller(
     SourceAddresses addresses,
     RecordStores records,
     PrimaryLinks links,
+    PeerClients clients,
     TimeProvider time,
     ILogger<VolumeFiller> log)
 {
@@ -92,7 +93,10 @@ public sealed class VolumeFiller(
     }
 
     private Task CopyAsync(FillablePrimary primary, FillTarget target, FillRequest request, CancellationToken token) =>
-        request.SourceUid.Length > 0 ? CopyVolumeAsync(primary.Served.Spec, target, request, token)
+        primary.IsInUse && request.RevertTo.Length > 0 ? throw FillException.Waiting("A guest is still connected. Stop it, and the revert starts.")
+        : request.RevertTo.Length > 0 ? SnapshotFills.RevertAsync(primary.Served, target, request.RevertTo, token)
+        : request.Access?.Snapshot is not null ? SnapshotFills.RestoreAsync(target, clients, token)
+        : request.SourceUid.Length > 0 ? CopyVolumeAsync(primary.Served.Spec, target, request, token)
         : request.Nbd.Length > 0 ? CopyExportAsync(target, request.Nbd, token)
         : Uri.TryCreate(request.Url, UriKind.Absolute, out Uri? url)
             ? new HttpImage(target, new(url, target.Access, addresses, options.Source), primary).CopyAsync(token)
@@ -180,8 +184,10 @@ public sealed class VolumeFiller(
     }
 
     private static string? FaultOf(FillRequest request) =>
-        new[] { request.Url, request.Nbd, request.SourceUid }.Count(s => s.Length > 0) != 1
-            ? "expected exactly one of url, nbd and source_uid"
+        new[] { request.Url, request.Nbd, request.SourceUid, request.Access?.Snapshot?.Export ?? "", request.RevertTo }
+            .Count(s => s.Length > 0) != 1
+            ? "expected exactly one of url, nbd, source_uid, access.snapshot and revert_to"
+        : request.RevertTo.Length > 0 && !SnapshotIdentity.IsId(request.RevertTo) ? "revert_to: expected 16 hexadecimal digits"
         : request.Checksum.Length > 0 && request.Checksum.Split(':') is not ["sha256" or "sha512", _]
             ? "checksum: expected sha256:HEX or sha512:HEX"
         : request.Access?.Authorization.AsSpan().ContainsAnyExceptInRange(' ', '~') == true

@@ -229,7 +229,11 @@ internal sealed partial class ConsumerGate
 
     private void RequireServingLocked()
     {
-        if ((ServedTerm is null ? $"node {node} no longer serves the volume" : GuestRefusal.ByConsumers(Known)) is { } refusal)
+        // A revert may have begun during the handshake.
+        string? refusal = ServedTerm is null ? $"node {node} no longer serves the volume"
+            : primary.AwaitsFill() ? FilledExports.Refusal
+            : GuestRefusal.ByConsumers(Known);
+        if (refusal is not null)
         {
             throw new IOException(refusal);
         }

@@ -92,6 +92,8 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
 
     public ValueTask<BlockStatus> StoreSyncPointAsync(long number) => device.StoreSyncPointAsync(number);
 
+    public ValueTask<BlockStatus> SwitchLayerAsync(long number) => device.SnapshotAsync(number);
+
     public async ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token)
     {
         if (connectWithSuffix is null || lineage is not null || hasNoLineage)

@@ -65,6 +65,7 @@ public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExp
                 Access = access,
                 Checkpoint = sequence => target.CheckpointAsync(sequence),
                 SyncPoint = target.StoreSyncPointAsync,
+                Snapshot = target.SwitchLayerAsync,
                 Connected = _ => secondary.Connected(),
                 Disconnected = _ => secondary.Disconnected(),
             };

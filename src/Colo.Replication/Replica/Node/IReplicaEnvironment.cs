@@ -65,6 +65,8 @@ public sealed record ServedPrimary(ReplicaSpec Spec, PrimaryReplica Replica, IVo
     /// <summary>See <see cref="StoredReplica.Fill"/>. A read of <see cref="Records"/> updates it.</summary>
     public Func<bool> AwaitsFill { get; init; } = () => false;
 
+    public LayeredDisk? Snapshots { get; init; }
+
     /// <summary>The directory of the replica's files.</summary>
     public string Directory { get; init; } = "";
 }

@@ -48,6 +48,12 @@ public interface IReplicaFiles
     /// <exception cref="VolumeFaultException">The disk's size differs from the spec.</exception>
     ILocalDisk OpenDisk(ReplicaSpec spec);
 
+    /// <summary>Opens the disk of a closed replica read-only, and changes nothing.</summary>
+    /// <exception cref="VolumeFaultException">The path leads to another disk.</exception>
+    Task<ILocalDisk> OpenDiskToReadAsync(StoredReplica state);
+
+    ILayerFiles Layers { get; }
+
     /// <summary>
     /// Returns the ID of the disk's page cache, for <see cref="StoredReplica.BootId"/>. It changes if cached writes may have been lost:
     /// after a reboot, or if the pool was unmounted under an open replica. Call it once, before opening the disk.
@@ -87,6 +93,17 @@ public interface IReplicaFiles
     string SetAside(bool isForGood);
 
     void Delete();
+}
+
+internal static class LayeredOpen
+{
+    public static async Task<LayeredDisk> OpenLayeredAsync(this IReplicaFiles files, ReplicaMetadata metadata, IReplicaEnvironment environment)
+    {
+        ReplicaSpec spec = metadata.Current.Spec;
+        return await LayeredDisk.OpenAsync(
+            files.OpenDisk(spec), files.Layers, metadata, environment.Time,
+            lost => environment.Logs.CreateLogger<LayeredDisk>().SnapshotsLost(spec.Uid, lost));
+    }
 }
 
 /// <summary>Stores a replica's state. A hung disk does not block a thread of the thread pool.</summary>

@@ -60,13 +60,18 @@ public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetada
         _ = await metadata.TryUpdateAsync(k => AfterReading(k, record));
     }
 
-    private StoredReplica AfterReading(StoredReplica known, VolumeRecord record) => known with
+    private StoredReplica AfterReading(StoredReplica known, VolumeRecord record) => InRoundOf(known, record) with
     {
         RecordId = IdOf(known, record),
         RecordRevision = Math.Max(known.RecordRevision, record.Revision),
-        Fill = FillOf(known, record),
+        Fill = known.FillRound > (record.Fill?.Round ?? 0) ? known.Fill : FillOf(InRoundOf(known, record), record),
         AcceptedContent = known.IsAcceptedByUser ? known.AcceptedContent ?? record.Content : known.AcceptedContent,
     };
+
+    /// <summary>A copy that has missed a whole revert is outdated, but it is not partly reverted.</summary>
+    private static StoredReplica InRoundOf(StoredReplica known, VolumeRecord record) => record.Fill?.Round > known.FillRound
+        ? known with { Fill = record.AwaitsFill ? FillState.Pending : known.Fill, FillRound = record.Fill.Round, FillRevert = record.Fill.Revert }
+        : known;
 
     private FillState FillOf(StoredReplica known, VolumeRecord record)
     {

@@ -57,6 +57,8 @@ public sealed partial class PrimaryRole
 
     internal PrimaryReplica Replica => replica;
 
+    internal LayeredDisk Disk => storage.File;
+
     public VolumeCounters Counters => new(this, guest.Latencies(), observer.Errors, link.Latencies, observer.Pauses)
     {
         VerifyDifferentBytes = replica.VerifyDifferentBytes,
@@ -120,6 +122,7 @@ public sealed partial class PrimaryRole
                 spec, replica, records, metadata.Current.Generation, before)
             {
                 AwaitsFill = () => metadata.Known is { Fill: FillState.Pending },
+                Snapshots = storage.File,
                 Directory = Path.GetDirectoryName(files.Disk) ?? "",
             });
             PrimaryRole role = new(environment, metadata, observer, replica, guest, storage, files, start.MayHaveInFlight);
@@ -192,6 +195,11 @@ public sealed partial class PrimaryRole
         }
     }
 
+    /// <summary>Until a commit has ended, the guest sees other content than the disk has.</summary>
+    internal Task SwitchLayerAsync(CutSnapshotRequest request, CancellationToken token) => storage.State is null
+        ? replica.SwitchLayerAsync(Disk, request.Snapshot, request.WithSecondary, request.Hold, token)
+        : throw new VolumeFaultException(VolumeFaultKind.Precondition, "the primary is still committing its failover");
+
     public Task StopAsync(bool failover, CancellationToken token) => MapFaultsAsync(async () =>
     {
         if (replica.State != ReplicationState.None)
@@ -259,6 +267,7 @@ public sealed partial class PrimaryRole
 
         status.Error = storage.CommitError ?? Error;
         status.Fill = guest.Fill;
+        status.GuestConnections = guest.Connections;
         status.Io = guest.Counters();
         status.Endpoints.GuestUnix = $"nbd+unix:///{uid}?socket={files.GuestSocket}";
         status.Endpoints.GuestTcp = metadata.Current.Spec.GuestTcp ? environment.GuestTcpUri(uid) : "";

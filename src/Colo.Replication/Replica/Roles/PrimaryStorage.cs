@@ -9,19 +9,19 @@ public sealed class PrimaryStorage : IAsyncDisposable
     private readonly SecondaryReplica? promoted;
     private readonly Func<ValueTask> disposeMore;
 
-    private PrimaryStorage(ILocalDisk file, SecondaryReplica? promoted, Func<ValueTask> disposeMore) =>
+    private PrimaryStorage(LayeredDisk file, SecondaryReplica? promoted, Func<ValueTask> disposeMore) =>
         (File, this.promoted, this.disposeMore) = (file, promoted, disposeMore);
 
     /// <summary>Its flush does not wait for the commit of a promotion, as a flush of <see cref="Device"/> does.</summary>
-    public ILocalDisk File { get; }
+    public LayeredDisk File { get; }
 
     public IBlockDevice Device => promoted?.PromotedDisk ?? File;
 
     internal OwnedTasks? Tasks => promoted?.Tasks;
 
-    public static PrimaryStorage Disk(ILocalDisk disk) => new(disk, null, () => ValueTask.CompletedTask);
+    public static PrimaryStorage Disk(LayeredDisk disk) => new(disk, null, () => ValueTask.CompletedTask);
 
-    public static PrimaryStorage Promoted(ILocalDisk disk, SecondaryReplica replica, Func<ValueTask> disposeMore) =>
+    public static PrimaryStorage Promoted(LayeredDisk disk, SecondaryReplica replica, Func<ValueTask> disposeMore) =>
         new(disk, replica, disposeMore);
 
     public ReplicaState? State => promoted?.State switch

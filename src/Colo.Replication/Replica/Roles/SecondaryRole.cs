@@ -20,7 +20,7 @@ public sealed class SecondaryRole
     private readonly IReplicaFiles files;
     private readonly ReplicaObserver observer;
     private readonly ILogger log;
-    private readonly ILocalDisk disk;
+    private readonly LayeredDisk disk;
     private readonly SecondaryReplica replica;
     private readonly ReplicaLineage lineage;
     private readonly IGuestExport secondaryVmDisk;
@@ -41,7 +41,7 @@ public sealed class SecondaryRole
         ReplicaMetadata metadata,
         IReplicaFiles files,
         ReplicaObserver observer,
-        ILocalDisk disk,
+        LayeredDisk disk,
         SecondaryReplica replica,
         ReplicaLineage lineage,
         IGuestExport secondaryVmDisk,
@@ -64,6 +64,8 @@ public sealed class SecondaryRole
     public ValueTask<BlockStatus> FlushDiskAsync() => disk.FlushAsync();
 
     internal SecondaryReplica Replica => replica;
+
+    internal LayeredDisk Disk => disk;
 
     public VolumeCounters Counters =>
         new(this, ReadOnlyDictionary<string, IReadOnlyList<long>>.Empty, observer.Errors, [], observer.Pauses);
@@ -108,7 +110,7 @@ public sealed class SecondaryRole
         Func<bool> hasLostFlush)
     {
         ReplicaSpec spec = metadata.Current.Spec;
-        ILocalDisk disk = files.OpenDisk(spec);
+        LayeredDisk disk = await files.OpenLayeredAsync(metadata, environment);
         ReplicaObserver observer = new(environment.Logs.CreateLogger<SecondaryReplica>(), spec.Uid, spec.Term);
         SecondaryReplica? replica = null;
         try
@@ -244,7 +246,7 @@ public sealed class SecondaryRole
         IBufferStore epochs = files.Buffers(spec);
         EpochPhase phase = epochs.Read().Phase;
         bool latest = spec.RecoveryPoint == RecoveryPoint.LatestWrite;
-        ILocalDisk disk = files.OpenDisk(spec);
+        LayeredDisk disk = await files.OpenLayeredAsync(metadata, environment);
         try
         {
             switch (phase)
@@ -353,7 +355,7 @@ public sealed class SecondaryRole
     }
 
     private static async Task<PrimaryStorage> ResumeAsync(
-        IReplicaEnvironment environment, ReplicaMetadata metadata, IReplicaFiles files, ReplicaLineage lineage, ILocalDisk disk)
+        IReplicaEnvironment environment, ReplicaMetadata metadata, IReplicaFiles files, ReplicaLineage lineage, LayeredDisk disk)
     {
         ReplicaSpec spec = metadata.Current.Spec;
         ReplicaObserver observer = new(environment.Logs.CreateLogger<SecondaryReplica>(), spec.Uid, spec.Term);
@@ -399,7 +401,7 @@ public sealed class SecondaryRole
         ReplicaMetadata metadata,
         IReplicaFiles files,
         ReplicaLineage lineage,
-        ILocalDisk disk,
+        LayeredDisk disk,
         ReplicaObserver observer)
     {
         ReplicaSpec spec = metadata.Current.Spec;

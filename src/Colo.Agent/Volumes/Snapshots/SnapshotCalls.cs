@@ -1,0 +1,65 @@
+using Colo.Agent.Service;
+using Colo.Contracts;
+using Colo.Nbd.Client;
+using Colo.Replication;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>Validates the control plane's calls for snapshots, and passes them to the replica.</summary>
+/// <param name="replicaOf">Throws if this node has no replica of that volume.</param>
+public sealed class SnapshotCalls(
+    Func<string, Replica> replicaOf, SnapshotExports exports, Func<SnapshotLocation, NbdClientOptions> optionsFor)
+{
+    /// <summary>The failures of all layers must fit into a reply.</summary>
+    private const int MaxFailureLength = 300;
+
+    public async Task<ListSnapshotsReply> ListAsync(ListSnapshotsRequest request, CancellationToken token)
+    {
+        ListSnapshotsReply reply = new() { Snapshots = { (await DiskOfAsync(request.Uid, token)).List() } };
+        foreach (SnapshotReport report in reply.Snapshots)
+        {
+            report.Export = report.Stage == SnapshotStage.Complete ? exports.NameOf(request.Uid, report.Snapshot.Id) : "";
+            report.Failure = Printable.Of(report.Failure, MaxFailureLength);
+        }
+
+        return reply;
+    }
+
+    public async Task<CutSnapshotReply> CutAsync(CutSnapshotRequest request, CancellationToken token)
+    {
+        VolumeRef volume = PrepareParser.ParseRef(new() { Uid = request.Uid, Term = request.Term });
+        Require(request.Snapshot is { IsValid: true }, "snapshot: expected an ID of 16 hexadecimal digits, an owner's UID and a time");
+        return new() { Snapshot = await replicaOf(volume.Uid).CutSnapshotAsync(request, token) };
+    }
+
+    public async Task<FetchSnapshotReply> FetchAsync(FetchSnapshotRequest request, CancellationToken token)
+    {
+        Require(request.Snapshot is { IsValid: true, SizeBytes: > 0 }, "snapshot: expected what the other copy has listed");
+        Require(request.Snapshot.SizeBytes % VolumeRules.GrainBytes == 0, "snapshot.size_bytes: expected a multiple of 4096");
+        Require(request.Source is { Node.Length: > 0, Address.Length: > 0, Export.Length: > 0 }, "source: expected node, address and export");
+        Require(request.CommonId.Length == 0 || SnapshotIdentity.IsId(request.CommonId), "common_id: expected 16 hexadecimal digits");
+        (await DiskOfAsync(request.Uid, token)).StartFetch(
+            request.Snapshot,
+            request.CommonId.Length > 0 ? request.CommonId : null,
+            (changesSince, stop) => request.Source.OpenAsync(changesSince, optionsFor, stop));
+        return new();
+    }
+
+    public async Task<RemoveSnapshotReply> RemoveAsync(RemoveSnapshotRequest request, CancellationToken token)
+    {
+        Require(SnapshotIdentity.IsId(request.Id), "id: expected 16 hexadecimal digits");
+        await (await DiskOfAsync(request.Uid, token)).RemoveAsync(request.Id);
+        return new();
+    }
+
+    private static void Require(bool isValid, string fault)
+    {
+        if (!isValid)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.InvalidArgument, fault);
+        }
+    }
+
+    private Task<LayeredDisk> DiskOfAsync(string uid, CancellationToken token) =>
+        replicaOf(PrepareParser.ParseUid(uid)).SnapshotsAsync(token);
+}

@@ -1,0 +1,40 @@
+using Colo.Blocks;
+using Colo.Contracts;
+using Colo.Nbd.Client;
+
+namespace Colo.Agent.Volumes;
+
+internal static class SnapshotReaders
+{
+    /// <summary>Opens a snapshot on another agent or on colo-backup. The device's requests fail when the token is cancelled.</summary>
+    /// <param name="changesSince">If it is not null, the device lists the differences from that snapshot.</param>
+    /// <exception cref="IOException">The message does not contain the ticket.</exception>
+    public static async Task<IBlockDevice> OpenAsync(
+        this SnapshotLocation location, string? changesSince, Func<SnapshotLocation, NbdClientOptions> optionsFor, CancellationToken token)
+    {
+        string failure;
+        try
+        {
+            SnapshotLocation wanted = changesSince is null ? location : new(location) { Export = location.ChangesSince(changesSince) };
+            return new Cancellable(await NbdClient.ConnectAsync(optionsFor(wanted), token), token);
+        }
+        catch (Exception e) when (!token.IsCancellationRequested)
+        {
+            // The address comes from another process, so it may also be malformed.
+            failure = location.Redact(e.Message);
+        }
+
+        throw new IOException($"the snapshot cannot be read from {(location.Node.Length > 0 ? location.Node : "its backup")}: {failure}");
+    }
+
+    private sealed class Cancellable(NbdClientDevice device, CancellationToken token) : ForwardingBlockDevice(device)
+    {
+        private readonly CancellationTokenRegistration abort = token.Register(device.Abort);
+
+        public override async ValueTask DisposeAsync()
+        {
+            await abort.DisposeAsync();
+            await base.DisposeAsync();
+        }
+    }
+}

@@ -1,0 +1,67 @@
+using System.Text;
+using Colo.Contracts;
+using Colo.Linux;
+
+namespace Colo.Replication;
+
+// The calls for snapshots. They run without the gate while the replica is open, so that they never delay a failover.
+public sealed partial class Replica
+{
+    /// <summary>The snapshots of a replica that is closed, such as a fenced primary. It may be the only copy that has one of them.</summary>
+    private volatile LayeredDisk? closedDisk;
+
+    internal LayeredDisk? Disk => primary?.Disk ?? secondary?.Disk ?? closedDisk;
+
+    /// <summary>The result is valid until the replica is closed or reopened. After that its calls and reads fail.</summary>
+    /// <exception cref="VolumeFaultException">The replica is out of service.</exception>
+    public async Task<LayeredDisk> SnapshotsAsync(CancellationToken token)
+    {
+        LayeredDisk? disk = Disk;
+        await (disk is not null ? Task.CompletedTask : SerialAsync(async () => disk = Disk ?? await OpenClosedDiskAsync(), token));
+        return disk!;
+    }
+
+    public async Task<SnapshotIdentity> CutSnapshotAsync(CutSnapshotRequest request, CancellationToken token)
+    {
+        RequireTerm(request.Term);
+        PrimaryRole? source = primary;
+        LayeredDisk disk = source?.Disk ?? secondary?.Disk ?? throw NotServing();
+        switch (request.Step)
+        {
+            case CutStep.Prepare:
+                await disk.PrepareAsync(request.Snapshot);
+                return request.Snapshot;
+            case CutStep.Switch:
+                await (source ?? throw NotServing()).SwitchLayerAsync(request, token);
+                return request.Snapshot;
+            case CutStep.Complete:
+                await (source?.Replica.ConfirmCutAsync(request.Snapshot.Id, token) ?? Task.CompletedTask);
+                return await disk.CompleteAsync(request.Snapshot.Id);
+            default:
+                throw new VolumeFaultException(VolumeFaultKind.InvalidArgument, "step: expected PREPARE, SWITCH or COMPLETE");
+        }
+    }
+
+    private async Task<LayeredDisk> OpenClosedDiskAsync() => fault is null && metadata.Known is { DiskCreated: true } known
+        ? closedDisk = await LayeredDisk.OpenAsync(await files.OpenDiskToReadAsync(known), files.Layers, metadata, environment.Time)
+        : throw NotServing();
+
+    private async Task CloseSnapshotsAsync()
+    {
+        LayeredDisk? disk = closedDisk;
+        closedDisk = null;
+        await (disk?.DisposeAsync() ?? ValueTask.CompletedTask);
+    }
+
+    private void DescribeSnapshots(StoredReplica known, VolumeStatus status)
+    {
+        status.Snapshots = known.Layers.Count(layer => layer is { IsComplete: true, Owner.Length: > 0 });
+        IReadOnlyList<SnapshotReport> reports = Disk?.List() ?? [];
+        if (reports.Count + known.Layers.Count > 0)
+        {
+            string state = string.Join(' ', reports.Select(report => $"{report.Snapshot.Id}{report.Stage}{report.Damaged}{report.Failure}"));
+            status.SnapshotsVersion = FormattableString.Invariant($"{known.Layers.Count}-{Crc32C.Of(Encoding.UTF8.GetBytes(state)):x8}");
+            status.SnapshotsUsedBytes = reports.Sum(report => report.UsedBytes);
+        }
+    }
+}

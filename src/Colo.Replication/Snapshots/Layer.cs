@@ -1,0 +1,25 @@
+using Colo.Contracts;
+
+namespace Colo.Replication;
+
+/// <summary>One snapshot in the chain of a <see cref="LayeredDisk"/>, which alone changes it.</summary>
+internal sealed class Layer(SnapshotIdentity snapshot, SnapshotStage stage)
+{
+    private volatile SnapshotStage stage = stage;
+
+    public SnapshotIdentity Snapshot { get; } = snapshot;
+
+    public string Id => Snapshot.Id;
+
+    public long LengthBytes => Snapshot.SizeBytes;
+
+    public SnapshotStage Stage { get => stage; set => stage = value; }
+
+    /// <summary>Null until it is opened. Only the newest layer is opened before the disk serves.</summary>
+    public LayerFile? File { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+
+    /// <summary>Why it cannot be opened, fetched, repaired or removed now. Empty if nothing has failed.</summary>
+    public string Failure { get; set; } = "";
+
+    public StoredLayer ToStored(bool isComplete) => new(Id, Snapshot.Owner, Snapshot.TimeUnixMilliseconds, LengthBytes, isComplete);
+}

@@ -1,0 +1,310 @@
+using Colo.Blocks;
+using Colo.Contracts;
+using Colo.Linux;
+using static Colo.Replication.LayerLayout;
+
+namespace Colo.Replication;
+
+/// <summary>
+/// The saved grains of one snapshot. Grains are appended, so random writes to the disk stay sequential here. A grain and its entry share
+/// one flush. Thread-safe, but the caller must not save or read one grain twice at the same time.
+/// </summary>
+internal sealed partial class LayerFile : IAsyncDisposable
+{
+    private readonly ILocalDisk file;
+    private readonly LayerLayout layout;
+    private readonly long number;
+
+    /// <summary>A flush drains this gate, so that every entry of its batch is written before it begins.</summary>
+    private readonly RequestGate saving = new();
+    private readonly SemaphoreSlim flushing = new(1);
+    private readonly Lock guard = new();
+    private readonly HashSet<long> unflushed = [];
+    private readonly HashSet<long> damaged = [];
+    private readonly Queue<uint> freeSlots = [];
+    private long nextSlot;
+    private long dataGrains;
+    private volatile uint batch = 1;
+    private uint flushedBatch;
+    private bool hasUnflushedHeader;
+
+    private LayerFile(ILocalDisk file, SnapshotIdentity snapshot)
+    {
+        (this.file, layout, number) = (file, new(snapshot.SizeBytes), snapshot.Number);
+        Durable = new(snapshot.SizeBytes, GrainBytes);
+    }
+
+    /// <summary>The grains that may be overwritten on the disk. Bits are never cleared.</summary>
+    public DirtyBitmap Durable { get; }
+
+    public BlockStatus FlushFailure => file.FlushFailure;
+
+    public long UsedBytes => Volatile.Read(ref dataGrains) * GrainBytes;
+
+    public int UnflushedGrains
+    {
+        get
+        {
+            lock (guard)
+            {
+                return unflushed.Count;
+            }
+        }
+    }
+
+    /// <summary>Grains of this snapshot that could not be read, here or in a newer layer.</summary>
+    public long[] Damaged
+    {
+        get
+        {
+            lock (guard)
+            {
+                return [.. damaged];
+            }
+        }
+    }
+
+    public static async Task<LayerFile> CreateAsync(ILayerFiles files, SnapshotIdentity snapshot)
+    {
+        LayerFile layer = new(await files.CreateAsync(snapshot.Id, new LayerLayout(snapshot.SizeBytes).FileBytes), snapshot);
+        try
+        {
+            // Both slots are allocated now, so that a flush needs no space.
+            byte[] header = new LayerHeader(layer.number, snapshot.SizeBytes, 0, 0).ToSlot();
+            layer.Require(await layer.file.WriteAsync(0, (byte[])[.. header, .. header]), "write");
+            layer.Require(await layer.file.FlushAsync(), "flush");
+            return layer;
+        }
+        catch
+        {
+            await layer.DisposeAsync();
+            throw;
+        }
+    }
+
+    public bool Has(long grain)
+    {
+        lock (guard)
+        {
+            return grain < layout.Grains && (unflushed.Contains(grain) || Durable.IsSet(grain * GrainBytes));
+        }
+    }
+
+    public void NoteRead(long grain, bool isReadable)
+    {
+        lock (guard)
+        {
+            _ = isReadable ? damaged.Remove(grain) : damaged.Add(grain);
+        }
+    }
+
+    /// <summary>Reads a grain that the layer has. Content with a wrong checksum is an I/O error.</summary>
+    public async ValueTask<BlockStatus> ReadAsync(long grain, Memory<byte> destination)
+    {
+        BlockStatus status = await file.ReadAsync(EntryAt(grain), destination[..LayerEntry.Bytes]);
+        if (status != BlockStatus.Ok)
+        {
+            return status;
+        }
+
+        LayerEntry entry = LayerEntry.Parse(destination.Span, grain);
+        destination.Span.Clear();
+        status = entry.HasData ? await file.ReadAsync(layout.SlotAt(entry.Slot), destination) : BlockStatus.Ok;
+        bool isRight = entry.Slot == LayerEntry.Zero || (entry.HasData && Crc32C.Of(destination.Span) == entry.Checksum);
+        return status == BlockStatus.Ok && !isRight ? BlockStatus.IoError : status;
+    }
+
+    /// <summary>Saves consecutive grains, at most a run. They are durable after the next flush.</summary>
+    /// <param name="unreadable">Has a bit for each grain whose content is unknown.</param>
+    /// <param name="replaces">An open must not discard these entries, because the disk may no longer have their content.</param>
+    public async ValueTask<BlockStatus> SaveAsync(long firstGrain, ReadOnlyMemory<byte> grains, ulong unreadable, bool replaces = false)
+    {
+        await saving.EnterAsync();
+        try
+        {
+            LayerEntry[] entries = new LayerEntry[grains.Length / GrainBytes];
+            BlockStatus status = TryPlace(entries, grains.Span, unreadable) ? await WriteGrainsAsync(entries, grains) : BlockStatus.NoSpace;
+            status = status == BlockStatus.Ok && replaces ? await file.FlushAsync() : status;
+            if (status != BlockStatus.Ok)
+            {
+                Free(entries);
+                return status;
+            }
+
+            // If this write fails, some entries may exist all the same. So their slots are not used again.
+            status = await file.WriteAsync(EntryAt(firstGrain), TableOf(entries, firstGrain));
+            if (status == BlockStatus.Ok)
+            {
+                NoteSaved(entries, firstGrain);
+            }
+
+            return status;
+        }
+        finally
+        {
+            saving.Exit();
+        }
+    }
+
+    /// <summary>Makes all grains durable that were saved before the call. Concurrent callers share a flush.</summary>
+    public async ValueTask<BlockStatus> FlushAsync()
+    {
+        uint wanted = batch;
+        await flushing.WaitAsync(CancellationToken.None);
+        try
+        {
+            return flushedBatch >= wanted || UnflushedGrains == 0 ? BlockStatus.Ok : await FlushBatchAsync();
+        }
+        finally
+        {
+            flushing.Release();
+        }
+    }
+
+    /// <summary>Flushes the last header, so that later damage to those grains is not mistaken for an interrupted save.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        _ = hasUnflushedHeader ? await file.FlushAsync() : BlockStatus.Ok;
+        await file.DisposeAsync();
+    }
+
+    /// <summary>Closes a file that is about to be deleted.</summary>
+    public ValueTask AbandonAsync() => file.DisposeAsync();
+
+    private async ValueTask<BlockStatus> FlushBatchAsync()
+    {
+        long[] grains;
+        saving.Hold();
+        await saving.DrainAsync();
+        lock (guard)
+        {
+            grains = [.. unflushed];
+        }
+
+        uint flushed = batch++;
+        saving.Release();
+        if (await file.FlushAsync() is not BlockStatus.Ok and var failure)
+        {
+            return failure;
+        }
+
+        lock (guard)
+        {
+            Array.ForEach(grains, MarkDurable);
+            unflushed.ExceptWith(grains);
+        }
+
+        flushedBatch = flushed;
+        await WriteHeaderAsync();
+        return BlockStatus.Ok;
+    }
+
+    /// <summary>A failure does no harm. The next open then checks more entries.</summary>
+    private async ValueTask WriteHeaderAsync()
+    {
+        LayerHeader header = new(number, layout.DiskBytes, flushedBatch, Durable.CountSet);
+        hasUnflushedHeader = await file.WriteAsync(flushedBatch % 2 * HeaderSlotBytes, header.ToSlot()) == BlockStatus.Ok;
+    }
+
+    private void MarkDurable(long grain) => Durable.Set(new(grain * GrainBytes, 1));
+
+    private bool TryPlace(LayerEntry[] entries, ReadOnlySpan<byte> grains, ulong unreadable)
+    {
+        int needed = 0;
+        for (int i = 0; i < entries.Length; i++)
+        {
+            ReadOnlySpan<byte> grain = grains.Slice(i * GrainBytes, GrainBytes);
+            entries[i] = (unreadable >> i & 1) != 0 ? new(batch, LayerEntry.Unreadable, 0)
+                : grain.IsAllZero() ? new(batch, LayerEntry.Zero, 0)
+                : new(batch, 0, Crc32C.Of(grain));
+            needed += entries[i].HasData ? 1 : 0;
+        }
+
+        lock (guard)
+        {
+            if (needed > layout.Slots - nextSlot + freeSlots.Count)
+            {
+                Array.Fill(entries, new(0, LayerEntry.Zero, 0));
+                return false;
+            }
+
+            for (int i = 0; i < entries.Length; i++)
+            {
+                // A slot whose write has failed comes last, because its sector may be bad.
+                entries[i] = !entries[i].HasData ? entries[i]
+                    : entries[i] with { Slot = nextSlot < layout.Slots ? (uint)nextSlot++ : freeSlots.Dequeue() };
+            }
+
+            return true;
+        }
+    }
+
+    private async ValueTask<BlockStatus> WriteGrainsAsync(LayerEntry[] entries, ReadOnlyMemory<byte> grains)
+    {
+        BlockStatus status = BlockStatus.Ok;
+        for (int first = 0, end; first < entries.Length && status == BlockStatus.Ok; first = end)
+        {
+            for (end = first + 1; end < entries.Length && entries[end].HasData && entries[end].Slot == entries[end - 1].Slot + 1L;)
+            {
+                end++;
+            }
+
+            status = entries[first].HasData
+                ? await file.WriteAsync(layout.SlotAt(entries[first].Slot), grains[(first * GrainBytes)..(end * GrainBytes)])
+                : status;
+        }
+
+        return status;
+    }
+
+    private static byte[] TableOf(LayerEntry[] entries, long firstGrain)
+    {
+        byte[] table = new byte[entries.Length * LayerEntry.Bytes];
+        for (int i = 0; i < entries.Length; i++)
+        {
+            entries[i].WriteTo(table.AsSpan(i * LayerEntry.Bytes), firstGrain + i);
+        }
+
+        return table;
+    }
+
+    private void NoteSaved(LayerEntry[] entries, long firstGrain)
+    {
+        lock (guard)
+        {
+            for (int i = 0; i < entries.Length; i++)
+            {
+                unflushed.Add(firstGrain + i);
+                NoteRead(firstGrain + i, isReadable: entries[i].Slot != LayerEntry.Unreadable);
+                dataGrains += entries[i].HasData ? 1 : 0;
+            }
+        }
+    }
+
+    private void Free(LayerEntry[] entries)
+    {
+        lock (guard)
+        {
+            foreach (LayerEntry entry in entries.Where(entry => entry.HasData))
+            {
+                freeSlots.Enqueue(entry.Slot);
+            }
+        }
+    }
+
+    private void Require(BlockStatus status, string request) => status.Require($"a {request} of the layer {SnapshotIdentity.IdOf(number)}");
+}
+
+internal static class BlockStatusCheck
+{
+    /// <summary>For work that no guest waits for.</summary>
+    public static void Require(this BlockStatus status, string request)
+    {
+        if (status != BlockStatus.Ok)
+        {
+            throw status == BlockStatus.NoSpace
+                ? new VolumeFaultException(VolumeFaultKind.Exhausted, $"{request} failed, because the pool is full")
+                : new IOException($"{request} failed: {status}");
+        }
+    }
+}

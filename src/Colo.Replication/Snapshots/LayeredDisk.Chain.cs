@@ -1,0 +1,275 @@
+using Colo.Blocks;
+using Colo.Contracts;
+
+namespace Colo.Replication;
+
+// Adds and removes layers. The stored list changes first, and the chain follows.
+public sealed partial class LayeredDisk
+{
+    /// <summary>The largest spec.snapshots.maxCount, and room for temporary layers and those that are being removed.</summary>
+    public const int MaxLayers = 80;
+
+    /// <summary>A guest's flush may wait for the flush of so many grains that a merge or a fetch has saved.</summary>
+    private const int GrainsPerFlush = 256;
+
+    private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(5);
+
+    /// <summary>Serializes the changes of the stored list and of the chain.</summary>
+    private readonly SemaphoreSlim changing = new(1);
+
+    /// <summary>Held while a layer takes over grains from its newer neighbour, so that the neighbour stays the same.</summary>
+    private readonly SemaphoreSlim merging = new(1);
+    private readonly Lock guard = new();
+    private Task maintaining = Task.CompletedTask;
+    private bool isMaintaining;
+
+    /// <summary>The first step of a snapshot. It adds an empty layer, which gets no writes yet.</summary>
+    public async Task PrepareAsync(SnapshotIdentity wanted)
+    {
+        await ChangeAsync(async () =>
+        {
+            if (chain.Length >= MaxLayers || Find(wanted.Id) is not null || IsReadOnly)
+            {
+                throw new VolumeFaultException(
+                    VolumeFaultKind.Precondition, $"this copy cannot add the layer {wanted.Id} to its {chain.Length} layers now");
+            }
+
+            Layer layer = new(new(wanted) { SizeBytes = LengthBytes }, SnapshotStage.Cutting);
+            layer.File = await LayerFile.CreateAsync(files, layer.Snapshot);
+            await AddAsync(layer, [.. chain, layer], isComplete: false);
+            foreach (Layer unfinished in chain[..^1].Where(each => each.Stage == SnapshotStage.Cutting))
+            {
+                unfinished.Stage = SnapshotStage.Removing;
+            }
+        });
+        Maintain();
+    }
+
+    /// <summary>Fixes the snapshot's content. No write may be in flight. False unless that layer was prepared last.</summary>
+    public bool TrySwitch(string id)
+    {
+        lock (guard)
+        {
+            if (chain is not [.., { Stage: SnapshotStage.Cutting } prepared] || prepared.Id != id || target == prepared)
+            {
+                return false;
+            }
+
+            target = prepared;
+            return true;
+        }
+    }
+
+    /// <summary>The last step of a snapshot. The flush comes first, because the snapshot reads the unchanged grains from the disk.</summary>
+    public async Task<SnapshotIdentity> CompleteAsync(string id)
+    {
+        Layer layer = RequireSwitched();
+        (await FlushAsync()).Require("the flush of the disk");
+        await ChangeAsync(() => StoreStageAsync(RequireSwitched(), SnapshotStage.Complete));
+        return layer.Snapshot;
+
+        Layer RequireSwitched() => target is { Stage: SnapshotStage.Cutting } switched && switched.Id == id
+            ? switched
+            : throw new VolumeFaultException(VolumeFaultKind.Precondition, $"this copy has not switched to the layer {id}");
+    }
+
+    /// <summary>Gives up a snapshot for good. Its space is freed in the background.</summary>
+    public async Task RemoveAsync(string id)
+    {
+        await CancelFetchOfAsync(id);
+        await ChangeAsync(() => Find(id) is { } layer ? StoreStageAsync(layer, SnapshotStage.Removing) : Task.CompletedTask);
+        Maintain();
+    }
+
+    /// <summary>Completes when the layers are open, and those that were given up are gone.</summary>
+    internal Task Maintained => maintaining;
+
+    private Layer? Find(string id) => Array.Find(chain, layer => layer.Id == id);
+
+    private async Task ChangeAsync(Func<Task> change)
+    {
+        await changing.WaitAsync(CancellationToken.None);
+        try
+        {
+            // Another instance may own the files by now.
+            await (closing.IsCancellationRequested
+                ? throw new VolumeFaultException(VolumeFaultKind.Unavailable, "the replica is being closed")
+                : change());
+        }
+        finally
+        {
+            changing.Release();
+        }
+    }
+
+    private Task StoreAsync(IEnumerable<Layer> layers, Layer? changed = null, bool isComplete = false) =>
+        list.StoreAsync([.. layers.Select(layer => layer.ToStored(layer == changed ? isComplete : layer.Stage == SnapshotStage.Complete))]);
+
+    private async Task StoreStageAsync(Layer layer, SnapshotStage stage)
+    {
+        await StoreAsync(chain, layer, stage == SnapshotStage.Complete);
+        lock (guard)
+        {
+            layer.Stage = stage;
+        }
+    }
+
+    /// <summary>After a failure the list may name the layer all the same. So its file stays until the next open.</summary>
+    private async Task AddAsync(Layer layer, Layer[] next, bool isComplete)
+    {
+        try
+        {
+            await StoreAsync(next, layer, isComplete);
+            chain = next;
+        }
+        catch
+        {
+            await layer.File!.AbandonAsync();
+            layer.File = null;
+            throw;
+        }
+    }
+
+    /// <summary>Opens the layers from the newest down to this one. It may be given up afterwards, if a file is lost.</summary>
+    private Task OpenLayersAsync(Layer oldest) => oldest.File is not null ? Task.CompletedTask : ChangeAsync(async () =>
+    {
+        for (int i = chain.Length - 1; i >= 0 && i >= Array.IndexOf(chain, oldest) && chain.Contains(oldest); i--)
+        {
+            if ((chain[i].File ??= await LayerFile.OpenAsync(files, chain[i].Snapshot, IsReadOnly)) is null)
+            {
+                Lost?.Invoke(chain[i].Id);
+                await DropAsync(chain[..(i + 1)]);
+                return;
+            }
+        }
+    });
+
+    private void Maintain()
+    {
+        lock (guard)
+        {
+            if (!isMaintaining && !IsReadOnly && !closing.IsCancellationRequested && NextToMaintain() is not null)
+            {
+                isMaintaining = true;
+                maintaining = Task.Run(MaintainAsync, CancellationToken.None);
+            }
+        }
+    }
+
+    /// <summary>The oldest removal comes first. It may be a plain deletion, which makes room for the others.</summary>
+    private Layer? NextToMaintain() =>
+        Array.Find(chain, layer => layer.Stage == SnapshotStage.Removing) ?? Array.FindLast(chain, layer => layer.File is null);
+
+    private async Task MaintainAsync()
+    {
+        while (TakeNext() is { } layer)
+        {
+            try
+            {
+                await (layer.Stage == SnapshotStage.Removing ? MergeAwayAsync(layer) : OpenLayersAsync(layer));
+                layer.Failure = "";
+            }
+            catch (Exception e)
+            {
+                // The snapshots stay as they are, and the disk keeps serving. The list of snapshots reports the failure.
+                layer.Failure = e.Message;
+                await Task.Delay(RetryPause, time, closing.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+
+        Layer? TakeNext()
+        {
+            lock (guard)
+            {
+                Layer? next = closing.IsCancellationRequested ? null : NextToMaintain();
+                isMaintaining = next is not null;
+                return next;
+            }
+        }
+    }
+
+    private async Task MergeAwayAsync(Layer layer)
+    {
+        await merging.WaitAsync(closing.Token);
+        try
+        {
+            if (OlderThan(layer) is { } older)
+            {
+                await OpenLayersAsync(older);
+            }
+
+            if (OlderThan(layer) is { } heir)
+            {
+                await WithoutUsersAsync(() => target = target == layer ? heir : target);
+                (await FlushAsync(layer.File!)).Require($"a flush of the layer {layer.Id}");
+                await TakeOverAsync(heir, layer.File!.Durable, closing.Token);
+            }
+
+            await ChangeAsync(() => DropAsync([layer]));
+        }
+        finally
+        {
+            merging.Release();
+        }
+    }
+
+    private Layer? OlderThan(Layer layer) => chain is var layers && Array.IndexOf(layers, layer) is > 0 and var at ? layers[at - 1] : null;
+
+    /// <summary>Makes a layer independent of what the newer ones hold for these grains.</summary>
+    private async Task TakeOverAsync(Layer layer, DirtyBitmap wanted, CancellationToken token)
+    {
+        for (long at = 0; wanted.TryFindSet(at, out BlockRange run, LayerLayout.RunBytes); at = run.End)
+        {
+            token.ThrowIfCancellationRequested();
+            await users.EnterAsync();
+            try
+            {
+                (await PreserveAsync(layer, run)).Require($"saving blocks in the layer {layer.Id}");
+            }
+            finally
+            {
+                users.Exit();
+            }
+
+            await (layer.File!.UnflushedGrains >= GrainsPerFlush ? RequireFlushAsync() : Task.CompletedTask);
+        }
+
+        await RequireFlushAsync();
+
+        async Task RequireFlushAsync() => (await FlushAsync(layer.File!)).Require($"a flush of the layer {layer.Id}");
+    }
+
+    /// <summary>No remaining layer may depend on these. The caller holds <see cref="changing"/>.</summary>
+    private async Task DropAsync(Layer[] dropped)
+    {
+        Layer[] rest = [.. chain.Except(dropped)];
+        await (IsReadOnly ? Task.CompletedTask : StoreAsync(rest));
+        await WithoutUsersAsync(() =>
+        {
+            (chain, target) = (rest, dropped.Contains(target) ? null : target);
+            Array.ForEach(dropped, layer => layer.Stage = SnapshotStage.Removing);
+        });
+        foreach (Layer layer in dropped)
+        {
+            await (layer.File?.AbandonAsync() ?? ValueTask.CompletedTask);
+            await (IsReadOnly ? Task.CompletedTask : files.DeleteAsync(layer.Id));
+        }
+    }
+
+    private async Task WithoutUsersAsync(Action change)
+    {
+        users.Hold();
+        try
+        {
+            await users.DrainAsync();
+            lock (guard)
+            {
+                change();
+            }
+        }
+        finally
+        {
+            users.Release();
+        }
+    }
+}

@@ -1,0 +1,188 @@
+using Colo.Blocks;
+using Colo.Contracts;
+using static Colo.Replication.LayerLayout;
+
+namespace Colo.Replication;
+
+/// <summary>Opens a snapshot of another copy. The device's requests must fail when the token is cancelled.</summary>
+/// <param name="changesSince">If it is not null, the device lists the differences from that snapshot instead.</param>
+public delegate Task<IBlockDevice> SnapshotSource(string? changesSince, CancellationToken token);
+
+// Copies a snapshot from another copy. Its layer gets the grains in which it differs from the next newer snapshot of this copy.
+public sealed partial class LayeredDisk
+{
+    private Task fetching = Task.CompletedTask;
+    private volatile Layer? fetched;
+    private CancellationTokenSource? fetchStop;
+
+    /// <summary>Completes when the last fetch has ended, with or without success.</summary>
+    internal Task Fetched => fetching;
+
+    /// <summary>Fetches the snapshot in the background, or its bad grains if this copy has it. Does nothing while a fetch runs.</summary>
+    /// <param name="commonId">A snapshot that both copies have, or null.</param>
+    public void StartFetch(SnapshotIdentity snapshot, string? commonId, SnapshotSource source)
+    {
+        lock (guard)
+        {
+            if (fetched is null && !IsReadOnly && !closing.IsCancellationRequested)
+            {
+                Layer layer = fetched = Find(snapshot.Id) ?? new(snapshot, SnapshotStage.Fetching);
+                CancellationTokenSource stop = fetchStop = CancellationTokenSource.CreateLinkedTokenSource(closing.Token);
+                fetching = Task.Run(() => FetchOrPauseAsync(layer, commonId, source, stop), CancellationToken.None);
+            }
+        }
+    }
+
+    private Task CancelFetchOfAsync(string id)
+    {
+        lock (guard)
+        {
+            return fetched?.Id == id ? Task.WhenAll(fetchStop!.CancelAsync(), fetching) : Task.CompletedTask;
+        }
+    }
+
+    /// <summary>The control plane sees a failure during the pause, and starts the fetch again after it.</summary>
+    private async Task FetchOrPauseAsync(Layer layer, string? commonId, SnapshotSource source, CancellationTokenSource stop)
+    {
+        try
+        {
+            await (layer.Stage == SnapshotStage.Fetching
+                ? FetchAsync(layer, commonId, source, stop.Token)
+                : RepairAsync(await RequireCompleteAsync(layer.Id), source, stop.Token));
+        }
+        catch (Exception e)
+        {
+            layer.Failure = e.Message;
+            await Task.Delay(RetryPause, time, stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        lock (guard)
+        {
+            (fetched, fetchStop, layer.Failure) = (null, null, "");
+            stop.Dispose();
+        }
+    }
+
+    private async Task FetchAsync(Layer layer, string? commonId, SnapshotSource source, CancellationToken token)
+    {
+        Layer newer = await RequireCompleteAsync(
+            Array.Find(chain, each => each.Stage == SnapshotStage.Complete && each.Snapshot.IsNewerThan(layer.Snapshot))?.Id
+            ?? throw new VolumeFaultException(VolumeFaultKind.Precondition, "this copy has no newer snapshot"));
+        await using IBlockDevice remote = await OpenSourceAsync(source, layer, changesSince: null, token);
+        DirtyBitmap suspects = await SuspectsAsync(layer, newer, commonId, source, remote, token);
+
+        // A former attempt may have stored the layer as complete before it failed. Its file is about to be emptied.
+        await ChangeAsync(() => StoreAsync(chain));
+        layer.File = await LayerFile.CreateAsync(files, layer.Snapshot);
+        try
+        {
+            for (long at = 0; suspects.TryFindSet(at, out BlockRange run, RunBytes); at = run.End)
+            {
+                token.ThrowIfCancellationRequested();
+                await CopyDifferencesAsync(layer.File, newer, remote, run);
+            }
+
+            (await layer.File.FlushAsync()).Require("a flush of the new layer");
+            await InsertAsync(layer, newer, token);
+        }
+        catch when (layer.File is { } unlisted && !chain.Contains(layer))
+        {
+            await unlisted.AbandonAsync();
+            await files.DeleteAsync(layer.Id);
+            throw;
+        }
+    }
+
+    /// <summary>The grains in which the fetched snapshot may differ from the newer one.</summary>
+    private async Task<DirtyBitmap> SuspectsAsync(
+        Layer layer, Layer newer, string? commonId, SnapshotSource source, IBlockDevice remote, CancellationToken token)
+    {
+        DirtyBitmap suspects = new(layer.LengthBytes, GrainBytes);
+        await using IBlockDevice? remoteChanges = commonId is null ? null : await OpenSourceAsync(source, layer, commonId, token);
+        IBlockDevice own = commonId is null ? new SnapshotDevice(this, newer) : new BitmapDevice(await ChangesAsync(newer.Id, commonId));
+        foreach (IBlockDevice side in (IBlockDevice[])[remoteChanges ?? remote, own])
+        {
+            await foreach (BlockRange range in side.DataRangesAsync(new(0, layer.LengthBytes)).WithCancellation(token))
+            {
+                suspects.Set(range);
+            }
+        }
+
+        AddWithin(suspects, DamageOf(newer).Select(grain => new BlockRange(grain * GrainBytes, 1)));
+        return suspects;
+    }
+
+    private static async Task<IBlockDevice> OpenSourceAsync(SnapshotSource source, Layer layer, string? changesSince, CancellationToken token)
+    {
+        IBlockDevice device = await source(changesSince, token);
+        if (device.LengthBytes == layer.LengthBytes)
+        {
+            return device;
+        }
+
+        await device.DisposeAsync();
+        throw new IOException($"the other copy offers {device.LengthBytes} bytes for a snapshot of {layer.LengthBytes}");
+    }
+
+    private async Task CopyDifferencesAsync(LayerFile file, Layer newer, IBlockDevice remote, BlockRange range)
+    {
+        using Run theirs = new(range), ours = new(range);
+        (await remote.ReadAsync(range.Offset, theirs.Exact(0, theirs.Count))).Require("a read from the other copy");
+        (await ReadSnapshotAsync(newer, ours)).Require($"a read of the snapshot {newer.Id}");
+        ulong different = 0;
+        for (int i = 0; i < theirs.Count; i++)
+        {
+            different |= ours.IsReadable(i) && ours.Exact(i, i + 1).Span.SequenceEqual(theirs.Exact(i, i + 1).Span) ? 0 : 1UL << i;
+        }
+
+        (await SaveAsync(file, theirs, different)).Require("saving blocks in the new layer");
+        (file.UnflushedGrains >= GrainsPerFlush ? await file.FlushAsync() : BlockStatus.Ok).Require("a flush of the new layer");
+    }
+
+    private async Task InsertAsync(Layer layer, Layer newer, CancellationToken token)
+    {
+        await merging.WaitAsync(token);
+        try
+        {
+            await (OlderThan(newer) is { } unopened ? OpenLayersAsync(unopened) : Task.CompletedTask);
+            await RequireCompleteAsync(newer.Id);
+            await (OlderThan(newer) is { } older ? TakeOverAsync(older, layer.File!.Durable, token) : Task.CompletedTask);
+            await ChangeAsync(async () =>
+            {
+                token.ThrowIfCancellationRequested();
+                int at = chain.Length < MaxLayers ? Array.IndexOf(chain, newer) : throw new IOException($"this copy has {MaxLayers} layers");
+                await AddAsync(layer, [.. chain[..at], layer, .. chain[at..]], isComplete: true);
+                layer.Stage = SnapshotStage.Complete;
+            });
+        }
+        finally
+        {
+            merging.Release();
+        }
+    }
+
+    private async Task RepairAsync(Layer layer, SnapshotSource source, CancellationToken token)
+    {
+        DirtyBitmap bad = new(layer.LengthBytes, GrainBytes);
+        AddWithin(bad, DamageOf(layer).Select(grain => new BlockRange(grain * GrainBytes, 1)));
+        await using IBlockDevice remote = await OpenSourceAsync(source, layer, changesSince: null, token);
+        for (long at = 0; bad.TryFindSet(at, out BlockRange range, RunBytes); at = range.End)
+        {
+            using Run run = new(range);
+            (await remote.ReadAsync(range.Offset, run.Exact(0, run.Count))).Require("a read from the other copy");
+            await users.EnterAsync();
+            try
+            {
+                using RangeLock.Held held = await grains.AcquireAsync(range);
+                BlockStatus status = layer.Stage == SnapshotStage.Complete
+                    ? await SaveAsync(layer.File!, run, ulong.MaxValue, replaces: true)
+                    : BlockStatus.Shutdown;
+                (status == BlockStatus.Ok ? await FlushAsync(layer.File!) : status).Require("the repair of the layer");
+            }
+            finally
+            {
+                users.Exit();
+            }
+        }
+    }
+}

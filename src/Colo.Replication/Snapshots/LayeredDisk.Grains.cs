@@ -1,0 +1,191 @@
+using System.Buffers;
+using System.Runtime.CompilerServices;
+using Colo.Blocks;
+using static Colo.Replication.LayerLayout;
+
+namespace Colo.Replication;
+
+// A snapshot reads a grain from its own layer, else from the next newer one that has it, else from the disk. To preserve a grain is to
+// store that result in its own layer. It comes before a write to the disk, and before the removal or insertion of a newer layer.
+public sealed partial class LayeredDisk
+{
+    /// <summary>A sequential writer, such as a database's log, then needs one flush of the layer for so many bytes.</summary>
+    private const int SaveAheadBytes = 128 << 10;
+
+    /// <summary>Consecutive grains in a rented buffer, at most a run. A partial last grain is padded with zeroes.</summary>
+    private sealed class Run(BlockRange range) : IDisposable
+    {
+        private readonly byte[] buffer = ArrayPool<byte>.Shared.Rent((int)((range.Length + GrainBytes - 1) / GrainBytes * GrainBytes));
+
+        public BlockRange Range => range;
+
+        public long FirstGrain => range.Offset / GrainBytes;
+
+        public int Count => (int)((range.Length + GrainBytes - 1) / GrainBytes);
+
+        /// <summary>Has a bit for each grain that could not be read.</summary>
+        public ulong Unreadable { get; set; }
+
+        public bool IsReadable(int index) => (Unreadable >> index & 1) == 0;
+
+        public long OffsetOf(int index) => range.Offset + ((long)index * GrainBytes);
+
+        public Memory<byte> Padded(int first, int end) => buffer.AsMemory(first * GrainBytes, (end - first) * GrainBytes);
+
+        public Memory<byte> Exact(int first, int end) =>
+            Padded(first, end)[..(int)(Math.Min(OffsetOf(end), range.End) - OffsetOf(first))];
+
+        public void Pad() => buffer.AsSpan((int)range.Length, (Count * GrainBytes) - (int)range.Length).Clear();
+
+        public void Dispose() => ArrayPool<byte>.Shared.Return(buffer);
+    }
+
+    private static IEnumerable<BlockRange> RunsOf(BlockRange range)
+    {
+        for (long at = range.Offset; at < range.End; at += RunBytes)
+        {
+            yield return BlockRange.FromTo(at, Math.Min(at + RunBytes, range.End));
+        }
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<BlockStatus> SaveOldContentAsync(Change change)
+    {
+        await users.EnterAsync();
+        try
+        {
+            if (target is not { } layer || Within(layer, change.Range) is not { IsEmpty: false } range)
+            {
+                return BlockStatus.Ok;
+            }
+
+            long first = range.Offset / GrainBytes;
+            bool isSequential = first >= 2 && layer.File!.Has(first - 1) && layer.File.Has(first - 2) && !layer.File.Has(first);
+            long end = isSequential ? range.ExpandTo(SaveAheadBytes, layer.LengthBytes).End : range.End;
+            return await PreserveAsync(layer, BlockRange.FromTo(range.Offset, end), change);
+        }
+        finally
+        {
+            users.Exit();
+        }
+    }
+
+    /// <summary>The caller is inside the gate. The grains are durable after the layer's next flush.</summary>
+    /// <param name="change">If it is given, grains that it would not alter are skipped.</param>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<BlockStatus> PreserveAsync(Layer layer, BlockRange range, Change? change = null)
+    {
+        foreach (BlockRange part in RunsOf(Within(layer, range).ExpandTo(GrainBytes, layer.LengthBytes)))
+        {
+            using RangeLock.Held held = await grains.AcquireAsync(part);
+            if (Lacking(layer.File!, part) is not { IsEmpty: false } lacking)
+            {
+                continue;
+            }
+
+            using Run run = new(lacking);
+            BlockStatus status = await ReadRunAsync(layer, run);
+            ulong wanted = status == BlockStatus.Ok ? GrainsToSave(layer.File!, run, change) : 0;
+            status = status == BlockStatus.Ok ? await SaveAsync(layer.File!, run, wanted) : status;
+            if (status != BlockStatus.Ok)
+            {
+                return status;
+            }
+        }
+
+        return BlockStatus.Ok;
+    }
+
+    /// <summary>The range from the first to the last grain that the layer lacks.</summary>
+    private static BlockRange Lacking(LayerFile file, BlockRange range)
+    {
+        long first = range.Offset / GrainBytes, end = (range.End + GrainBytes - 1) / GrainBytes;
+        for (; first < end && file.Has(first); first++)
+        {
+        }
+
+        for (; first < end && file.Has(end - 1); end--)
+        {
+        }
+
+        return first == end ? default : BlockRange.FromTo(first * GrainBytes, Math.Min(end * GrainBytes, range.End));
+    }
+
+    private static ulong GrainsToSave(LayerFile file, Run run, Change? change)
+    {
+        ulong wanted = 0;
+        for (int i = 0; i < run.Count; i++)
+        {
+            ReadOnlySpan<byte> present = run.Exact(i, i + 1).Span;
+            bool isCovered = change?.Range.Overlaps(new(run.OffsetOf(i), present.Length)) == true;
+            bool stays = isCovered && run.IsReadable(i) && !change!.Value.Alters(run.OffsetOf(i), present);
+            wanted |= stays || file.Has(run.FirstGrain + i) ? 0 : 1UL << i;
+        }
+
+        return wanted;
+    }
+
+    private static async ValueTask<BlockStatus> SaveAsync(LayerFile file, Run run, ulong wanted, bool replaces = false)
+    {
+        BlockStatus status = BlockStatus.Ok;
+        run.Pad();
+        for (int first = 0, end; first < run.Count && status == BlockStatus.Ok; first = end + 1)
+        {
+            for (end = first; end < run.Count && (wanted >> end & 1) != 0;)
+            {
+                end++;
+            }
+
+            status = end > first ? await file.SaveAsync(run.FirstGrain + first, run.Padded(first, end), run.Unreadable >> first, replaces) : status;
+        }
+
+        return status;
+    }
+
+    /// <summary>Reads what a snapshot holds, and marks the grains that cannot be read. The caller has locked the range.</summary>
+    private async ValueTask<BlockStatus> ReadRunAsync(Layer layer, Run run)
+    {
+        Layer[] layers = chain;
+        int position = Array.IndexOf(layers, layer);
+        for (int first = 0, end; first < run.Count; first = end)
+        {
+            LayerFile? holder = HolderOf(layers, position, run.FirstGrain + first);
+            for (end = first + 1; holder is null && end < run.Count && HolderOf(layers, position, run.FirstGrain + end) is null;)
+            {
+                end++;
+            }
+
+            // The second attempt finds the grains that are bad, and passes an error that does not last.
+            bool isRead = await ReadAsync(holder, run, first, end) == BlockStatus.Ok;
+            for (int i = first; i < end && !isRead; i++)
+            {
+                BlockStatus status = await ReadAsync(holder, run, i, i + 1);
+                if (status == BlockStatus.Shutdown)
+                {
+                    return status;
+                }
+
+                run.Unreadable |= status == BlockStatus.Ok ? 0 : 1UL << i;
+            }
+        }
+
+        return BlockStatus.Ok;
+    }
+
+    private ValueTask<BlockStatus> ReadAsync(LayerFile? holder, Run run, int first, int end) => holder is null
+        ? deferred.ReadAsync(run.OffsetOf(first), run.Exact(first, end))
+        : holder.ReadAsync(run.FirstGrain + first, run.Padded(first, end));
+
+    private static LayerFile? HolderOf(Layer[] layers, int position, long grain)
+    {
+        for (int i = position; i < layers.Length; i++)
+        {
+            if (layers[i].File!.Has(grain))
+            {
+                return layers[i].File;
+            }
+        }
+
+        return null;
+    }
+}

@@ -1,0 +1,161 @@
+using Colo.Blocks;
+using Colo.Contracts;
+using static Colo.Replication.LayerLayout;
+
+namespace Colo.Replication;
+
+// The snapshots as their readers see them.
+public sealed partial class LayeredDisk
+{
+    /// <summary>Does no I/O. A report has no export yet.</summary>
+    public IReadOnlyList<SnapshotReport> List()
+    {
+        Layer[] layers = chain;
+        SnapshotReport[] reports = new SnapshotReport[layers.Length];
+        long[] damaged = [];
+        for (int i = layers.Length - 1; i >= 0; i--)
+        {
+            damaged = DamageOf(layers[i], damaged);
+            reports[i] = ReportOf(layers[i], damaged.Length > 0);
+        }
+
+        return fetched is { } running && !layers.Any(layer => layer.Id == running.Id) ? [.. reports, ReportOf(running, false)] : reports;
+    }
+
+    /// <summary>Returns the snapshot as a read-only disk. Its reads fail once the snapshot is removed, or this disk is closed.</summary>
+    /// <exception cref="VolumeFaultException">This copy lacks the snapshot.</exception>
+    public async Task<IBlockDevice> OpenSnapshotAsync(string id) => new SnapshotDevice(this, await RequireCompleteAsync(id));
+
+    /// <summary>Returns the grains of a snapshot in which it may differ from another one.</summary>
+    /// <param name="otherId">Null for the disk as it is now. The result then covers the whole disk, and nothing may be writing.</param>
+    /// <exception cref="VolumeFaultException">This copy lacks one of the snapshots.</exception>
+    public async Task<DirtyBitmap> ChangesAsync(string id, string? otherId)
+    {
+        Layer layer = await RequireCompleteAsync(id);
+        Layer? other = otherId is null ? null : await RequireCompleteAsync(otherId);
+        (other is null ? await FlushLayersAsync() : BlockStatus.Ok).Require("a flush of the layers");
+        Layer[] layers = chain;
+        (int one, int two) = (Array.IndexOf(layers, layer), other is null ? layers.Length : Array.IndexOf(layers, other));
+        if (one < 0 || two < 0)
+        {
+            throw Missing(one < 0 ? id : otherId!);
+        }
+
+        DirtyBitmap changes = new(other is null ? LengthBytes : layer.LengthBytes, GrainBytes);
+        foreach (Layer between in layers[Math.Min(one, two)..Math.Max(one, two)])
+        {
+            // A layer knows nothing about the space that the disk gained later.
+            AddWithin(changes, between.File!.Durable.SetRanges().Append(BlockRange.FromTo(between.LengthBytes, long.MaxValue)));
+        }
+
+        return changes;
+    }
+
+    private static void AddWithin(DirtyBitmap bitmap, IEnumerable<BlockRange> ranges)
+    {
+        foreach (BlockRange range in ranges.Where(range => range.Offset < bitmap.LengthBytes))
+        {
+            bitmap.Set(BlockRange.FromTo(range.Offset, Math.Min(range.End, bitmap.LengthBytes)));
+        }
+    }
+
+    private static SnapshotReport ReportOf(Layer layer, bool isDamaged) => new()
+    {
+        Snapshot = layer.Snapshot, Stage = layer.Stage, UsedBytes = layer.File?.UsedBytes ?? 0, Damaged = isDamaged, Failure = layer.Failure,
+    };
+
+    /// <summary>A snapshot inherits the bad grains of the next newer one, unless it has its own content for them.</summary>
+    private static long[] DamageOf(Layer layer, long[] ofNewer) => layer.File is not { } file ? ofNewer
+        : [.. ofNewer.Where(grain => grain * GrainBytes < layer.LengthBytes && !file.Has(grain)).Union(file.Damaged)];
+
+    private long[] DamageOf(Layer layer) =>
+        Enumerable.Reverse(chain.SkipWhile(each => each != layer)).Aggregate(Array.Empty<long>(), (newer, each) => DamageOf(each, newer));
+
+    private async Task<Layer> RequireCompleteAsync(string id)
+    {
+        Layer layer = Find(id) ?? throw Missing(id);
+        await OpenLayersAsync(layer);
+        return layer.Stage == SnapshotStage.Complete ? layer : throw Missing(id);
+    }
+
+    private static VolumeFaultException Missing(string id) => new(VolumeFaultKind.NotFound, $"this copy has no snapshot {id}");
+
+    /// <summary>Fails with Shutdown if the snapshot was given up, because its layer may then miss writes.</summary>
+    private async ValueTask<BlockStatus> ReadSnapshotAsync(Layer layer, Run run)
+    {
+        await users.EnterAsync();
+        try
+        {
+            using RangeLock.Held held = await grains.AcquireAsync(run.Range);
+            BlockStatus status = layer.Stage == SnapshotStage.Complete ? await ReadRunAsync(layer, run) : BlockStatus.Shutdown;
+            for (int i = 0; i < run.Count && status == BlockStatus.Ok; i++)
+            {
+                layer.File!.NoteRead(run.FirstGrain + i, run.IsReadable(i));
+            }
+
+            return status;
+        }
+        finally
+        {
+            users.Exit();
+        }
+    }
+
+    private sealed class SnapshotDevice(LayeredDisk owner, Layer layer) : ComputedDevice
+    {
+        public override long LengthBytes => layer.LengthBytes;
+
+        public override async ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
+        {
+            if (this.CheckRead(offsetBytes, destination.Length) is not BlockStatus.Ok and var refusal)
+            {
+                return refusal;
+            }
+
+            foreach (BlockRange part in RunsOf(new BlockRange(offsetBytes, destination.Length).ExpandTo(GrainBytes, LengthBytes)))
+            {
+                using Run run = new(part);
+                BlockStatus status = await owner.ReadSnapshotAsync(layer, run);
+                if (status != BlockStatus.Ok || run.Unreadable != 0)
+                {
+                    return status == BlockStatus.Ok ? BlockStatus.IoError : status;
+                }
+
+                long from = Math.Max(part.Offset, offsetBytes), to = Math.Min(part.End, offsetBytes + destination.Length);
+                run.Exact(0, run.Count)[(int)(from - part.Offset)..(int)(to - part.Offset)].CopyTo(destination[(int)(from - offsetBytes)..]);
+            }
+
+            return BlockStatus.Ok;
+        }
+
+        /// <summary>The disk is queried first. A grain that became a hole before that is durable in a layer by now.</summary>
+        public override async ValueTask<BlockStatus> GetExtentsAsync(
+            BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue)
+        {
+            List<BlockExtent> ofDisk = [];
+            BlockStatus status = this.CheckRead(range.Offset, range.Length);
+            status = status == BlockStatus.Ok ? await owner.disk.GetExtentsAsync(range, ofDisk, maxExtents) : status;
+            DirtyBitmap[] saved = [.. owner.chain.SkipWhile(each => each != layer).Select(each => each.File!.Durable)];
+            foreach (BlockExtent extent in ofDisk.SelectMany(extent => Split(extent, saved)).Take(maxExtents))
+            {
+                extents.Add(extent);
+            }
+
+            return layer.Stage == SnapshotStage.Complete ? status : BlockStatus.Shutdown;
+        }
+
+        private static IEnumerable<BlockExtent> Split(BlockExtent extent, DirtyBitmap[] saved)
+        {
+            for (long at = extent.Range.Offset, end; at < extent.Range.End; at = end)
+            {
+                BlockExtent[] parts = (extent.Kind & ExtentKind.Zero) == 0
+                    ? [extent]
+                    : [.. saved.Select(bitmap => BitmapDevice.FirstExtent(bitmap, BlockRange.FromTo(at, extent.Range.End)))];
+                bool hasData = parts.Any(part => (part.Kind & ExtentKind.Zero) == 0);
+                end = hasData ? parts.Where(part => (part.Kind & ExtentKind.Zero) == 0).Max(part => part.Range.End)
+                    : parts.Select(part => part.Range.End).DefaultIfEmpty(extent.Range.End).Min();
+                yield return new(BlockRange.FromTo(at, end), hasData ? ExtentKind.Data : extent.Kind);
+            }
+        }
+    }
+}
