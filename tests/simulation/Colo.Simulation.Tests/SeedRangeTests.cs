@@ -13,6 +13,7 @@ public sealed class SeedRangeTests
     [InlineData(World.Profile.FirstSparseSeed)]
     [InlineData(World.Profile.FirstCommitSeed)]
     [InlineData(World.Profile.FirstCopyChangeSeed)]
+    [InlineData(World.Profile.FirstSnapshotSeed)]
     public async Task The_first_seed_of_a_range_keeps_every_promise(int first) =>
         (await Simulator.RunAsync("--first", $"{first}", "--seeds", "1")).EnsureSuccess();
 
@@ -21,6 +22,7 @@ public sealed class SeedRangeTests
     [InlineData(World.Profile.FirstFollowingSeed, "case:a request of FollowingGuests waits for a promotion")]
     [InlineData(World.Profile.FirstFreezingSeed + 10, "case:a replaced guest wakes with requests in flight")]
     [InlineData(World.Profile.FirstMoveSeed, Faults.Evacuations.Swapped)]
+    [InlineData(World.Profile.FirstSnapshotSeed, "check:27 reverted")]
     [InlineData(World.Profile.FirstLockstepSeed, "case:a VM takes over across a restart of its agent")]
     public async Task More_seeds_with_fronts_keep_every_promise(int first, string exercised) =>
         (await Simulator.RunAsync("--first", $"{first}", "--seeds", "20", "--coverage")).EnsureSuccess().ShouldContain(exercised);

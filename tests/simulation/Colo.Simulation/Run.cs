@@ -6,6 +6,7 @@ using Colo.Simulation.Engine;
 using Colo.Simulation.Faults;
 using Colo.Simulation.Guests;
 using Colo.Simulation.Mutants;
+using Colo.Simulation.Snapshots;
 using Colo.Simulation.World;
 
 namespace Colo.Simulation;
@@ -50,6 +51,7 @@ internal sealed class Run
         (IReadOnlyList<Fault> drawn, TimeSpan period) = Profile.Of(seed) switch
         {
             { HasSingleLoss: true } when SingleLoss.Of(seed) is var single => (single, SingleLoss.PeriodOf(single)),
+            { HasSnapshots: true } => (SnapshotFaults.Of(seed, FaultPeriod), FaultPeriod),
             { ChangesCopies: true } => (CopyChanges.Of(seed, FaultPeriod), FaultPeriod),
             { HasBuffersInPool: true } => (BufferLoss.Of(seed), BufferLoss.Period),
             { HasMoves: true } => (Evacuations.FaultsOf(seed, Schedule.Of(seed, FaultPeriod)), FaultPeriod),
@@ -87,6 +89,7 @@ internal sealed class Run
         world.Own(watcher, WatchAsync(watcher));
         world.Own(watcher, LookAsync(watcher));
         world.Own(watcher, world.Profile.HasMoves ? Evacuations.RunAsync(world, watcher, faultPeriod) : Task.CompletedTask);
+        world.Own(watcher, world.Profile.HasSnapshots ? world.SnapshotChecks.RunAsync(watcher) : Task.CompletedTask);
     }
 
     private async Task WatchAsync(SimProcess watcher)
@@ -96,6 +99,7 @@ internal sealed class Run
         injector.End();
         world.Users.Calm();
         world.Vms.Calm();
+        world.Snapshots.IsCalm = true;
         if (world.Volume.Spec.Replicas == 1)
         {
             await SingleCopyChecks.SettleAsync(world, watcher, Recovery);
@@ -221,6 +225,7 @@ internal sealed class Run
             world.Coverage.Count("check:equal");
         }
 
+        await (world.Profile.HasSnapshots ? new SnapshotEnding(world, watcher, Recovery).RunAsync() : Task.CompletedTask);
         world.End();
     }
 

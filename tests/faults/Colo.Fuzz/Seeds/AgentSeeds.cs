@@ -40,7 +40,7 @@ internal static class AgentSeeds
             new(Contracts.BufferMedium.Memory, 1 << 20, Contracts.BufferFullPolicy.Checkpoint), Contracts.RecoveryPoint.LatestWrite,
             new("b", "127.0.0.1:9541", "", ""), "/run/records", 0, "", GuestTcp: false);
         StoredReplica known =
-            new() { Version = StoredReplica.CurrentVersion, Spec = spec, HighestTerm = 3, Generation = "g", DiskCreated = true };
+            new() { Version = StoredReplica.VersionWithoutLayers, Spec = spec, HighestTerm = 3, Generation = "g", DiskCreated = true };
         string path = Path.Combine(replica, ReplicaFiles.StateFileName);
         foreach ((string name, StoredReplica state) in new[]
         {

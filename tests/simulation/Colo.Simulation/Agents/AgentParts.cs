@@ -58,6 +58,9 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
     /// <summary>Null until this process has opened a secondary.</summary>
     public ReplicaMetadata? Metadata { get; private set; }
 
+    /// <summary>The primary that this process has opened last.</summary>
+    public ServedPrimary? Served { get; private set; }
+
     public SimFronts Fronts => field ??= new(this);
 
     public IReplicationExports Replication => new SimExports(this);
@@ -105,6 +108,7 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
 
     public async Task<IGuestExport> ServePrimaryAsync(ServedPrimary primary)
     {
+        Served = primary;
         IGuestExport plain = await ServeAsync(primary.Spec, primary.Replica);
         return World.HasFronts ? Fronts.Serve(primary, new GuestDisk(primary.Replica, Wrap, endsRequests: true), plain) : plain;
 

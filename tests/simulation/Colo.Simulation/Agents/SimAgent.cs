@@ -25,14 +25,16 @@ internal sealed class SimAgent
 
     private readonly AgentParts parts;
     private readonly NbdServer server;
+    private readonly SimSnapshots snapshots;
     private readonly PrepareParser parser = new(Options, ClusterAccess.Open(Options));
 
     private SimAgent(AgentParts parts)
     {
         this.parts = parts;
         Volume = new(parts, SimWorld.Uid, Pool);
+        snapshots = new(parts, () => Volume);
         server = new NbdServer(
-            ServerOptions(parts), new FiberExports(Fronts.Beside(parts.Exports), parts.Profile.KeepsLineage, parts.Mutant),
+            ServerOptions(parts), new FiberExports(Fronts.Beside(snapshots.Beside(parts.Exports)), parts.Profile.KeepsLineage, parts.Mutant),
             time: parts.Process.Time);
         if (parts.Profile.Users is UserKind.FollowingGuests or UserKind.Lockstep)
         {
@@ -85,6 +87,8 @@ internal sealed class SimAgent
                 Instance = parts.Process.Name,
                 BootId = $"{parts.Machine.Boot}",
                 Stopping = IsStopping,
+                CanFill = true,
+                CanSnapshot = true,
             },
         };
         reply.Node.Pools.Add(new PoolStatus
@@ -111,7 +115,7 @@ internal sealed class SimAgent
     {
         try
         {
-            return await CallAsync(parts.Mutant.Change(request), token);
+            return await CallAsync(parts.Mutant.Change(request, Volume), token);
         }
         catch (Exception e) when (FaultMapping.IsExpected(e))
         {
@@ -187,7 +191,7 @@ internal sealed class SimAgent
                 await Volume.ReleaseAsync(release.Volume.Term, token);
                 return new ReleaseReply();
             default:
-                throw new NotSupportedException(request.GetType().Name);
+                return await snapshots.CallAsync(request, token);
         }
     }
 

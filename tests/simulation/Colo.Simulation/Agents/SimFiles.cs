@@ -40,6 +40,11 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
     public string CreateDisk(long sizeBytes)
     {
         Machine.Medium = new Medium(sizeBytes, parts.Profile.DiskBytes);
+        if (parts.Profile.HasSnapshots && Machine.Medium is var disk)
+        {
+            disk.BeforeWrite = (sector, next) => parts.World.SnapshotChecks.CheckOverwrite(Machine, disk, sector, next);
+        }
+
         Machine.Lineage = new LineageFiles(sizeBytes);
         Machine.HasLostWrites = false;
         return Machine.DiskIdentity;
@@ -83,6 +88,15 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         Machine.Medium.CacheMark = Machine.CacheLife;
         return new OpenedDisk(parts.Mutant.Wrap(disk, spec.Role, parts), disk, parts.Mutant);
     }
+
+    public Task<ILocalDisk> OpenDiskToReadAsync(StoredReplica state)
+    {
+        SimDisk disk = new(parts.Process, Machine.Medium!, Machine.Disk, parts.World.DiskDice(Machine)) { Capabilities = new(IsReadOnly: true) };
+        parts.Coverage.Count("case:a closed copy serves its snapshots");
+        return Task.FromResult<ILocalDisk>(new OpenedDisk(disk, disk, Mutant.None));
+    }
+
+    public ILayerFiles Layers => new SimLayerFiles(parts, Machine.Medium!);
 
     public string CacheLife(StoredReplica last)
     {
@@ -158,7 +172,7 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         }
     }
 
-    private sealed class OpenedDisk(IBlockDevice wrapped, SimDisk disk, Mutant mutant) : WrappedDevice(wrapped), ILocalDisk
+    internal sealed class OpenedDisk(IBlockDevice wrapped, SimDisk disk, Mutant mutant) : WrappedDevice(wrapped), ILocalDisk
     {
         public BlockStatus FlushFailure => disk.HasFailedFlush && mutant.SeesFailedFlush ? BlockStatus.IoError : BlockStatus.Ok;
 

@@ -137,6 +137,21 @@ internal sealed class SimCalls(SimProcess from, string node, SimWorld world)
         public override AsyncUnaryCall<StatusReply> StatusAsync(StatusRequest request, CallOptions options) =>
             Call<StatusReply>(request, options);
 
+        public override AsyncUnaryCall<FillReply> FillAsync(FillRequest request, CallOptions options) =>
+            Call<FillReply>(request, options);
+
+        public override AsyncUnaryCall<ListSnapshotsReply> ListSnapshotsAsync(ListSnapshotsRequest request, CallOptions options) =>
+            Call<ListSnapshotsReply>(request, options);
+
+        public override AsyncUnaryCall<CutSnapshotReply> CutSnapshotAsync(CutSnapshotRequest request, CallOptions options) =>
+            Call<CutSnapshotReply>(request, options);
+
+        public override AsyncUnaryCall<FetchSnapshotReply> FetchSnapshotAsync(FetchSnapshotRequest request, CallOptions options) =>
+            Call<FetchSnapshotReply>(request, options);
+
+        public override AsyncUnaryCall<RemoveSnapshotReply> RemoveSnapshotAsync(RemoveSnapshotRequest request, CallOptions options) =>
+            Call<RemoveSnapshotReply>(request, options);
+
         private AsyncUnaryCall<T> Call<T>(object request, CallOptions options) => new(
             calls.CallAsync<T>(other, request, CallBound, options.CancellationToken),
             Task.FromResult(new Metadata()),

@@ -39,6 +39,7 @@ internal sealed class SimOperator
     {
         SimOperator started = new(world);
         world.Own(started.process, started.RunAsync());
+        world.Own(started.process, world.Profile.HasSnapshots ? world.Snapshots.RunControllerAsync(started.process) : Task.CompletedTask);
         return started;
     }
 

@@ -62,6 +62,19 @@ internal class Mutant
     /// <summary>If false, the trigger's image takes a write without a checkpoint.</summary>
     public bool TriggersCheckpoints { get; init; } = true;
 
+    /// <summary>If false, an open ignores the writes that a crashed process had deferred.</summary>
+    public bool ReplaysDeferredWrites { get; init; } = true;
+
+    public virtual IBlockDevice WrapLayer(IBlockDevice file) => file;
+
+    /// <summary>Changes the ID that an object records for a new snapshot.</summary>
+    public virtual string Recorded(string id) => id;
+
+    /// <summary>Changes the list of differences between two snapshots.</summary>
+    public virtual DirtyBitmap Change(DirtyBitmap changes) => changes;
+
+    public virtual object Change(object call, Replica replica) => Change(call);
+
     /// <summary>Called before the agent handles a call to stop or promote its replica.</summary>
     public virtual void BeforeStop(Replica replica)
     {

@@ -13,6 +13,14 @@ internal static class Planted
     public static IReadOnlyDictionary<string, Func<Mutant>> All { get; } = new SortedDictionary<string,
     Func<Mutant>>(StringComparer.Ordinal)
     {
+        ["secondary-switches-late"] = () => new SnapshotBugs.SecondarySwitchesLate(),
+        ["earlier-snapshot-recorded"] = () => new SnapshotBugs.EarlierSnapshotRecorded(),
+        ["group-not-held"] = () => new SnapshotBugs.GroupNotHeld(),
+        ["layer-not-flushed"] = () => new SnapshotBugs.LayerNotFlushed(),
+        ["last-change-missed"] = () => new SnapshotBugs.LastChangeMissed(),
+        ["former-copy-deleted-with-snapshots"] = () => new SnapshotBugs.FormerCopyDeleted(),
+        ["revert-completed-early"] = () => new SnapshotBugs.RevertCompletedEarly(),
+        ["deferred-writes-forgotten"] = () => new SnapshotBugs.OfSnapshots { ReplaysDeferredWrites = false },
         ["flush-skipped"] = () => new OnDisk((disk, _) => new Devices.NoFlush(disk)),
         ["forward-error-swallowed"] = () => new OnDisk((disk, role) => role == Role.Secondary ? new Devices.ErrorsSwallowed(disk) : disk),
         ["acknowledged-before-the-arbiter"] = () => new OnUpdates((expected, next, ask) =>

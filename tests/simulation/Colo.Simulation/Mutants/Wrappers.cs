@@ -55,6 +55,8 @@ internal abstract class WrappedLink(IReplicationLink inner) : WrappedDevice(inne
 
     public virtual ValueTask<BlockStatus> StoreSyncPointAsync(long number) => inner.StoreSyncPointAsync(number);
 
+    public virtual ValueTask<BlockStatus> SwitchLayerAsync(long number) => inner.SwitchLayerAsync(number);
+
     public virtual ValueTask AddGuestsAsync(GuestHistory guests, CancellationToken token) => inner.AddGuestsAsync(guests, token);
 
     public virtual ValueTask<BlockStatus> CheckpointAsync(long epoch) => inner.CheckpointAsync(epoch);

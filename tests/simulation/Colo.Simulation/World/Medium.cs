@@ -24,6 +24,11 @@ internal sealed class Medium
     /// <summary>Original content of the silently corrupted sectors.</summary>
     private readonly Dictionary<int, byte[]> rotten = [];
 
+    private readonly List<LoggedWrite> log = [];
+
+    /// <summary>The page cache with the log over it. Null if it must be computed again.</summary>
+    private byte[]? overlaid;
+
     public Medium(long lengthBytes, long maxBytes)
     {
         LengthBytes = lengthBytes;
@@ -42,6 +47,15 @@ internal sealed class Medium
         lastWrite = new long[dirty.Length];
         Generations = [.. other.Generations];
     }
+
+    /// <summary>The files of its snapshots.</summary>
+    public SortedDictionary<string, Medium> Layers { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>The writes that wait for the flush of a layer. The checks see them as if they were in the page cache.</summary>
+    public IReadOnlyList<LoggedWrite> Log => log;
+
+    /// <summary>Called with each sector before it is written.</summary>
+    public Action<int, ReadOnlySpan<byte>>? BeforeWrite { get; set; }
 
     /// <summary>The true ancestry of this content, tracked independently of the product.</summary>
     public HashSet<GenerationId> Generations { get; } = [];
@@ -62,10 +76,24 @@ internal sealed class Medium
     public string? CacheMark { get; set; }
 
     /// <summary>Continues with zeroes up to the largest size, so that disks of different sizes can be compared.</summary>
-    public ReadOnlySpan<byte> Content => cache;
+    public ReadOnlySpan<byte> Content => Visible;
 
     /// <summary>The content in the page cache.</summary>
-    public ReadOnlySpan<byte> Sector(int sector) => Sector(cache, sector);
+    public ReadOnlySpan<byte> Sector(int sector) => Sector(Visible, sector);
+
+    /// <summary>Without the log.</summary>
+    public ReadOnlySpan<byte> Cache => cache;
+
+    public ReadOnlySpan<byte> CachedSector(int sector) => Sector(cache, sector);
+
+    public void Defer(LoggedWrite write)
+    {
+        log.Add(write);
+        lastWrite.AsSpan((int)(write.OffsetBytes / SectorBytes), (write.Record.Length - write.DataAt) / SectorBytes).Fill(++Writes);
+        overlaid = null;
+    }
+
+    public void ClearLog() => log.Clear();
 
     /// <summary>The content on stable storage.</summary>
     public ReadOnlySpan<byte> StableSector(int sector) => Sector(durable, sector);
@@ -127,6 +155,12 @@ internal sealed class Medium
 
     public void Write(long offsetBytes, ReadOnlySpan<byte> source)
     {
+        for (int at = 0; BeforeWrite is not null && at < source.Length; at += SectorBytes)
+        {
+            BeforeWrite((int)((offsetBytes + at) / SectorBytes), source.Slice(at, SectorBytes));
+        }
+
+        overlaid = null;
         source.CopyTo(cache.AsSpan((int)offsetBytes));
         int last = (int)((offsetBytes + source.Length - 1) / SectorBytes);
         for (int sector = (int)(offsetBytes / SectorBytes); sector <= last; sector++)
@@ -188,21 +222,27 @@ internal sealed class Medium
         bool hasLost = false;
         for (int sector = 0; sector < dirty.Length; sector++)
         {
-            if (!dirty[sector] && !Sector(sector).SequenceEqual(StableSector(sector)))
+            if (!dirty[sector] && !CachedSector(sector).SequenceEqual(StableSector(sector)))
             {
                 StableSector(sector).CopyTo(Sector(cache, sector));
                 hasLost = true;
             }
         }
 
-        HasFailedFlush = false;
+        (HasFailedFlush, overlaid) = (false, null);
         return hasLost;
     }
 
     /// <returns>Number of sectors that lost their newest content.</returns>
     public int LosePower(Dice dice)
     {
-        int lost = 0;
+        int lost = log.Count;
+        log.Clear();
+        foreach (Medium layer in Layers.Values)
+        {
+            layer.LosePower(dice);
+        }
+
         for (int sector = 0; sector < dirty.Length; sector++)
         {
             Span<byte> newest = Sector(cache, sector);
@@ -238,5 +278,16 @@ internal sealed class Medium
         return new(this);
     }
 
+    private byte[] Visible => log.Count == 0 ? cache : overlaid ??= Overlay();
+
+    private byte[] Overlay()
+    {
+        byte[] content = (byte[])cache.Clone();
+        log.ForEach(write => write.Record.AsSpan(write.DataAt).CopyTo(content.AsSpan((int)write.OffsetBytes)));
+        return content;
+    }
+
     private static Span<byte> Sector(byte[] of, int sector) => of.AsSpan(sector * SectorBytes, SectorBytes);
 }
+
+internal sealed record LoggedWrite(long OffsetBytes, byte[] Record, int DataAt);

@@ -57,6 +57,9 @@ internal sealed record Profile
     /// <summary>Ten thousand seeds from here on have the faults of <see cref="Faults.CopyChanges"/> instead of a single loss.</summary>
     public const int FirstCopyChangeSeed = 70_000;
 
+    /// <summary>Ten thousand seeds from here on have snapshots, and the faults of <see cref="Faults.SnapshotFaults"/>.</summary>
+    public const int FirstSnapshotSeed = 80_000;
+
     public const long PacedWindowBytes = 32 << 10;
 
     public required UserKind Users { get; init; }
@@ -73,6 +76,8 @@ internal sealed record Profile
     public bool HasOnlyMoves { get; init; }
 
     public bool ChangesCopies { get; init; }
+
+    public bool HasSnapshots { get; init; }
 
     public bool HasBuffersInPool { get; init; }
 
@@ -183,6 +188,11 @@ internal sealed record Profile
         drawn = seed % 1000 is < FirstWideSeed or >= FirstWideSeed + 20
             ? drawn
             : drawn with { DiskBytes = 13 << 20, ResyncBytesPerSecond = 0, VerifyBytesPerSecond = 0 };
+        if (seed is >= FirstSnapshotSeed and < FirstSnapshotSeed + 10_000)
+        {
+            return Faults.SnapshotFaults.Adapt(drawn, seed);
+        }
+
         if (seed is >= FirstCopyChangeSeed and < FirstCopyChangeSeed + 10_000)
         {
             return Faults.CopyChanges.Adapt(drawn, seed);

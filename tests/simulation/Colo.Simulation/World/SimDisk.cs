@@ -98,7 +98,7 @@ internal sealed class SimDisk : IBlockDevice
 
     public bool IsSparse { get; init; }
 
-    public DeviceCapabilities Capabilities { get; } = new(PreferredBlockBytes: 4096);
+    public DeviceCapabilities Capabilities { get; init; } = new(PreferredBlockBytes: 4096);
 
     /// <summary>Fails the writeback of all dirty sectors. As in Linux, only the next flush reports the error.</summary>
     /// <param name="isEvicted">While it returns true, a read of these sectors returns their older content.</param>
@@ -172,7 +172,7 @@ internal sealed class SimDisk : IBlockDevice
 
         if (refused == BlockStatus.Ok)
         {
-            ReadOnlySpan<byte> content = medium.Content.Slice((int)range.Offset, (int)range.Length);
+            ReadOnlySpan<byte> content = medium.Cache.Slice((int)range.Offset, (int)range.Length);
             extents.Add(new(range, content.IsAllZero() ? ExtentKind.Hole | ExtentKind.Zero : ExtentKind.Data));
         }
 

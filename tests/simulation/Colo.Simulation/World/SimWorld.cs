@@ -6,6 +6,7 @@ using Colo.Simulation.Control;
 using Colo.Simulation.Engine;
 using Colo.Simulation.Guests;
 using Colo.Simulation.Mutants;
+using Colo.Simulation.Snapshots;
 
 namespace Colo.Simulation.World;
 
@@ -44,6 +45,7 @@ internal sealed class SimWorld : IDisposable
         Machines = [.. Profile.Nodes.Select(n => new Machine(n) { Buffers = new() { IsInPool = Profile.HasBuffersInPool } })];
         Guests = [.. Machines.Select(m => new Guest(this, m))];
         (Users, Vms) = (new(this), new(this));
+        (Snapshots, SnapshotChecks) = (new(this), new(this));
         Volume = new ReplicatedVolume
         {
             Metadata = new ObjectMetadata { Name = "disk", Namespace = "simulated", Uid = Uid },
@@ -98,6 +100,12 @@ internal sealed class SimWorld : IDisposable
     public ClearingChecks Clearing { get; }
 
     public AncestryChecks Ancestry { get; }
+
+    public SnapshotUser Snapshots { get; }
+
+    public SnapshotChecks SnapshotChecks { get; }
+
+    public Func<string, bool> CheckedPromises { get; set; } = _ => true;
 
     /// <summary>Probability that a call is delivered twice.</summary>
     public double RepeatsCalls { get; set; }
@@ -217,7 +225,7 @@ internal sealed class SimWorld : IDisposable
 
     public void Violated(ViolationException what)
     {
-        if (Violation is null)
+        if (Violation is null && CheckedPromises(what.Promise))
         {
             Violation = what;
             Trace.Log($"VIOLATED {what.Message}");
