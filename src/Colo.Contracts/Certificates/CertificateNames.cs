@@ -17,6 +17,9 @@ public static class CertificateNames
     /// <summary>A guest over TCP. Its subject is NAME.NAMESPACE of its volume.</summary>
     public const string Guest = "colo-guest";
 
+    /// <summary>The colo-backup of any target. It has no subjects.</summary>
+    public const string Backup = "colo-backup";
+
     public const string Any = "*";
 
     /// <summary>id-kp-clientAuth (RFC 5280, 4.2.1.12).</summary>
@@ -40,6 +43,10 @@ public static class CertificateNames
             ? null
             : "its certificate is not for client authentication (extended key usage)";
     }
+
+    /// <summary>Returns why the holder is not colo-backup, or null if it is. The name must match exactly, like the operator's.</summary>
+    public static string? RefusalOfBackup(X509Certificate2 certificate) =>
+        Of(certificate).Contains(Backup, StringComparer.OrdinalIgnoreCase) ? null : $"{IsFor([.. Of(certificate)])}, but must be for {Backup}";
 
     /// <summary>Returns why the holder is not <paramref name="subject"/> in one of the roles, or null if it is.</summary>
     /// <param name="roles">DNS names, or <see cref="Any"/>.</param>

@@ -151,6 +151,9 @@ public static class EventReason
     /// </summary>
     public const string DrainGuardFailed = "DrainGuardFailed";
 
+    /// <summary>Warning on a snapshot. Its deletion waits, because its backup cannot be deleted. The message says what to do.</summary>
+    public const string BackupNotDeleted = "BackupNotDeleted";
+
     /// <summary>Warning on a pod. The operator deleted the pod of a lost node, so that it starts on another node.</summary>
     public const string DeletedFromLostNode = "DeletedFromLostNode";
 

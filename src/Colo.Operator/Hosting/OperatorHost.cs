@@ -2,6 +2,7 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Hosting;
 using Colo.Kubernetes;
+using Colo.Operator.Backups;
 using Colo.Operator.Cluster;
 using Colo.Operator.Consumers;
 using Colo.Operator.Drains;
@@ -54,6 +55,7 @@ public static class OperatorHost
         builder.Services.AddVolumes();
         builder.Services.AddSnapshots();
         builder.Services.AddDrains(options);
+        builder.Services.AddBackups(options);
         builder.Services.AddNodes();
         builder.Services.AddVms(options);
         builder.Services.AddPodRecovery(options);
@@ -148,6 +150,18 @@ public static class OperatorHost
         {
             services.AddSingleton<DrainGuards>();
             services.AddSingleton<ILeaderLoop, DrainController>();
+        }
+    }
+
+    private static void AddBackups(this IServiceCollection services, OperatorOptions options)
+    {
+        services.AddSingleton<BackupTargets>();
+        services.AddSingleton<ILeaderLoop, BackupMetrics>();
+        services.AddSingleton<ILeaderLoop, CatalogController>();
+        if (options.BackupTargets.Count > 0)
+        {
+            services.AddSingleton<BackupTagger>();
+            services.AddSingleton<ISnapshotBackups, SnapshotBackups>();
         }
     }
 

@@ -1,6 +1,7 @@
 using System.Net;
 using Colo.Contracts;
 using Colo.Hosting;
+using Colo.Operator.Backups;
 
 namespace Colo.Operator.Options;
 
@@ -70,6 +71,12 @@ public sealed class OperatorOptions : IProgramOptions
     [Option("NAME", "DaemonSet of the agents. A keeper is replaced after the agent of its node")]
     public string AgentDaemonSet { get; init; } = "colo-operator-agent";
 
+    [Option(
+        "NAME=ADDRESS",
+        "a backup target and its colo-backup: HOST:PORT, or service/NAME for a Service in the operator's namespace (can be repeated)",
+        Name = "backup-target")]
+    public Dictionary<string, string> BackupTargets { get; init; } = new(StringComparer.Ordinal);
+
     [OptionGroup("vm-")]
     public VmOptions Vm { get; init; } = new();
 
@@ -87,6 +94,9 @@ public sealed class OperatorOptions : IProgramOptions
 
     [Option("NAME", "existing Secret in which the operator publishes the certificate of that CA for the agents")]
     public string TrustSecret { get; init; } = "";
+
+    [Option("NAME", "existing Secret in which the operator issues and renews the certificate of colo-backup. Needs --authority-secret")]
+    public string BackupTlsSecret { get; init; } = "";
 
     [Option("NAME", "service account whose pods are agents")]
     public string AgentServiceAccount { get; init; } = "colo-operator-agent";
@@ -149,6 +159,16 @@ public sealed class OperatorOptions : IProgramOptions
             yield return $"--agent-service-account: expected the name of a service account, not '{AgentServiceAccount}'";
         }
 
+        foreach ((string name, string address) in BackupTargets.Where(t => !VolumeRules.IsName(t.Key) || !BackupConnection.IsAddress(t.Value)))
+        {
+            yield return $"--backup-target: expected NAME=HOST:PORT or NAME=service/NAME, not '{name}={address}'";
+        }
+
+        if (BackupTlsSecret.Length > 0 && !ManagesAuthority)
+        {
+            yield return "--backup-tls-secret: needs --authority-secret";
+        }
+
         foreach (string fault in NameFaults().Concat(CertificateFaults()).Concat(Missing("--kubeconfig", Kubeconfig)).Concat(Vm.Faults()))
         {
             yield return fault;
@@ -159,7 +179,7 @@ public sealed class OperatorOptions : IProgramOptions
         new (string Option, string Name)[]
         {
             ("--keeper-daemon-set", KeeperDaemonSet), ("--agent-daemon-set", AgentDaemonSet),
-            ("--authority-secret", AuthoritySecret), ("--trust-secret", TrustSecret),
+            ("--authority-secret", AuthoritySecret), ("--trust-secret", TrustSecret), ("--backup-tls-secret", BackupTlsSecret),
         }
         .Where(given => given.Name.Length > 0 && !given.Name.Split('.').All(VolumeRules.IsName))
         .Select(given => $"{given.Option}: expected the name of an object, not '{given.Name}'");

@@ -23,6 +23,8 @@ internal sealed class AgentAuthority(string certificateFile, string keyFile, Tim
 
     public string SignOperator(PublicKey key) => SignFor(key, CertificateNames.Operator, [CertificateNames.Operator]);
 
+    public string SignBackup(PublicKey key) => SignFor(key, CertificateNames.Backup, [CertificateNames.Backup]);
+
     /// <summary>Keeps the key, the name and the extensions. Both versions of the CA therefore verify the same certificates.</summary>
     public static string Renew(X509Certificate2 authority, DateTimeOffset now)
     {

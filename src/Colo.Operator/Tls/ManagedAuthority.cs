@@ -60,6 +60,11 @@ internal sealed partial class ManagedAuthority(IKubernetes api, OperatorOptions 
             }
 
             await StoreAsync(await secrets.GetAsync(new(options.Namespace, options.TrustSecret), token), [("ca.crt", certificate)], token);
+            if (options.BackupTlsSecret.Length > 0)
+            {
+                await IssueBackupAsync(certificate, token);
+            }
+
             lastError = "";
         }
         catch (ApiException e) when (e.Kind == ApiErrorKind.Conflict)
@@ -104,6 +109,31 @@ internal sealed partial class ManagedAuthority(IKubernetes api, OperatorOptions 
         PrivateFile.Replace(options.Tls.CertificatePath, certificate);
         using X509Certificate2 issued = X509Certificate2.CreateFromPem(certificate);
         written = (authority, RenewalTimeOf(issued));
+    }
+
+    /// <summary>colo-backup has no token with which it could request a certificate, so it mounts one.</summary>
+    private async Task IssueBackupAsync(string authority, CancellationToken token)
+    {
+        Resource<JsonObject> secret = await secrets.GetAsync(new(options.Namespace, options.BackupTlsSecret), token);
+        if (TextOf(secret, "ca.crt") != authority || IsDue(TextOf(secret, "tls.crt"), TextOf(secret, "tls.key")))
+        {
+            using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+            string certificate = signer.SignBackup(new PublicKey(key));
+            await StoreAsync(secret, [("tls.crt", certificate), ("tls.key", key.ExportPkcs8PrivateKeyPem()), ("ca.crt", authority)], token);
+        }
+    }
+
+    private bool IsDue(string certificate, string key)
+    {
+        try
+        {
+            using X509Certificate2 issued = X509Certificate2.CreateFromPem(certificate, key);
+            return RenewalTimeOf(issued) < Now;
+        }
+        catch (Exception e) when (e is CryptographicException or ArgumentException)
+        {
+            return true;
+        }
     }
 
     private async Task StoreAsync(Resource<JsonObject> secret, (string Key, string Text)[] entries, CancellationToken token)

@@ -1,0 +1,173 @@
+using System.Globalization;
+using System.Net;
+using System.Net.Security;
+using System.Net.Sockets;
+using System.Security.Authentication;
+using System.Security.Cryptography.X509Certificates;
+using Colo.Contracts;
+using Colo.Hosting;
+using Colo.Kubernetes;
+using Grpc.Core;
+using Grpc.Net.Client;
+using k8s.Models;
+
+namespace Colo.Operator.Backups;
+
+/// <summary>The connection to the colo-backup of one target.</summary>
+internal sealed class BackupConnection : IDisposable
+{
+    /// <summary>The pod of a Service is read from its EndpointSlices, so a restore needs neither cluster DNS nor kube-proxy.</summary>
+    private const string ServicePrefix = "service/";
+    private const string ServicePort = "grpc";
+
+    private const int MaxMessageLength = 500;
+
+    /// <summary>A page of a list reads several repositories.</summary>
+    private static readonly TimeSpan CallTimeout = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(10);
+
+    /// <summary>Pings detect a node that died without closing its connections.</summary>
+    private static readonly TimeSpan PingTimeout = TimeSpan.FromSeconds(5);
+
+    private readonly string address;
+    private readonly string ownNamespace;
+    private readonly ResourceClient<V1EndpointSlice> slices;
+    private readonly GrpcChannel channel;
+    private readonly BackupService.BackupServiceClient client;
+
+    /// <param name="address">HOST:PORT, or service/NAME in <paramref name="ownNamespace"/>.</param>
+    /// <param name="certificates">Null without TLS.</param>
+    public BackupConnection(
+        string target, string address, string ownNamespace, ResourceClient<V1EndpointSlice> slices, CertificateFiles? certificates)
+    {
+        (Target, this.address, this.ownNamespace, this.slices) = (target, address, ownNamespace, slices);
+        SocketsHttpHandler handler = new()
+        {
+            ConnectCallback = (_, token) => ConnectAsync(token),
+            ConnectTimeout = ConnectTimeout,
+            UseProxy = false,
+            AllowAutoRedirect = false,
+            KeepAlivePingDelay = PingTimeout,
+            KeepAlivePingTimeout = PingTimeout,
+            SslOptions = certificates is null ? new() : Mutual(certificates),
+        };
+        channel = GrpcChannel.ForAddress(
+            $"{(certificates is null ? "http" : "https")}://{CertificateNames.Backup}",
+            new GrpcChannelOptions { HttpHandler = handler, DisposeHttpClient = true });
+        client = new(channel);
+    }
+
+    public string Target { get; }
+
+    public static bool IsAddress(string address) => ServiceOf(address) is { } service ? VolumeRules.IsName(service) : Parse(address) is not null;
+
+    public Task<UploadBackupReply> UploadAsync(UploadBackupRequest request) =>
+        CallAsync(options => client.UploadAsync(request, options), failure => new() { Failure = failure }, CancellationToken.None);
+
+    public Task<ForgetBackupReply> ForgetAsync(ForgetBackupRequest request) =>
+        CallAsync(options => client.ForgetAsync(request, options), failure => new() { Failure = failure }, CancellationToken.None);
+
+    public Task<OpenBackupReply> OpenAsync(string reference) => CallAsync(
+        options => client.OpenAsync(new() { Reference = reference }, options), failure => new() { Failure = failure }, CancellationToken.None);
+
+    /// <summary>Joins all pages.</summary>
+    public async Task<ListBackupsReply> ListAsync(string prefix, CancellationToken token)
+    {
+        ListBackupsReply all = new(), page = new();
+        do
+        {
+            ListBackupsRequest request = new() { Prefix = prefix, PageToken = page.NextPageToken };
+            page = await CallAsync(options => client.ListAsync(request, options), failure => new() { Failure = failure }, token);
+            all.MergeFrom(page);
+        }
+        while (page is { Failure: null, NextPageToken.Length: > 0 });
+
+        return all;
+    }
+
+    public static string TextOf(BackupFailure failure) => Printable.Of(failure.Message, MaxMessageLength);
+
+    public void Dispose() => channel.Dispose();
+
+    private async Task<T> CallAsync<T>(Func<CallOptions, AsyncUnaryCall<T>> start, Func<BackupFailure, T> failed, CancellationToken token)
+    {
+        try
+        {
+            using AsyncUnaryCall<T> call = start(new(deadline: DateTime.UtcNow + CallTimeout, cancellationToken: token));
+            return await call;
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.InvalidArgument)
+        {
+            return failed(new() { Reason = BackupReason.InvalidRequest, Message = e.Status.Detail });
+        }
+        catch (RpcException e)
+        {
+            token.ThrowIfCancellationRequested();
+            string cause = e.Status.DebugException?.GetBaseException().Message ?? $"{e.StatusCode} {e.Status.Detail}".Trim();
+            return failed(new()
+            {
+                Reason = BackupReason.TargetUnreachable,
+                Message = $"colo-backup of the target {Target} does not answer: {cause.TrimEnd('.')}. "
+                    + $"Run: kubectl -n {ownNamespace} describe pods -l colo.dev/backup-target={Target}",
+            });
+        }
+    }
+
+    private async ValueTask<Stream> ConnectAsync(CancellationToken token)
+    {
+        EndPoint endpoint = ServiceOf(address) is { } service ? await FindPodAsync(service, token) : Parse(address)!;
+        Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        try
+        {
+            await socket.ConnectAsync(endpoint, token);
+            return new NetworkStream(socket, ownsSocket: true);
+        }
+        catch
+        {
+            socket.Dispose();
+            throw;
+        }
+    }
+
+    private async Task<EndPoint> FindPodAsync(string service, CancellationToken token)
+    {
+        ResourceList<V1EndpointSlice> found =
+            await slices.ListAsync(new() { Namespace = ownNamespace, LabelSelector = $"kubernetes.io/service-name={service}" }, token);
+        IEnumerable<IPEndPoint> ready =
+            from slice in found.Items
+            where slice.Value.AddressType != "FQDN"
+            from port in slice.Value.Ports ?? []
+            where port is { Name: ServicePort, Port: not null }
+            from pod in slice.Value.Endpoints ?? []
+            where pod.Conditions?.Ready != false
+            select new IPEndPoint(IPAddress.Parse(pod.Addresses[0]), port.Port!.Value);
+        return ready.FirstOrDefault() ?? throw new IOException($"the Service {service} has no ready pod");
+    }
+
+    private static string? ServiceOf(string address) =>
+        address.StartsWith(ServicePrefix, StringComparison.Ordinal) ? address[ServicePrefix.Length..] : null;
+
+    private static DnsEndPoint? Parse(string address) =>
+        address.LastIndexOf(':') is > 0 and int colon
+        && ushort.TryParse(address.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out ushort port) && port > 0
+        && address[..colon].Trim('[', ']') is { } host && Uri.CheckHostName(host) != UriHostNameType.Unknown
+            ? new(host, port)
+            : null;
+
+    private static SslClientAuthenticationOptions Mutual(CertificateFiles certificates) => new()
+    {
+        CertificateChainPolicy = CertificateSet.OfflinePolicy(),
+        LocalCertificateSelectionCallback = (_, _, _, _, _) => certificates.Current.Leaf,
+
+        // Throw instead of returning false, so that the reason reaches the user.
+        RemoteCertificateValidationCallback = (_, presented, sent, _) =>
+            Refusal(certificates.Current, presented as X509Certificate2, sent?.ChainPolicy.ExtraStore) is { } refusal
+                ? throw new AuthenticationException(refusal)
+                : true,
+    };
+
+    private static string? Refusal(CertificateSet own, X509Certificate2? presented, X509Certificate2Collection? sentAlong) =>
+        presented is null ? "it presents no certificate"
+        : own.Distrust(presented, sentAlong) is { } fault ? $"its certificate is {fault}"
+        : CertificateNames.RefusalOfBackup(presented);
+}

@@ -1,0 +1,92 @@
+using Colo.Contracts;
+using Colo.Kubernetes;
+using Colo.Operator.Hosting;
+using Colo.Operator.Metrics;
+using Colo.Operator.Snapshots;
+using Prometheus;
+
+namespace Colo.Operator.Backups;
+
+/// <summary>Sums up the backups of each volume. It reads the snapshots' statuses, so a new leader exports the same values.</summary>
+internal sealed class BackupMetrics : ILeaderLoop
+{
+    private static readonly string[] Labels = ["namespace", "volume", "target"];
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(2);
+
+    private readonly SnapshotWatch snapshots;
+    private readonly TimeProvider time;
+    private readonly ObjectSeries lastSuccess;
+    private readonly ObjectSeries failing;
+    private readonly ObjectSeries progress;
+    private readonly ObjectSeries rate;
+    private readonly ObjectSeries stored;
+    private HashSet<ObjectKey> shown = [];
+    private volatile bool hasChanged = true;
+
+    public BackupMetrics(SnapshotWatch snapshots, CollectorRegistry registry, TimeProvider time)
+    {
+        (this.snapshots, this.time) = (snapshots, time);
+        MetricFactory make = Prometheus.Metrics.WithCustomRegistry(registry);
+        lastSuccess = new(make.CreateGauge(
+            "colo_backup_last_success_timestamp_seconds", "time of the newest snapshot whose backup is complete", Labels));
+        failing = new(make.CreateGauge("colo_backup_failing", "snapshots whose last upload has failed for this reason", [.. Labels, "reason"]));
+        progress = new(make.CreateGauge("colo_backup_progress_ratio", "share of the running upload that is done. Absent without one", Labels));
+        rate = new(make.CreateGauge("colo_backup_bytes_per_second", "rate at which the running upload reads. Absent without one", Labels));
+        stored = new(make.CreateGauge("colo_backup_stored_bytes", "bytes that the newest complete backup has added to the target", Labels));
+        snapshots.Changed += _ => hasChanged = true;
+    }
+
+    public async Task RunAsync(CancellationToken token)
+    {
+        using PeriodicTimer timer = new(Interval, time);
+        do
+        {
+            if (hasChanged)
+            {
+                hasChanged = false;
+                Update();
+            }
+        }
+        while (await timer.WaitForNextTickAsync(token));
+    }
+
+    private void Update()
+    {
+        ILookup<ObjectKey, Backup> byVolume = (
+            from snapshot in snapshots.All
+            where snapshot is { IsBeingDeleted: false, Value: { Spec: { Volume: not null, BackupTarget: not null }, Status.Backup: not null } }
+            select snapshot)
+            .ToLookup(
+                snapshot => new ObjectKey(snapshot.Key.Namespace, snapshot.Value.Spec.Volume!),
+                snapshot => new Backup(snapshot.Value.Spec.BackupTarget!, snapshot.Value.Status!.Time ?? default, snapshot.Value.Status.Backup!));
+        HashSet<ObjectKey> volumes = [.. byVolume.Select(backups => backups.Key)];
+        foreach (ObjectKey volume in volumes.Union(shown))
+        {
+            Show(volume, [.. byVolume[volume]]);
+        }
+
+        shown = volumes;
+    }
+
+    private void Show(ObjectKey volume, Backup[] backups)
+    {
+        Backup[] newest = OneForEachTarget(backups.Where(b => b.Status.Reference is not null).OrderByDescending(b => b.Time));
+        Backup[] open = [.. backups.Where(b => b.Status.Reference is null)];
+        Backup[] running = OneForEachTarget(open.Where(b => b.Status.Reason is null).OrderByDescending(b => b.Status.Percent));
+        lastSuccess.Show(volume, newest.Select(b => b.Sample(b.Time.ToUnixTimeSeconds())));
+        stored.Show(volume, newest.Select(b => b.Sample(b.Status.StoredBytes)));
+        progress.Show(volume, running.Select(b => b.Sample(b.Status.Percent / 100)));
+        rate.Show(volume, running.Select(b => b.Sample(b.Status.BytesPerSecond)));
+        failing.Show(
+            volume,
+            open.Where(b => b.Status.Reason is not null).CountBy(b => (b.Target, Reason: b.Status.Reason!))
+                .Select(count => (new[] { count.Key.Target, count.Key.Reason }, (double)count.Value)));
+    }
+
+    private static Backup[] OneForEachTarget(IEnumerable<Backup> bestFirst) => [.. bestFirst.DistinctBy(backup => backup.Target)];
+
+    private sealed record Backup(string Target, DateTimeOffset Time, BackupStatus Status)
+    {
+        public (string[] Labels, double Value) Sample(double value) => ([Target], value);
+    }
+}

@@ -1,0 +1,108 @@
+using System.Text.Json.Nodes;
+using Colo.Contracts;
+using Colo.Kubernetes;
+using Colo.Operator.Hosting;
+using Colo.Operator.Options;
+using k8s;
+using k8s.Models;
+
+namespace Colo.Operator.Backups;
+
+/// <summary>Answers the ConfigMaps of <see cref="BackupCatalog"/>.</summary>
+internal sealed class CatalogController : IReconciler, ILeaderLoop, IDisposable
+{
+    private static readonly ResourceType<V1ConfigMap> Type = new("", "v1", "configmaps");
+
+    private static readonly TimeSpan ListTimeout = TimeSpan.FromMinutes(4);
+
+    /// <summary>The client deletes its request, unless it is killed.</summary>
+    private static readonly TimeSpan Lifetime = TimeSpan.FromMinutes(10);
+
+    private readonly BackupTargets targets;
+    private readonly TimeProvider time;
+    private readonly ResourceClient<V1ConfigMap> client;
+    private readonly Informer<V1ConfigMap> requests;
+    private readonly WorkQueue queue;
+    private readonly Controller controller;
+
+    public CatalogController(IKubernetes api, BackupTargets targets, OperatorOptions options, TimeProvider time, ILogger<CatalogController> log)
+    {
+        (this.targets, this.time) = (targets, time);
+        client = new(api, Type, time);
+        requests = new(api, Type, new() { Namespace = options.Namespace, LabelSelector = BackupCatalog.RequestLabel }, time, log);
+        queue = new("backupcatalog", new WorkQueueOptions(), time);
+        controller = new(queue, this, new ControllerOptions { Name = queue.Name }, time, log);
+        requests.Changed += change => queue.Add(change.Key);
+    }
+
+    public Task RunAsync(CancellationToken token) =>
+        Together.RunAsync(token, requests.RunAsync, together => controller.RunAsync(CancellationToken.None, together));
+
+    public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
+    {
+        if (requests.Get(key) is not { IsBeingDeleted: false } request)
+        {
+            return ReconcileResult.Done;
+        }
+
+        TimeSpan left = request.Metadata.CreationTimestamp!.Value.ToUniversalTime() + Lifetime - time.GetUtcNow().UtcDateTime;
+        if (left <= TimeSpan.Zero)
+        {
+            await client.DeleteAsync(key, request.Uid, token);
+            return ReconcileResult.Done;
+        }
+
+        if (request.Value.BinaryData?.ContainsKey(BackupCatalog.AnswerKey) != true)
+        {
+            byte[] page = await ListAsync(ValueOf(request, BackupCatalog.TargetKey), ValueOf(request, BackupCatalog.AfterKey), token);
+            await AnswerAsync(request, page, token);
+        }
+
+        return ReconcileResult.After(left);
+    }
+
+    public void Dispose() => queue.Dispose();
+
+    private async Task<byte[]> ListAsync(string name, string after, CancellationToken token)
+    {
+        if (targets.All.FirstOrDefault(known => known.Target == name) is not { } target)
+        {
+            return CatalogPages.Failed(targets.Unknown(name));
+        }
+
+        using CancellationTokenSource limit = new(ListTimeout, time);
+        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, token);
+        try
+        {
+            return CatalogPages.Encode(await target.ListAsync("", either.Token), after);
+        }
+        catch (OperationCanceledException) when (!token.IsCancellationRequested)
+        {
+            return CatalogPages.Failed(new()
+            {
+                Reason = BackupReason.TargetUnreachable,
+                Message = $"the target {name} was not listed within {new Duration(ListTimeout)}. Try again",
+            });
+        }
+    }
+
+    private async Task AnswerAsync(Resource<V1ConfigMap> request, byte[] page, CancellationToken token)
+    {
+        JsonObject patch = new()
+        {
+            ["metadata"] = new JsonObject { ["resourceVersion"] = request.ResourceVersion },
+            ["binaryData"] = new JsonObject { [BackupCatalog.AnswerKey] = Convert.ToBase64String(page) },
+        };
+        try
+        {
+            await client.MergePatchAsync(request.Key, patch, subresource: null, token);
+        }
+        catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
+        {
+            // The client has given up.
+        }
+    }
+
+    private static string ValueOf(Resource<V1ConfigMap> request, string key) =>
+        request.Value.Data is { } data && data.TryGetValue(key, out string? value) ? value : "";
+}

@@ -1,0 +1,214 @@
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Kubernetes;
+using Colo.Operator.Cluster;
+using Colo.Operator.Events;
+using Colo.Operator.Options;
+using Colo.Operator.Snapshots;
+
+namespace Colo.Operator.Backups;
+
+/// <summary>Uploads, finds, opens and forgets the backups of snapshot objects. All durable state is in the objects and the targets.</summary>
+internal sealed class SnapshotBackups(
+    BackupTargets targets, BackupTagger tagger, ClusterWatch cluster, EventRecorder events, OperatorOptions options, TimeProvider time)
+    : ISnapshotBackups
+{
+    private readonly Dictionary<string, Target> byName =
+        targets.All.ToDictionary(connection => connection.Target, connection => new Target(connection, time), StringComparer.Ordinal);
+
+    public async Task<BackupProgress> AdvanceAsync(
+        Resource<ReplicatedVolumeSnapshot> snapshot, Resource<ReplicatedVolume>? volume, ObservedSnapshot? local, CancellationToken token)
+    {
+        if (TargetOf(snapshot) is not { } target)
+        {
+            return Failed(UnknownTargetOf(snapshot));
+        }
+
+        return snapshot.Value.Spec.Backup is { } reference
+            ? await FindAsync(target, snapshot, reference, token)
+            : await UploadAsync(target, snapshot, volume, local, token);
+    }
+
+    public async Task<bool> ReleaseAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token)
+    {
+        if (ForgetRequestOf(snapshot) is not { } request)
+        {
+            return true;
+        }
+
+        if (TargetOf(snapshot) is not { } target)
+        {
+            ReportHeld(snapshot, UnknownTargetOf(snapshot));
+            return false;
+        }
+
+        // An earlier call could otherwise start the upload again.
+        if (!target.Uploads.TryEnd(snapshot.Uid))
+        {
+            return false;
+        }
+
+        ForgetBackupReply? reply = await target.Forgets.PollAsync(snapshot.Uid, () => target.Connection.ForgetAsync(request), token);
+        if (reply is { Done: false, Failure: { } failure })
+        {
+            ReportHeld(snapshot, failure);
+        }
+
+        return reply is { Done: true };
+    }
+
+    public async Task<SourceSnapshot> LocateAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token)
+    {
+        if (snapshot.Value.Status?.Backup?.Reference is not { } reference)
+        {
+            return new(null, $"the snapshot {snapshot.Key} has no complete backup");
+        }
+
+        Target? target = TargetOf(snapshot);
+        BackupFailure? refusal = target is null ? UnknownTargetOf(snapshot) : RefusalOf(snapshot, reference);
+        OpenBackupReply? reply = refusal is not null ? new() { Failure = refusal }
+            : await target!.Opens.PollAsync(reference, () => target.Connection.OpenAsync(reference), token);
+        return reply switch
+        {
+            { Location: { } location } => new(new() { Id = location.Id, Address = location.Address, Export = location.Export }),
+            { Failure: { } failure } =>
+                new(null, $"the backup of {snapshot.Key} cannot be read ({failure.Reason}): {BackupConnection.TextOf(failure)}"),
+            _ => new(null, $"the backup of {snapshot.Key} is being opened"),
+        };
+    }
+
+    private async Task<BackupProgress> UploadAsync(
+        Target target, Resource<ReplicatedVolumeSnapshot> snapshot, Resource<ReplicatedVolume>? volume, ObservedSnapshot? local,
+        CancellationToken token)
+    {
+        if (volume is null || (local?.Identity ?? RecordedIdentityOf(snapshot)) is not { } identity)
+        {
+            return Failed(new()
+            {
+                Reason = BackupReason.SourceUnavailable,
+                Message = volume is null
+                    ? "its volume is gone. If the backup was complete, run: kubectl colo backup import"
+                    : "no node that answers holds the snapshot",
+            });
+        }
+
+        UploadBackupRequest request = new()
+        {
+            Repository = RepositoryOf(volume),
+            Snapshot = identity,
+            Sources = { local?.Locations ?? [] },
+            Tags = tagger.TagsOf(snapshot, volume),
+        };
+        UploadBackupReply? reply = await target.Uploads.PollAsync(snapshot.Uid, () => target.Connection.UploadAsync(request), token);
+        return new(reply is null ? snapshot.Value.Status?.Backup ?? new() : StatusOf(reply));
+    }
+
+    /// <summary>Lists the repository instead of opening the backup, which would load its index.</summary>
+    private async Task<BackupProgress> FindAsync(
+        Target target, Resource<ReplicatedVolumeSnapshot> snapshot, string reference, CancellationToken token)
+    {
+        if (RefusalOf(snapshot, reference) is { } refusal)
+        {
+            return Failed(refusal);
+        }
+
+        string repository = reference[..reference.LastIndexOf('/')];
+        if (await target.Lists.PollAsync(repository, () => target.Connection.ListAsync(repository, CancellationToken.None), token)
+            is not { } listed)
+        {
+            return new(snapshot.Value.Status?.Backup ?? new());
+        }
+
+        if (listed.Backups.FirstOrDefault(backup => backup.Reference == reference) is not { } found)
+        {
+            return Failed(listed.Failure ?? listed.Skipped.GetValueOrDefault(repository) ?? new()
+            {
+                Reason = BackupReason.NoSuchBackup,
+                Message = $"the target has no such backup. Run: kubectl colo backup list --target {target.Connection.Target}",
+            });
+        }
+
+        return new(
+            Complete(reference, found.StoredBytes, found.CompletedUnixMilliseconds),
+            DateTimeOffset.FromUnixTimeMilliseconds(found.Snapshot.TimeUnixMilliseconds),
+            found.Snapshot.SizeBytes);
+    }
+
+    /// <summary>Null if the object owns no backup. The ID also finds an upload that was complete before its status said so.</summary>
+    private ForgetBackupRequest? ForgetRequestOf(Resource<ReplicatedVolumeSnapshot> snapshot) => snapshot.Value switch
+    {
+        { Spec.Backup: not null } or { Spec.BackupTarget: null } => null,
+        { Status.Backup.Reference: { } reference } => new() { Reference = reference },
+        { Status.Backup.Reason: BackupReason.UnknownTarget } when TargetOf(snapshot) is null => null,
+        { Spec.Volume: { } name } when IdOf(snapshot) is { } id && cluster.Volume(new(snapshot.Key.Namespace, name)) is { } volume =>
+            new() { Repository = RepositoryOf(volume), SnapshotId = id },
+        _ => null,
+    };
+
+    private void ReportHeld(Resource<ReplicatedVolumeSnapshot> snapshot, BackupFailure failure) => events.Record(
+        SnapshotWatch.Type.ReferenceTo(snapshot), EventType.Warning, EventReason.BackupNotDeleted,
+        $"The deletion waits for the backup ({failure.Reason}): {BackupConnection.TextOf(failure)}. "
+        + $"To leave the backup in the target instead, run: kubectl -n {snapshot.Key.Namespace} patch {ReplicatedVolumeSnapshot.Plural} "
+        + snapshot.Key.Name + """ --type=merge -p '{"spec":{"backupTarget":null}}'""");
+
+    /// <summary>The operator's namespace holds the volumes of all claims, and only administrators may write there.</summary>
+    private BackupFailure? RefusalOf(Resource<ReplicatedVolumeSnapshot> snapshot, string reference) =>
+        snapshot.Key.Namespace == options.Namespace || reference.StartsWith(snapshot.Key.Namespace + "/", StringComparison.Ordinal)
+            ? null
+            : new()
+            {
+                Reason = BackupReason.OtherNamespace,
+                Message = $"spec.backup must begin with '{snapshot.Key.Namespace}/', because a namespace may read only its own backups",
+            };
+
+    private Target? TargetOf(Resource<ReplicatedVolumeSnapshot> snapshot) => byName.GetValueOrDefault(snapshot.Value.Spec.BackupTarget ?? "");
+
+    private BackupFailure UnknownTargetOf(Resource<ReplicatedVolumeSnapshot> snapshot) => targets.Unknown(snapshot.Value.Spec.BackupTarget ?? "");
+
+    private static string RepositoryOf(Resource<ReplicatedVolume> volume) => $"{volume.Key.Namespace}/{volume.Value.DataUid}";
+
+    private static string? IdOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
+        snapshot.Value.Metadata.Annotations?.GetValueOrDefault(ReplicatedVolumeSnapshot.IdAnnotation) is { } id && SnapshotIdentity.IsId(id)
+            ? id
+            : null;
+
+    private static SnapshotIdentity? RecordedIdentityOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
+        IdOf(snapshot) is { } id && snapshot.Value.Status is { Time: { } taken, Size: { } size }
+            ? new() { Id = id, Owner = snapshot.Uid, TimeUnixMilliseconds = taken.ToUnixTimeMilliseconds(), SizeBytes = size.Bytes }
+            : null;
+
+    private static BackupStatus StatusOf(UploadBackupReply reply) => reply.Reference.Length > 0
+        ? Complete(reply.Reference, reply.StoredBytes, reply.CompletedUnixMilliseconds)
+        : new()
+        {
+            Percent = reply.TotalBytes > 0 ? Math.Clamp(Math.Floor(1000.0 * reply.DoneBytes / reply.TotalBytes) / 10, 0, 99.9) : 0,
+            BytesPerSecond = reply.BytesPerSecond,
+            Remaining = reply.RemainingMilliseconds > 0 ? Duration.FromSeconds(Math.Ceiling(reply.RemainingMilliseconds / 1000.0)) : null,
+            StoredBytes = reply.StoredBytes,
+            Reason = reply.Failure?.Reason,
+            Message = reply.Failure is { } failure ? BackupConnection.TextOf(failure) : null,
+        };
+
+    private static BackupStatus Complete(string reference, long storedBytes, long completedUnixMilliseconds) => new()
+    {
+        Reference = reference,
+        Percent = 100,
+        StoredBytes = storedBytes,
+        CompletedAt = DateTimeOffset.FromUnixTimeSeconds(completedUnixMilliseconds / 1000),
+    };
+
+    private static BackupProgress Failed(BackupFailure failure) => new(StatusOf(new() { Failure = failure }));
+
+    private sealed class Target(BackupConnection connection, TimeProvider time)
+    {
+        public BackupConnection Connection => connection;
+
+        public BackgroundCalls<UploadBackupReply> Uploads { get; } = new(time);
+
+        public BackgroundCalls<ForgetBackupReply> Forgets { get; } = new(time);
+
+        public BackgroundCalls<OpenBackupReply> Opens { get; } = new(time);
+
+        public BackgroundCalls<ListBackupsReply> Lists { get; } = new(time);
+    }
+}
