@@ -1,3 +1,4 @@
+using System.Security.Cryptography.X509Certificates;
 using Colo.Agent.Hosting;
 using Colo.Agent.Options;
 using Colo.Contracts;
@@ -23,14 +24,18 @@ public sealed class PeerClients(
     public void TlsFailed(PeerSpec peer, string reason) => peers.Refused(PeerNames.Outgoing, peer.ReplicationAddress, reason);
 
     /// <summary>It logs nothing, because the export's name is a secret. A backup may need minutes to load its index or to retry.</summary>
-    public NbdClientOptions OptionsFor(SnapshotLocation location) => OptionsFor(new(location.Node, location.Address, "", ""), location.Export) with
+    public NbdClientOptions OptionsFor(SnapshotLocation location)
     {
-        RequestCheckpoint = false,
-        RequestTimeout = SlowestSnapshotRead,
-        Logger = NullLogger.Instance,
-    };
+        PeerSpec peer = new(location.Node, location.Address, "", "");
+        NbdClientOptions toPeer =
+            peer.Node.Length == 0 ? OptionsFor(peer, location.Export, CertificateNames.RefusalOfBackup) : OptionsFor(peer, location.Export);
+        return toPeer with { RequestCheckpoint = false, RequestTimeout = SlowestSnapshotRead, Logger = NullLogger.Instance };
+    }
 
-    public NbdClientOptions OptionsFor(PeerSpec peer, string export)
+    public NbdClientOptions OptionsFor(PeerSpec peer, string export) =>
+        OptionsFor(peer, export, server => peers.RefusalOfSecondary(server, peer.Node));
+
+    private NbdClientOptions OptionsFor(PeerSpec peer, string export, Func<X509Certificate2, string?> refusal)
     {
         bool tls = certificates.IsEnabled;
         return new()
@@ -42,7 +47,7 @@ public sealed class PeerClients(
                     TrustedAuthorities = certificates.Current.Authorities,
                     ClientCertificate = certificates.Current.Leaf,
                     Intermediates = certificates.Current.Intermediates,
-                    ServerRefusal = server => peers.RefusalOfSecondary(server, peer.Node),
+                    ServerRefusal = refusal,
                 }
                 : null,
             MaxInFlight = MaxInFlight,
