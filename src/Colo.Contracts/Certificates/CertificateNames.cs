@@ -46,7 +46,9 @@ public static class CertificateNames
 
     /// <summary>Returns why the holder is not colo-backup, or null if it is. The name must match exactly, like the operator's.</summary>
     public static string? RefusalOfBackup(X509Certificate2 certificate) =>
-        Of(certificate).Contains(Backup, StringComparer.OrdinalIgnoreCase) ? null : $"{IsFor([.. Of(certificate)])}, but must be for {Backup}";
+        Of(certificate).Contains(Backup, StringComparer.OrdinalIgnoreCase)
+            ? null
+            : $"{IsFor([.. Of(certificate)])}, but must be for {Backup}";
 
     /// <summary>Returns why the holder is not <paramref name="subject"/> in one of the roles, or null if it is.</summary>
     /// <param name="roles">DNS names, or <see cref="Any"/>.</param>

@@ -59,7 +59,8 @@ internal sealed class BackupConnection : IDisposable
 
     public string Target { get; }
 
-    public static bool IsAddress(string address) => ServiceOf(address) is { } service ? VolumeRules.IsName(service) : Parse(address) is not null;
+    public static bool IsValid(string target, string address) =>
+        VolumeRules.IsName(target) && (ServiceOf(address) is { } service ? VolumeRules.IsName(service) : Parse(address) is not null);
 
     public Task<UploadBackupReply> UploadAsync(UploadBackupRequest request) =>
         CallAsync(options => client.UploadAsync(request, options), failure => new() { Failure = failure }, CancellationToken.None);
@@ -68,7 +69,9 @@ internal sealed class BackupConnection : IDisposable
         CallAsync(options => client.ForgetAsync(request, options), failure => new() { Failure = failure }, CancellationToken.None);
 
     public Task<OpenBackupReply> OpenAsync(string reference) => CallAsync(
-        options => client.OpenAsync(new() { Reference = reference }, options), failure => new() { Failure = failure }, CancellationToken.None);
+        options => client.OpenAsync(new() { Reference = reference }, options),
+        failure => new() { Failure = failure },
+        CancellationToken.None);
 
     /// <summary>Joins all pages.</summary>
     public async Task<ListBackupsReply> ListAsync(string prefix, CancellationToken token)
@@ -106,7 +109,7 @@ internal sealed class BackupConnection : IDisposable
             string cause = e.Status.DebugException?.GetBaseException().Message ?? $"{e.StatusCode} {e.Status.Detail}".Trim();
             return failed(new()
             {
-                Reason = BackupReason.TargetUnreachable,
+                Reason = BackupReason.TargetUnavailable,
                 Message = $"colo-backup of the target {Target} does not answer: {cause.TrimEnd('.')}. "
                     + $"Run: kubectl -n {ownNamespace} describe pods -l colo.dev/backup-target={Target}",
             });

@@ -29,8 +29,10 @@ internal sealed class BackupMetrics : ILeaderLoop
         MetricFactory make = Prometheus.Metrics.WithCustomRegistry(registry);
         lastSuccess = new(make.CreateGauge(
             "colo_backup_last_success_timestamp_seconds", "time of the newest snapshot whose backup is complete", Labels));
-        failing = new(make.CreateGauge("colo_backup_failing", "snapshots whose last upload has failed for this reason", [.. Labels, "reason"]));
-        progress = new(make.CreateGauge("colo_backup_progress_ratio", "share of the running upload that is done. Absent without one", Labels));
+        failing = new(make.CreateGauge(
+            "colo_backup_failing", "snapshots whose last upload has failed for this reason", [.. Labels, "reason"]));
+        progress = new(make.CreateGauge(
+            "colo_backup_progress_ratio", "share of the running upload that is done. Absent without one", Labels));
         rate = new(make.CreateGauge("colo_backup_bytes_per_second", "rate at which the running upload reads. Absent without one", Labels));
         stored = new(make.CreateGauge("colo_backup_stored_bytes", "bytes that the newest complete backup has added to the target", Labels));
         snapshots.Changed += _ => hasChanged = true;
@@ -52,13 +54,7 @@ internal sealed class BackupMetrics : ILeaderLoop
 
     private void Update()
     {
-        ILookup<ObjectKey, Backup> byVolume = (
-            from snapshot in snapshots.All
-            where snapshot is { IsBeingDeleted: false, Value: { Spec: { Volume: not null, BackupTarget: not null }, Status.Backup: not null } }
-            select snapshot)
-            .ToLookup(
-                snapshot => new ObjectKey(snapshot.Key.Namespace, snapshot.Value.Spec.Volume!),
-                snapshot => new Backup(snapshot.Value.Spec.BackupTarget!, snapshot.Value.Status!.Time ?? default, snapshot.Value.Status.Backup!));
+        ILookup<ObjectKey, Backup> byVolume = snapshots.All.Select(BackupOf).OfType<Backup>().ToLookup(backup => backup.Volume);
         HashSet<ObjectKey> volumes = [.. byVolume.Select(backups => backups.Key)];
         foreach (ObjectKey volume in volumes.Union(shown))
         {
@@ -83,9 +79,15 @@ internal sealed class BackupMetrics : ILeaderLoop
                 .Select(count => (new[] { count.Key.Target, count.Key.Reason }, (double)count.Value)));
     }
 
+    private static Backup? BackupOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
+        !snapshot.IsBeingDeleted
+        && snapshot.Value is { Spec: { Volume: { } volume, BackupTarget: { } target }, Status: { Backup: { } backup } status }
+            ? new(new(snapshot.Key.Namespace, volume), target, status.Time ?? default, backup)
+            : null;
+
     private static Backup[] OneForEachTarget(IEnumerable<Backup> bestFirst) => [.. bestFirst.DistinctBy(backup => backup.Target)];
 
-    private sealed record Backup(string Target, DateTimeOffset Time, BackupStatus Status)
+    private sealed record Backup(ObjectKey Volume, string Target, DateTimeOffset Time, BackupStatus Status)
     {
         public (string[] Labels, double Value) Sample(double value) => ([Target], value);
     }

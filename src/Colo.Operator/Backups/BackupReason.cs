@@ -4,7 +4,7 @@ namespace Colo.Operator.Backups;
 internal static class BackupReason
 {
     public const string UnknownTarget = "UnknownTarget";
-    public const string TargetUnreachable = "TargetUnreachable";
+    public const string TargetUnavailable = "TargetUnavailable";
     public const string InvalidRequest = "InvalidRequest";
     public const string OtherNamespace = "OtherNamespace";
     public const string NoSuchBackup = "NoSuchBackup";

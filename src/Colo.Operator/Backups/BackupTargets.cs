@@ -13,7 +13,7 @@ internal sealed class BackupTargets : IDisposable
     public BackupTargets(IKubernetes api, OperatorOptions options, TimeProvider time, CertificateFiles? certificates = null)
     {
         ResourceClient<V1EndpointSlice> slices = new(api, new("discovery.k8s.io", "v1", "endpointslices"), time);
-        All = [.. options.BackupTargets.Select(target => new BackupConnection(target.Key, target.Value, options.Namespace, slices, certificates))];
+        All = [.. options.BackupTargets.Select(t => new BackupConnection(t.Key, t.Value, options.Namespace, slices, certificates))];
     }
 
     public IReadOnlyList<BackupConnection> All { get; }

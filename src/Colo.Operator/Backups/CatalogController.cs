@@ -25,7 +25,8 @@ internal sealed class CatalogController : IReconciler, ILeaderLoop, IDisposable
     private readonly WorkQueue queue;
     private readonly Controller controller;
 
-    public CatalogController(IKubernetes api, BackupTargets targets, OperatorOptions options, TimeProvider time, ILogger<CatalogController> log)
+    public CatalogController(
+        IKubernetes api, BackupTargets targets, OperatorOptions options, TimeProvider time, ILogger<CatalogController> log)
     {
         (this.targets, this.time) = (targets, time);
         client = new(api, Type, time);
@@ -80,7 +81,7 @@ internal sealed class CatalogController : IReconciler, ILeaderLoop, IDisposable
         {
             return CatalogPages.Failed(new()
             {
-                Reason = BackupReason.TargetUnreachable,
+                Reason = BackupReason.TargetUnavailable,
                 Message = $"the target {name} was not listed within {new Duration(ListTimeout)}. Try again",
             });
         }

@@ -46,7 +46,8 @@ internal static class CatalogPages
     private static CatalogEntry EntryOf(StoredBackup backup)
     {
         BackupTags tags = backup.Tags ?? new();
-        return new(backup.Reference, DateTimeOffset.FromUnixTimeMilliseconds(backup.Snapshot.TimeUnixMilliseconds), backup.Snapshot.SizeBytes)
+        DateTimeOffset taken = DateTimeOffset.FromUnixTimeMilliseconds(backup.Snapshot.TimeUnixMilliseconds);
+        return new(backup.Reference, taken, backup.Snapshot.SizeBytes)
         {
             Snapshot = TextOrNull(tags.SnapshotName),
             Volume = TextOrNull(tags.Volume),

@@ -8,7 +8,7 @@ using Colo.Operator.Snapshots;
 
 namespace Colo.Operator.Backups;
 
-/// <summary>Uploads, finds, opens and forgets the backups of snapshot objects. All durable state is in the objects and the targets.</summary>
+/// <summary>Uploads, finds, opens and forgets the backups of snapshot objects. It keeps no durable state.</summary>
 internal sealed class SnapshotBackups(
     BackupTargets targets, BackupTagger tagger, ClusterWatch cluster, EventRecorder events, OperatorOptions options, TimeProvider time)
     : ISnapshotBackups
@@ -161,9 +161,11 @@ internal sealed class SnapshotBackups(
                 Message = $"spec.backup must begin with '{snapshot.Key.Namespace}/', because a namespace may read only its own backups",
             };
 
-    private Target? TargetOf(Resource<ReplicatedVolumeSnapshot> snapshot) => byName.GetValueOrDefault(snapshot.Value.Spec.BackupTarget ?? "");
+    private Target? TargetOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
+        byName.GetValueOrDefault(snapshot.Value.Spec.BackupTarget ?? "");
 
-    private BackupFailure UnknownTargetOf(Resource<ReplicatedVolumeSnapshot> snapshot) => targets.Unknown(snapshot.Value.Spec.BackupTarget ?? "");
+    private BackupFailure UnknownTargetOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
+        targets.Unknown(snapshot.Value.Spec.BackupTarget ?? "");
 
     private static string RepositoryOf(Resource<ReplicatedVolume> volume) => $"{volume.Key.Namespace}/{volume.Value.DataUid}";
 

@@ -159,7 +159,7 @@ public sealed class OperatorOptions : IProgramOptions
             yield return $"--agent-service-account: expected the name of a service account, not '{AgentServiceAccount}'";
         }
 
-        foreach ((string name, string address) in BackupTargets.Where(t => !VolumeRules.IsName(t.Key) || !BackupConnection.IsAddress(t.Value)))
+        foreach ((string name, string address) in BackupTargets.Where(target => !BackupConnection.IsValid(target.Key, target.Value)))
         {
             yield return $"--backup-target: expected NAME=HOST:PORT or NAME=service/NAME, not '{name}={address}'";
         }
