@@ -504,3 +504,53 @@ tests:
       - expr: count_over_time(ALERTS{alertname="ColoPoolNearlyFull"}[10m])
         eval_time: 10m
         exp_samples: []
+
+  - name: ColoBackupFailing fires once for a target, even if the reason changes
+    interval: 1m
+    input_series:
+      - series: 'colo_backup_failing{namespace="colo",volume="db",target="offsite",reason="StoreUnavailable"}'
+        values: '1x8 stale'
+      - series: 'colo_backup_failing{namespace="colo",volume="db",target="offsite",reason="AccessDenied"}'
+        values: '_x9 2x12'
+      - series: 'colo_backup_failing{namespace="colo",volume="web",target="offsite",reason="AccessDenied"}'
+        values: '_x9 1x12'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoBackupFailing",alertstate="firing"}
+        eval_time: 16m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoBackupFailing",alertstate="firing",target="offsite",severity="warning"}'
+            value: 1
+  - name: ColoBackupFailing does not fire for a short outage, nor for a snapshot on a dead node
+    interval: 1m
+    input_series:
+      - series: 'colo_backup_failing{namespace="colo",volume="web",target="offsite",reason="StoreUnavailable"}'
+        values: '1x10 stale'
+      - series: 'colo_backup_failing{namespace="colo",volume="db",target="offsite",reason="SourceUnavailable"}'
+        values: '1x30'
+      - series: 'colo_replica_reachable{namespace="colo",volume="db",node="a",pool="default",role="primary"}'
+        values: '0x30'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoBackupFailing",alertstate="firing"}[30m])
+        eval_time: 30m
+        exp_samples: []
+
+  - name: ColoBackupLate fires for a run that is incomplete after an hour
+    interval: 1m
+    input_series:
+      - series: 'colo_snapshot_schedule_overdue_seconds{namespace="shop",schedule="nightly"}'
+        values: '0+60x70'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoBackupLate",alertstate="firing"}
+        eval_time: 67m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoBackupLate",alertstate="firing",namespace="shop",schedule="nightly",severity="warning"}'
+            value: 1
+  - name: ColoBackupLate does not fire for an upload of 50 minutes
+    interval: 1m
+    input_series:
+      - series: 'colo_snapshot_schedule_overdue_seconds{namespace="shop",schedule="nightly"}'
+        values: '0+60x50 0x20'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoBackupLate"}[70m])
+        eval_time: 70m
+        exp_samples: []
