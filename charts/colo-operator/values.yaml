@@ -173,6 +173,13 @@ vm:
   tunResource: ""                 # empty: the pods mount /dev/net/tun from the node, which the container runtime must allow
   priorityClassName: ""           # priority class of the VMs' pods
 
+# Backups of snapshots to S3 (docs/backups.md).
+backup:
+  # Each target gets a Deployment of colo-backup: {offsite: {bucket: ..., endpoint: ..., secret: ...}}. docs/backups.md lists the keys.
+  targets: {}
+  # An existing Secret with tls.crt, tls.key and ca.crt for the DNS name colo-backup.
+  tlsSecret: ""                   # empty: tls.mode provides the certificate
+
 serviceAccounts:
   operator: {name: "", annotations: {}}  # the operator's account; an empty name is derived from the release
   agent: {name: "", annotations: {}}  # the same for the agents

@@ -112,6 +112,12 @@ spec:
             {{- if $isManaged }}
             - --authority-secret={{ include "colo-operator.fullname" . }}-managed-ca
             - --trust-secret={{ include "colo-operator.fullname" . }}-trust
+            {{- if include "colo-operator.issuesBackupTls" . }}
+            - --backup-tls-secret={{ include "colo-operator.backupTlsSecret" . }}
+            {{- end }}
+            {{- end }}
+            {{- range $target, $_ := (default dict .Values.backup).targets }}
+            - --backup-target={{ $target }}=service/{{ include "colo-operator.backupName" (list $ $target) }}
             {{- end }}
             {{- range .Values.operator.extraArgs }}
             - {{ . | quote }}

@@ -1,5 +1,5 @@
 {{- if .Values.monitoring.podMonitor.enabled }}
-{{- range $role := list "operator" "agent" }}
+{{- range $role := compact (list "operator" "agent" (and (include "colo-operator.backupTargets" .) "backup")) }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor

@@ -92,6 +92,22 @@ rules:
     resourceNames: [{{ include "colo-operator.fullname" . }}-managed-ca, {{ include "colo-operator.fullname" . }}-trust]
     verbs: [get, patch]
   {{- end }}
+  # `kubectl colo backup` requests the list of a target in a ConfigMap. Without a target, the answer says so.
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [list, watch, patch, delete]
+  {{- if include "colo-operator.backupTargets" . }}
+  # The operator finds the pod of each colo-backup.
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list]
+  {{- end }}
+  {{- if and (eq .Values.tls.mode "managed") (include "colo-operator.issuesBackupTls" .) }}
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [{{ include "colo-operator.backupTlsSecret" . }}]
+    verbs: [get, patch]
+  {{- end }}
   {{- if .Values.csi.enabled }}
   # The operator replaces outdated keepers.
   - apiGroups: [apps]

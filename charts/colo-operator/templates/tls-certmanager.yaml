@@ -37,7 +37,7 @@ spec:
   ca:
     secretName: {{ $name }}-ca
 {{- end }}
-{{- range $role := list "operator" "agent" }}
+{{- range $role := compact (list "operator" "agent" (and (include "colo-operator.issuesBackupTls" .) "backup")) }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate

@@ -29,4 +29,17 @@ metadata:
 type: Opaque
 data:
   filled-by: {{ b64enc "colo-operator" }}
+{{- if include "colo-operator.issuesBackupTls" . }}
+---
+# The operator adds the certificate of colo-backup.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ include "colo-operator.backupTlsSecret" . }}
+  namespace: {{ .Release.Namespace }}
+  {{- include "colo-operator.metadata" (list . "backup") | nindent 2 }}
+type: Opaque
+data:
+  filled-by: {{ b64enc "colo-operator" }}
+{{- end }}
 {{- end }}

@@ -38,7 +38,8 @@ metadata:
 type: Opaque
 data:
   ca.crt: {{ $ca.Cert | b64enc }}
-{{- $secret := lookup "v1" "Secret" .Release.Namespace (printf "%s-operator-tls" $name) }}
+{{- range $role := compact (list "operator" (and (include "colo-operator.issuesBackupTls" .) "backup")) }}
+{{- $secret := lookup "v1" "Secret" $.Release.Namespace (printf "%s-%s-tls" $name $role) }}
 {{- $at := "" }}
 {{- $data := dict }}
 {{- if and $secret $caSecret }}
@@ -48,7 +49,7 @@ data:
 {{- end }}
 {{- end }}
 {{- if not $data }}
-{{- $certificate := genSignedCert "colo-operator" (list) (list "colo-operator") (int $days.certificateDays) $ca }}
+{{- $certificate := genSignedCert (printf "colo-%s" $role) (list) (list (printf "colo-%s" $role)) (int $days.certificateDays) $ca }}
 {{- $data = dict "tls.crt" ($certificate.Cert | b64enc) "tls.key" ($certificate.Key | b64enc) "ca.crt" ($ca.Cert | b64enc) }}
 {{- $at = $now }}
 {{- end }}
@@ -56,17 +57,18 @@ data:
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ $name }}-operator-tls
-  namespace: {{ .Release.Namespace }}
+  name: {{ $name }}-{{ $role }}-tls
+  namespace: {{ $.Release.Namespace }}
   labels:
-    {{- include "colo-operator.labels" . | nindent 4 }}
-    app.kubernetes.io/component: operator
+    {{- include "colo-operator.labels" $ | nindent 4 }}
+    app.kubernetes.io/component: {{ $role }}
   annotations:
     {{ $issued }}: {{ $at | quote }}
-    {{- with .Values.commonAnnotations }}
+    {{- with $.Values.commonAnnotations }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
 type: kubernetes.io/tls
 data:
   {{- toYaml $data | nindent 2 }}
+{{- end }}
 {{- end }}

@@ -22,6 +22,7 @@ public sealed class AcceptedTests(InstalledChart cluster)
     public async Task Unusual_values_are_accepted() => await DryRunAsync((await ColoChart.TryTemplateAsync(
         Version,
         "--set", "fullnameOverride=" + new string('x', 60), "--set", "tls.mode=none",
+        "--set", BackupTargetTests.Offsite.Replace("offsite", new string('t', 40), StringComparison.Ordinal),
         "--set", "operator.replicas=1", "--set", "csi.controllers=sidecars",
         "--set", "podDisruptionBudget.maxUnavailable=50%", "--set", "imagePullSecrets[0].name=pull", "--set", "priorityClassName=high",
         "--set-json", """agent.tolerations=[{"key":"a","operator":"Equal","value":"b","effect":"NoSchedule"}]""",

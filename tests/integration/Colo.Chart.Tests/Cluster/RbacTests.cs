@@ -43,6 +43,7 @@ public sealed class RbacTests(InstalledChart cluster)
         (Operator, "list", "pods", "vms"),
         (Operator, "get", "daemonsets.apps=colo-operator-keeper", ColoChart.Namespace),
         (Operator, "list", "controllerrevisions.apps", ColoChart.Namespace),
+        (Operator, "list,watch,patch,delete", "configmaps", ColoChart.Namespace),
         (Agent, "get,create", Requests, "-"),
         (Agent, "get", Volumes, "vms"),
         (Agent, "get,update,patch", Volumes + "/status", "vms"),

@@ -43,14 +43,14 @@ internal sealed class ShippedProgram : IAsyncDisposable
     }
 
     public static async Task<ShippedProgram> StartOperatorAsync(
-        InstalledChart cluster, string root, string tlsMode = "selfSigned", string name = "operator-0")
+        InstalledChart cluster, string root, string tlsMode = "selfSigned", string name = "operator-0", params IReadOnlyList<string> more)
     {
         int metrics = LoopbackPort.FindFree();
 
         // On a busy machine the leader may miss a renewal, and no kubelet would restart it here.
         Manifest deployment = (await ColoChart.TemplateAsync(
-            ColoChart.Newest, "--set", $"operator.port={metrics},operator.leaderLease=60s,tls.mode={tlsMode}"))
-            .Single(m => m.Kind == "Deployment");
+            ColoChart.Newest, ["--set", $"operator.port={metrics},operator.leaderLease=60s,tls.mode={tlsMode}", .. more]))
+            .Single(m => m.Id == "Deployment/colo-operator");
         return await StartAsync(cluster, "operator", deployment, name, root, $"127.0.0.1:{metrics}");
     }
 

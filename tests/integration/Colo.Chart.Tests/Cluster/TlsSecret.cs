@@ -13,6 +13,9 @@ internal sealed record TlsSecret(string CertificatePem, string KeyPem, string Au
 
     public string Thumbprint => X509Certificate2.CreateFromPem(CertificatePem).Thumbprint;
 
+    public IEnumerable<string> DnsNames => X509Certificate2.CreateFromPem(CertificatePem).Extensions
+        .OfType<X509SubjectAlternativeNameExtension>().SelectMany(names => names.EnumerateDnsNames());
+
     public static TlsSecret Of(IEnumerable<Manifest> manifests, string role) =>
         Of(manifests.Single(m => m.Kind == "Secret" && m.Name == $"colo-operator-{role}-tls").Content);
 

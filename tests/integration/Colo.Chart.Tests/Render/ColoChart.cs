@@ -33,6 +33,11 @@ internal static class ColoChart
         "--set", "monitoring.dashboards.enabled=true", "--set", "networkPolicy.enabled=true", "--set", "agent.guestTcp.enabled=true",
         "--set", "kubevirt.freeze=true", "--set-json", """operator.watchNamespaces=["a","b"]""",
         "--set", "vm.enabled=true", "--set", "cluster.criticalPodQuota=true,cluster.sccRole=true",
+        "--set", BackupTargetTests.Offsite, "--set-json",
+        """
+        backup.targets.1={"bucket":"b-2","secret":"007","prefix":"a/b","endpoint":"https://s3.example.com:9000","region":"eu",
+        "pathStyle":false,"caConfigMap":"ca","ambientCredentials":true,"serviceAccountName":"s3","extraArgs":["--max-uploads=4"]}
+        """,
         "--set-json", """commonLabels={"team":"storage"}""",
         "--set-json", """commonAnnotations={"example.com/by":"helm"}""",
     ];

@@ -1,0 +1,59 @@
+using System.Text.Json.Nodes;
+using Colo.Chart.Tests.Cluster;
+using Colo.Testing;
+
+namespace Colo.Chart.Tests.Render;
+
+public sealed class BackupTargetTests
+{
+    public const string Offsite = "backup.targets.offsite.bucket=backups,backup.targets.offsite.secret=keys";
+
+    [Fact]
+    public async Task Only_an_unprivileged_pod_without_a_token_mounts_the_keys_and_it_has_a_certificate_of_its_own()
+    {
+        IReadOnlyList<Manifest> all = await ColoChart.TemplateAsync(ColoChart.Newest, "--set", Offsite);
+
+        Manifest backup = all.Where(m => m.Content.ToJsonString().Contains("\"secretName\":\"keys\"", StringComparison.Ordinal))
+            .ShouldHaveSingleItem();
+        JsonNode pod = backup.Spec["template"]!["spec"]!;
+        ((bool?)pod["automountServiceAccountToken"], (bool?)pod["securityContext"]!["runAsNonRoot"]).ShouldBe((false, true));
+        backup.Container["securityContext"]!.ToJsonString()
+            .ShouldBe("""{"allowPrivilegeEscalation":false,"readOnlyRootFilesystem":true,"capabilities":{"drop":["ALL"]}}""");
+        all.ShouldContain(m => m.Id == $"Service/{backup.Name}");
+        all.Single(m => m.Id == "Deployment/colo-operator").Arguments.ShouldContain($"--backup-target=offsite=service/{backup.Name}");
+        TlsSecret certificate = TlsSecret.Of(all, "backup");
+        certificate.ShouldBeUsableAs("colo-backup");
+        certificate.DnsNames.ShouldBe(["colo-backup"]);
+        certificate.AuthorityPem.ShouldBe(TlsSecret.Of(all, "operator").AuthorityPem);
+    }
+
+    [Theory]
+    [InlineData("tls.mode=certManager", "colo-operator-backup-tls", "Certificate")]
+    [InlineData("tls.mode=managed", "colo-operator-managed-backup-tls", "Secret")]
+    [InlineData("backup.tlsSecret=own", "own", null)]
+    [InlineData("tls.mode=none", null, null)]
+    public async Task The_pod_mounts_the_certificate_that_the_mode_provides(string value, string? secret, string? providedBy)
+    {
+        IReadOnlyList<Manifest> all = await ColoChart.TemplateAsync(ColoChart.Newest, "--set", $"{Offsite},{value}");
+
+        Manifest backup = all.Single(m => m.Id == "Deployment/colo-operator-backup-offsite");
+        JsonNode? volume = backup.Spec["template"]!["spec"]!["volumes"]!.AsArray().SingleOrDefault(v => (string?)v!["name"] == "tls");
+        ((string?)volume?["secret"]!["secretName"]).ShouldBe(secret);
+        backup.Arguments.Contains("--tls-directory=/etc/colo/tls").ShouldBe(secret is not null);
+        all.Where(m => m.Name.EndsWith("backup-tls", StringComparison.Ordinal)).Select(m => m.Id)
+            .ShouldBe(providedBy is null ? [] : [$"{providedBy}/{secret}"]);
+    }
+
+    [Theory]
+    [InlineData("backup.targets.offsite.endpoint=https://key:secret@s3.example.com", "endpoint")]
+    [InlineData("backup.targets.offsite.prefix=$(POD_IP)", "prefix")]
+    [InlineData("backup.targets.other.bucket=backups", "secret")]
+    [InlineData("backup.targets.Upper.bucket=backups,backup.targets.Upper.secret=keys", "Upper")]
+    public async Task A_wrong_target_is_refused_by_name(string value, string named)
+    {
+        ToolResult refused = await ColoChart.TryTemplateAsync(ColoChart.Newest, "--set", $"{Offsite},{value}");
+
+        refused.Error.ShouldContain("values don't meet the specifications of the schema");
+        refused.Error.ShouldContain(named);
+    }
+}
