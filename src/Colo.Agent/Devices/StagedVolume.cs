@@ -52,6 +52,9 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
 
     public FilesystemWatch Watch { get; } = new();
 
+    /// <summary>Held while a sync for a snapshot runs.</summary>
+    public SemaphoreSlim Syncing { get; } = new(1);
+
     /// <summary>When the kubelet last tried to stage, publish or unpublish the volume, as a timestamp of the TimeProvider.</summary>
     public long LastWanted { get; set; }
 

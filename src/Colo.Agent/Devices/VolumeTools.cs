@@ -245,6 +245,9 @@ internal sealed partial class VolumeTools(string socketPath, string key)
     /// <remarks>Ignores errors of the device, because they must not prevent the unmount.</remarks>
     public Task SyncAsync(string path) => TryRunAsync("sync", "--file-system", path);
 
+    /// <summary>Writes the device's dirty pages, and keeps them cached. Ignores errors of the device.</summary>
+    public Task SyncAsync(LoopDevice device) => TryRunAsync("sync", device.Path);
+
     /// <summary>Any user of a loop device can make the kernel detach it at the last close. That would free its number too early.</summary>
     private Task PinAsync(LoopDevice device) => device.FindPins().Count > 0
         ? Task.CompletedTask

@@ -1,0 +1,22 @@
+using Colo.Agent.Devices;
+using Colo.Contracts;
+using Grpc.Core;
+
+namespace Colo.Agent.Service;
+
+public sealed partial class AgentService
+{
+    public override Task<SyncFilesystemReply> SyncFilesystem(SyncFilesystemRequest request, ServerCallContext context) =>
+        HandleAsync(context, async () =>
+        {
+            string uid = PrepareParser.ParseUid(request.Uid);
+
+            // An agent without CSI has no such service.
+            if (context.GetHttpContext().RequestServices.GetService<StagedVolumes>() is { } staged)
+            {
+                await staged.SyncAsync(uid, context.CancellationToken);
+            }
+
+            return new SyncFilesystemReply();
+        });
+}
