@@ -1,9 +1,11 @@
 using System.CommandLine;
 using Colo.Cli.Cluster;
 using Colo.Cli.Doctor;
+using Colo.Cli.Local;
 using Colo.Cli.Nodes;
 using Colo.Cli.Reports;
 using Colo.Cli.Restores;
+using Colo.Cli.Snapshots;
 using Colo.Contracts;
 
 namespace Colo.Cli.Commands;
@@ -94,6 +96,8 @@ internal static class ColoctlCommand
             ClusterRequestCommands.FailOver(),
             ClusterRequestCommands.Resync(),
             ClusterRequestCommands.Verify(),
+            ClusterSnapshotCommands.Create(),
+            ClusterBackupCommands.Create(),
             EventsCommand.Create(),
             NodesCommand.Create(),
             EvacuateCommand.Create(),
@@ -131,6 +135,8 @@ internal static class ColoctlCommand
             RequestCommands.Resync(),
             RequestCommands.Verify(),
             RequestCommands.Wait(),
+            LocalSnapshotCommands.Create(),
+            LocalBackupCommands.Create(),
             AgentCommands.List(),
             AgentCommands.Start(),
             AgentCommands.Stop(),

@@ -9,7 +9,7 @@ internal static class DownCommand
     {
         Option<bool> keep = new("--keep-data") { Description = "Stop the processes only. `up` brings the same volumes back" };
         Command command =
-            new("down", "Stop the control loop and the agents, power off the VMs, and remove the volumes") { keep };
+            new("down", "Stop the control loop and the agents, power off the VMs, and remove the volumes with their snapshots") { keep };
         command.SetAction((parsed, token) => RunAsync(parsed.Layout(), parsed.GetValue(keep), token));
         return command;
     }

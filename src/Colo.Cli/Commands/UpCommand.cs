@@ -40,28 +40,7 @@ internal static class UpCommand
             await Console.Error.WriteLineAsync($"{CalledAs.Command}: warning: {warning}");
         }
 
-        string binary = ProgramPath.Agent();
-        _ = manifests.Vms.Count > 0 ? ProgramPath.VmKeeper() : null;
-
-        // Reject an invalid manifest before anything is created.
-        LocalState state = Merge(layout, LocalState.Load(layout), manifests, restart);
-        using (await InstallationLock.TakeAsync(layout, token))
-        {
-            // Another `up` may have added a volume meanwhile.
-            LocalState? known = LocalState.Load(layout);
-            if (known is null && layout.FindVolumeFile(state.Nodes) is { } leftover)
-            {
-                // New volumes would be empty, under the sockets of the former ones.
-                throw new CommandException(ExitCode.Failed,
-                    $"{layout.State} is missing, but {leftover} belongs to a volume. Restore state.json, or use another --dir");
-            }
-
-            state = Merge(layout, known, manifests, restart);
-            bool hasNewPool = known is not null && state.Pools.Except(known.Pools, StringComparer.Ordinal).Any();
-            state = await StartAsync(
-                layout, () => Merge(layout, LocalState.Load(layout), manifests, restart), binary, foreground, hasNewPool, token);
-        }
-
+        LocalState state = await ApplyAsync(layout, manifests, foreground, restart, token);
         if (foreground)
         {
             return await RunHereAsync(layout, state, token);
@@ -112,6 +91,38 @@ internal static class UpCommand
         }
 
         return ExitCode.Ok;
+    }
+
+    /// <summary>Saves the manifests, and starts the agents and the control loop. Does not wait for the volumes.</summary>
+    public static async Task<LocalState> ApplyAsync(
+        LocalLayout layout, Manifests manifests, bool foreground, bool restart, CancellationToken token)
+    {
+        string binary = ProgramPath.Agent();
+        _ = manifests.Vms.Count > 0 ? ProgramPath.VmKeeper() : null;
+
+        // Reject an invalid manifest before anything is created.
+        LocalState state = Merge(layout, LocalState.Load(layout), manifests, restart);
+
+        // The control loop cannot start with a damaged list.
+        _ = SnapshotStore.Load(layout, state);
+        using (await InstallationLock.TakeAsync(layout, token))
+        {
+            // Another `up` may have added a volume meanwhile.
+            LocalState? known = LocalState.Load(layout);
+            if (known is null && layout.FindVolumeFile(state.Nodes) is { } leftover)
+            {
+                // New volumes would be empty, under the sockets of the former ones.
+                throw new CommandException(ExitCode.Failed,
+                    $"{layout.State} is missing, but {leftover} belongs to a volume. Restore state.json, or use another --dir");
+            }
+
+            state = Merge(layout, known, manifests, restart);
+            bool hasNewPool = known is not null && state.Pools.Except(known.Pools, StringComparer.Ordinal).Any();
+            state = await StartAsync(
+                layout, () => Merge(layout, LocalState.Load(layout), manifests, restart), binary, foreground, hasNewPool, token);
+        }
+
+        return state;
     }
 
     public static void StartLoop(BackgroundProcess loop, LocalLayout layout) =>

@@ -19,6 +19,7 @@ public sealed class ControlLoop : IDisposable
     private readonly Dictionary<string, VolumeLoop> loops = new(StringComparer.Ordinal);
     private readonly Dictionary<string, VmLoop> vmLoops = new(StringComparer.Ordinal);
     private readonly List<Task> running = [];
+    private readonly LocalSnapshots snapshots;
     private readonly Lock stateLock = new();
     private LocalState state;
 
@@ -30,6 +31,7 @@ public sealed class ControlLoop : IDisposable
         agents =
             state.Agents.ToDictionary(a => a.Node, a => new AgentConnection("unix:" + layout.AgentSocket(a.Node)), StringComparer.Ordinal);
         polled = new PolledAgents(agents, time);
+        snapshots = new(layout, new(layout, state), () => vmLoops.Values.Select(vm => vm.Latest));
     }
 
     public async Task RunAsync(CancellationToken token)
@@ -74,10 +76,14 @@ public sealed class ControlLoop : IDisposable
                 Vm = state.Vms.Select(vm => vm.Manifest)
                     .FirstOrDefault(vm => vm.VolumeNames().Contains(volume.Name, StringComparer.Ordinal))?.Metadata.Name,
                 SaveHolders = holders => Save(volume.Name, v => v with { Holders = holders }),
+                FindSnapshot = snapshots.FindSourceAsync,
             };
             loops.Add(volume.Name, loop);
-            running.Add(loop.RunAsync(token));
+            snapshots.Add(loop, polled);
         }
+
+        running.AddRange(loops.Values.Select(loop => loop.RunAsync(token)));
+        running.AddRange(snapshots.Start(token));
 
         foreach (LocalVm vm in state.Vms)
         {
@@ -111,10 +117,18 @@ public sealed class ControlLoop : IDisposable
             return AnswerForVm(request);
         }
 
+        if (request.Snapshot is { } snapshot)
+        {
+            return await snapshots.AnswerAsync(snapshot, token);
+        }
+
         if (request.Verb == "status")
         {
             IEnumerable<VolumeLoop> selected = request.Volume is null ? loops.Values : loops.Values.Where(d => d.Name == request.Volume);
-            return new ControlReply(true, "") { Volumes = [.. selected.Select(d => new VolumeReport(d.Latest, d.Events.Latest))] };
+            return new ControlReply(true, "")
+            {
+                Volumes = [.. selected.Select(d => new VolumeReport(d.Latest, d.Events.Latest) { Snapshots = snapshots.SummaryOf(d) })],
+            };
         }
 
         if (Find(loops, "volume", request.Volume, out string fault) is not { } loop)

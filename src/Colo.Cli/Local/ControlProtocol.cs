@@ -6,7 +6,9 @@ using Colo.Control;
 namespace Colo.Cli.Local;
 
 /// <summary>A request to the control loop's unix socket. Request and reply are one line of JSON each.</summary>
-/// <param name="Verb">status, checkpoint, failover, switchover, resync, verify; vm-status, vm-find, vm-request, vm-start, vm-stop.</param>
+/// <param name="Verb">
+/// status, checkpoint, failover, switchover, resync, verify, snapshot; vm-status, vm-find, vm-request, vm-start, vm-stop.
+/// </param>
 /// <param name="Volume">The name of the volume or VM. Null means all for a status, and otherwise the only one.</param>
 public sealed record ControlRequest(string Verb, string? Volume = null)
 {
@@ -18,6 +20,8 @@ public sealed record ControlRequest(string Verb, string? Volume = null)
     public FailoverRequest? Failover { get; init; }
 
     public VmRequest? VmRequest { get; init; }
+
+    public SnapshotRequest? Snapshot { get; init; }
 
     /// <summary>A request can wait in the socket of a frozen loop for any time. Null for an older client.</summary>
     public DateTimeOffset? SentAt { get; init; }
@@ -31,9 +35,14 @@ public sealed record ControlReply(bool Done, string Message)
     public IReadOnlyList<VolumeReport> Volumes { get; init; } = [];
 
     public IReadOnlyList<ProtectedVirtualMachine> Vms { get; init; } = [];
+
+    public SnapshotReply? Snapshot { get; init; }
 }
 
-public sealed record VolumeReport(ReplicatedVolume Volume, IReadOnlyList<LoggedEvent> Events);
+public sealed record VolumeReport(ReplicatedVolume Volume, IReadOnlyList<LoggedEvent> Events)
+{
+    public SnapshotSummary? Snapshots { get; init; }
+}
 
 internal static class ControlJson
 {

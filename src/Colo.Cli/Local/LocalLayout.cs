@@ -32,6 +32,8 @@ public sealed class LocalLayout
 
     public string State => Path.Combine(Root, "state.json");
 
+    public string Snapshots => Path.Combine(Root, "snapshots.json");
+
     public string Lock => Path.Combine(Root, "lock");
 
     public string Records => Path.Combine(Root, "record");
@@ -129,6 +131,7 @@ public sealed class LocalLayout
 
         File.Delete(ControlPid);
         File.Delete(ControlLog);
+        File.Delete(Snapshots);
         File.Delete(State);
         File.Delete(Lock);
         if (Directory.Exists(Root) && !Directory.EnumerateFileSystemEntries(Root).Any())

@@ -9,6 +9,8 @@ public static class ProgramPath
 
     public static string VmKeeper() => Find("colo-vm-keeper", "COLO_VM_KEEPER", "Colo.VmKeeper");
 
+    public static string Backup() => Find("colo-backup", "COLO_BACKUP", "Colo.Backup");
+
     /// <summary>This program. `dotnet tool run` starts it without an executable of its own.</summary>
     public static string Self() =>
         Path.GetFileName(Environment.ProcessPath) == "dotnet" ? Environment.GetCommandLineArgs()[0] : Environment.ProcessPath!;

@@ -41,6 +41,9 @@ public sealed class VolumeLoop
     /// <summary>The volume that spec.source names, if any.</summary>
     public SourceVolume? Source { get; init; }
 
+    /// <summary>Looks up spec.source.snapshot.</summary>
+    public Func<ReplicatedVolume, CancellationToken, Task<SourceSnapshot>>? FindSnapshot { get; init; }
+
     /// <inheritdoc cref="VolumeInput.Vm"/>
     public string? Vm { get; init; }
 
@@ -137,6 +140,11 @@ public sealed class VolumeLoop
         VolumeObservation seen = await reconciler.ObserveAsync(request, token);
         ChangeHolders(known => known.Union(seen.Replicas.Where(r => r.Serves || r.Connected).Select(r => r.Node)));
         request = request with { Intent = DropExpired(request.Intent, seen.Record) };
+        if (request.Volume.Spec.Source.Snapshot is not null && seen.Record is null or { AwaitsFill: true } && FindSnapshot is not null)
+        {
+            request = request with { SourceSnapshot = await FindSnapshot(request.Volume, token) };
+        }
+
         ReconcileDecision decision = await reconciler.PlanAsync(request, seen, token);
 
         Publish(decision.Status, decision.Seen, [decision.StateEvent]);

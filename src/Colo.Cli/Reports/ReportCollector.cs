@@ -69,6 +69,7 @@ internal sealed class ReportCollector(ClusterConnection cluster, Installation in
             yield return new(ReplicatedVolume.Group, plural);
         }
 
+        yield return new(ReplicatedVolume.Group, ReplicatedVolumeSnapshot.Plural);
         if (installation.Namespace is { } space)
         {
             ListOptions inside = new() { Namespace = space };

@@ -60,6 +60,12 @@ public static class StatusView
             Section(console, "Verify", SafeText.Of(VerifyOutcome.Describe(verify) + last));
         }
 
+        if (report.Snapshots is { Newest: var newest } snapshots)
+        {
+            string taken = Age.Ago(now - newest.Time!.Value);
+            Section(console, "Snapshots", SafeText.Of($"{snapshots.Count}. The newest is {newest.Name}, taken {taken}"));
+        }
+
         Section(console, "Errors", Errors(status));
         if (!isOfClaim)
         {

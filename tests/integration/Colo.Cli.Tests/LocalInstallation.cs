@@ -20,7 +20,8 @@ internal sealed class LocalInstallation : IAsyncDisposable
     public Task<ToolResult> LocalAsync(string verb, params string[] arguments)
     {
         string[] all = ["local", verb, .. arguments, "--dir", State];
-        return verb is "up" or "start-agent" ? ColoctlAsync(all) : InProcess.RunAsync(Coloctl, ColoctlCommand.RunAsync, all);
+        bool startsProcess = verb is "up" or "start-agent" or "backup" || arguments is ["restore", ..];
+        return startsProcess ? ColoctlAsync(all) : InProcess.RunAsync(Coloctl, ColoctlCommand.RunAsync, all);
     }
 
     public string CommandLine(string arguments) => $"{Coloctl} local {arguments} --dir {State}";
@@ -41,11 +42,12 @@ internal sealed class LocalInstallation : IAsyncDisposable
         (await LocalAsync("up", ["-f", Manifest, .. arguments])).EnsureSuccess();
     }
 
-    public async Task<JsonNode> VolumeAsync() => JsonNode.Parse((await LocalAsync("status", "-o", "json")).EnsureSuccess())!;
+    public async Task<JsonNode> VolumeAsync(string name = "disk") =>
+        JsonNode.Parse((await LocalAsync("status", name, "-o", "json")).EnsureSuccess())!;
 
     public async Task<string> StatusAsync(string field) => (await VolumeAsync())["status"]![field]!.ToString();
 
-    public async Task<string> GuestUriAsync() => (await VolumeAsync())["status"]!["endpoint"]!["uri"]!.ToString();
+    public async Task<string> GuestUriAsync(string name = "disk") => (await VolumeAsync(name))["status"]!["endpoint"]!["uri"]!.ToString();
 
     public async Task WaitAsync(params string[] arguments) => (await LocalAsync("wait", arguments)).EnsureSuccess();
 
@@ -63,10 +65,12 @@ internal sealed class LocalInstallation : IAsyncDisposable
     public string AgentPid(string node) => File.ReadAllText(Path.Combine(State, node, "agent.pid"));
 
     /// <summary>qemu-io fails if a byte differs.</summary>
-    public async Task ShouldReadAsync(int pattern, string offset, string length)
+    public async Task ShouldReadAsync(int pattern, string offset, string length, string volume = "disk") =>
+        await ShouldReadFromAsync(await GuestUriAsync(volume), pattern, offset, length);
+
+    public static async Task ShouldReadFromAsync(string uri, int pattern, string offset, string length)
     {
-        ToolResult read = await Tool.RunAsync(
-            "qemu-io", "-r", "-f", "raw", "-c", $"read -P {pattern} {offset} {length}", await GuestUriAsync());
+        ToolResult read = await Tool.RunAsync("qemu-io", "-r", "-f", "raw", "-c", $"read -P {pattern} {offset} {length}", uri);
         read.ExitCode.ShouldBe(0, read.Output + read.Error);
         read.Output.ShouldNotContain("Pattern verification failed");
     }

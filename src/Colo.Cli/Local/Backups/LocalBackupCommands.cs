@@ -1,0 +1,236 @@
+using System.CommandLine;
+using System.Diagnostics;
+using Colo.Cli.Commands;
+using Colo.Cli.Nodes;
+using Colo.Cli.Snapshots;
+using Colo.Contracts;
+
+namespace Colo.Cli.Local;
+
+/// <summary>Backups in a directory. The command itself runs colo-backup, so that the installation never stores the password.</summary>
+internal static class LocalBackupCommands
+{
+    private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>How long an upload waits for another copy of its snapshot, or for an agent's restart.</summary>
+    private static readonly TimeSpan SourceTolerance = TimeSpan.FromSeconds(30);
+
+    private static readonly Option<string> To = new("--to")
+    {
+        Description = "Directory for the backups",
+        HelpName = "DIR",
+        Required = true,
+    };
+
+    private static readonly Option<string> From = new("--from")
+    {
+        Description = "Directory with the backups",
+        HelpName = "DIR",
+        Required = true,
+    };
+
+    public static Command Create() => new("backup", "Keep encrypted, incremental backups in a directory, in restic's format")
+    {
+        Take(), List(), Restore(),
+    };
+
+    private static Command Take()
+    {
+        Argument<string[]> volumes = LocalSnapshotCommands.Volumes();
+        Option<string?> existing = new("--snapshot") { Description = "Back up this snapshot instead of a new one", HelpName = "NAME" };
+        Command command = new("create", "Take a snapshot, and store what has changed since the last backup")
+        {
+            volumes, To, BackupPassword.File, SnapshotOptions.Vm, existing,
+        };
+        command.SetAction(async (parsed, token) =>
+        {
+            SnapshotRequest request = new(SnapshotVerb.Create, parsed.GetValue(existing))
+            {
+                Volumes = parsed.GetValue(volumes) ?? [],
+                Vm = parsed.GetValue(SnapshotOptions.Vm),
+                BackupDirectory = DirectoryOf(parsed, To),
+            };
+            if (request is { Name: not null } and ({ Vm: not null } or { Volumes.Count: > 0 }))
+            {
+                throw new CommandException(ExitCode.Usage, "--snapshot excludes a volume and --vm");
+            }
+
+            await TakeAsync(parsed.Layout(), request, BackupPassword.Read(parsed), token);
+        });
+        return command;
+    }
+
+    /// <summary>Keeps the new snapshot, because the next backup reads only the differences from it.</summary>
+    private static async Task TakeAsync(LocalLayout layout, SnapshotRequest request, byte[] password, CancellationToken token)
+    {
+        string directory = request.BackupDirectory!;
+        LocalState state = LocalState.LoadRequired(layout);
+        IReadOnlyList<LocalSnapshot> former = SnapshotStore.Load(layout, state);
+        IReadOnlyList<LocalSnapshot>? named = request.Name is null ? null : SnapshotStore.Named(former, request.Name);
+        await using BackupProcess backups = await BackupProcess.StartAsync(directory, password, token);
+        Queue<LocalSnapshot> pending = new(named ?? (await request.SendAsync(layout, LocalSnapshotCommands.RequestTimeout, token)).Taken);
+        try
+        {
+            while (pending.TryPeek(out LocalSnapshot? snapshot))
+            {
+                LocalVolume volume = state.Volumes.First(known => known.Uid == snapshot.VolumeUid);
+                UploadBackupReply done = await UploadAsync(layout, backups, volume, snapshot, token);
+                pending.Dequeue();
+                string id = new CatalogEntry(done.Reference, snapshot.Time!.Value, snapshot.SizeBytes).ShortId();
+                Console.WriteLine($"backup {id} of {volume.Name} is complete. It has added {NodeOutput.Size(done.StoredBytes)}");
+                await DeleteAsync(former.Where(s => s.IsUsable && s.VolumeUid == volume.Uid && s.BackupDirectory == directory));
+            }
+        }
+        catch (CommandException e) when (e.Code != ExitCode.NotRunning)
+        {
+            await DeleteAsync(pending);
+            throw;
+        }
+
+        async Task DeleteAsync(IEnumerable<LocalSnapshot> unneeded)
+        {
+            foreach (LocalSnapshot snapshot in named is null ? unneeded : [])
+            {
+                try
+                {
+                    await new SnapshotRequest(SnapshotVerb.Delete, snapshot.Name)
+                        .SendAsync(layout, LocalSnapshotCommands.RequestTimeout, token);
+                }
+                catch (CommandException e)
+                {
+                    await Console.Error.WriteLineAsync($"the snapshot {snapshot.Name} was not deleted: {e.Message}");
+                }
+            }
+        }
+    }
+
+    private static async Task<UploadBackupReply> UploadAsync(
+        LocalLayout layout, BackupProcess backups, LocalVolume volume, LocalSnapshot snapshot, CancellationToken token)
+    {
+        UploadBackupRequest upload = new()
+        {
+            Repository = $"local/{volume.Uid}",
+            Snapshot = new()
+            {
+                Id = snapshot.Id, Owner = snapshot.Uid, SizeBytes = snapshot.SizeBytes,
+                TimeUnixMilliseconds = snapshot.Time!.Value.ToUnixTimeMilliseconds(),
+            },
+            Tags = new() { Volume = volume.Name, SnapshotName = snapshot.Name, Group = snapshot.Group ?? "" },
+        };
+        SnapshotRequest locate = new(SnapshotVerb.Locate, snapshot.Name);
+        ProgressLines lines = new(volume.Name);
+        for (long workedAt = Stopwatch.GetTimestamp(); ; await Task.Delay(Poll, token))
+        {
+            // A loop that another command restarts is absent for a moment. The upload continues from the former exports.
+            if (await new ControlClient(layout).TrySendAsync(new("snapshot") { Snapshot = locate }, token) is { Snapshot: { } located })
+            {
+                upload.Sources.Clear();
+                upload.Sources.Add(located.Locations.Where(location => location.Id == snapshot.Id));
+            }
+
+            UploadBackupReply reply = await backups.CallAsync((client, options) => client.UploadAsync(upload, options), token);
+            if (reply.Reference.Length > 0)
+            {
+                return reply;
+            }
+
+            workedAt = reply.Failure is null && upload.Sources.Count > 0 ? Stopwatch.GetTimestamp() : workedAt;
+            if (reply.Failure is { Reason: not "SourceUnavailable" } || Stopwatch.GetElapsedTime(workedAt) > SourceTolerance)
+            {
+                throw BackupProcess.Failed(reply.Failure ?? new() { Reason = "SourceUnavailable", Message = "no node holds the snapshot" });
+            }
+
+            lines.Print(reply.Failure?.Message ?? ProgressLines.Describe(
+                reply.TotalBytes > 0 ? 100.0 * reply.DoneBytes / reply.TotalBytes : 0,
+                reply.BytesPerSecond,
+                reply.RemainingMilliseconds > 0 ? TimeSpan.FromMilliseconds(reply.RemainingMilliseconds) : null));
+        }
+    }
+
+    private static Command List()
+    {
+        Command command = new("list", "Show the backups in a directory, oldest first") { From, BackupPassword.File, NodeOutput.Format };
+        command.SetAction(async (parsed, token) =>
+        {
+            await using BackupProcess backups = await StartReaderAsync(parsed, token);
+            BackupTable.Write([.. (await backups.ListAsync(token)).Select(EntryOf)], parsed.GetValue(NodeOutput.Format));
+        });
+        return command;
+    }
+
+    private static Command Restore()
+    {
+        Argument<string> backup = new("backup") { Description = "ID of a backup, or the name of a volume for its newest backup" };
+        Argument<string?> target = new("new-volume")
+        {
+            Description = "Name of the new volume (default: the former name)",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        Command command = new("restore", "Copy a backup into a new volume. Starts the agents if necessary, like `up`")
+        {
+            backup, target, From, BackupPassword.File,
+        };
+        command.SetAction(async (parsed, token) =>
+        {
+            await using BackupProcess backups = await StartReaderAsync(parsed, token);
+            string wanted = parsed.GetValue(backup)!;
+            CatalogEntry[] all = [.. (await backups.ListAsync(token)).Select(EntryOf)];
+            CatalogEntry found = all.LastOrDefault(entry => entry.HasId(wanted)) ?? all.LastOrDefault(entry => entry.Volume == wanted)
+                ?? throw new CommandException(ExitCode.Usage, $"no backup '{wanted}'. See `coloctl local backup list`");
+            await RestoreAsync(
+                parsed.Layout(), backups, found, SnapshotNames.RequireForVolume(parsed.GetValue(target) ?? found.Volume ?? ""), token);
+        });
+        return command;
+    }
+
+    private static async Task RestoreAsync(
+        LocalLayout layout, BackupProcess backups, CatalogEntry backup, string name, CancellationToken token)
+    {
+        string source = LocalSnapshots.BackupPrefix + backup.Id();
+        ReplicatedVolume volume = new()
+        {
+            Metadata = new() { Name = name },
+            Spec = new() { Size = new(backup.SizeBytes), Source = new() { Snapshot = source } },
+        };
+
+        // A backup that cannot be opened must leave no volume behind.
+        await OpenAsync(backups, backup, token);
+        await LocalSnapshotCommands.AddVolumesAsync(layout, [volume], token);
+        FillWatch watch = new(name, OfferAsync) { Afterwards = "Repeat this command to continue the restore" };
+        LocalSnapshotCommands.Announce(name, await watch.UntilReadyAsync(TimeSpan.MaxValue, token));
+
+        // The offer is repeated, because a restarted control loop has forgotten it.
+        async Task<ReplicatedVolumeStatus?> OfferAsync(CancellationToken cancel)
+        {
+            SnapshotRequest offer = new(SnapshotVerb.Offer, source) { Location = await OpenAsync(backups, backup, cancel) };
+            await new ControlClient(layout).TrySendAsync(new("snapshot") { Snapshot = offer }, cancel);
+            return await LocalSnapshotCommands.StatusAsync(layout, name, cancel);
+        }
+    }
+
+    private static async Task<SnapshotLocation> OpenAsync(BackupProcess backups, CatalogEntry backup, CancellationToken token)
+    {
+        for (OpenBackupRequest request = new() { Reference = backup.Reference }; ; await Task.Delay(Poll, token))
+        {
+            OpenBackupReply reply = await backups.CallAsync((client, options) => client.OpenAsync(request, options), token);
+            if ((reply.Failure is null ? reply.Location : throw BackupProcess.Failed(reply.Failure)) is { } location)
+            {
+                return location;
+            }
+        }
+    }
+
+    private static Task<BackupProcess> StartReaderAsync(ParseResult parsed, CancellationToken token) =>
+        BackupProcess.StartAsync(DirectoryOf(parsed, From), BackupPassword.Read(parsed), token);
+
+    private static CatalogEntry EntryOf(StoredBackup backup) =>
+        new(backup.Reference, DateTimeOffset.FromUnixTimeMilliseconds(backup.Snapshot.TimeUnixMilliseconds), backup.Snapshot.SizeBytes)
+        {
+            Snapshot = backup.Tags?.SnapshotName, Volume = backup.Tags?.Volume,
+        };
+
+    /// <summary>Does not create it, because a missing directory may be a disk that is not mounted.</summary>
+    private static string DirectoryOf(ParseResult parsed, Option<string> option) => Directory.Exists(parsed.GetValue(option))
+        ? Path.TrimEndingDirectorySeparator(Path.GetFullPath(parsed.GetValue(option)!))
+        : throw new CommandException(ExitCode.Usage, $"{option.Name}: the directory '{parsed.GetValue(option)}' does not exist");
+}

@@ -1,0 +1,52 @@
+using System.Globalization;
+using Colo.Cli.Cluster;
+using Colo.Cli.Nodes;
+using Colo.Cli.Status;
+using Colo.Contracts;
+using Spectre.Console.Rendering;
+
+namespace Colo.Cli.Snapshots;
+
+internal static class BackupTable
+{
+    /// <summary>As restic shows an ID. A shorter prefix could be the name of a volume, such as db.</summary>
+    private const int ShortIdLength = 8;
+
+    public static string Id(this CatalogEntry backup) => backup.Reference[(backup.Reference.LastIndexOf('/') + 1)..];
+
+    public static string ShortId(this CatalogEntry backup) => backup.Id()[..ShortIdLength];
+
+    public static bool HasId(this CatalogEntry backup, string prefix) =>
+        prefix.Length >= ShortIdLength && backup.Id().StartsWith(prefix, StringComparison.Ordinal);
+
+    public static void Write(IReadOnlyList<CatalogEntry> backups, ClusterOutput? format)
+    {
+        if (NodeOutput.TryWriteDocument(format, backups))
+        {
+            return;
+        }
+
+        if (backups.Count == 0)
+        {
+            Console.Error.WriteLine("no backups");
+            return;
+        }
+
+        Terminal.Output.Write(Of(backups, format == ClusterOutput.Wide));
+    }
+
+    private static IRenderable Of(IReadOnlyList<CatalogEntry> backups, bool wide)
+    {
+        TextColumn<CatalogEntry>[] columns =
+        [
+            new("ID", backup => backup.ShortId()),
+            new("VOLUME", backup => backup.Claim ?? backup.Volume ?? ""),
+            new("TIME (UTC)", backup => backup.Time.UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture)),
+            new("SIZE", backup => new ByteQuantity(backup.SizeBytes).ToString()),
+            new("SNAPSHOT", backup => backup.Snapshot ?? ""),
+        ];
+        return TextTable.Of(
+            backups,
+            wide ? [.. columns, new("REFERENCE", backup => backup.Reference)] : TextTable.Fitting(backups, columns, ["SNAPSHOT", "SIZE"]));
+    }
+}

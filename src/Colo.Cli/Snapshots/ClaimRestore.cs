@@ -1,0 +1,160 @@
+using System.Text.Json.Nodes;
+using Colo.Cli.Cluster;
+using Colo.Contracts;
+using Colo.Kubernetes;
+
+namespace Colo.Cli.Snapshots;
+
+/// <summary>Creates a claim from the snapshot of a claim, in the same namespace.</summary>
+internal sealed class ClaimRestore(ClusterConnection cluster, SnapshotRow row, string name)
+{
+    private const string VolumePrefix = "pvc-restored-";
+
+    /// <summary>The provisioner creates a claim's volume within seconds, unless its Events name an obstacle.</summary>
+    private static readonly TimeSpan ProvisionTimeout = TimeSpan.FromSeconds(60), Poll = TimeSpan.FromMilliseconds(250);
+
+    private readonly ClusterObjects claims = ClusterObjects.Claims(cluster);
+    private readonly VolumeClient volumes = new(cluster);
+    private readonly ObjectKey key = new(row.Claim!.Namespace, name);
+
+    /// <param name="origin">The spec of the snapshot's volume, if that still exists.</param>
+    /// <returns>The new volume. Null if the class creates it only for the first pod.</returns>
+    public async Task<ObjectKey?> BeginAsync(string? className, ReplicatedVolumeSpec? origin, CancellationToken token)
+    {
+        JsonNode? former = (await ClusterObjects.PersistentSpecsAsync(cluster, token)).GetValueOrDefault(row.Snapshot.Spec.Volume ?? "");
+        Resource<JsonObject> storageClass = await ClassAsync(className, (string?)former?["storageClassName"], token);
+        JsonObject spec = new()
+        {
+            ["storageClassName"] = storageClass.Key.Name,
+            ["accessModes"] = former?["accessModes"]?.DeepClone() ?? new JsonArray("ReadWriteOnce"),
+            ["volumeMode"] = row.Annotation(SnapshotOrigin.VolumeModeAnnotation) ?? (string?)former?["volumeMode"] ?? "Filesystem",
+            ["resources"] = new JsonObject { ["requests"] = new JsonObject { ["storage"] = row.Status.Size.ToString() } },
+        };
+        Resource<JsonObject>? existing = await claims.FindAsync(key, token);
+        if (existing is not null && !IsUnfinished(existing))
+        {
+            throw NameIsUsed();
+        }
+
+        return existing is null && await StandardSnapshots.FindAsync(cluster, token) is { } standard
+            ? await ProvisionAsync(standard, spec, storageClass.Value, token)
+            : await BindAsync(spec, storageClass.Value, className is null ? origin : null, token);
+    }
+
+    private async Task<ObjectKey?> ProvisionAsync(
+        StandardSnapshots standard, JsonObject spec, JsonObject storageClass, CancellationToken token)
+    {
+        string source = await standard.PublishAsync(row, token);
+        spec["dataSource"] =
+            new JsonObject { ["apiGroup"] = StandardSnapshots.Group, ["kind"] = StandardSnapshots.Kind, ["name"] = source };
+        Resource<JsonObject> claim = await claims.EnsureAsync(key, new() { ["spec"] = spec }, token);
+        if ((string?)storageClass["volumeBindingMode"] == "WaitForFirstConsumer")
+        {
+            return null;
+        }
+
+        ObjectKey volume = new(row.Key.Namespace, $"pvc-{claim.Uid}");
+        for (long start = TimeProvider.System.GetTimestamp(); await volumes.FindAsync(volume.Namespace, volume.Name, token) is null;)
+        {
+            await Task.Delay(Poll, token);
+            if (TimeProvider.System.GetElapsedTime(start) > ProvisionTimeout)
+            {
+                throw new CommandException(
+                    ExitCode.TimedOut,
+                    $"the claim is created, but has no volume yet. See `kubectl describe pvc -n {key.Namespace} {name}`");
+            }
+        }
+
+        return volume;
+    }
+
+    /// <summary>
+    /// Without the API of VolumeSnapshots, this does the provisioner's work. The claim comes first and names the volume, so that a repeated
+    /// command completes an interrupted one.
+    /// </summary>
+    private async Task<ObjectKey> BindAsync(JsonObject spec, JsonObject storageClass, ReplicatedVolumeSpec? origin, CancellationToken token)
+    {
+        spec["volumeName"] = $"{VolumePrefix}{Guid.NewGuid()}";
+        Resource<JsonObject> claim = await claims.EnsureAsync(key, new() { ["spec"] = spec }, token);
+        string volume = IsUnfinished(claim) ? (string)claim.Value["spec"]!["volumeName"]! : throw NameIsUsed();
+        if (await volumes.FindAsync(row.Key.Namespace, volume, token) is not { } created)
+        {
+            ObjectMetadata metadata = new()
+            {
+                Name = volume,
+                Namespace = row.Key.Namespace,
+                Labels = new Dictionary<string, string>(StringComparer.Ordinal) { [ProvisionedVolumes.Label] = Claims.Driver },
+                Annotations = SnapshotClient.OriginAnnotations(new(key.Namespace, name), volumeMode: null, filesystem: null),
+            };
+            await volumes.CreateAsync(
+                new() { Metadata = metadata, Spec = RestoreCommand.SpecFor(row, origin ?? SpecOf(storageClass)) }, token);
+        }
+        else if (created.Volume?.Spec.Source.Snapshot != row.Key.Name
+            || created.Annotation(SnapshotClient.ClaimAnnotation) != key.ToString())
+        {
+            throw NameIsUsed();
+        }
+
+        await ClusterObjects.PersistentVolumes(cluster).EnsureAsync(new("", volume), PersistentVolume(claim, spec, storageClass), token);
+        return new(row.Key.Namespace, volume);
+    }
+
+    private JsonObject PersistentVolume(Resource<JsonObject> claim, JsonObject spec, JsonObject storageClass) => new()
+    {
+        ["metadata"] = new JsonObject
+        {
+            ["annotations"] = new JsonObject { ["pv.kubernetes.io/provisioned-by"] = Claims.Driver },
+            ["finalizers"] = new JsonArray("external-provisioner.volume.kubernetes.io/finalizer"),
+        },
+        ["spec"] = new JsonObject
+        {
+            ["storageClassName"] = spec["storageClassName"]!.DeepClone(),
+            ["accessModes"] = spec["accessModes"]!.DeepClone(),
+            ["volumeMode"] = spec["volumeMode"]!.DeepClone(),
+            ["capacity"] = spec["resources"]!["requests"]!.DeepClone(),
+            ["persistentVolumeReclaimPolicy"] = storageClass["reclaimPolicy"]?.DeepClone(),
+            ["mountOptions"] = storageClass["mountOptions"]?.DeepClone(),
+            ["claimRef"] = new JsonObject { ["namespace"] = key.Namespace, ["name"] = name, ["uid"] = claim.Uid },
+            ["csi"] = new JsonObject
+            {
+                ["driver"] = Claims.Driver,
+                ["volumeHandle"] = claim.Value["spec"]!["volumeName"]!.DeepClone(),
+                ["fsType"] = (string?)spec["volumeMode"] == "Block" ? null : row.Annotation(SnapshotOrigin.FilesystemAnnotation) ?? "ext4",
+            },
+            ["nodeAffinity"] = JsonNode.Parse(
+                """
+                {"required": {"nodeSelectorTerms": [
+                  {"matchExpressions": [{"key": "csi.colo.dev/driver", "operator": "In", "values": ["true"]}]}]}}
+                """),
+        },
+    };
+
+    private ReplicatedVolumeSpec SpecOf(JsonObject storageClass)
+    {
+        ReplicatedVolumeSpec spec = new() { Size = row.Status.Size!.Value };
+        JsonNode? parameters = storageClass["parameters"];
+        return spec with
+        {
+            StoragePool = (string?)parameters?["storagePool"] ?? spec.StoragePool,
+            Replicas = (string?)parameters?["replicas"] == "1" ? 1 : spec.Replicas,
+        };
+    }
+
+    private async Task<Resource<JsonObject>> ClassAsync(string? wanted, string? former, CancellationToken token)
+    {
+        Resource<JsonObject>[] ours =
+        [
+            .. (await new ClusterObjects(cluster, "storage.k8s.io", "storageclasses", "StorageClass").ListAsync(token) ?? [])
+                .Where(found => (string?)found.Value["provisioner"] == Claims.Driver),
+        ];
+        string names = string.Join(", ", ours.Select(found => found.Key.Name).DefaultIfEmpty("none"));
+        return ours.FirstOrDefault(found => found.Key.Name == (wanted ?? former)) ?? (wanted is null && ours is [var only] ? only : null)
+            ?? throw new CommandException(ExitCode.Usage, $"choose a class of {Claims.Driver} with --storage-class. There are: {names}");
+    }
+
+    private static bool IsUnfinished(Resource<JsonObject> claim) => (string?)claim.Value["status"]?["phase"] == "Pending"
+        && (string?)claim.Value["spec"]?["volumeName"] is { } volume
+        && volume.StartsWith(VolumePrefix, StringComparison.Ordinal) && VolumeRules.IsName(volume);
+
+    private CommandException NameIsUsed() => new(ExitCode.Usage, $"a claim '{name}' exists already. Choose another name");
+}

@@ -1,0 +1,196 @@
+using System.CommandLine;
+using System.Text.Json.Nodes;
+using Colo.Cli.Cluster;
+using Colo.Cli.Nodes;
+using Colo.Cli.Status;
+using Colo.Contracts;
+using Colo.Kubernetes;
+
+namespace Colo.Cli.Snapshots;
+
+/// <summary>Reads a backup target through the operator, because only colo-backup has the bucket's keys and password.</summary>
+internal static class ClusterBackupCommands
+{
+    /// <summary>The operator reads every repository of a page before it answers.</summary>
+    private static readonly TimeSpan PageTimeout = TimeSpan.FromMinutes(5), Poll = TimeSpan.FromMilliseconds(250);
+
+    private static readonly Option<string> Target = new("--target")
+    {
+        Description = "Name of a backup target of the chart",
+        HelpName = "NAME",
+        Required = true,
+    };
+
+    public static Command Create() => new("backup", "Find the backups in a target, also those of a former cluster") { List(), Import() };
+
+    private static Command List()
+    {
+        Command command = new("list", "Show the backups of all namespaces, or of the one that -n names")
+        {
+            Target, NodeOutput.Format, NodeClient.OperatorNamespace,
+        };
+        command.SetAction(async (parsed, token) =>
+        {
+            using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
+            string home = await HomeAsync(parsed, cluster, token);
+            BackupTable.Write(await ReadAsync(parsed, cluster, home, token), parsed.GetValue(NodeOutput.Format));
+        });
+        return command.OnCluster();
+    }
+
+    private static Command Import()
+    {
+        Argument<string[]> ids = new("backup")
+        {
+            Description = "ID of a backup (default: the newest of each claim and volume)",
+            Arity = ArgumentArity.ZeroOrMore,
+        };
+        Option<bool> all = new("--all") { Description = "Import the older backups too" };
+        Command command = new("import", "Create snapshot objects for backups, so that they can be restored. It copies no data")
+        {
+            ids, Target, all, NodeClient.OperatorNamespace, ClusterOptions.Wait,
+        };
+        command.SetAction(async (parsed, token) =>
+        {
+            using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
+            string home = await HomeAsync(parsed, cluster, token);
+            CatalogEntry[] found = await ReadAsync(parsed, cluster, home, token);
+            CatalogEntry[] chosen = parsed.GetValue(ids) is [_, ..] wanted
+                ? [.. wanted.Select(id => found.FirstOrDefault(backup => backup.HasId(id)) ?? throw Missing($"no backup '{id}'"))]
+                : parsed.GetValue(all) ? found
+                : [.. found.GroupBy(b => b.Claim ?? $"{NamespaceOf(b)}:{b.Volume}", StringComparer.Ordinal).Select(same => same.Last())];
+            return await ImportAsync(parsed, new(cluster), home, chosen.Length > 0 ? chosen : throw Missing("no backups"), token);
+
+            CommandException Missing(string what) => new(ExitCode.Usage, $"{what} in the target {parsed.GetValue(Target)}");
+        });
+        return command.OnCluster();
+    }
+
+    /// <summary>Continues after a backup that fails, such as one whose namespace does not exist yet.</summary>
+    private static async Task<int> ImportAsync(
+        ParseResult parsed, SnapshotClient client, string home, CatalogEntry[] backups, CancellationToken token)
+    {
+        StandardSnapshots? standard = await StandardSnapshots.FindAsync(client.Cluster, token);
+        List<(CatalogEntry Backup, SnapshotRow Row)> created = [];
+        int failures = 0;
+        foreach (CatalogEntry backup in backups)
+        {
+            await TryAsync(backup, async () =>
+            {
+                SnapshotRow row = await EnsureAsync(client, backup, parsed.GetValue(Target)!, home, token);
+                await (row.Claim is not null && standard is not null ? standard.PublishAsync(row, token) : Task.CompletedTask);
+                created.Add((backup, row));
+            });
+        }
+
+        foreach ((CatalogEntry backup, SnapshotRow row) in created)
+        {
+            await TryAsync(backup, async () =>
+            {
+                if (parsed.GetValue(ClusterOptions.Wait))
+                {
+                    await client.UntilAsync(
+                        row, s => s?.Phase == SnapshotPhase.Ready, parsed.TimeoutOfRequest(), "Its object exists", token);
+                }
+
+                Console.WriteLine(Printable.Of($"backup {backup.ShortId()} is the snapshot {row.Namespace}/{row.Name}"));
+            });
+        }
+
+        return failures == 0 ? ExitCode.Ok : throw new CommandException(
+            ExitCode.Failed, $"{failures} of {backups.Length} backups are not imported. Remove the cause, and repeat this command");
+
+        async Task TryAsync(CatalogEntry backup, Func<Task> step)
+        {
+            try
+            {
+                await step();
+            }
+            catch (CommandException e)
+            {
+                failures++;
+                await Console.Error.WriteLineAsync(
+                    Printable.Of($"backup {backup.ShortId()} of {backup.Claim ?? backup.Volume}: {e.Message}"));
+            }
+        }
+    }
+
+    /// <summary>The name follows from the backup, so that a repeated import finds its object.</summary>
+    private static async Task<SnapshotRow> EnsureAsync(
+        SnapshotClient client, CatalogEntry backup, string target, string home, CancellationToken token)
+    {
+        VolumeClaim? claim = SnapshotClient.ParseClaim(backup.Claim);
+        string dated = SnapshotNames.Dated(claim?.Name ?? backup.Volume ?? "backup", backup.Time);
+        foreach (string name in (string[])[dated, $"{dated}-{backup.ShortId()}"])
+        {
+            ObjectMetadata metadata = new()
+            {
+                Name = SnapshotClient.ObjectName(name, claim),
+                Namespace = claim is null ? NamespaceOf(backup) : home,
+                Annotations = claim is null ? null : SnapshotClient.OriginAnnotations(claim, backup.VolumeMode, backup.Filesystem),
+            };
+            SnapshotSpec spec = new() { BackupTarget = target, Backup = backup.Reference };
+            ReplicatedVolumeSnapshot snapshot = await client.FindAsync(new(metadata.Namespace, metadata.Name), token)
+                ?? await client.CreateAsync(new() { Metadata = metadata, Spec = spec }, token);
+            if (snapshot.Spec.Backup == backup.Reference && snapshot.Spec.BackupTarget == target)
+            {
+                return claim is null ? new(snapshot) : SnapshotRow.OfClaim(snapshot, claim, scope: null);
+            }
+        }
+
+        throw new CommandException(ExitCode.Failed, $"another snapshot is named {dated}");
+    }
+
+    private static string NamespaceOf(CatalogEntry backup) => (backup.Claim ?? backup.Reference).Split('/')[0];
+
+    private static async Task<string> HomeAsync(ParseResult parsed, ClusterConnection cluster, CancellationToken token) =>
+        parsed.GetValue(NodeClient.OperatorNamespace)
+        ?? ((await new NodeClient(cluster).ListAsync(name: null, token)).Select(node => node.Metadata.Namespace).Distinct().ToArray()
+            is [var only] ? only : throw new CommandException(ExitCode.Usage, "there are several operators. Give --operator-namespace"));
+
+    /// <returns>The backups, oldest first.</returns>
+    private static async Task<CatalogEntry[]> ReadAsync(ParseResult parsed, ClusterConnection cluster, string home, CancellationToken token)
+    {
+        string? scope = parsed.GetValue(ClusterOptions.Namespace);
+        TimeSpan timeout = parsed.GetValue(ClusterOptions.Timeout)?.Value ?? PageTimeout;
+        List<CatalogEntry> backups = [];
+        string? after = null;
+        do
+        {
+            CatalogPage page = await RequestAsync(cluster, home, BackupCatalog.Request(parsed.GetValue(Target)!, after), timeout, token);
+            backups.AddRange(page.Error is null ? page.Entries : throw new CommandException(ExitCode.Failed, page.Error));
+            page.Warnings.ToList().ForEach(warning => Console.Error.WriteLine(Printable.Of(warning)));
+            after = page.Next;
+        }
+        while (after is not null);
+
+        return [.. backups.Where(backup => scope is null || NamespaceOf(backup) == scope).OrderBy(backup => backup.Time)];
+    }
+
+    private static async Task<CatalogPage> RequestAsync(
+        ClusterConnection cluster, string home, JsonObject request, TimeSpan timeout, CancellationToken token)
+    {
+        ClusterObjects maps = new(cluster, "", "configmaps", "ConfigMap");
+        OperatorLease lease = await OperatorLease.LookAsync(cluster, token);
+        Resource<JsonObject> created = await maps.EnsureAsync(new(home, ""), request, token);
+        for (long start = TimeProvider.System.GetTimestamp(); ; await Task.Delay(Poll, token))
+        {
+            string? answer = (string?)(await maps.FindAsync(created.Key, token))?.Value["binaryData"]?[BackupCatalog.AnswerKey];
+            if (answer is null && TimeProvider.System.GetElapsedTime(start) <= timeout)
+            {
+                continue;
+            }
+
+            await maps.DeleteAsync(created, token);
+            if (answer is not null)
+            {
+                return BackupCatalog.Decode(Convert.FromBase64String(answer));
+            }
+
+            (bool? runs, string sentence) = await lease.EvaluateAsync(token);
+            throw new CommandException(
+                runs == false ? ExitCode.NotRunning : ExitCode.TimedOut,
+                $"no list within {new Duration(timeout)}: {sentence}. It answers only if its chart has backup targets");
+        }
+    }
+}

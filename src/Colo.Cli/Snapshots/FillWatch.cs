@@ -1,0 +1,66 @@
+using System.Diagnostics;
+using Colo.Contracts;
+
+namespace Colo.Cli.Snapshots;
+
+/// <summary>Waits for a restore or a revert. The volume shows both as a fill.</summary>
+/// <param name="read">Returns the volume's status, or null if there is none yet.</param>
+internal sealed class FillWatch(string volume, Func<CancellationToken, Task<ReplicatedVolumeStatus?>> read)
+{
+    private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(200);
+
+    /// <summary>A failed attempt is repeated, for example after a failover. Only a failure that lasts ends the wait.</summary>
+    private static readonly TimeSpan FailureTolerance = TimeSpan.FromSeconds(20);
+
+    private readonly ProgressLines lines = new(volume);
+    private (FillStatus Fill, long At)? first;
+    private long mostBytes;
+    private long? failedAt;
+
+    /// <summary>Says what follows if the command ends before the fill.</summary>
+    public string Afterwards { get; init; } = "It continues in the background";
+
+    public async Task<ReplicatedVolumeStatus> UntilReadyAsync(TimeSpan timeout, CancellationToken token)
+    {
+        for (long start = Stopwatch.GetTimestamp(); ; await Task.Delay(Poll, token))
+        {
+            ReplicatedVolumeStatus? status = await read(token);
+            if (status is { Fill: null } && status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" }))
+            {
+                return status;
+            }
+
+            string text = status?.Fill is { } fill ? Follow(fill) : status?.Message ?? "";
+            lines.Print(text);
+            if (Stopwatch.GetElapsedTime(start) > timeout)
+            {
+                throw new CommandException(
+                    ExitCode.TimedOut, $"{volume} is not ready after {new Duration(timeout)}. {text}{Environment.NewLine}{Afterwards}");
+            }
+        }
+    }
+
+    private string Follow(FillStatus fill)
+    {
+        long now = Stopwatch.GetTimestamp();
+        failedAt = fill.Step == FillStep.Failed ? failedAt ?? now : fill.Done.Bytes > mostBytes ? null : failedAt;
+        mostBytes = Math.Max(mostBytes, fill.Done.Bytes);
+        if (fill.Step == FillStep.Failed && Stopwatch.GetElapsedTime(failedAt!.Value, now) > FailureTolerance)
+        {
+            throw new CommandException(ExitCode.Failed, $"{volume} cannot be filled. {fill.Message}{Environment.NewLine}{Afterwards}");
+        }
+
+        if (fill.Step != FillStep.Copying)
+        {
+            first = null;
+            return $"{fill.Step}. {fill.Message}".TrimEnd();
+        }
+
+        (FillStatus since, long at) = first ??= (fill, now);
+        TimeSpan elapsed = Stopwatch.GetElapsedTime(at, now);
+        return fill.Percent <= since.Percent ? ProgressLines.Describe(fill.Percent, 0, null) : ProgressLines.Describe(
+            fill.Percent,
+            (long)((fill.Done.Bytes - since.Done.Bytes) / elapsed.TotalSeconds),
+            elapsed * ((100 - fill.Percent) / (fill.Percent - since.Percent)));
+    }
+}

@@ -1,0 +1,69 @@
+using System.CommandLine;
+using System.Globalization;
+using Colo.Cli.Cluster;
+using Colo.Contracts;
+
+namespace Colo.Cli.Snapshots;
+
+internal static class RevertCommand
+{
+    public static Command Create()
+    {
+        Command command = new("revert", "Return a volume without users to a snapshot. A new snapshot keeps its present content")
+        {
+            SnapshotOptions.Snapshot,
+        };
+        command.SetAction(RunAsync);
+        return command.OnCluster();
+    }
+
+    private static async Task RunAsync(ParseResult parsed, CancellationToken token)
+    {
+        using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
+        (SnapshotClient client, VolumeClient volumes) = (new(cluster), new(cluster));
+        IReadOnlyList<SnapshotRow> rows = await client.NamedAsync(parsed.GetValue(SnapshotOptions.Snapshot)!, token);
+        if (rows.Count > 1 && rows.Count != rows[0].Snapshot.Spec.GroupSize)
+        {
+            throw new CommandException(ExitCode.Failed, "some snapshots of this group were deleted. Revert the others one by one");
+        }
+
+        // The operator decides for each volume alone. So check all of a group first.
+        ClusterVolume[] before = await Task.WhenAll(rows.Select(row => RequireRevertibleAsync(volumes, row, token)));
+        foreach (SnapshotRow row in rows)
+        {
+            string time = DateTime.UtcNow.ToString("yyyy-MM-ddTHH:mm:ss.fffZ", CultureInfo.InvariantCulture);
+            await client.AnnotateAsync(row, ReplicatedVolumeSnapshot.RevertAnnotation, time, token);
+            const string Expiry = "The request expires after a minute";
+            RevertStatus answer =
+                (await client.UntilAsync(row, s => s?.LastRevert?.RequestedAt == time, parsed.TimeoutOfRequest(), Expiry, token))!
+                    .LastRevert!;
+            string others = row == rows[0] ? "" : ", unlike the volumes above";
+            Console.WriteLine(answer.Done
+                ? Printable.Of($"{row.Source}: {answer.Message}")
+                : throw new CommandException(ExitCode.Failed, $"{row.Source} is not reverted{others}: {answer.Message}"));
+        }
+
+        foreach ((SnapshotRow row, ClusterVolume volume) in rows.Zip(before))
+        {
+            FillWatch watch = new(row.Source, async cancel =>
+                await volumes.TryReadStatusAsync(volume.Namespace, volume.Name, cancel) is { RecordFill: { } fill } status
+                && fill.Round > (volume.Status.RecordFill?.Round ?? 0) && (fill.State == FillState.Complete || status.Fill is not null)
+                    ? status
+                    : null);
+            await watch.UntilReadyAsync(parsed.TimeoutOfCopy(), token);
+            Console.WriteLine($"{row.Source} is reverted to {row.Name}");
+        }
+    }
+
+    private static async Task<ClusterVolume> RequireRevertibleAsync(VolumeClient volumes, SnapshotRow row, CancellationToken token)
+    {
+        ClusterVolume? volume = row.Snapshot.Spec.Volume is { } name ? await volumes.FindAsync(row.Key.Namespace, name, token) : null;
+        string restore = $"Use `{CalledAs.Command} snapshot restore`";
+        string? obstacle = volume?.Volume is not { Metadata.DeletionTimestamp: null } ? $"its volume does not exist. {restore}"
+            : volume.Status.Consumers is [var user, ..] ? $"the volume is in use on {user.Node}. Stop its pod or VM first"
+            : row is { Phase: SnapshotPhase.Pending or SnapshotPhase.Deleting } ? $"it is {row.Phase}. {row.Status.Message}"
+            : row.Status.Nodes.Count == 0 ? $"no node holds it. {restore}"
+            : row.Status.Conditions.FirstOrDefault(condition => condition.Reason == "CopyMissing")?.Message;
+        return obstacle is null ? volume! : throw new CommandException(ExitCode.Failed, $"cannot revert to {row.Name}: {obstacle}");
+    }
+}

@@ -1,0 +1,39 @@
+using Colo.Cli.Cluster;
+using Colo.Cli.Status;
+using Colo.Contracts;
+using Colo.Kubernetes;
+
+namespace Colo.Cli.Snapshots;
+
+/// <summary>A snapshot, with the names that its user knows.</summary>
+internal sealed record SnapshotRow(ReplicatedVolumeSnapshot Snapshot)
+{
+    public string Namespace { get; private init; } = Snapshot.Metadata.Namespace;
+
+    public string Name { get; private init; } = Snapshot.Metadata.Name;
+
+    /// <summary>The claim of which it was taken. That claim may be gone.</summary>
+    public VolumeClaim? Claim { get; private init; }
+
+    public ObjectKey Key => new(Snapshot.Metadata.Namespace, Snapshot.Metadata.Name);
+
+    public string Source => Claim is null ? Snapshot.Spec.Volume ?? "" : Claims.Prefix + Claim.Name;
+
+    public SnapshotStatus Status => Snapshot.Status ?? new();
+
+    public SnapshotPhase Phase => Snapshot.Metadata.DeletionTimestamp is null ? Status.Phase : SnapshotPhase.Deleting;
+
+    /// <param name="scope">The namespace in which the user looks. Null: all.</param>
+    public static SnapshotRow OfClaim(ReplicatedVolumeSnapshot snapshot, VolumeClaim claim, string? scope)
+    {
+        SnapshotRow row = new(snapshot) { Claim = claim };
+        string prefix = SnapshotClient.ObjectName("", claim);
+        return scope is not null && scope != claim.Namespace ? row : row with
+        {
+            Namespace = claim.Namespace,
+            Name = row.Name.StartsWith(prefix, StringComparison.Ordinal) ? row.Name[prefix.Length..] : row.Name,
+        };
+    }
+
+    public string? Annotation(string key) => Snapshot.Metadata.Annotations?.GetValueOrDefault(key);
+}

@@ -1,0 +1,79 @@
+using System.Globalization;
+using Colo.Cli.Cluster;
+using Colo.Cli.Nodes;
+using Colo.Cli.Status;
+using Colo.Contracts;
+using Spectre.Console;
+using Spectre.Console.Rendering;
+using Column = Colo.Cli.Status.TextColumn<Colo.Cli.Snapshots.SnapshotRow>;
+
+namespace Colo.Cli.Snapshots;
+
+internal static class SnapshotTable
+{
+    /// <summary>These columns are left out in this order until the table fits.</summary>
+    private static readonly string[] Optional = ["SIZE", "USED", "COPIES", "BACKUP", "AGE", "VOLUME"];
+
+    /// <param name="none">What to say instead of an empty table.</param>
+    public static void Write(IReadOnlyList<SnapshotRow> rows, bool namespaces, ClusterOutput? format, string none)
+    {
+        if (NodeOutput.TryWriteDocument(format, rows.Select(row => row.Snapshot)))
+        {
+            return;
+        }
+
+        if (rows.Count == 0)
+        {
+            Console.Error.WriteLine(none);
+            return;
+        }
+
+        Terminal.Output.Write(Of(rows, namespaces, format == ClusterOutput.Wide, DateTimeOffset.UtcNow));
+    }
+
+    private static IRenderable Of(IEnumerable<SnapshotRow> snapshots, bool namespaces, bool wide, DateTimeOffset now)
+    {
+        SnapshotRow[] rows =
+        [
+            .. snapshots.OrderBy(row => row.Namespace, StringComparer.Ordinal).ThenBy(row => row.Status.Time ?? now)
+                .ThenBy(row => row.Name, StringComparer.Ordinal),
+        ];
+        List<Column> columns = namespaces ? [new("NAMESPACE", row => row.Namespace)] : [];
+        columns.AddRange(
+        [
+            new("NAME", row => row.Name),
+            new("VOLUME", row => row.Source),
+            new("PHASE", row => row.Phase.ToString(), row => StyleOf(row.Phase)),
+            new("COPIES", row => row.Status.Nodes.Count.ToString(CultureInfo.InvariantCulture)),
+            new("SIZE", row => row.Status.Size?.ToString() ?? ""),
+            new("USED", row => NodeOutput.Size(row.Status.UsedBytes)),
+            new("AGE", row => row.Status.Time is { } time ? Age.Span(now - time) : ""),
+        ]);
+        if (rows.Any(row => row.Snapshot.Spec.BackupTarget is not null))
+        {
+            columns.Add(new("BACKUP", Backup));
+        }
+
+        return TextTable.Of(rows, !wide ? TextTable.Fitting(rows, columns, Optional) :
+        [
+            .. columns,
+            new("GROUP", row => row.Snapshot.Spec.Group ?? ""),
+            new("NODES", row => string.Join(',', row.Status.Nodes)),
+            new("MESSAGE", row => row.Status.Message),
+        ]);
+    }
+
+    private static string Backup(SnapshotRow row) => row.Status.Backup switch
+    {
+        { Reference: null, Reason: { } reason } => reason,
+        { Reference: null } upload => string.Create(CultureInfo.InvariantCulture, $"{upload.Percent:0} %"),
+        _ => row.Snapshot.Spec.BackupTarget ?? "",
+    };
+
+    private static Style StyleOf(SnapshotPhase phase) => new(phase switch
+    {
+        SnapshotPhase.Ready => Color.Green,
+        SnapshotPhase.Unavailable => Color.Red,
+        _ => Color.Yellow,
+    });
+}

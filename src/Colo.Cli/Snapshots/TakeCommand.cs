@@ -1,0 +1,141 @@
+using System.CommandLine;
+using System.Text.Json.Nodes;
+using Colo.Cli.Cluster;
+using Colo.Cli.Nodes;
+using Colo.Cli.Status;
+using Colo.Contracts;
+
+namespace Colo.Cli.Snapshots;
+
+internal static class TakeCommand
+{
+    /// <summary>An upload recovers from these failures by itself.</summary>
+    private static readonly string[] Transient = ["StoreUnavailable", "SourceUnavailable", "RepositoryLocked", "TargetUnreachable"];
+
+    private static readonly Argument<string[]> Volumes = new("volume")
+    {
+        Description = "Name of a volume or claim. Several form a group with one point in time",
+        Arity = ArgumentArity.ZeroOrMore,
+        CompletionSources = { VolumeNames.Complete },
+    };
+
+    private static readonly Option<string?> Target = new("--backup-target")
+    {
+        Description = "Also upload it to this backup target of the chart",
+        HelpName = "NAME",
+    };
+
+    public static Command Create()
+    {
+        Command command = new("create", "Take a snapshot while the volume is in use")
+        {
+            Volumes, SnapshotOptions.Vm, SnapshotOptions.Name, Target, ClusterOptions.Wait,
+        };
+        command.SetAction(RunAsync);
+        return command.OnCluster();
+    }
+
+    private static async Task RunAsync(ParseResult parsed, CancellationToken token)
+    {
+        (string[] names, string? vm) = (parsed.GetValue(Volumes) ?? [], parsed.GetValue(SnapshotOptions.Vm));
+        if ((names.Length == 0) == (vm is null))
+        {
+            throw new CommandException(ExitCode.Usage, "name either volumes and claims, or a VM with --vm");
+        }
+
+        string subject = vm ?? (names is [var only] ? only.Split('/')[^1] : "group");
+        string? chosen = parsed.GetValue(SnapshotOptions.Name) is { } given ? SnapshotNames.Require(given) : null;
+        SnapshotOptions.RequireGroup(names);
+        using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
+        names = vm is null ? names : [.. (await new VmClient(cluster).GetAsync(vm, token)).VolumeNames()];
+        List<ClusterVolume> volumes = [];
+        foreach (string name in names)
+        {
+            volumes.Add(await VolumeLookup.FindAsync(new(cluster), name, allNamespaces: false, token));
+        }
+
+        SnapshotClient client = new(cluster);
+        string group = chosen ?? SnapshotNames.Dated(subject, DateTimeOffset.UtcNow);
+        IReadOnlyList<SnapshotRow> rows = await CreateAsync(client, volumes, group, parsed.GetValue(Target), token);
+        foreach (SnapshotRow row in rows)
+        {
+            string outcome = parsed.GetValue(ClusterOptions.Wait) ? await WaitAsync(parsed, client, row, token) : "is requested";
+            Console.WriteLine($"snapshot {row.Namespace}/{row.Name} {outcome}{(rows.Count > 1 ? $", in the group {group}" : "")}");
+        }
+    }
+
+    private static async Task<IReadOnlyList<SnapshotRow>> CreateAsync(
+        SnapshotClient client, List<ClusterVolume> volumes, string name, string? target, CancellationToken token)
+    {
+        SnapshotOptions.RequireGroup([.. volumes.Select(volume => volume.Name)]);
+        if (volumes.DistinctBy(volume => volume.Namespace, StringComparer.Ordinal).Count() != 1)
+        {
+            throw new CommandException(ExitCode.Usage, "a group needs either only claims or only other volumes, and at least one");
+        }
+
+        Claims claims = await Claims.ReadAsync(client.Cluster, token);
+        Dictionary<string, JsonNode> persistent =
+            volumes.Exists(volume => claims.Of(volume) is not null) ? await ClusterObjects.PersistentSpecsAsync(client.Cluster, token) : [];
+        string? group = volumes.Count > 1 ? SnapshotClient.GroupName(name, claims.Of(volumes[0])?.Namespace) : null;
+        List<SnapshotRow> rows = [];
+        try
+        {
+            foreach (ClusterVolume volume in volumes)
+            {
+                VolumeClaim? claim = claims.Of(volume);
+                string member = SnapshotNames.OfMember(name, claim?.Name ?? volume.Name, volumes.Count);
+                ReplicatedVolumeSnapshot created = await client.CreateAsync(
+                    new()
+                    {
+                        Metadata = new()
+                        {
+                            Name = SnapshotClient.ObjectName(member, claim),
+                            Namespace = volume.Namespace,
+                            Annotations = claim is null ? null : OriginOf(claim, persistent.GetValueOrDefault(volume.Name)),
+                        },
+                        Spec = new() { Volume = volume.Name, Group = group, GroupSize = volumes.Count, BackupTarget = target },
+                    },
+                    token);
+                rows.Add(claim is null ? new(created) : SnapshotRow.OfClaim(created, claim, client.Cluster.Namespace));
+            }
+
+            return rows;
+        }
+        catch (CommandException)
+        {
+            // An incomplete group would wait for ever.
+            await Task.WhenAll(rows.Select(row => client.DeleteAsync(row, token)));
+            throw;
+        }
+    }
+
+    private static Dictionary<string, string> OriginOf(VolumeClaim claim, JsonNode? persistent)
+    {
+        string? mode = (string?)persistent?["volumeMode"];
+        string filesystem = (string?)persistent?["csi"]?["fsType"] is { Length: > 0 } type ? type : "ext4";
+        return SnapshotClient.OriginAnnotations(claim, mode, mode == "Filesystem" ? filesystem : null);
+    }
+
+    private static async Task<string> WaitAsync(ParseResult parsed, SnapshotClient client, SnapshotRow row, CancellationToken token)
+    {
+        string cancel = $"It is taken as soon as possible. To cancel it, run `{CalledAs.Command} snapshot delete {row.Name}`";
+        await client.UntilAsync(row, status => status?.Time is not null, parsed.TimeoutOfRequest(), cancel, token);
+        if (row.Snapshot.Spec.BackupTarget is not { } target)
+        {
+            return "is taken";
+        }
+
+        SnapshotStatus? ended = await client.UntilAsync(
+            row,
+            status => status?.Backup is { } upload
+                && (upload.Reference is not null || (upload.Reason is { } reason && !Transient.Contains(reason, StringComparer.Ordinal))),
+            parsed.TimeoutOfCopy(),
+            "The snapshot is taken, and its upload continues",
+            token);
+        return ended!.Backup is { Reference: not null } backup
+            ? $"is taken. Its backup has added {NodeOutput.Size(backup.StoredBytes)} to {target}"
+            : throw new CommandException(
+                ExitCode.Failed,
+                $"{row.Name} is taken, but its upload failed and is repeated. {ended.Backup!.Reason}: {ended.Backup.Message}");
+    }
+}
