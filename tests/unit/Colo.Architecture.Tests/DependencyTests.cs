@@ -23,6 +23,7 @@ public sealed class DependencyTests
             ["Colo.Hosting", "Colo.Contracts", "Colo.Csi", "Colo.Blocks", "Colo.Linux", "Colo.Fuse", "Colo.Nbd", "Colo.Qcow2",
                 "Colo.Replication", "Colo.Fronts"],
         ["Colo.VmKeeper"] = ["Colo.Hosting", "Colo.Contracts", "Colo.Blocks", "Colo.Linux", "Colo.Nbd"],
+        ["Colo.Backup"] = ["Colo.Hosting", "Colo.Contracts", "Colo.Blocks", "Colo.Linux", "Colo.Nbd"],
         ["Colo.Control"] = ["Colo.Contracts"],
         ["Colo.Kubernetes"] = [],
         ["Colo.Cli"] = ["Colo.Contracts", "Colo.Control", "Colo.Kubernetes", "Colo.Linux"],

@@ -1,5 +1,6 @@
 using System.Runtime.Versioning;
 using Colo.Agent.Options;
+using Colo.Backup.Hosting;
 using Colo.Hosting;
 using Colo.Operator.Options;
 using Colo.VmKeeper;
@@ -16,6 +17,7 @@ internal static class FlagsPage
         """)
         .List("colo-agent", AgentOptions.Command())
         .List("colo-operator", OperatorOptions.Command())
+        .List("colo-backup", BackupOptions.Command())
         .List("colo-vm-keeper", new ProgramCommand<KeeperOptions>("colo-vm-keeper", "Supervises the QEMU of one instance of a VM."))
         .Add("## colo-keeper")
         .Verbatim(ProductSource.Nodes<VariableDeclaratorSyntax>("Colo.Keeper")

@@ -13,6 +13,7 @@ internal static class MetricsPage
         """)
         .Add("## Agent").List("Colo.Agent")
         .Add("## Operator").List("Colo.Operator")
+        .Add("## colo-backup").List("Colo.Backup")
         .Add("## Controllers", "The operator also has these metrics, under the names that other Kubernetes controllers use.")
         .List("Colo.Kubernetes");
 

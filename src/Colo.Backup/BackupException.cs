@@ -1,0 +1,37 @@
+using Colo.Contracts;
+
+namespace Colo.Backup;
+
+/// <summary>The names are part of the API. They appear in the status of a snapshot.</summary>
+internal enum FailureReason
+{
+    WrongPassword,
+    AccessDenied,
+    NoSuchBucket,
+    StoreUnavailable,
+    StoreFull,
+    DamagedRepository,
+    RepositoryLocked,
+    NoSuchBackup,
+    SourceUnavailable,
+    VolumeTooLarge,
+    InvalidTarget,
+    InternalError,
+}
+
+/// <summary>A failure that the user is told about. Its message contains no secret.</summary>
+internal sealed class BackupException(FailureReason reason, string message) : Exception(message)
+{
+    private const int MaxMessageLength = 600;
+
+    public FailureReason Reason { get; } = reason;
+
+    public static BackupException Damaged(string what) =>
+        new(FailureReason.DamagedRepository, $"{what}. Run `restic check --read-data` on the repository");
+
+    public static BackupFailure Describe(Exception e) => new()
+    {
+        Reason = (e is BackupException known ? known.Reason : FailureReason.InternalError).ToString(),
+        Message = Printable.Of(e.Message, MaxMessageLength),
+    };
+}

@@ -1,0 +1,30 @@
+namespace Colo.Backup;
+
+/// <summary>Event ids 7000 to 7099.</summary>
+internal static partial class BackupLog
+{
+    [LoggerMessage(7000, LogLevel.Information, "stored snapshot {Snapshot} as {Reference}: read {ReadBytes} bytes, added {StoredBytes}")]
+    public static partial void Uploaded(this ILogger log, string snapshot, string reference, long readBytes, long storedBytes);
+
+    [LoggerMessage(7001, LogLevel.Warning, "{Operation} failed: {Reason}: {Message}")]
+    private static partial void Failed(this ILogger log, string operation, string reason, string message, Exception? bug);
+
+    [LoggerMessage(7002, LogLevel.Information, "removed backup {Reference}")]
+    public static partial void Forgot(this ILogger log, string reference);
+
+    [LoggerMessage(7003, LogLevel.Information, "pruned repository {Repository}")]
+    public static partial void Pruned(this ILogger log, string repository);
+
+    [LoggerMessage(7004, LogLevel.Information, "serving backup {Reference} for a restore")]
+    public static partial void Opened(this ILogger log, string reference);
+
+    [LoggerMessage(7005, LogLevel.Warning, "rejected {Peer}: {Reason}")]
+    public static partial void Rejected(this ILogger log, string peer, string reason);
+
+    public static Contracts.BackupFailure Report(this ILogger log, string operation, Exception e)
+    {
+        Contracts.BackupFailure failure = BackupException.Describe(e);
+        log.Failed(operation, failure.Reason, failure.Message, e is BackupException ? null : e);
+        return failure;
+    }
+}

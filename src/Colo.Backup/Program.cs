@@ -1,0 +1,9 @@
+using Colo.Backup.Hosting;
+using Colo.Linux;
+
+PrivateFile.MakeDefault();
+return await BackupOptions.Command().RunAsync(args, async options =>
+{
+    await using WebApplication app = BackupHost.Build(options, TimeProvider.System);
+    await app.RunAsync();
+});

@@ -1,0 +1,86 @@
+using System.Text.Json;
+using Colo.Backup.Stores;
+using ZstdSharp;
+
+namespace Colo.Backup.Restic;
+
+/// <summary>The files of an open repository. Each is named by its hash. Thread-safe.</summary>
+internal sealed class Repository(IObjectStore store, string path, CipherKey key)
+{
+    public const string Packs = "data";
+    public const string Indexes = "index";
+    public const string Keys = "keys";
+    public const string Locks = "locks";
+    public const string Snapshots = "snapshots";
+
+    /// <summary>The fastest regular level of zstd.</summary>
+    public const int CompressionLevel = 1;
+
+    /// <summary>Requests at a time for many small files.</summary>
+    public const int ParallelReads = 4;
+
+    /// <summary>The largest of restic's index files have a tenth of it.</summary>
+    private const int MaxDocumentBytes = 256 << 20;
+
+    /// <summary>The first byte of a compressed document. Plain JSON begins with a bracket.</summary>
+    private const byte Compressed = 2;
+
+    public string Path => path;
+
+    public CipherKey Key => key;
+
+    public async Task<List<StoredFile>> ListAsync(string kind, CancellationToken token) =>
+        (await store.ListAsync($"{path}/{kind}", recursive: kind == Packs, token)).Files.FindAll(file => BlobId.IsName(file.Name));
+
+    public async Task<BlobId> WriteAsync(string kind, ArraySegment<byte> content, CancellationToken token)
+    {
+        BlobId id = BlobId.Of(content);
+        await store.WriteAsync(PathOf(kind, id.ToString()), content, id.ToArray(), token);
+        return id;
+    }
+
+    public Task DeleteAsync(string kind, string name, CancellationToken token) => store.DeleteAsync(PathOf(kind, name), token);
+
+    /// <returns>False if the pack is missing or too short.</returns>
+    public Task<bool> TryReadPackAsync(BlobId pack, long offsetBytes, Memory<byte> destination, CancellationToken token) =>
+        store.TryReadAsync(PathOf(Packs, pack.ToString()), offsetBytes, destination, token);
+
+    /// <summary>Compresses and encrypts the JSON of an index, a snapshot or a lock.</summary>
+    public byte[] SealDocument(ReadOnlySpan<byte> json)
+    {
+        using Compressor zstd = new(CompressionLevel);
+        return key.SealCopy([Compressed, .. zstd.Wrap(json)]);
+    }
+
+    /// <returns>Null if the file has been deleted.</returns>
+    public async Task<T?> TryReadDocumentAsync<T>(string kind, StoredFile file, Func<ReadOnlySpan<byte>, T> parse, CancellationToken token)
+        where T : class
+    {
+        string name = PathOf(kind, file.Name);
+        byte[] content = file.LengthBytes is > CipherKey.Overhead and <= MaxDocumentBytes
+            ? new byte[file.LengthBytes]
+            : throw BackupException.Damaged($"{name} has {file.LengthBytes} bytes");
+        if (!await store.TryReadAsync(name, 0, content, token))
+        {
+            return null;
+        }
+
+        if (BlobId.Of(content) != BlobId.Parse(file.Name) || !key.TryOpen(content))
+        {
+            throw BackupException.Damaged($"{name} is damaged");
+        }
+
+        try
+        {
+            Span<byte> text = CipherKey.TextOf(content);
+            using Decompressor zstd = new();
+            return parse(text[0] == Compressed ? zstd.Unwrap(text[1..], MaxDocumentBytes) : text);
+        }
+        catch (Exception e) when (e is ZstdException or JsonException or FormatException or InvalidOperationException)
+        {
+            throw BackupException.Damaged($"{name} cannot be parsed: {e.Message}");
+        }
+    }
+
+    private string PathOf(string kind, string name) => kind == Packs ? $"{path}/{kind}/{name[..2]}/{name}" : $"{path}/{kind}/{name}";
+}

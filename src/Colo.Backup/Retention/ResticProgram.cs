@@ -1,0 +1,66 @@
+using System.ComponentModel;
+using System.Diagnostics;
+using Colo.Backup.Hosting;
+using Colo.Backup.Stores;
+
+namespace Colo.Backup.Retention;
+
+/// <summary>Runs restic. It gets the password's file and the keys in its environment, never in its arguments.</summary>
+internal sealed class ResticProgram(BackupOptions options, IObjectStore store)
+{
+    /// <summary>Bounds the time for which a prune keeps the uploads of its repository waiting. The next prune continues.</summary>
+    private const string MaxRepackSize = "20G";
+
+    private const int MaxErrorLength = 400;
+
+    public async Task PruneAsync(string repository, CancellationToken token)
+    {
+        ProcessStartInfo start = new(options.Restic, ["prune", "--quiet", "--no-cache", $"--max-repack-size={MaxRepackSize}"])
+        {
+            UseShellExecute = false,
+            RedirectStandardInput = true,
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
+        foreach (string name in start.Environment.Keys.Where(name => name.StartsWith("RESTIC_", StringComparison.Ordinal)).ToList())
+        {
+            start.Environment.Remove(name);
+        }
+
+        start.Environment["RESTIC_PASSWORD_FILE"] = options.PasswordFile;
+
+        // Trades time for memory, because restic holds whole trees.
+        start.Environment["GOGC"] = "25";
+        store.Direct(start, repository);
+        using Process restic = Start(start);
+        restic.StandardInput.Close();
+        Task<string> error = restic.StandardError.ReadToEndAsync(CancellationToken.None);
+        Task output = restic.StandardOutput.BaseStream.CopyToAsync(Stream.Null, CancellationToken.None);
+        await using (token.Register(restic.Kill))
+        {
+            await Task.WhenAll(error, output, restic.WaitForExitAsync(CancellationToken.None));
+        }
+
+        token.ThrowIfCancellationRequested();
+        if (restic.ExitCode != 0)
+        {
+            string text = (await error).Trim().ReplaceLineEndings(" ");
+            throw new BackupException(
+                text.Contains("already locked", StringComparison.Ordinal) ? FailureReason.RepositoryLocked : FailureReason.StoreUnavailable,
+                $"restic ended with status {restic.ExitCode}: {text[Math.Max(0, text.Length - MaxErrorLength)..]}");
+        }
+    }
+
+    private static Process Start(ProcessStartInfo start)
+    {
+        try
+        {
+            return Process.Start(start)!;
+        }
+        catch (Win32Exception e)
+        {
+            throw new BackupException(
+                FailureReason.InvalidTarget, $"install restic 0.14 or later to free the space of backups: {e.Message}");
+        }
+    }
+}

@@ -1,0 +1,145 @@
+using Colo.Backup.Hosting;
+using Colo.Backup.Restic;
+using Colo.Backup.Restores;
+using Colo.Backup.Retention;
+using Colo.Backup.Uploads;
+using Colo.Contracts;
+using Grpc.Core;
+
+namespace Colo.Backup.Service;
+
+/// <summary>Validates the calls of colo_backup.proto, and turns them into jobs.</summary>
+internal sealed class BackupApi(
+    Jobs jobs,
+    Repositories repositories,
+    BackupFiles files,
+    Uploader uploader,
+    Pruner pruner,
+    RestoreExports exports,
+    RestoreListener listener) : BackupService.BackupServiceBase
+{
+    private const int MaxTagLength = 253;
+    private const int MaxSources = 16;
+
+    public override async Task<UploadBackupReply> Upload(UploadBackupRequest request, ServerCallContext context)
+    {
+        Require(
+            request.Snapshot is not null && new SnapshotIdentity(request.Snapshot) { Owner = "" }.IsValid,
+            "snapshot: needs a valid ID, time and size");
+        Require(
+            request.Sources.Count <= MaxSources && request.Sources.All(source =>
+                source.Id == request.Snapshot!.Id && source.Export.Length > 0 && AgentConnections.IsAddress(source.Address)),
+            $"sources: at most {MaxSources}, each with the snapshot's ID, an export, and host:port or unix:/path");
+        Require(
+            request.Tags is null
+                || BackupFiles.TagFields.All(field => field.Accessor.GetValue(request.Tags) is string { Length: <= MaxTagLength }),
+            $"tags: each has at most {MaxTagLength} characters");
+        string name = UploadName(request.Repository, request.Snapshot!.Id);
+        (Job job, bool isDone) = await jobs.PollAsync(name, request, async (running, token) =>
+        {
+            UploadProgress progress = new(TimeProvider.System);
+            running.State = progress;
+            StoredBackup backup = await uploader.RunAsync(() => (UploadBackupRequest)running.Request, progress, token);
+            running.State = new UploadBackupReply(progress.Report())
+            {
+                Reference = backup.Reference,
+                StoredBytes = backup.StoredBytes,
+                CompletedUnixMilliseconds = backup.CompletedUnixMilliseconds,
+            };
+        });
+        return job.State switch
+        {
+            UploadBackupReply complete => isDone ? complete : new(complete) { Reference = "" },
+            UploadProgress progress => new(progress.Report())
+            {
+                Failure = !job.Attempt.IsCompleted && progress.StoredBytes > 0 ? null : job.Failure,
+            },
+            _ => new(),
+        };
+    }
+
+    public override async Task<CancelBackupReply> Cancel(CancelBackupRequest request, ServerCallContext context)
+    {
+        await jobs.CancelAsync(UploadName(request.Repository, request.SnapshotId));
+        return new();
+    }
+
+    public override async Task<ForgetBackupReply> Forget(ForgetBackupRequest request, ServerCallContext context)
+    {
+        BackupReference? reference = request.Reference.Length > 0 ? Parse(request.Reference) : null;
+        string? upload = reference is null ? UploadName(request.Repository, request.SnapshotId) : null;
+        (Job job, bool isDone) = await jobs.PollAsync($"forgetting {reference?.ToString() ?? $"the {upload}"}", request, async (_, token) =>
+        {
+            await (upload is null ? Task.CompletedTask : jobs.CancelAsync(upload));
+            if (await repositories.TryOpenAsync(reference?.Repository ?? request.Repository, token) is not { } repository)
+            {
+                return;
+            }
+
+            IEnumerable<string> names = reference is not null
+                ? (await repository.ListAsync(Repository.Snapshots, token)).Select(file => file.Name).Where(name => name == reference.Name)
+                : (await files.ListAsync(repository, damaged: null, token))
+                    .Where(backup => backup.Stored.Snapshot.Id == request.SnapshotId).Select(backup => backup.Name);
+            foreach (string name in names)
+            {
+                await pruner.ForgetAsync(repository, name, token);
+            }
+        });
+        return new() { Done = isDone, Failure = job.Failure };
+    }
+
+    public override async Task<ListBackupsReply> List(ListBackupsRequest request, ServerCallContext context)
+    {
+        string prefix = request.Prefix.TrimEnd('/');
+        Require(prefix.Length == 0 || Repositories.IsPath(prefix), "prefix: the path of a repository, or its first parts");
+        Require(
+            request.PageToken.Length == 0 || (request.PageToken.Split(':') is [string path, _] && Repositories.IsPath(path)),
+            "page_token: not from a former reply");
+        try
+        {
+            return await new Catalog(repositories, files).ListAsync(prefix, request.PageToken, context.CancellationToken);
+        }
+        catch (BackupException e)
+        {
+            return new() { Failure = BackupException.Describe(e) };
+        }
+    }
+
+    public override async Task<OpenBackupReply> Open(OpenBackupRequest request, ServerCallContext context)
+    {
+        BackupReference reference = Parse(request.Reference);
+        OpenBackupReply? reply = exports.TryDescribe(request.Reference);
+        if (reply is null)
+        {
+            (Job job, _) = await jobs.PollAsync(
+                $"opening {reference}", request,
+                async (_, token) => exports.Add(await BackupReader.OpenAsync(repositories, files, reference, token)));
+            reply = exports.TryDescribe(request.Reference) ?? new() { Failure = job.Failure };
+        }
+
+        reply.Location?.Address = listener.Address;
+        return reply;
+    }
+
+    private static string UploadName(string repository, string snapshotId)
+    {
+        Require(Repositories.IsPath(repository), "repository: one to three parts of a-z, 0-9 and '-', at most 135 characters in all");
+        Require(SnapshotIdentity.IsId(snapshotId), "the snapshot's ID: 16 hexadecimal digits");
+        return $"upload of snapshot {snapshotId} to {repository}";
+    }
+
+    private static BackupReference Parse(string text)
+    {
+        BackupReference? reference = BackupReference.TryParse(text);
+        Require(reference is not null, "reference: REPOSITORY/ID, where the ID has 64 hexadecimal digits");
+        return reference!;
+    }
+
+    private static void Require(bool holds, string rule)
+    {
+        if (!holds)
+        {
+            throw new RpcException(new(StatusCode.InvalidArgument, rule));
+        }
+    }
+}

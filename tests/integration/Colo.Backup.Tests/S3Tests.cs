@@ -1,0 +1,109 @@
+using Colo.Testing.Tls;
+using static Colo.Backup.Tests.TestTarget;
+
+namespace Colo.Backup.Tests;
+
+[Trait("Run", "rare")]
+public sealed class S3Tests(SeaweedFs store) : IClassFixture<SeaweedFs>, IAsyncLifetime
+{
+    private readonly TestTarget target = new();
+    private readonly FaultyProxy proxy = new(store.Port);
+
+    public async ValueTask InitializeAsync()
+    {
+        await proxy.StartAsync();
+        string prefix = $"cluster {Guid.NewGuid():N}/a+b";
+        await File.WriteAllTextAsync(target.Temp.File("access"), SeaweedFs.AccessKey + "\n");
+        await File.WriteAllTextAsync(target.Temp.File("secret"), SeaweedFs.SecretKey + "\r\n");
+        target.Arguments =
+        [
+            "--s3-endpoint", proxy.Url, "--s3-bucket", SeaweedFs.Bucket, "--s3-prefix", $"/{prefix}/",
+            "--s3-access-key-file", target.Temp.File("access"), "--s3-secret-key-file", target.Temp.File("secret"),
+        ];
+        target.ResticEnvironment["RESTIC_REPOSITORY"] = $"s3:http://127.0.0.1:{store.Port}/{SeaweedFs.Bucket}/{prefix}/{Repository}";
+        target.ResticEnvironment["AWS_ACCESS_KEY_ID"] = SeaweedFs.AccessKey;
+        target.ResticEnvironment["AWS_SECRET_ACCESS_KEY"] = SeaweedFs.SecretKey;
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await target.DisposeAsync();
+        await proxy.DisposeAsync();
+    }
+
+    [Fact, Trait("Sample", "ci")]
+    public async Task Backups_in_a_bucket_with_a_private_CA_are_pruned_and_restored()
+    {
+        using TestAuthority authority = new("store");
+        await using FaultyProxy secure = new(store.Port, authority.Issue("localhost"));
+        await secure.StartAsync();
+        await File.WriteAllTextAsync(target.Temp.File("ca"), authority.Pem);
+        byte[] first = RandomBytes(20 * MiB), second = [.. RandomBytes(4 * MiB, seed: 2), .. first[(4 * MiB)..]];
+        UploadBackupRequest request = target.Agent.Serve(1, ComputedDisk.Of(first));
+        await target.StartAsync("--s3-endpoint", secure.Url);
+        BackupFailure distrusted = await target.FailAsync(request);
+        distrusted.Reason.ShouldBe("InvalidTarget");
+        distrusted.Message.ShouldContain("certificate");
+
+        await target.StartAsync("--s3-endpoint", secure.Url, "--s3-ca-file", target.Temp.File("ca"), "--prune-interval", "0s");
+        UploadBackupReply one = await target.UploadAsync(request);
+        UploadBackupReply two = await target.UploadAsync(target.Agent.Serve(2, ComputedDisk.Of(second), (1, [new(0, 4 * MiB)])));
+        two.DoneBytes.ShouldBe(4 * MiB);
+        await target.ForgetAsync(new() { Reference = one.Reference });
+        (await target.Api.ListAsync(new())).Backups.ShouldHaveSingleItem().Reference.ShouldBe(two.Reference);
+        (await target.ResticAsync("list", "blobs")).Split('\n')
+            .Count(line => line.StartsWith("data ", StringComparison.Ordinal)).ShouldBe(40);
+        await target.ShouldHoldAsync(two.Reference, second);
+    }
+
+    [Fact]
+    public async Task A_missing_bucket_and_wrong_keys_are_named_and_corrected_keys_need_no_restart()
+    {
+        byte[] bytes = RandomBytes(MiB);
+        UploadBackupRequest request = target.Agent.Serve(1, ComputedDisk.Of(bytes));
+        await target.StartAsync("--s3-bucket", "missing");
+        (await target.FailAsync(request)).Reason.ShouldBe("NoSuchBucket");
+        (await target.Api.ListAsync(new())).Failure.Reason.ShouldBe("NoSuchBucket");
+
+        await File.WriteAllTextAsync(target.Temp.File("secret"), "mistyped");
+        await target.StartAsync();
+        BackupFailure denied = await target.FailAsync(request);
+        denied.Reason.ShouldBe("AccessDenied");
+        denied.Message.ShouldNotContain("mistyped");
+        await File.WriteAllTextAsync(target.Temp.File("secret"), SeaweedFs.SecretKey);
+        string reference = (await target.UploadAsync(request)).Reference;
+
+        await File.WriteAllTextAsync(target.Temp.File("access"), SeaweedFs.ReadOnlyAccessKey);
+        (await target.FailAsync(target.Agent.Serve(2, ComputedDisk.Of(bytes)))).Reason.ShouldBe("AccessDenied");
+        (await target.RestoreAsync(reference)).ShouldBe(bytes);
+    }
+
+    [Fact]
+    public async Task A_store_that_spoils_every_third_request_causes_no_failure()
+    {
+        int requests = 0;
+        proxy.Fault = _ => Interlocked.Increment(ref requests) is int n && n % 3 == 0 ? (StoreFault)(1 + (n / 3 % 4)) : StoreFault.None;
+        await target.StartAsync();
+        byte[] bytes = RandomBytes(60 * MiB);
+        UploadBackupReply stored = await target.UploadAsync(
+            target.Agent.Serve(1, ComputedDisk.Of(bytes)), reply => reply.Failure is not null || reply.Reference.Length > 0);
+        stored.Failure.ShouldBeNull();
+        await target.ShouldHoldAsync(stored.Reference, bytes);
+    }
+
+    [Fact]
+    public async Task A_store_that_vanishes_midway_is_reported_and_the_upload_ends_when_it_is_back()
+    {
+        int packs = 0;
+        proxy.Fault = request =>
+            Interlocked.Add(ref packs, request.ContentLength > MiB ? 1 : 0) > 1 ? StoreFault.Disconnect : StoreFault.None;
+        await target.StartAsync();
+        byte[] bytes = RandomBytes(40 * MiB);
+        UploadBackupRequest request = target.Agent.Serve(1, ComputedDisk.Of(bytes));
+        (await target.FailAsync(request)).Reason.ShouldBe("StoreUnavailable");
+        (await target.ResticAsync("list", "snapshots", "--no-lock")).ShouldBeEmpty();
+
+        proxy.Fault = _ => StoreFault.None;
+        await target.ShouldHoldAsync((await target.UploadAsync(request)).Reference, bytes);
+    }
+}
