@@ -10,13 +10,13 @@
 # `make release` puts the last stage of each image on its own bases. These stages must not contain RUN.
 #
 # Without a registry, any image with the .NET 10 SDK, and any with its ASP.NET runtime, will do (made from Debian, say). The agent's
-# also needs e2fsprogs, xfsprogs, mount, util-linux, qemu-utils, xz-utils, zstd and bzip2, or apt-get must be able to install them:
+# also needs e2fsprogs, xfsprogs, mount, util-linux, qemu-utils, xz-utils, zstd, bzip2 and restic, or apt-get must be able to install them:
 #
 #   buildah bud --build-arg SDK_IMAGE=localhost/dotnet-sdk:10 --build-arg AGENT_RUNTIME_IMAGE=localhost/aspnet:10 --target agent .
 #
 # and where the programs are already built, nothing is compiled: PUBLISHED_FROM=published takes artifacts/publish/{operator,agent,vm}
 # from the build context (`dotnet publish src/Colo.Agent -o artifacts/publish/agent` with the PUBLISH_OPTIONS below,
-# and src/Colo.Keeper into the same folder).
+# and src/Colo.Keeper and src/Colo.Backup into the same folder).
 
 ARG SDK_IMAGE=mcr.microsoft.com/dotnet/sdk:10.0
 # Without a shell and without a package manager; a debug container brings both.
@@ -46,6 +46,7 @@ ARG PUBLISH_OPTIONS="-c Release -p:PublishReadyToRun=true -p:RunAnalyzers=false 
 RUN dotnet publish src/Colo.Operator/Colo.Operator.csproj $PUBLISH_OPTIONS -a $TARGETARCH -o /publish/operator
 RUN dotnet publish src/Colo.Agent/Colo.Agent.csproj $PUBLISH_OPTIONS -a $TARGETARCH -o /publish/agent
 RUN dotnet publish src/Colo.Keeper/Colo.Keeper.csproj $PUBLISH_OPTIONS -a $TARGETARCH -o /publish/agent
+RUN dotnet publish src/Colo.Backup/Colo.Backup.csproj $PUBLISH_OPTIONS -a $TARGETARCH -o /publish/agent
 RUN dotnet publish src/Colo.VmKeeper/Colo.VmKeeper.csproj $PUBLISH_OPTIONS -a $TARGETARCH -p:PluginCompiler=/usr/bin/target-cc -o /publish/vm
 
 FROM scratch AS published
@@ -57,11 +58,13 @@ FROM ${AGENT_RUNTIME_IMAGE} AS agent-base
 USER 0:0
 ARG CLAIM_TOOLS="mkfs.ext4 e2fsck resize2fs mkfs.xfs xfs_growfs blkid blockdev losetup mount findmnt fsfreeze"
 ARG FILL_TOOLS="unshare setpriv prlimit qemu-img tar gzip xz zstd bzip2"
-RUN has_tools() { for tool in $CLAIM_TOOLS $FILL_TOOLS; do command -v "$tool" || return 1; done; } && \
+ARG BACKUP_TOOLS="restic"
+RUN has_tools() { for tool in $CLAIM_TOOLS $FILL_TOOLS $BACKUP_TOOLS; do command -v "$tool" || return 1; done; } && \
     { has_tools || { apt-get update && apt-get install -y --no-install-recommends e2fsprogs xfsprogs mount util-linux \
-      qemu-utils xz-utils zstd bzip2 && rm -rf /var/lib/apt/lists/* && has_tools; }; }
+      qemu-utils xz-utils zstd bzip2 restic && rm -rf /var/lib/apt/lists/* && has_tools; }; }
 
-# The agent runs as root: it owns the disks in its pools and the sockets of the guests. The image also contains colo-keeper.
+# The agent runs as root: it owns the disks in its pools and the sockets of the guests. The image also contains colo-keeper,
+# and colo-backup, which runs as any user.
 FROM ${AGENT_BASE} AS agent
 LABEL org.opencontainers.image.title="colo-agent" \
       org.opencontainers.image.description="Holds the replicas of one node" \

@@ -80,6 +80,7 @@ publish() {
   publish_into operator Colo.Operator
   publish_into agent Colo.Agent
   publish_into agent Colo.Keeper
+  publish_into agent Colo.Backup
   if needs_vms; then publish_into vm Colo.VmKeeper; fi
   echo "published in $((SECONDS - start)) s"
 }

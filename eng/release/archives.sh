@@ -22,7 +22,7 @@ for architecture in "${architectures[@]}"; do
   rm -rf "${staged:?}/$name"
   mkdir -p "$staged/$name/lib"
   cp LICENSE "$staged/$architecture"/launchers/* "$staged/$name"
-  cp -al "$staged/$architecture"/{coloctl,colo-agent,colo-vm-keeper,dotnet} "$staged/$name/lib"
+  cp -al "$staged/$architecture"/{coloctl,colo-agent,colo-backup,colo-vm-keeper,dotnet} "$staged/$name/lib"
   rm "$staged/$name/lib/dotnet/dotnet"
   write_sbom "$staged/$name" "$name"
   pack_tar -C "$staged" "$name" | pigz --no-time >"$out/$name.tar.gz"

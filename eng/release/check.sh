@@ -52,6 +52,7 @@ check_archive() {
   mkdir bin
   ln -s "$folder/kubectl-colo" bin
   bin/kubectl-colo --help | grep -F 'kubectl colo [command]'
+  "$folder/colo-backup" --help
   "$folder/colo-vm-keeper" --help
   fail_over "$folder/coloctl"
 }

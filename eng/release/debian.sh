@@ -11,7 +11,7 @@ readonly for_dotnet=base-files,base-passwd,mawk,ca-certificates,libstdc++6 shell
 # The agent has the same versions of mkfs, mount and qemu-img as in the tests. Lockstep needs QEMU 11.
 case $purpose in
   operator) suite=bookworm packages=$for_dotnet ;;
-  agent) suite=bookworm packages=$for_dotnet,$shell,e2fsprogs,xfsprogs,mount,qemu-utils,tar,gzip,xz-utils,zstd,bzip2 ;;
+  agent) suite=bookworm packages=$for_dotnet,$shell,e2fsprogs,xfsprogs,mount,qemu-utils,tar,gzip,xz-utils,zstd,bzip2,restic ;;
   vm)
     suite=trixie packages=$for_dotnet,$shell,iproute2,nftables,ovmf,libtcmalloc-minimal4t64
     packages+=,qemu-system-x86=${QEMU_VERSION:-$(sed -n 's/^ARG QEMU_VERSION=//p' Dockerfile)}

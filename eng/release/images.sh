@@ -6,7 +6,7 @@
 # shellcheck source=eng/release/lib.sh
 . "$(dirname "$0")/lib.sh"
 readonly media=application/vnd.oci.image
-declare -rA programs=([operator]=colo-operator [agent]="colo-agent colo-keeper" [vm]=colo-vm-keeper)
+declare -rA programs=([operator]=colo-operator [agent]="colo-agent colo-backup colo-keeper" [vm]=colo-vm-keeper)
 work=$(mktemp -d "$staged/images.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 readonly layout=$work/layout
