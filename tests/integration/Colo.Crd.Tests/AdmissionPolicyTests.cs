@@ -130,6 +130,8 @@ public sealed class AdmissionPolicyTests(AdmissionPolicies policies) : IClassFix
         await control.ChangeAsync(r => r with { Fill = fill });
         await RefusedAsync(null);
         await RefusedAsync(fill with { SourceUid = "theirs" });
+        await RefusedAsync(fill with { Round = 1 });
+        await RefusedAsync(fill with { Revert = SnapshotIdentity.IdOf(1) });
         await RefusedAsync(fill with { Version = new('v', 33) });
         await RefusedAsync(fill with { State = FillState.Complete });
         await a.ChangeAsync(r => r with { Fill = fill with { Version = VolumeFill.IdOf("v"), Bytes = 1L << 40 } });
@@ -138,6 +140,11 @@ public sealed class AdmissionPolicyTests(AdmissionPolicies policies) : IClassFix
         await control.ChangeAsync(r => r with { Fill = fill with { State = FillState.Complete } });
         await RefusedAsync(fill);
         await a.ChangeAsync(r => r with { SecondaryState = SecondaryState.Stale });
+
+        VolumeFill revert = VolumeFill.Reverting(SnapshotIdentity.IdOf(1), 1);
+        await control.ChangeAsync(r => r with { Fill = revert });
+        await RefusedAsync(revert with { Revert = null });
+        await a.ChangeAsync(r => r with { Fill = revert with { State = FillState.Copied } });
     }
 
     [Fact]
