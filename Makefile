@@ -115,6 +115,8 @@ crds: build ## Generate the CRDs, their copies in the chart and docs/api*.md fro
 	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd --markdown >docs/api.md
 	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd --vm >crds/colo.dev_protectedvirtualmachines.yaml
 	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd --vm --markdown >docs/api-vm.md
+	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd --snapshot >crds/colo.dev_replicatedvolumesnapshots.yaml
+	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd --snapshot --markdown >docs/api-snapshot.md
 	@cp crds/colo.dev_*.yaml charts/colo-operator/files/crds/
 
 .PHONY: reference docs docs-serve

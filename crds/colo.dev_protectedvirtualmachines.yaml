@@ -138,7 +138,7 @@ spec:
                 maxLength: 32
                 pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
               disks:
-                description: "The disks. The VM boots from the first one that is bootable. Hardware version 1 tries only the first. This field must be a list of 1 to 8 entries. It must have different names and different volumes. It must each have a size, or else a volume without source and storagePool. It must have valid sources: source must have at most one of url, nbd, volume and pvc. It must have valid sources: source.checksum needs source.url or source.nbd. It must have valid sources: source.format needs source.url. It must have valid sources: source.secretName needs source.url. It must keep their order, names, volumes and devices while the VM runs, because there is no hot plug. Set running to false first."
+                description: "The disks. The VM boots from the first one that is bootable. Hardware version 1 tries only the first. This field must be a list of 1 to 8 entries. It must have different names and different volumes. It must each have a size, or else a volume without source and storagePool. It must have valid sources: source must have at most one of url, nbd, volume and pvc. It must have valid sources: source.snapshot cannot be combined with url, nbd, volume or pvc. It must have valid sources: source.checksum needs source.url or source.nbd. It must have valid sources: source.format needs source.url. It must have valid sources: source.secretName needs source.url. It must keep their order, names, volumes and devices while the VM runs, because there is no hot plug. Set running to false first."
                 type: array
                 items:
                   type: object
@@ -203,6 +203,11 @@ spec:
                           pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
                         pvc:
                           description: Name of a PersistentVolumeClaim of this driver in the same namespace. The copy waits while a pod uses it. This field must be the name of a claim in the same namespace.
+                          type: string
+                          maxLength: 253
+                          pattern: "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"
+                        snapshot:
+                          description: Name of a ReplicatedVolumeSnapshot in the same namespace. It is read from a node, or else from its backup. This field must be the name of a snapshot in the same namespace.
                           type: string
                           maxLength: 253
                           pattern: "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"
@@ -398,6 +403,9 @@ spec:
               fieldPath: .disks
             - rule: "self.disks.all(d, !has(d.source) || ([has(d.source.url), has(d.source.nbd), has(d.source.volume), has(d.source.pvc)].filter(isSet, isSet).size() <= 1))"
               message: "must have valid sources: source must have at most one of url, nbd, volume and pvc"
+              fieldPath: .disks
+            - rule: "self.disks.all(d, !has(d.source) || (!has(d.source.snapshot) || !(has(d.source.url) || has(d.source.nbd) || has(d.source.volume) || has(d.source.pvc))))"
+              message: "must have valid sources: source.snapshot cannot be combined with url, nbd, volume or pvc"
               fieldPath: .disks
             - rule: "self.disks.all(d, !has(d.source) || (!has(d.source.checksum) || has(d.source.url) || has(d.source.nbd)))"
               message: "must have valid sources: source.checksum needs source.url or source.nbd"

@@ -258,6 +258,28 @@ spec:
                     minimum: 0
                     default: 67108864
                 default: {}
+              snapshots:
+                description: Limits for the volume's snapshots. Beyond them, new snapshots wait.
+                type: object
+                properties:
+                  maxCount:
+                    description: Maximum number of snapshots on the volume's nodes. This field must be from 0 to 64.
+                    type: integer
+                    format: int32
+                    minimum: 0
+                    maximum: 64
+                    default: 64
+                  maxSize:
+                    description: Maximum space that the snapshots take on each node. The default is twice the size of the disk.
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    x-kubernetes-int-or-string: true
+                    minimum: 0
+                    maximum: 576460752303423488
+                    maxLength: 32
+                    pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
+                default: {}
               source:
                 description: Initial content of a new volume. The volume is not Ready until all replicas hold it. This field must have at most one of url, nbd, volume and pvc. It cannot be changed after the volume was filled or has started empty.
                 type: object
@@ -296,6 +318,11 @@ spec:
                     pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
                   pvc:
                     description: Name of a PersistentVolumeClaim of this driver in the same namespace. The copy waits while a pod uses it. This field must be the name of a claim in the same namespace.
+                    type: string
+                    maxLength: 253
+                    pattern: "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"
+                  snapshot:
+                    description: Name of a ReplicatedVolumeSnapshot in the same namespace. It is read from a node, or else from its backup. This field must be the name of a snapshot in the same namespace. It cannot be combined with url, nbd, volume or pvc.
                     type: string
                     maxLength: 253
                     pattern: "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"
@@ -340,6 +367,9 @@ spec:
             - rule: "[has(self.source.url), has(self.source.nbd), has(self.source.volume), has(self.source.pvc)].filter(isSet, isSet).size() <= 1"
               message: must have at most one of url, nbd, volume and pvc
               fieldPath: .source
+            - rule: "!has(self.source.snapshot) || !(has(self.source.url) || has(self.source.nbd) || has(self.source.volume) || has(self.source.pvc))"
+              message: cannot be combined with url, nbd, volume or pvc
+              fieldPath: .source.snapshot
             - rule: "!has(self.source.checksum) || has(self.source.url) || has(self.source.nbd)"
               message: needs source.url or source.nbd
               fieldPath: .source.checksum
@@ -425,7 +455,7 @@ spec:
                 type: object
                 properties:
                   state:
-                    description: "The primary changes Pending to Copied. The operator changes Copied to Complete, which is final. Copied: The primary has written, verified and flushed everything. Complete: Both replicas had the content, and guests may use the volume."
+                    description: "The primary changes Pending to Copied. The operator changes Copied to Complete, which ends the round. Copied: The primary has written, verified and flushed everything. Complete: Both replicas had the content, and guests may use the volume."
                     type: string
                     enum:
                     - Pending
@@ -444,6 +474,13 @@ spec:
                     description: The disk is filled and flushed up to this offset. An interrupted copy resumes here.
                     type: integer
                     format: int64
+                  round:
+                    description: Each revert begins a new round. Round 0 is the first content of the volume.
+                    type: integer
+                    format: int64
+                  revert:
+                    description: ID of the snapshot to which this round reverts the disk.
+                    type: string
               consumers:
                 description: The nodes that may use the volume as a block device. Absent if there are none.
                 type: array
@@ -780,7 +817,7 @@ spec:
         - rule: "self.spec.size == oldSelf.spec.size || (type(self.spec.size) == int ? quantity('0').add(int(self.spec.size)) : quantity(self.spec.size)).compareTo((type(oldSelf.spec.size) == int ? quantity('0').add(int(oldSelf.spec.size)) : quantity(oldSelf.spec.size))) == 0 || !has(self.status) || (has(self.status.size) ? (type(self.spec.size) == int ? quantity('0').add(int(self.spec.size)) : quantity(self.spec.size)).compareTo((type(self.status.size) == int ? quantity('0').add(int(self.status.size)) : quantity(self.status.size))) >= 0 && (!has(self.status.minSizeBytes) || (type(self.spec.size) == int ? quantity('0').add(int(self.spec.size)) : quantity(self.spec.size)).compareTo(quantity('0').add(self.status.minSizeBytes)) >= 0) : !has(self.status.currentPrimary) || self.status.currentPrimary == '')"
           message: cannot be set below the size of the disk, nor be changed while the disk is being created
           fieldPath: .spec.size
-        - rule: "self.spec.source == oldSelf.spec.source || !has(oldSelf.status) || !has(oldSelf.status.recordRevision) || (has(oldSelf.status.recordFill) ? has(oldSelf.status.recordFill.state) && oldSelf.status.recordFill.state != 'Complete' : !has(self.spec.source.url) && !has(self.spec.source.nbd) && !has(self.spec.source.volume) && !has(self.spec.source.pvc))"
+        - rule: "self.spec.source == oldSelf.spec.source || !has(oldSelf.status) || !has(oldSelf.status.recordRevision) || (has(oldSelf.status.recordFill) ? has(oldSelf.status.recordFill.state) && oldSelf.status.recordFill.state != 'Complete' : !has(self.spec.source.url) && !has(self.spec.source.nbd) && !has(self.spec.source.volume) && !has(self.spec.source.pvc) && !has(self.spec.source.snapshot))"
           message: cannot be changed after the volume was filled or has started empty
           fieldPath: .spec.source
         - rule: "self.spec.storagePool == oldSelf.spec.storagePool"

@@ -3,3 +3,4 @@ resources:
   - colo.dev_imagesources.yaml
   - colo.dev_protectedvirtualmachines.yaml
   - colo.dev_replicatedvolumes.yaml
+  - colo.dev_replicatedvolumesnapshots.yaml

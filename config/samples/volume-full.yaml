@@ -31,4 +31,7 @@ spec:
   verify:                         # compares both replicas while the guest runs, and repairs differences
     interval: 168h                # 0s: only on request
     maxBytesPerSecond: 67108864   # read from each replica; 0: no limit
-  source: {}                      # empty, or one of url, nbd, volume and pvc (docs/filling.md)
+  snapshots:                      # beyond these limits, new snapshots wait
+    maxCount: 64
+    maxSize: 40Gi                 # on each node; the default is twice the size
+  source: {}                      # empty, or one of url, nbd, volume, pvc and snapshot (docs/filling.md)

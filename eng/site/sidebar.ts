@@ -12,7 +12,7 @@ const sections: Record<string, string[]> = {
     Tasks: ["tasks/"],
     "On call": ["troubleshooting", "doctor", "monitoring"],
     Runbooks: ["runbooks/"],
-    Reference: ["api", "api-vm", "reference/commands", "reference/helm-values", "reference/flags", "reference/"],
+    Reference: ["api", "api-vm", "api-snapshot", "reference/commands", "reference/helm-values", "reference/flags", "reference/"],
 };
 
 export function sidebar(): DefaultTheme.SidebarItem[] {

@@ -381,6 +381,9 @@ public static class ConditionType
     /// <summary>True while a pod has a device or filesystem of the volume that has failed for good. Only in Kubernetes.</summary>
     public const string MountDead = "MountDead";
 
+    /// <summary>False if a copy lacks a snapshot that has no backup. Absent until the volume has a snapshot. Only in Kubernetes.</summary>
+    public const string SnapshotsProtected = "SnapshotsProtected";
+
     /// <summary>False if the operator cannot apply a part of the spec, such as an invalid value or a new size.</summary>
     public const string SpecApplied = "SpecApplied";
 }

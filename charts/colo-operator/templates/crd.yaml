@@ -4,6 +4,8 @@
 {{- $keep := "metadata:\n  annotations:\n    helm.sh/resource-policy: keep\n" }}
 {{- regexReplaceAllLiteral "(?m)^metadata:\n" $crd $keep }}
 ---
+{{ regexReplaceAllLiteral "(?m)^metadata:\n" (.Files.Get "files/crds/colo.dev_replicatedvolumesnapshots.yaml") $keep }}
+---
 {{ regexReplaceAllLiteral "(?m)^metadata:\n" (.Files.Get "files/crds/colo.dev_colonodes.yaml") $keep }}
 ---
 {{ regexReplaceAllLiteral "(?m)^metadata:\n" (.Files.Get "files/crds/colo.dev_imagesources.yaml") $keep }}

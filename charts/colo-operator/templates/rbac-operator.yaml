@@ -20,6 +20,13 @@ rules:
   - apiGroups: [colo.dev]
     resources: [replicatedvolumes/finalizers]
     verbs: [update]
+  # The operator creates a snapshot before a revert, and deletes it if it cannot be taken.
+  - apiGroups: [colo.dev]
+    resources: [replicatedvolumesnapshots]
+    verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: [colo.dev]
+    resources: [replicatedvolumesnapshots/status]
+    verbs: [patch]
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list, watch]

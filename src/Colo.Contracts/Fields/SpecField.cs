@@ -33,6 +33,8 @@ public sealed class SpecField
     /// <summary>The top-level fields of a VM. The two lists above are those of a volume.</summary>
     public static IReadOnlyList<SpecField> OfVm { get; } = FieldsOf(typeof(VmSpec), null);
 
+    public static IReadOnlyList<SpecField> OfSnapshot { get; } = FieldsOf(typeof(SnapshotSpec), null);
+
     public PropertyInfo Property { get; }
 
     public string Name { get; }

@@ -7,12 +7,15 @@ public sealed record ReplicatedVolumeSnapshot
     public const string Plural = "replicatedvolumesnapshots";
 
     /// <summary>
-    /// Names the snapshot on the volume's copies. It is set once, by compare-and-swap, so a name never has two contents. Unlike the
-    /// status, it survives a restore from YAML.
+    /// Annotation on a snapshot. Names it on the volume's copies. The operator sets it once, so a name never has two contents. An
+    /// object that is created with it, as in a restore from YAML, stands for that snapshot and takes no new one.
     /// </summary>
     public const string IdAnnotation = "colo.dev/snapshot-id";
 
-    /// <summary>Asks to return the volume to this snapshot. The value is the time of the request, which expires after a minute.</summary>
+    /// <summary>
+    /// Request on a snapshot. Returns its unused volume to it. The value is the present time (RFC 3339), and expires after a minute. The
+    /// answer is in <c>status.lastRevert</c>.
+    /// </summary>
     public const string RevertAnnotation = "colo.dev/revert";
 
     /// <summary>API group and version of the object.</summary>
@@ -88,6 +91,9 @@ public sealed record SnapshotStatus
 
     /// <summary>Answer to the last annotation colo.dev/revert.</summary>
     public RevertStatus? LastRevert { get; init; }
+
+    /// <summary>The metadata.generation on which this status is based.</summary>
+    public long? ObservedGeneration { get; init; }
 
     /// <summary>The conditions Ready and Protected.</summary>
     public IReadOnlyList<VolumeCondition> Conditions { get; init; } = [];

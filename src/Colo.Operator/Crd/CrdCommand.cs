@@ -12,11 +12,14 @@ public static class CrdCommand
     {
         Option<bool> markdown = new("--markdown") { Description = "Prints a reference of the fields instead" };
         Option<bool> vm = new("--vm") { Description = "Describes ProtectedVirtualMachine instead" };
+        Option<bool> snapshot = new("--snapshot") { Description = "Describes ReplicatedVolumeSnapshot instead" };
         Option<bool> withoutRules = new("--without-rules") { Hidden = true };
-        Command command = new("crd", "Prints the custom resource definition of ReplicatedVolume") { markdown, vm, withoutRules };
+        Command command = new("crd", "Prints the custom resource definition of ReplicatedVolume") { markdown, vm, snapshot, withoutRules };
         command.SetAction(parsed =>
         {
-            CustomResource resource = parsed.GetValue(vm) ? CustomResource.Vm : CustomResource.Volume;
+            CustomResource resource = parsed.GetValue(vm) ? CustomResource.Vm
+                : parsed.GetValue(snapshot) ? CustomResource.Snapshot
+                : CustomResource.Volume;
             if (parsed.GetValue(withoutRules))
             {
                 Console.Error.WriteLine(Deprecation);

@@ -55,6 +55,27 @@ public sealed class CustomResource
         ],
     };
 
+    public static CustomResource Snapshot { get; } = new()
+    {
+        Kind = ReplicatedVolumeSnapshot.KindName,
+        Plural = ReplicatedVolumeSnapshot.Plural,
+        ShortName = "rvsnap",
+        Schema = SchemaBuilder.OfSnapshot,
+        Columns =
+        [
+            new("Phase", "string", ".status.phase"),
+            new("Volume", "string", ".spec.volume"),
+            new("Size", "string", ".status.size"),
+            new("Protected", "string", ".status.conditions[?(@.type==\"Protected\")].status"),
+            new("Target", "string", ".spec.backupTarget"),
+            new("Taken", "date", ".status.time"),
+            new("Age", "date", ".metadata.creationTimestamp"),
+            new("Used", "integer", ".status.usedBytes", "Bytes that the snapshot takes on each node.", OnlyWide: true),
+            new("Group", "string", ".spec.group", OnlyWide: true),
+            new("Message", "string", ".status.message", OnlyWide: true),
+        ],
+    };
+
     public required string Kind { get; init; }
 
     public required string Plural { get; init; }

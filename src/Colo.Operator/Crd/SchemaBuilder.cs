@@ -65,6 +65,29 @@ internal static class SchemaBuilder
         string UpToList(string path) => fields.Any(f => f.Path == path && f.IsInList) ? UpToList(path[..path.LastIndexOf('.')]) : path;
     }
 
+    public static JsonObject OfSnapshot()
+    {
+        (string Path, string Cel, string Message)[] rules =
+        [
+            ("volume", "has(self.volume) != has(self.backup)", "must be set if backup is not, and only then"),
+            ("group", "!has(self.group) || has(self.volume)", "needs volume"),
+            ("groupSize", "self.groupSize == 1 || has(self.group)", "must be 1 without a group"),
+            ("backup", "!has(self.backup) || has(self.backupTarget)", "needs backupTarget"),
+            ("keepLocal", "self.keepLocal || has(self.backupTarget)", "must be true without a backupTarget"),
+            ("backupTarget", $"!has(oldSelf.backupTarget) || ({Unchanged("backupTarget")})", "cannot be changed once it is set"),
+            .. SpecField.OfSnapshot.Where(f => f.IsImmutable).Select(f => (f.Path, Unchanged(f.Path), "cannot be changed")),
+        ];
+        JsonObject root = Build(typeof(ReplicatedVolumeSnapshot), SpecField.OfSnapshot, [.. rules.Select(r => (r.Path, r.Message))]);
+        root.At("spec").With((Validations, rules.Select(r => Rule(r.Cel, r.Message, r.Path))));
+
+        // The name becomes no label and no file name.
+        root["properties"]!["metadata"] = new JsonObject { ["type"] = "object" };
+        return root;
+
+        static string Unchanged(string name) =>
+            $"has(self.{name}) ? has(oldSelf.{name}) && self.{name} == oldSelf.{name} : !has(oldSelf.{name})";
+    }
+
     public static JsonObject WithoutRules(JsonObject root)
     {
         root.Remove(Validations);

@@ -6,7 +6,7 @@ namespace Colo.Crd.Tests;
 
 public sealed class GeneratedFileTests
 {
-    private static readonly CustomResource[] Resources = [CustomResource.Volume, CustomResource.Vm];
+    private static readonly CustomResource[] Resources = [CustomResource.Volume, CustomResource.Vm, CustomResource.Snapshot];
 
     [Fact]
     public void The_committed_CRDs_are_up_to_date()
@@ -22,11 +22,13 @@ public sealed class GeneratedFileTests
     {
         ShouldBeCommitted("docs/api.md", FieldReference.ToMarkdown(CustomResource.Volume));
         ShouldBeCommitted("docs/api-vm.md", FieldReference.ToMarkdown(CustomResource.Vm));
+        ShouldBeCommitted("docs/api-snapshot.md", FieldReference.ToMarkdown(CustomResource.Snapshot));
     }
 
     [Fact]
     public void Every_field_has_a_description() =>
-        Resources.SelectMany(resource => Undescribed(resource.Schema(), resource.ShortName)).ShouldBe(["rvol.metadata", "pvm.metadata"]);
+        Resources.SelectMany(resource => Undescribed(resource.Schema(), resource.ShortName))
+            .ShouldBe(["rvol.metadata", "pvm.metadata", "rvsnap.metadata"]);
 
     [Fact]
     public void Everything_that_a_CEL_rule_reads_has_a_bound_so_that_its_cost_does_too() =>

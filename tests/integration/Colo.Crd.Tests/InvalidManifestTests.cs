@@ -135,6 +135,7 @@ public sealed class InvalidManifestTests(CrdFixture crd)
         { "{'size': '1Gi', 'source': {'url': 'http://a/b', 'volume': 'old'}}", "source" },
         { "{'size': '1Gi', 'source': {'pvc': 'old', 'checksum': 'sha256:" + new string('0', 64) + "'}}", "source.checksum" },
         { "{'size': '1Gi', 'source': {'pvc': 'old', 'format': 'raw'}}", "source.format" },
+        { "{'size': '1Gi', 'source': {'pvc': 'old', 'snapshot': 'monday'}}", "source.snapshot" },
         { "{'size': '1Gi', 'source': {'pvc': 'old', 'secretName': 'login'}}", "source.secretName" },
     };
 

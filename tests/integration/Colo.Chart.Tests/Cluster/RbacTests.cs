@@ -21,6 +21,8 @@ public sealed class RbacTests(InstalledChart cluster)
         (Operator, "list,watch", Volumes, "-"),
         (Operator, "get,update,patch", Volumes + "/status", "vms"),
         (Operator, "update", Volumes + "/finalizers", "vms"),
+        (Operator, "get,list,watch,create,patch,delete", "replicatedvolumesnapshots.colo.dev", "vms"),
+        (Operator, "patch", "replicatedvolumesnapshots.colo.dev/status", "vms"),
         (Operator, "get,list,watch", "nodes", "-"),
         (Operator, "get,list,watch,create,delete", Leases, ColoChart.Namespace),
         (Operator, "get,list,watch,create,update,delete", Nodes, ColoChart.Namespace),

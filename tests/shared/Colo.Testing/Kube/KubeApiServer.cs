@@ -196,8 +196,9 @@ public sealed class KubeApiServer : IAsyncDisposable
     {
         string manifest = Path.Combine(Local.Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml");
         string nodes = Path.Combine(Local.Built.Repository, "crds", "colo.dev_colonodes.yaml");
-        await Admin.OutputAsync("apply", "-f", nodes, "-f", manifest);
-        await Admin.OutputAsync("wait", "--for=condition=Established", "-f", nodes, "-f", manifest, "--timeout=60s");
+        string snapshots = Path.Combine(Local.Built.Repository, "crds", "colo.dev_replicatedvolumesnapshots.yaml");
+        await Admin.OutputAsync("apply", "-f", nodes, "-f", manifest, "-f", snapshots);
+        await Admin.OutputAsync("wait", "--for=condition=Established", "-f", nodes, "-f", manifest, "-f", snapshots, "--timeout=60s");
     }
 
     private async Task StartFirstAsync()
