@@ -28,6 +28,9 @@ public sealed record ReconcileRequest(ReplicatedVolume Volume, VolumeIntent Inte
     /// <inheritdoc cref="VolumeInput.UnfinishedCopy"/>
     public string? UnfinishedCopy { get; init; }
 
+    /// <inheritdoc cref="VolumeInput.DeletionAwaits"/>
+    public string? DeletionAwaits { get; init; }
+
     /// <inheritdoc cref="VolumeInput.Group"/>
     public DiskGroup? Group { get; init; }
 

@@ -168,6 +168,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             SourceSecret = request.SourceSecret,
             SourceSnapshot = request.SourceSnapshot,
             UnfinishedCopy = request.UnfinishedCopy,
+            DeletionAwaits = request.DeletionAwaits,
             Group = request.Group,
             Stalls = observer.Stalls,
             NewestRecord = observer.NewestRecord,

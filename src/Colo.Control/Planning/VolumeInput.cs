@@ -72,6 +72,9 @@ public sealed record VolumeInput(
     /// <summary>The name of a volume that is still being filled from this one. A deletion waits for it.</summary>
     public string? UnfinishedCopy { get; init; }
 
+    /// <summary>Set while snapshots need the volume's copies. It completes the sentence "The deletion waits until".</summary>
+    public string? DeletionAwaits { get; init; }
+
     /// <summary>The disks of this volume's VM, including this one. Null if it has no others.</summary>
     public DiskGroup? Group { get; init; }
 

@@ -14,7 +14,7 @@ public static class VolumePlanner
         ObservedReplica[] ignored = ReportTrust.Ignored(input);
         ConsumerPlan consumers = ConsumerPlanner.Plan(input with { Nodes = [.. input.Nodes.Except(ignored)] });
         string[] inUseOn = [.. consumers.Consumers.Select(c => c.Node).Union(ConsumerPlanner.OfLostRecord(input))];
-        if (input.Intent.Delete && inUseOn.Length == 0 && input.UnfinishedCopy is null)
+        if (input.Intent.Delete && inUseOn.Length == 0 && input is { UnfinishedCopy: null, DeletionAwaits: null })
         {
             return Deletion.Plan(input) with { Consumers = consumers };
         }
@@ -23,7 +23,7 @@ public static class VolumePlanner
         VolumePlan plan = FillPlanner.Apply(input, PlanReplicas(input, ignored));
         string users = string.Join(" and ", inUseOn);
         string awaited = users.Length > 0 ? $"no pod on {users} uses the volume"
-            : $"it is copied to {input.UnfinishedCopy}, or that volume is deleted";
+            : input.DeletionAwaits ?? $"it is copied to {input.UnfinishedCopy}, or that volume is deleted";
         return plan with
         {
             Consumers = plan.State == VolumeState.RecordLost
