@@ -5,13 +5,14 @@ using Colo.Operator.Consumers;
 using Colo.Operator.Events;
 using Colo.Operator.Hosting;
 using Colo.Operator.Options;
+using Colo.Operator.Snapshots;
 using k8s.Models;
 
 namespace Colo.Operator.Drains;
 
 /// <summary>Creates and removes the guards that <see cref="DrainPlanner"/> wants. The volumes' own planner moves the copies.</summary>
 internal sealed partial class DrainController(
-    ClusterWatch cluster, DrainGuards guards, EventRecorder events, OperatorOptions options, TimeProvider time,
+    ClusterWatch cluster, SnapshotWatch snapshots, DrainGuards guards, EventRecorder events, OperatorOptions options, TimeProvider time,
     ILogger<DrainController> log) : ILeaderLoop
 {
     /// <summary>A pass makes no API call unless a guard must change.</summary>
@@ -30,7 +31,7 @@ internal sealed partial class DrainController(
 
     private async Task ControlAsync(CancellationToken token)
     {
-        await guards.Synced.WaitAsync(token);
+        await Task.WhenAll(guards.Synced, snapshots.Synced).WaitAsync(token);
         while (true)
         {
             await Task.Delay(await PassAsync(token) ? PassInterval : RetryPause, time, token);
@@ -68,11 +69,15 @@ internal sealed partial class DrainController(
         ILookup<string, ReplicatedVolume> volumes = cluster.Volumes
             .SelectMany(volume => NodesOf(volume.Value.Status), (volume, node) => (node, volume.Value))
             .ToLookup(copy => copy.node, copy => copy.Value, StringComparer.Ordinal);
+        ILookup<string, ReplicatedVolumeSnapshot> held = snapshots.All.Where(one => !one.IsBeingRemoved() && !one.HasCompleteBackup())
+            .SelectMany(snapshot => snapshot.Value.Status?.Nodes ?? [], (snapshot, node) => (node, snapshot.Value))
+            .ToLookup(copy => copy.node, copy => copy.Value, StringComparer.Ordinal);
         HashSet<string> owned = [.. cluster.Volumes.Select(volume => volume.Value.DataUid)];
         return cluster.Nodes
             .Select(node => new DrainNode(node.Key.Name, [.. volumes[node.Key.Name]])
             {
                 Orphans = [.. OrphansOn(node.Key.Name, owned)],
+                Snapshots = [.. held[node.Key.Name]],
                 IsDraining = node.Value.IsDraining(),
                 IsExcluded = node.Value.GetLabel(NodeInventory.ExcludedLabel) == "true",
                 IsDrainAllowed = node.Value.GetAnnotation(DrainPlanner.OverrideAnnotation) == "true",

@@ -9,6 +9,9 @@ internal sealed record DrainNode(string Name, IReadOnlyList<ReplicatedVolume> Vo
     /// <summary>NAMESPACE/NAME of the copies that belong to no volume. Their objects may be about to be restored.</summary>
     public IReadOnlyList<string> Orphans { get; init; } = [];
 
+    /// <summary>The snapshots that the node holds, and that have no backup.</summary>
+    public IReadOnlyList<ReplicatedVolumeSnapshot> Snapshots { get; init; } = [];
+
     public bool IsDraining { get; init; }
 
     /// <summary>The Node has <see cref="DrainPlanner.OverrideAnnotation"/>.</summary>
@@ -43,7 +46,7 @@ internal static class DrainPlanner
     {
         if (!node.IsDraining)
         {
-            return new(NeedsGuard: node.Volumes.Count + node.Orphans.Count > 0);
+            return new(NeedsGuard: node.Volumes.Count + node.Orphans.Count + node.Snapshots.Count > 0);
         }
 
         string[] obstacles =
@@ -52,6 +55,10 @@ internal static class DrainPlanner
                let obstacle = Obstacle(volume, nodes) ?? UnfinishedMove(volume.Status, node)
                where obstacle is not null
                select $"{volume.Metadata.Namespace}/{volume.Metadata.Name}: {obstacle}",
+
+            .. from snapshot in node.Snapshots
+               where !snapshot.Status!.Nodes.Any(holder => nodes.GetValueOrDefault(holder) is { IsDraining: false, AgentAnswers: true })
+               select $"{snapshot.Metadata.Namespace}/{snapshot.Spec.Volume}: no node that stays has its snapshot {snapshot.Metadata.Name}",
 
             // The last report of a dead node includes the volumes that were deleted since.
             .. from orphan in node.Orphans
@@ -63,10 +70,11 @@ internal static class DrainPlanner
             return new(NeedsGuard: false);
         }
 
+        int count = obstacles.DistinctBy(obstacle => obstacle.Split(':')[0], StringComparer.Ordinal).Count();
         string first = obstacles.Min(StringComparer.Ordinal)!;
         return new(
             NeedsGuard: true,
-            $"A drain of {node.Name} waits until {(obstacles.Length == 1 ? "1 volume is" : $"{obstacles.Length} volumes are")} served by "
+            $"A drain of {node.Name} waits until {(count == 1 ? "1 volume is" : $"{count} volumes are")} served by "
             + $"a schedulable node. {first[..Math.Min(first.Length, MaxDetailLength)]}. "
             + $"If the node will return with its disk, you can run: kubectl annotate node {node.Name} {OverrideAnnotation}=true");
     }

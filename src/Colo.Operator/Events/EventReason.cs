@@ -114,6 +114,27 @@ public static class EventReason
     /// <summary>Warning on a volume. The volume is to be deleted, but is still in use.</summary>
     public const string DeletionWaits = "DeletionWaits";
 
+    /// <summary>Warning on a volume. Its nodes hold a snapshot that has no object. The message says how to use or delete it.</summary>
+    public const string SnapshotOrphaned = "SnapshotOrphaned";
+
+    /// <summary>Warning on a volume. A snapshot could not be copied to a node, or removed from it. That is retried.</summary>
+    public const string SnapshotFailed = "SnapshotFailed";
+
+    /// <summary>Normal on a snapshot. It was taken.</summary>
+    public const string SnapshotTaken = "SnapshotTaken";
+
+    /// <summary>Warning on a snapshot. It cannot be taken now. The message names the cause.</summary>
+    public const string SnapshotWaits = "SnapshotWaits";
+
+    /// <summary>Warning on a snapshot. No node that answers holds it, and it has no complete backup.</summary>
+    public const string SnapshotUnavailable = "SnapshotUnavailable";
+
+    /// <summary>Normal on a snapshot. Its volume has begun to return to it. The message names the snapshot of the former content.</summary>
+    public const string Reverting = "Reverting";
+
+    /// <summary>Warning on a snapshot. A revert was invalid, could not begin, or has expired.</summary>
+    public const string RevertRefused = "RevertRefused";
+
     /// <summary>Normal or Warning on a claim. The volume is being created or filled. A Warning says what it waits for.</summary>
     public const string Provisioning = "Provisioning";
 

@@ -141,7 +141,10 @@ public static class OperatorHost
 
     private static void AddSnapshots(this IServiceCollection services)
     {
-        services.AddSingleton<SnapshotWatch>();
+        services.AddSingleton<SnapshotWatch>().AddSingleton<SnapshotQueues>().AddSingleton<SnapshotVolumes>();
+        services.AddSingleton<SnapshotSources>().AddSingleton<SnapshotGuard>().AddSingleton<SnapshotMetrics>();
+        services.AddSingleton<SnapshotCutter>().AddSingleton<SnapshotReverts>().AddSingleton<SnapshotPublisher>();
+        services.AddSingleton<SnapshotWorker>().AddSingleton<ILeaderLoop, SnapshotControllers>();
     }
 
     private static void AddDrains(this IServiceCollection services, OperatorOptions options)

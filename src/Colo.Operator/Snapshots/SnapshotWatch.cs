@@ -7,7 +7,7 @@ using k8s;
 
 namespace Colo.Operator.Snapshots;
 
-/// <summary>Caches all snapshot objects, also on a standby. Helm installs no new CRD in an upgrade, so theirs may be missing.</summary>
+/// <summary>Caches all snapshot objects, also on a standby. Their CRD may be missing, if the chart does not install it.</summary>
 internal sealed class SnapshotWatch
 {
     /// <summary>A snapshot with status and managed fields has about 4 KiB.</summary>
@@ -54,7 +54,7 @@ internal sealed class SnapshotWatch
     /// <summary>Completes when the cache is filled. Without the CRD, it does not.</summary>
     public Task Listed { get; }
 
-    /// <summary>Completes when the cache is filled, or the CRD is known to be missing.</summary>
+    /// <summary>Completes when the cache is filled, or the API server has refused the list, as it does without the CRD.</summary>
     public Task Synced { get; }
 
     public bool IsInstalled => Listed.IsCompleted;
@@ -73,7 +73,6 @@ internal sealed class SnapshotWatch
     {
         while (await IsMissingAsync(token))
         {
-            missed.TrySetResult();
             await Task.Delay(InstallCheck, time, token);
         }
 
@@ -99,7 +98,8 @@ internal sealed class SnapshotWatch
             }
             catch (ApiException e)
             {
-                // The informer logs any other refusal.
+                // The informer logs any other refusal, and retries. Drains must not wait for that.
+                missed.TrySetResult();
                 return e.Kind == ApiErrorKind.NotFound;
             }
         }

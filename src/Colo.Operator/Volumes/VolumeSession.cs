@@ -61,6 +61,9 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     /// </summary>
     public long? WaitingSince { get; set; }
 
+    /// <summary>The node from which the fill last read spec.source.snapshot.</summary>
+    public string? SourceNode { get; set; }
+
     public string? State { get; set; }
 
     /// <summary>The informer's object, or the result of a later write by this process.</summary>

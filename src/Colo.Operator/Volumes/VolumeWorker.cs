@@ -9,6 +9,7 @@ using Colo.Operator.Provisioning;
 using Colo.Operator.Quiesce;
 using Colo.Operator.Requests;
 using Colo.Operator.Restores;
+using Colo.Operator.Snapshots;
 using Colo.Operator.Status;
 using Colo.Operator.Vms.Disks;
 
@@ -27,6 +28,9 @@ internal sealed class VolumeWorker(
     DeadMountStatus deadMounts,
     PodChecker pods,
     DataSources sources,
+    SnapshotSources snapshotSources,
+    SnapshotQueues snapshotQueues,
+    SnapshotGuard snapshotGuard,
     Adoption adoption,
     WorkerLimit limit,
     TimeProvider time,
@@ -80,10 +84,13 @@ internal sealed class VolumeWorker(
             Pods = pods.Results(session.PodChecks),
             SourceVolume = await sources.OfVolumeAsync(session.Volume, token),
             SourceSecret = await sources.SecretOfAsync(session.Volume, token),
+            SourceSnapshot = await snapshotSources.LocateAsync(session, token),
             UnfinishedCopy = session.Volume.IsBeingDeleted ? sources.UnfinishedCopyOf(session.Volume) : null,
         };
         session.Record.Begin(cached);
         VolumeObservation seen = await session.Reconciler.ObserveAsync(request, token);
+        snapshotQueues.Notice(session.Volume.Key, seen);
+        request = request with { DeletionAwaits = snapshotGuard.AwaitedByDeletion(session.Volume, seen) };
 
         // 2. Plan, and reserve the worker and the disk space that the plan needs. A volume that must wait for a worker polls nothing.
         if (session.Reconciler.Preview(request, seen) is { } expected && !TryTake(slot, session, expected))
@@ -258,6 +265,7 @@ internal sealed class VolumeWorker(
     {
         bool looksForNodes = plan?.State is VolumeState.Unplaced or VolumeState.Unrecorded;
         status = deadMounts.WithCondition(session.Volume.Key, session.Before, status);
+        status = snapshotGuard.WithCondition(session.Volume.Key, session.Before, status);
         return unreachable.Note(
             status, looksForNodes ? cluster.Agents.Nodes : seen.Agents.Keys) with { LastRequest = session.Before.LastRequest };
     }

@@ -1,0 +1,123 @@
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Kubernetes;
+
+namespace Colo.Operator.Snapshots;
+
+/// <summary>Everything that decides the status of one snapshot. The functions are pure.</summary>
+/// <param name="Volume">Null if the snapshot names none, or if it is gone.</param>
+internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot, ReplicatedVolume? Volume, VolumeSnapshots Seen)
+{
+    public SnapshotObstacle? Obstacle { get; init; }
+
+    /// <summary>Null if this reconcile has not asked.</summary>
+    public BackupProgress? Progress { get; init; }
+
+    /// <summary>The name of a volume that is still being filled from the snapshot.</summary>
+    public string? Reader { get; init; }
+
+    public ObservedSnapshot? Local => Seen.Find(Snapshot.RecordedId());
+
+    public bool NeedsBackup => Spec.BackupTarget is not null && IsTaken && !Snapshot.HasCompleteBackup() && !Snapshot.IsBeingDeleted;
+
+    private SnapshotSpec Spec => Snapshot.Value.Spec;
+
+    private BackupStatus? Backup => Progress?.Status ?? Snapshot.Value.Status?.Backup;
+
+    private bool IsInBackup => Backup?.Reference is not null;
+
+    private bool IsTaken => Spec.Backup is not null || SnapshotIdentity.IsId(Snapshot.RecordedId());
+
+    /// <summary>A failure without any snapshot may mean that the volume's record was unavailable.</summary>
+    private bool AllHaveAnswered => Seen.SilentNodes.Count == 0 && (Seen.All.Count > 0 || Seen.Failures.Count == 0);
+
+    /// <summary>Whether keepLocal lets the nodes give up the snapshot.</summary>
+    public static bool IsSuperseded(
+        Resource<ReplicatedVolumeSnapshot> snapshot, IEnumerable<Resource<ReplicatedVolumeSnapshot>> ofVolume) =>
+        !snapshot.Value.Spec.KeepLocal && snapshot.HasCompleteBackup() && ofVolume.Any(
+            other => other.HasCompleteBackup() && !other.IsBeingDeleted && other.Value.Spec.BackupTarget == snapshot.Value.Spec.BackupTarget
+                && other.Value.Status!.Time > snapshot.Value.Status!.Time);
+
+    public SnapshotStatus ToStatus()
+    {
+        SnapshotStatus before = Snapshot.Value.Status ?? new();
+        (SnapshotPhase phase, string reason, string message) = Summary();
+        return before with
+        {
+            Phase = phase,
+            Message = Snapshot.IsBeingDeleted && phase != SnapshotPhase.Deleting
+                ? $"{message}. The deletion waits until it is copied to {Reader}, or that volume is deleted"
+                : message,
+            Id = before.Id ?? Local?.Id,
+            Time = Local?.Time ?? before.Time ?? Progress?.Time,
+            Size = (Local?.Identity.SizeBytes ?? before.Size?.Bytes ?? Progress?.SizeBytes) is { } bytes ? new ByteQuantity(bytes) : null,
+            Nodes = Local?.Nodes ?? [],
+            UsedBytes = Local?.UsedBytes ?? 0,
+            Backup = Backup,
+            Conditions = [Condition(ConditionType.Ready, phase == SnapshotPhase.Ready, reason, message), Protection()],
+        };
+    }
+
+    private (SnapshotPhase Phase, string Reason, string Message) Summary()
+    {
+        if (Snapshot.IsBeingRemoved() || (Snapshot.IsBeingDeleted && (Reader is null || !IsTaken)))
+        {
+            return Plain(SnapshotPhase.Deleting, Seen.SilentNodes.Count > 0
+                ? $"the deletion waits until {string.Join(" and ", Seen.SilentNodes)} answers, or is replaced"
+                : Seen.Failures is [var failure, ..] ? $"it is being removed: {failure}" : "it is being removed");
+        }
+
+        if (!IsTaken)
+        {
+            SnapshotObstacle obstacle = Snapshot.RecordedId() is null ? Obstacle ?? new(SnapshotReason.NotTaken, "it is being taken")
+                : new(SnapshotReason.InvalidId, $"the annotation {ReplicatedVolumeSnapshot.IdAnnotation} is not the ID of a snapshot");
+            return (SnapshotPhase.Pending, obstacle.Reason, obstacle.Message);
+        }
+
+        if (IsInBackup || (Local is not null && Spec.BackupTarget is null))
+        {
+            return Plain(SnapshotPhase.Ready, $"it is {Places()}");
+        }
+
+        SnapshotPhase phase = Local is not null ? SnapshotPhase.Uploading
+            : Spec.Backup is not null ? SnapshotPhase.Pending
+            : SnapshotPhase.Unavailable;
+        return phase == SnapshotPhase.Unavailable ? Plain(phase, WhyNotLocal())
+            : Backup?.Reason is { } cause ? (phase, cause, $"the target {Spec.BackupTarget} fails, which is retried: {Backup.Message}")
+            : Plain(phase, $"it is being {(Local is null ? "looked up in" : "uploaded to")} the target {Spec.BackupTarget}");
+
+        static (SnapshotPhase, string, string) Plain(SnapshotPhase phase, string message) => (phase, $"{phase}", message);
+    }
+
+    private VolumeCondition Protection()
+    {
+        (bool holds, string reason, string message) = Local switch
+        {
+            { Unprotected: null, Nodes.Count: > 1 } => (true, SnapshotReason.OnBothNodes, $"it is {Places()}"),
+            null when IsInBackup && AllHaveAnswered => (true, SnapshotReason.OnlyInBackup, $"it is {Places()}"),
+            _ when IsInBackup => (true, SnapshotReason.InBackup, $"it is {Places()}"),
+            _ when !IsTaken || Spec.Backup is not null => (false, SnapshotReason.NotTaken, "it has no content yet"),
+            null => (false, AllHaveAnswered ? SnapshotReason.NotOnNodes : SnapshotReason.CopyMissing, WhyNotLocal()),
+            { Unprotected: null } when Volume?.Spec.Replicas == 1 => (false, SnapshotReason.SingleCopy, "its volume has one copy"),
+            { } local => (false, SnapshotReason.CopyMissing, local.Unprotected ?? "its volume has no secondary"),
+        };
+        return Condition(ConditionType.Protected, holds, reason, message);
+    }
+
+    private string Places() => string.Join(
+        " and ",
+        new[] { Local is { } local ? $"on {string.Join(" and ", local.Nodes)}" : null, IsInBackup ? $"in {Spec.BackupTarget}" : null }
+            .OfType<string>());
+
+    private string WhyNotLocal() =>
+        Volume is null ? $"the volume {Spec.Volume} does not exist"
+        : Seen.SilentNodes.Count > 0 ? $"the snapshots of {string.Join(" and ", Seen.SilentNodes)} are unknown, and no other node has it"
+        : AllHaveAnswered ? $"no node of the volume {Spec.Volume} has it"
+        : Seen.Failures[0];
+
+    private VolumeCondition Condition(string type, bool holds, string reason, string message) => new()
+    {
+        Type = type, Status = holds ? "True" : "False", Reason = reason, Message = message,
+        ObservedGeneration = Snapshot.Metadata.Generation,
+    };
+}

@@ -1,0 +1,47 @@
+using Colo.Contracts;
+using Colo.Kubernetes;
+
+namespace Colo.Operator.Snapshots;
+
+/// <summary>What the metadata and the status of a snapshot object mean.</summary>
+internal static class SnapshotObjects
+{
+    /// <summary>Finalizer on a snapshot. Keeps the object until its volume's nodes and its backup target have given it up.</summary>
+    public const string Finalizer = "colo.dev/snapshot";
+
+    /// <summary>An ID that the nodes have confirmed is final, even if `kubectl replace` drops the annotation.</summary>
+    public static string? RecordedId(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
+        snapshot.Value.Status?.Id ?? snapshot.AnnotatedWith(ReplicatedVolumeSnapshot.IdAnnotation);
+
+    public static string? AnnotatedWith(this Resource<ReplicatedVolumeSnapshot> snapshot, string key) =>
+        snapshot.Value.Metadata.Annotations?.GetValueOrDefault(key);
+
+    public static ObjectKey? KeyOfVolume(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
+        snapshot.Value.Spec.Volume is { } name ? new(snapshot.Key.Namespace, name) : null;
+
+    public static bool AwaitsCut(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
+        snapshot is { IsBeingDeleted: false, Value.Spec.Volume: not null } && snapshot.RecordedId() is null;
+
+    public static bool HasCompleteBackup(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
+        snapshot.Value.Status?.Backup?.Reference is not null;
+
+    /// <summary>The phase Deleting is stored before anything is removed, so a later restore cannot stop a removal that has begun.</summary>
+    public static bool IsBeingRemoved(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
+        snapshot is { IsBeingDeleted: true, Value.Status.Phase: SnapshotPhase.Deleting };
+
+    /// <summary>Only the finalizers of others keep the object.</summary>
+    public static bool IsReleased(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
+        snapshot.IsBeingDeleted && snapshot.Metadata.Finalizers?.Contains(Finalizer) != true;
+
+    public static VolumeCondition? Protection(this SnapshotStatus? status) =>
+        status?.Conditions.FirstOrDefault(condition => condition.Type == ConditionType.Protected);
+
+    /// <summary>It was taken, and has fewer copies than its volume should have, and no backup.</summary>
+    public static bool LacksCopy(this SnapshotStatus? status) =>
+        status is not { Phase: SnapshotPhase.Deleting }
+        && status.Protection() is { Status: "False", Reason: not (SnapshotReason.NotTaken or SnapshotReason.SingleCopy) };
+
+    /// <summary>Joins names for a message of limited length.</summary>
+    public static string Listed(IReadOnlyCollection<string> names) =>
+        string.Join(", ", names.Order(StringComparer.Ordinal).Take(3)) + (names.Count > 3 ? $" and {names.Count - 3} more" : "");
+}

@@ -1,0 +1,24 @@
+namespace Colo.Operator.Snapshots;
+
+/// <summary>Reasons of a snapshot's conditions. A failed cut or upload has a reason of its own.</summary>
+internal static class SnapshotReason
+{
+    public const string NotTaken = "NotTaken";
+    public const string VolumeMissing = "VolumeMissing";
+    public const string GroupIncomplete = "GroupIncomplete";
+    public const string InvalidGroup = "InvalidGroup";
+    public const string InvalidId = "InvalidId";
+    public const string NoTarget = "NoTarget";
+
+    public const string OnBothNodes = "OnBothNodes";
+    public const string InBackup = "InBackup";
+    public const string OnlyInBackup = "OnlyInBackup";
+    public const string SingleCopy = "SingleCopy";
+    public const string CopyMissing = "CopyMissing";
+
+    /// <summary>All of the volume's nodes have answered, and none holds it.</summary>
+    public const string NotOnNodes = "NotOnNodes";
+}
+
+/// <summary>Why a snapshot has not been taken.</summary>
+internal sealed record SnapshotObstacle(string Reason, string Message);

@@ -1,0 +1,81 @@
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Kubernetes;
+using Colo.Operator.Cluster;
+using Colo.Operator.Vms;
+using Colo.Operator.Volumes;
+
+namespace Colo.Operator.Snapshots;
+
+/// <summary>Looks up spec.source.snapshot. It only ever looks in the namespace of the volume that names it.</summary>
+internal sealed class SnapshotSources
+{
+    private readonly SnapshotWatch watch;
+    private readonly SnapshotVolumes volumes;
+    private readonly ISnapshotBackups? backups;
+    private readonly KeyIndex<ReplicatedVolume> readers = new(volume => SourceOf(volume) is { } source ? [source] : []);
+
+    public SnapshotSources(SnapshotWatch watch, ClusterWatch cluster, SnapshotVolumes volumes, ISnapshotBackups? backups = null)
+    {
+        (this.watch, this.volumes, this.backups) = (watch, volumes, backups);
+        cluster.VolumeChanged += readers.Apply;
+    }
+
+    /// <summary>The name of a volume that still has to copy the snapshot, or null. One that is too small can never finish.</summary>
+    public string? ReaderOf(Resource<ReplicatedVolumeSnapshot> snapshot) => readers.ReferrersOf(snapshot.Key)
+        .Where(volume => !volume.IsBeingDeleted && Fits(snapshot, volume)).Select(volume => volume.Key.Name).Min(StringComparer.Ordinal);
+
+    /// <summary>Null if the volume needs no snapshot. It asks the agents each time, because an export ends with its agent.</summary>
+    public async Task<SourceSnapshot?> LocateAsync(VolumeSession session, CancellationToken token)
+    {
+        if (SourceOf(session.Volume) is not { } key)
+        {
+            return null;
+        }
+
+        if (watch.Get(key) is not { } snapshot || snapshot.IsBeingRemoved())
+        {
+            return new(null, watch.IsInstalled
+                ? $"The snapshot {key} does not exist. Create it, or name another snapshot of the same namespace."
+                : $"The operator cannot list snapshots. Install the CRD of {ReplicatedVolumeSnapshot.KindName}.");
+        }
+
+        if (!Fits(snapshot, session.Volume))
+        {
+            return new(null, $"The volume is smaller than the snapshot {key}. It needs a size of {snapshot.Value.Status!.Size}.");
+        }
+
+        if (await FindAsync(snapshot, token) is { } local)
+        {
+            // Another location restarts the reader. The first one is the best if a copy is damaged.
+            SnapshotLocation location =
+                local.Locations.FirstOrDefault(one => one.Node == session.SourceNode && local.Unprotected is null) ?? local.Locations[0];
+            session.SourceNode = location.Node;
+            return new(location);
+        }
+
+        return !snapshot.HasCompleteBackup()
+            ? new(null, $"The snapshot {key} cannot be read yet: {Explain(snapshot.Value.Status)}.")
+            : backups is null ? new(null, $"The snapshot {key} is only in a backup, but the operator has no backup target.")
+            : await backups.LocateAsync(snapshot, token);
+    }
+
+    /// <summary>Null once the volume has its content. A revert is a later fill that needs no source.</summary>
+    private static ObjectKey? SourceOf(Resource<ReplicatedVolume> volume) =>
+        volume.Value.Spec.Source.Snapshot is { } name
+        && volume.Value.Status is not { RecordRevision: not null, RecordFill: null or { State: FillState.Complete } or { Round: > 0 } }
+            ? new(volume.Key.Namespace, name)
+            : null;
+
+    private static bool Fits(Resource<ReplicatedVolumeSnapshot> snapshot, Resource<ReplicatedVolume> volume) =>
+        volume.Value.Spec.Size.Bytes >= (snapshot.Value.Status?.Size?.Bytes ?? 0);
+
+    private static string Explain(SnapshotStatus? status) =>
+        status is { Phase: SnapshotPhase.Pending or SnapshotPhase.Unavailable } ? status.Message : "no node that has it answers";
+
+    /// <summary>The status has the ID from the same write as the size.</summary>
+    private async Task<ObservedSnapshot?> FindAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token) =>
+        snapshot.Value.Status?.Id is { } id && snapshot.KeyOfVolume() is { } key && volumes.Find(key) is { } source
+            ? (await source.Reconciler.ObserveAsync([], source.Holders, token)).Find(id)
+            : null;
+}

@@ -1,0 +1,150 @@
+using System.Collections.Concurrent;
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Kubernetes;
+
+namespace Colo.Operator.Snapshots;
+
+/// <summary>Reconciles all snapshots of one volume, or one imported backup. It is the only writer of their status.</summary>
+internal sealed class SnapshotWorker(
+    SnapshotQueues queues,
+    SnapshotVolumes volumes,
+    SnapshotCutter cutter,
+    SnapshotReverts reverts,
+    SnapshotSources sources,
+    SnapshotPublisher publisher,
+    SnapshotMetrics metrics,
+    TimeProvider time,
+    ISnapshotBackups? backups = null) : IReconciler
+{
+    /// <summary>No agent announces a change of usedBytes. With many volumes, each is refreshed less often.</summary>
+    private const double RefreshSeconds = 60;
+    private const double RefreshesPerSecond = 2;
+
+    private static readonly TimeSpan BusyRecheck = TimeSpan.FromSeconds(1);
+
+    private static readonly BackupProgress WithoutTarget =
+        new(new() { Reason = SnapshotReason.NoTarget, Message = "the chart's values define no backup target" });
+
+    private readonly ConcurrentDictionary<ObjectKey, SnapshotSession> sessions = new();
+
+    /// <summary>Doubles from half a second to 32 seconds.</summary>
+    public static TimeSpan RetryDelay(int failures) => TimeSpan.FromSeconds(0.25 * (1 << Math.Min(failures, 7)));
+
+    public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
+    {
+        // A failed attempt may change the agents' lists, which queues the volume again at once.
+        SnapshotSession session = sessions.GetOrAdd(key, _ => new());
+        if (session.Failures > 1 && time.GetElapsedTime(session.ReconciledAt) is var pause && pause < BusyRecheck)
+        {
+            return ReconcileResult.After(BusyRecheck - pause);
+        }
+
+        session.Begin(queues.OfVolumeKey(key));
+        foreach (Resource<ReplicatedVolumeSnapshot> snapshot in session.Snapshots.Where(snapshot => !snapshot.IsBeingDeleted))
+        {
+            session.Wrote(await publisher.KeepAsync(snapshot, token));
+        }
+
+        SnapshotVolume? volume = volumes.Find(key);
+        VolumeSnapshots seen = await ReconcileLayersAsync(session.Snapshots, volume, token);
+        (session.Failures, session.ReconciledAt) = (seen.Failures.Count > 0 ? session.Failures + 1 : 0, time.GetTimestamp());
+        foreach (Resource<ReplicatedVolumeSnapshot> snapshot in session.Snapshots)
+        {
+            session.Wrote(await ReconcileObjectAsync(snapshot, volume, seen, token));
+        }
+
+        bool isEmpty = session.Snapshots.Count == 0 && seen is { All.Count: 0, IsBusy: false };
+        if (volume is null || isEmpty)
+        {
+            metrics.Forget(key);
+        }
+        else
+        {
+            metrics.Observe(key, seen, session.Snapshots);
+            publisher.Report(session, volume.Volume, seen);
+        }
+
+        if (isEmpty)
+        {
+            sessions.TryRemove(key, out _);
+            return ReconcileResult.Done;
+        }
+
+        return ReconcileResult.After(NextDelay(session, seen));
+    }
+
+    private async Task<VolumeSnapshots> ReconcileLayersAsync(
+        IReadOnlyList<Resource<ReplicatedVolumeSnapshot>> snapshots, SnapshotVolume? volume, CancellationToken token)
+    {
+        // A volume that was never placed has no layers.
+        if (volume is null or { Holders.Count: 0, Volume.Value.Status: null or { RecordRevision: null } })
+        {
+            return new() { RemovedOwners = [.. snapshots.Select(snapshot => snapshot.Uid)] };
+        }
+
+        WantedSnapshot[] wanted = [.. snapshots.Select(one => new WantedSnapshot(one.Uid, one.RecordedId(), LeavesNodes(one)))];
+        return await volume.Reconciler.ReconcileAsync(wanted, volume.Holders, token);
+
+        bool LeavesNodes(Resource<ReplicatedVolumeSnapshot> snapshot) => (snapshot.IsBeingRemoved() && !cutter.MayBeCutting(snapshot))
+            || (SnapshotFacts.IsSuperseded(snapshot, snapshots) && sources.ReaderOf(snapshot) is null);
+    }
+
+    private async Task<Resource<ReplicatedVolumeSnapshot>?> ReconcileObjectAsync(
+        Resource<ReplicatedVolumeSnapshot> snapshot, SnapshotVolume? volume, VolumeSnapshots seen, CancellationToken token)
+    {
+        if (snapshot.IsReleased())
+        {
+            return null;
+        }
+
+        // An upload ends at once, even if a node that has the snapshot does not answer.
+        if (snapshot.IsBeingRemoved()
+            && (snapshot.Value.Spec.BackupTarget is null || backups is null || await backups.ReleaseAsync(snapshot, token))
+            && seen.RemovedOwners.Contains(snapshot.Uid, StringComparer.Ordinal))
+        {
+            return await publisher.ReleaseAsync(snapshot, token);
+        }
+
+        SnapshotFacts facts = new(snapshot, volume?.Volume.Value, seen)
+        {
+            Obstacle = cutter.ObstacleOf(snapshot),
+            Reader = sources.ReaderOf(snapshot),
+        };
+        if (facts.NeedsBackup)
+        {
+            facts = facts with
+            {
+                Progress = backups is null ? WithoutTarget : await backups.AdvanceAsync(snapshot, volume?.Volume, facts.Local, token),
+            };
+        }
+
+        SnapshotStatus status = facts.ToStatus();
+        status = status with { LastRevert = await reverts.AnswerAsync(snapshot, volume, token) ?? status.LastRevert };
+        Resource<ReplicatedVolumeSnapshot>? latest = await publisher.PublishAsync(snapshot, status, token);
+
+        // Both changes allow the removal of layers.
+        if (latest is not null
+            && (latest.IsBeingRemoved(), latest.HasCompleteBackup()) != (snapshot.IsBeingRemoved(), snapshot.HasCompleteBackup()))
+        {
+            queues.Add(latest);
+        }
+
+        return latest;
+    }
+
+    private TimeSpan NextDelay(SnapshotSession session, VolumeSnapshots seen)
+    {
+        TimeSpan refresh = TimeSpan.FromSeconds(Math.Max(RefreshSeconds, sessions.Count / RefreshesPerSecond));
+        TimeSpan ofLayers = session.Failures > 0 ? RetryDelay(session.Failures) : seen.IsBusy ? BusyRecheck : refresh;
+        return session.Snapshots.Where(snapshot => !snapshot.IsReleased()).Select(DelayOf).Append(ofLayers).Min();
+
+        TimeSpan DelayOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
+            SnapshotReverts.RequestOf(snapshot) is not null ? BusyRecheck
+            : snapshot.IsBeingRemoved() && seen is { SilentNodes.Count: 0, Failures.Count: 0 } ? BusyRecheck
+            : backups is null || snapshot.Value.Spec.BackupTarget is null || snapshot.AwaitsCut() ? refresh
+            : snapshot.HasCompleteBackup() && !snapshot.IsBeingRemoved() ? refresh
+            : snapshot.Value.Status is { Phase: SnapshotPhase.Unavailable } or { Backup.Reason: not null } ? 5 * BusyRecheck
+            : BusyRecheck;
+    }
+}

@@ -1,0 +1,58 @@
+using Colo.Contracts;
+using Colo.Kubernetes;
+using Colo.Operator.Drains;
+using Colo.Operator.Snapshots;
+
+namespace Colo.Operator.Tests.Snapshots;
+
+public sealed class SnapshotRuleTests
+{
+    [Theory]
+    [InlineData(false, "t", true, 1, true)]
+    [InlineData(true, "t", true, 1, false)]
+    [InlineData(false, "other", true, 1, false)]
+    [InlineData(false, "t", false, 1, false)]
+    [InlineData(false, "t", true, -1, false)]
+    public void Only_a_newer_complete_backup_in_the_same_target_lets_the_nodes_give_up_a_snapshot(
+        bool keepLocal, string target, bool isComplete, int hoursLater, bool isGivenUp)
+    {
+        Resource<ReplicatedVolumeSnapshot> own = Of("own", new() { BackupTarget = "t", KeepLocal = keepLocal }, Uploaded(true, 0));
+        Resource<ReplicatedVolumeSnapshot> other = Of("other", new() { BackupTarget = target }, Uploaded(isComplete, hoursLater));
+
+        SnapshotFacts.IsSuperseded(own, [own, other]).ShouldBe(isGivenUp);
+
+        static SnapshotStatus Uploaded(bool isComplete, int hours) =>
+            new() { Time = DateTimeOffset.UnixEpoch.AddHours(hours), Backup = new() { Reference = isComplete ? "a/b" : null } };
+    }
+
+    [Theory]
+    [InlineData("v", 2, 2, "names a volume twice")]
+    [InlineData("w", 2, 3, "different values of groupSize")]
+    [InlineData("w", 1, 1, "has 2 members, but groupSize is 1")]
+    [InlineData("w", 3, 3, "has 2 of its 3 members")]
+    public void A_group_that_does_not_add_up_is_not_cut(string otherVolume, int size, int otherSize, string says) => CutPlan.Of(
+        [
+            Of("one", new() { Volume = "v", Group = "g", GroupSize = size }),
+            Of("other", new() { Volume = otherVolume, Group = "g", GroupSize = otherSize }),
+        ]).Obstacle.ShouldNotBeNull().Message.ShouldContain(says);
+
+    [Theory]
+    [InlineData("a", true)]
+    [InlineData("a,b", true)]
+    [InlineData("a,c", false)]
+    public void A_drain_waits_while_only_leaving_nodes_hold_a_snapshot(string holders, bool waits)
+    {
+        ReplicatedVolumeSnapshot snapshot = Of("monday", new() { Volume = "v" }, new() { Nodes = holders.Split(',') }).Value;
+        Dictionary<string, DrainNode> nodes = new[] { "a", "b", "c" }.ToDictionary(
+            node => node, node => new DrainNode(node, []) { AgentAnswers = true, IsDraining = node != "c", Snapshots = [snapshot] },
+            StringComparer.Ordinal);
+
+        DrainPlan plan = DrainPlanner.Plan(nodes["a"], nodes);
+
+        plan.NeedsGuard.ShouldBe(waits);
+        (plan.WaitReason ?? "").Contains("its snapshot monday", StringComparison.Ordinal).ShouldBe(waits);
+    }
+
+    private static Resource<ReplicatedVolumeSnapshot> Of(string name, SnapshotSpec spec, SnapshotStatus? status = null) =>
+        new(new() { Name = name, Uid = name }, new() { Metadata = new() { Name = name }, Spec = spec, Status = status });
+}
