@@ -236,6 +236,10 @@ run() {
   if needs_vms; then with_vms=true; fi
   # The network of the scenarios has no route to Debian.
   [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") != *.VmQuickstartTests.* ]] || eng/debian-guest/make.sh >/dev/null
+  if [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *.BackupTests.* ]]; then
+    eng/conda-tool.sh weed >/dev/null
+    eng/conda-tool.sh restic >/dev/null
+  fi
   tests/cluster/down.sh 2>>"$results/cluster.log"
   trap clean_up EXIT
   trap 'exit 130' INT TERM

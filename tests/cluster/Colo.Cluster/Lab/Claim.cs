@@ -26,7 +26,6 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
     public async Task ApplyAsync(string script, string volumeMode = "Filesystem", string storageClass = "colo", Claim? source = null)
     {
         string dataSource = source is null ? "" : $"dataSource: {{kind: PersistentVolumeClaim, name: {source.Name}}}";
-        bool isBlock = volumeMode == "Block";
         await cluster.Kubectl.ApplyAsync(
             $$"""
             apiVersion: v1
@@ -38,7 +37,15 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
               volumeMode: {{volumeMode}}
               {{dataSource}}
               resources: {{Resources}}
-            ---
+            """);
+        await RunAsync(script, isBlock: volumeMode == "Block");
+    }
+
+    /// <summary>Like <see cref="ApplyAsync"/>, for a claim that exists.</summary>
+    public async Task RunAsync(string script, bool isBlock = false)
+    {
+        await cluster.Kubectl.ApplyAsync(
+            $$"""
             apiVersion: apps/v1
             kind: StatefulSet
             metadata: {name: {{name}}}

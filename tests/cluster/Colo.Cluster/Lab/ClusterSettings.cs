@@ -25,6 +25,10 @@ internal static class ClusterSettings
 
     public static string Plugin => Environment.GetEnvironmentVariable("COLO_PLUGIN") ?? Built.Program("Colo.Cli", "coloctl");
 
+    /// <summary>The path of a program that eng/e2e.sh has installed with eng/conda-tool.sh.</summary>
+    public static async Task<string> ToolAsync(string name) =>
+        (await Tool.RunAsync(Path.Combine(Built.Repository, "eng", "conda-tool.sh"), name)).EnsureSuccess().Trim();
+
     public static async Task<string> ScriptAsync(string name, params string[] arguments) =>
         (await Tool.RunAsync(Path.Combine(Built.Repository, "tests", "cluster", name), arguments)).EnsureSuccess();
 }

@@ -34,6 +34,8 @@ internal sealed class DatabaseClient : IAsyncDisposable
     /// <summary>The number of commits that failed.</summary>
     public int Errors => Volatile.Read(ref errors);
 
+    public int CommitCount => Commits.Length;
+
     /// <summary>The longest time between two commits.</summary>
     public TimeSpan LongestPause =>
         Commits.Zip(Commits.Skip(1)).Max(pair => Stopwatch.GetElapsedTime(pair.First.Timestamp, pair.Second.Timestamp));
@@ -61,16 +63,38 @@ internal sealed class DatabaseClient : IAsyncDisposable
     }
 
     /// <summary>Stops committing, and checks that the database on this node has every row.</summary>
-    public async Task VerifyAsync(Node node)
+    /// <param name="first">Only so many of the earliest commits are expected.</param>
+    public async Task VerifyAsync(Node node, int first = int.MaxValue)
     {
         await DisposeAsync();
         await using NpgsqlConnection connection = ConnectionTo(node);
         await connection.OpenAsync();
         await using NpgsqlCommand select = new("SELECT array_agg(id) FROM commits", connection);
         long[] stored = (long[])(await select.ExecuteScalarAsync())!;
-        Commits.Select(commit => commit.Id).Except(stored).ShouldBeEmpty("these commits were lost");
-        Measurements.Add($"{Commits.Length} commits verified on {node.Name}");
+        Commits.Take(first).Select(commit => commit.Id).Except(stored).ShouldBeEmpty("these commits were lost");
+        Measurements.Add($"{Math.Min(first, CommitCount)} commits verified on {node.Name}");
     }
+
+    public static async Task ExecuteAsync(Node node, string sql)
+    {
+        await using NpgsqlConnection connection = ConnectionTo(node);
+        await connection.OpenAsync();
+        await using NpgsqlCommand command = new(sql, connection);
+        await command.ExecuteNonQueryAsync();
+    }
+
+    public static Task WaitForServerAsync(Node node) => Poll.UntilAsync($"PostgreSQL answers on {node.Name}", async () =>
+    {
+        try
+        {
+            await ExecuteAsync(node, "SELECT 1");
+            return null;
+        }
+        catch (Exception e) when (e is NpgsqlException or TimeoutException)
+        {
+            return e.Message;
+        }
+    });
 
     public async ValueTask DisposeAsync()
     {

@@ -41,6 +41,14 @@ public abstract class Scenario(KubeCluster cluster) : IAsyncLifetime
         GC.SuppressFinalize(this);
     }
 
+    /// <summary>Disposes it with the scenario's volumes, in the order of their creation.</summary>
+    internal T Own<T>(T part)
+        where T : IAsyncDisposable
+    {
+        volumes.Add(part);
+        return part;
+    }
+
     /// <summary>Gives each node's pool a disk that can fail. Call it before the first volume is created.</summary>
     internal async Task<IReadOnlyDictionary<Node, PoolDisk>> PoolDisksAsync()
     {
@@ -126,6 +134,7 @@ internal static class FailureDump
         foreach ((string name, string[] arguments) in new (string, string[])[]
         {
             ("volumes.yaml", ["get", "rvol", "-A", "-o", "yaml"]),
+            ("snapshots.yaml", ["get", "replicatedvolumesnapshots", "-A", "-o", "yaml"]),
             ("vms.yaml", ["get", "pvm", "-A", "-o", "yaml"]),
             ("events.txt", ["get", "events", "-A", "--sort-by=.metadata.creationTimestamp"]),
             ("pods.txt", ["get", "pods", "-A", "-o", "wide"]),

@@ -1,0 +1,60 @@
+using Colo.Testing;
+
+namespace Colo.Cluster.Lab;
+
+/// <summary>A bucket, its password, and the task pages that use them. Disposing it deletes all snapshots and removes the target.</summary>
+internal sealed class BackupTarget : IAsyncDisposable
+{
+    public const string Name = "offsite";
+
+    private readonly Bucket bucket = new();
+    private readonly TempDirectory directory = new();
+
+    /// <summary>The values of the release without the target.</summary>
+    public string Values => directory.File("values.yaml");
+
+    public string Restored => directory.File("restored");
+
+    public async Task StartAsync()
+    {
+        await File.WriteAllTextAsync(Values, await KubeCluster.RunAsync("helm", "get", "values", ClusterSettings.Release, "-o", "yaml"));
+        await bucket.StartAsync();
+    }
+
+    /// <summary>Runs the commands below a heading of a page in docs/tasks.</summary>
+    public Task<string> RunAsync(string page, string heading, params string[] variables) => new PageSections(
+        page,
+        [
+            $"TARGET={Name}", $"CHART={ClusterSettings.Chart}", "NAMESPACE=default", $"PASSWORD_FILE={directory.File("password")}",
+            $"BUCKET={Bucket.Name}", $"ENDPOINT={Bucket.Endpoint}", $"REGION={Bucket.Region}",
+            $"AWS_ACCESS_KEY_ID={Bucket.AccessKey}", $"AWS_SECRET_ACCESS_KEY={bucket.SecretKey}", .. variables,
+        ]).RunAsync(heading);
+
+    /// <param name="reference">REPOSITORY/ID.</param>
+    public async Task<string> ResticAsync(string heading, string reference) => await RunAsync(
+        "restore-with-restic.md",
+        heading,
+        $"PATH={Path.GetDirectoryName(await ClusterSettings.ToolAsync("restic"))}:{Environment.GetEnvironmentVariable("PATH")}",
+        $"RESTIC_REPOSITORY=s3:{Bucket.Endpoint}/{Bucket.Name}/{Path.GetDirectoryName(reference)}",
+        $"RESTIC_PASSWORD_FILE={directory.File("password")}",
+        $"RESTIC_CACHE_DIR={directory.File("cache")}",
+        "NO_PROXY=*",
+        $"ID={Path.GetFileName(reference)}",
+        $"FOLDER={Restored}");
+
+    public async ValueTask DisposeAsync()
+    {
+        try
+        {
+            await KubeCluster.RunAsync("kubectl", "delete", "replicatedvolumesnapshots", "--all", "--timeout=90s");
+            await KubeCluster.RunAsync("helm", "upgrade", ClusterSettings.Release, ClusterSettings.Chart, "-f", Values);
+            await KubeCluster.RunAsync("kubectl", "delete", "secret", $"backup-{Name}", "--ignore-not-found");
+            await KubeCluster.RunAsync("kubectl", "rollout", "status", $"deployment/{ClusterSettings.Release}");
+        }
+        finally
+        {
+            await bucket.DisposeAsync();
+            directory.Dispose();
+        }
+    }
+}

@@ -1,0 +1,57 @@
+using Colo.Testing;
+
+namespace Colo.Cluster.Lab;
+
+/// <summary>An S3 bucket of SeaweedFS. It runs on the cluster's switch, so it survives the nodes and the control plane.</summary>
+internal sealed class Bucket : IAsyncDisposable
+{
+    public const string Name = "backups";
+    public const string Region = "us-east-1";
+    public const string AccessKey = "scenario";
+    public const string Endpoint = $"http://{Address}:8333";
+
+    /// <summary>Must match tests/cluster/lib.sh.</summary>
+    private const string Address = "10.88.0.1";
+
+    private readonly TempDirectory directory = new();
+    private RunningTool? server;
+
+    public string SecretKey { get; } = Guid.NewGuid().ToString("N");
+
+    public async Task StartAsync()
+    {
+        string identities = directory.File("s3.json");
+        await File.WriteAllTextAsync(
+            identities,
+            $$"""
+            {"identities": [{"name": "scenario", "actions": ["Admin", "Read", "List", "Write"],
+              "credentials": [{"accessKey": "{{AccessKey}}", "secretKey": "{{SecretKey}}"}]}]}
+            """);
+        server = RunningTool.Start(
+            await ClusterSettings.ToolAsync("weed"),
+            [
+                $"-logdir={directory.Path}", "server", $"-dir={directory.Path}", $"-ip={Address}", $"-ip.bind={Address}",
+                "-master.telemetry=false", "-master.electionTimeout=500ms", "-master.volumeSizeLimitMB=256", "-volume.max=100",
+                "-s3", "-s3.port.iceberg=0", $"-s3.config={identities}",
+                $"-filer.localSocket={directory.File("filer")}", $"-s3.localSocket={directory.File("s3")}",
+            ]);
+        await Poll.UntilAsync("the bucket is created", () => PutAsync(Name, ""));
+
+        // The first object waits for the volume server.
+        await Poll.UntilAsync("the bucket takes objects", () => PutAsync($"{Name}/probe", "text"));
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await (server?.DisposeAsync() ?? ValueTask.CompletedTask);
+        directory.Dispose();
+    }
+
+    private async Task<string?> PutAsync(string path, string content) => await Tool.RunAsync(
+        "curl",
+        [
+            "--silent", "--show-error", "--fail-with-body", "--noproxy", "*", "--request", "PUT", "--aws-sigv4", $"aws:amz:{Region}:s3",
+            "--user", $"{AccessKey}:{SecretKey}", "--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--max-time", "20",
+            "--header", "Content-Type: text/plain", "--data", content, $"{Endpoint}/{path}",
+        ]) is { ExitCode: not 0 } failed ? failed.Output + failed.Error + server!.Error : null;
+}
