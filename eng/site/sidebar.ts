@@ -7,7 +7,7 @@ import { filesIn, manual } from "./paths";
 const sections: Record<string, string[]> = {
     "Get started": ["quickstart", "vms/quickstart", "local", "concepts", "guarantees", "comparison"],
     "Plan and install": ["install", "clusters", "sizing", "performance", "security", "upgrade"],
-    Volumes: ["claims", "snapshots", "filling", "nbd", "kubevirt"],
+    Volumes: ["claims", "snapshots", "backups", "filling", "nbd", "kubevirt"],
     "Virtual machines": ["vms", "vms/"],
     Tasks: ["tasks/"],
     "On call": ["troubleshooting", "doctor", "monitoring"],

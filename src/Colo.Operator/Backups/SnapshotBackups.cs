@@ -13,6 +13,9 @@ internal sealed class SnapshotBackups(
     BackupTargets targets, BackupTagger tagger, ClusterWatch cluster, EventRecorder events, OperatorOptions options, TimeProvider time)
     : ISnapshotBackups
 {
+    /// <summary>Annotation on a snapshot. If you set it to <c>true</c>, deleting the snapshot leaves its backup in the target.</summary>
+    private const string KeepAnnotation = "colo.dev/keep-backup";
+
     private readonly Dictionary<string, Target> byName =
         targets.All.ToDictionary(connection => connection.Target, connection => new Target(connection, time), StringComparer.Ordinal);
 
@@ -31,7 +34,7 @@ internal sealed class SnapshotBackups(
 
     public async Task<bool> ReleaseAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token)
     {
-        if (ForgetRequestOf(snapshot) is not { } request)
+        if (snapshot.AnnotatedWith(KeepAnnotation) == "true" || ForgetRequestOf(snapshot) is not { } request)
         {
             return true;
         }
@@ -148,8 +151,8 @@ internal sealed class SnapshotBackups(
     private void ReportHeld(Resource<ReplicatedVolumeSnapshot> snapshot, BackupFailure failure) => events.Record(
         SnapshotWatch.Type.ReferenceTo(snapshot), EventType.Warning, EventReason.BackupNotDeleted,
         $"The deletion waits for the backup ({failure.Reason}): {BackupConnection.TextOf(failure)}. "
-        + $"To leave the backup in the target instead, run: kubectl -n {snapshot.Key.Namespace} patch {ReplicatedVolumeSnapshot.Plural} "
-        + snapshot.Key.Name + """ --type=merge -p '{"spec":{"backupTarget":null}}'""");
+        + $"To leave it in the target instead, run: kubectl -n {snapshot.Key.Namespace} annotate {ReplicatedVolumeSnapshot.Plural} "
+        + $"{snapshot.Key.Name} {KeepAnnotation}=true");
 
     /// <summary>The operator's namespace holds the volumes of all claims, and only administrators may write there.</summary>
     private BackupFailure? RefusalOf(Resource<ReplicatedVolumeSnapshot> snapshot, string reference) =>
