@@ -214,8 +214,8 @@ public sealed class BackupTests(KubeApiServerFixture kube) : ClusterTest(kube)
         }
     }
 
-    private Task<string> LeaveBackupAsync(string name) => Cluster.Admin.OutputAsync(
-        "patch", "replicatedvolumesnapshots", name, "-n", Cluster.Namespace, "--type=merge", "-p", """{"spec":{"backupTarget":null}}""");
+    private Task<string> LeaveBackupAsync(string name) =>
+        Cluster.Admin.OutputAsync("annotate", "replicatedvolumesnapshots", name, "-n", Cluster.Namespace, "colo.dev/keep-backup=true");
 
     private async Task DeleteAsync(string name)
     {
