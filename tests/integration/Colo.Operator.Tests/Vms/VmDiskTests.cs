@@ -57,6 +57,21 @@ public sealed class VmDiskTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Fact, Trait("Run", "rare")]
+    public async Task The_disk_of_a_VM_is_restored_from_a_snapshot()
+    {
+        await StartAsync("a", "b");
+        await ProtectedVolumeAsync();
+        await GuestAsync("v", "write -P 7 0 1M");
+        await new Snapshots.ClusterSnapshots(Cluster).TakeAsync("monday", "v");
+        await GuestAsync("v", "write -P 8 0 1M");
+
+        await CreateAsync("[{'name': 'root', 'size': '16Mi', 'source': {'snapshot': 'monday'}}]");
+
+        await VmAsync(s => s.Record.Primary is not null);
+        await GuestAsync("vm-root", "read -P 7 0 1M");
+    }
+
+    [Fact, Trait("Run", "rare")]
     public async Task A_VM_gets_neither_a_foreign_volume_nor_an_empty_one_in_place_of_its_disk()
     {
         await StartAsync("a", "b");
