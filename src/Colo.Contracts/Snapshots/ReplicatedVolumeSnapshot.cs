@@ -50,7 +50,10 @@ public sealed record SnapshotSpec
     [Bounds(Min = "1", Max = "32")]
     public int GroupSize { get; init; } = 1;
 
-    /// <summary>Name of a backup target of the chart. The snapshot is Ready when its upload is complete.</summary>
+    /// <summary>
+    /// Name of a backup target of the chart. The snapshot is Ready when its upload is complete. If you change or remove the name, the
+    /// backup stays in the former target, and no longer belongs to this object.
+    /// </summary>
     [Text(40, Pattern = VolumeRules.NamePattern, Allowed = "the name of a backup target")]
     public string? BackupTarget { get; init; }
 
@@ -131,6 +134,9 @@ public sealed record RevertStatus
 
 public sealed record BackupStatus
 {
+    /// <summary>The target that this state describes.</summary>
+    public string? Target { get; init; }
+
     /// <summary>The complete backup as REPOSITORY/ID. The repository is relative to the target, and the ID is restic's.</summary>
     public string? Reference { get; init; }
 

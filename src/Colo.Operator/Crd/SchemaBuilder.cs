@@ -73,8 +73,6 @@ internal static class SchemaBuilder
             ("group", "!has(self.group) || has(self.volume)", "needs volume"),
             ("groupSize", "self.groupSize == 1 || has(self.group)", "must be 1 without a group"),
             ("backup", "!has(self.backup) || has(self.backupTarget)", "needs backupTarget"),
-            ("keepLocal", "self.keepLocal || has(self.backupTarget)", "must be true without a backupTarget"),
-            ("backupTarget", $"!has(oldSelf.backupTarget) || ({Unchanged("backupTarget")})", "cannot be changed once it is set"),
             .. SpecField.OfSnapshot.Where(f => f.IsImmutable).Select(f => (f.Path, Unchanged(f.Path), "cannot be changed")),
         ];
         JsonObject root = Build(typeof(ReplicatedVolumeSnapshot), SpecField.OfSnapshot, [.. rules.Select(r => (r.Path, r.Message))]);

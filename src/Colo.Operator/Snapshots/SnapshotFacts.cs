@@ -18,11 +18,15 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
 
     public ObservedSnapshot? Local => Seen.Find(Snapshot.RecordedId());
 
-    public bool NeedsBackup => Spec.BackupTarget is not null && IsTaken && !Snapshot.HasCompleteBackup() && !Snapshot.IsBeingDeleted;
+    /// <summary>The status of a former target is cleared first, because the calls for backups read it.</summary>
+    public bool NeedsBackup =>
+        Spec.BackupTarget is not null && IsTaken && !Snapshot.IsBeingDeleted && !Snapshot.HasChangedTarget() && !IsInBackup;
 
     private SnapshotSpec Spec => Snapshot.Value.Spec;
 
-    private BackupStatus? Backup => Progress?.Status ?? Snapshot.Value.Status?.Backup;
+    private BackupStatus? Backup => Progress is not null ? Progress.Status with { Target = Spec.BackupTarget }
+        : Snapshot.HasChangedTarget() ? null
+        : Snapshot.Value.Status?.Backup;
 
     private bool IsInBackup => Backup?.Reference is not null;
 

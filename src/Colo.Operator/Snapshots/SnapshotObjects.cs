@@ -23,7 +23,10 @@ internal static class SnapshotObjects
         snapshot is { IsBeingDeleted: false, Value.Spec.Volume: not null } && snapshot.RecordedId() is null;
 
     public static bool HasCompleteBackup(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
-        snapshot.Value.Status?.Backup?.Reference is not null;
+        snapshot.Value.Status?.Backup?.Reference is not null && !snapshot.HasChangedTarget();
+
+    public static bool HasChangedTarget(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
+        snapshot.Value.Status?.Backup is { } backup && backup.Target != snapshot.Value.Spec.BackupTarget;
 
     /// <summary>The phase Deleting is stored before anything is removed, so a later restore cannot stop a removal that has begun.</summary>
     public static bool IsBeingRemoved(this Resource<ReplicatedVolumeSnapshot> snapshot) =>

@@ -99,7 +99,7 @@ internal sealed class SnapshotWorker(
         }
 
         // An upload ends at once, even if a node that has the snapshot does not answer.
-        if (snapshot.IsBeingRemoved()
+        if (snapshot.IsBeingRemoved() && !snapshot.HasChangedTarget()
             && (snapshot.Value.Spec.BackupTarget is null || backups is null || await backups.ReleaseAsync(snapshot, token))
             && seen.RemovedOwners.Contains(snapshot.Uid, StringComparer.Ordinal))
         {

@@ -39,22 +39,17 @@ public sealed class SnapshotSpecTests(CrdFixture crd) : IAsyncLifetime
     [InlineData($"{{'group': 'g', 'backupTarget': 't', {Backup}}}", "group")]
     [InlineData("{'volume': 'v', 'groupSize': 2}", "groupSize")]
     [InlineData("{'volume': 'v', 'group': 'g', 'groupSize': 33}", "groupSize")]
-    [InlineData("{'volume': 'v', 'keepLocal': false}", "keepLocal")]
     public async Task An_invalid_spec_is_refused_with_its_field(string spec, string field) =>
         (await CreateAsync(spec)).Causes.ShouldContain(cause => cause.StartsWith($"spec.{field}: ", StringComparison.Ordinal));
 
     [Fact]
-    public async Task Only_a_first_target_and_keepLocal_can_be_changed()
+    public async Task Only_the_target_and_keepLocal_can_be_changed()
     {
         await CreateAsync("{'volume': 'v', 'group': 'g'}");
         (await PatchAsync("{'backupTarget': 't', 'keepLocal': false}")).Causes.ShouldBeEmpty();
+        (await PatchAsync("{'backupTarget': null}")).Causes.ShouldBeEmpty();
 
-        string[] changes =
-        [
-            "{'volume': 'w'}", "{'group': 'h'}", "{'group': null}", "{'groupSize': 2}", "{'backupTarget': 'u'}",
-            "{'backupTarget': null, 'keepLocal': true}",
-        ];
-        foreach (string change in changes)
+        foreach (string change in (string[])["{'volume': 'w'}", "{'group': 'h'}", "{'group': null}", "{'groupSize': 2}"])
         {
             (await PatchAsync(change)).Causes.ShouldHaveSingleItem(change).ShouldContain("cannot be changed");
         }

@@ -16,13 +16,27 @@ public sealed class SnapshotRuleTests
     public void Only_a_newer_complete_backup_in_the_same_target_lets_the_nodes_give_up_a_snapshot(
         bool keepLocal, string target, bool isComplete, int hoursLater, bool isGivenUp)
     {
-        Resource<ReplicatedVolumeSnapshot> own = Of("own", new() { BackupTarget = "t", KeepLocal = keepLocal }, Uploaded(true, 0));
-        Resource<ReplicatedVolumeSnapshot> other = Of("other", new() { BackupTarget = target }, Uploaded(isComplete, hoursLater));
+        Resource<ReplicatedVolumeSnapshot> own = Of("own", new() { BackupTarget = "t", KeepLocal = keepLocal }, Uploaded("t", true, 0));
+        Resource<ReplicatedVolumeSnapshot> other = Of("other", new() { BackupTarget = target }, Uploaded(target, isComplete, hoursLater));
 
         SnapshotFacts.IsSuperseded(own, [own, other]).ShouldBe(isGivenUp);
 
-        static SnapshotStatus Uploaded(bool isComplete, int hours) =>
-            new() { Time = DateTimeOffset.UnixEpoch.AddHours(hours), Backup = new() { Reference = isComplete ? "a/b" : null } };
+        static SnapshotStatus Uploaded(string target, bool isComplete, int hours) => new()
+        {
+            Time = DateTimeOffset.UnixEpoch.AddHours(hours), Backup = new() { Target = target, Reference = isComplete ? "a/b" : null },
+        };
+    }
+
+    [Theory]
+    [InlineData("t", SnapshotPhase.Ready)]
+    [InlineData("other", SnapshotPhase.Unavailable)]
+    [InlineData(null, SnapshotPhase.Unavailable)]
+    public void A_backup_counts_only_while_the_spec_names_its_target(string? target, SnapshotPhase phase)
+    {
+        SnapshotStatus before = new() { Id = SnapshotIdentity.IdOf(1), Backup = new() { Target = "t", Reference = "a/b" } };
+
+        new SnapshotFacts(Of("s", new() { Volume = "v", BackupTarget = target }, before), Volume: null, new()).ToStatus().Phase
+            .ShouldBe(phase);
     }
 
     [Theory]

@@ -189,6 +189,8 @@ public sealed class SnapshotTests(KubeApiServerFixture kube, KeptCluster kept) :
         await ProtectedVolumeAsync();
 
         (await User.ReasonAsync(Snapshot, "NoTarget")).Phase.ShouldBe(SnapshotPhase.Uploading);
+        await User.PatchAsync(Snapshot, "{'spec': {'backupTarget': null}}");
+        (await User.ProtectedAsync(Snapshot)).Backup.ShouldBeNull();
     }
 
     [Fact, Trait("Run", "rare")]
