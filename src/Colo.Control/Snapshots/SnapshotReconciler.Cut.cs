@@ -67,7 +67,8 @@ public sealed partial class SnapshotReconciler
             throw new SnapshotException("AgentTooOld", $"the agent of {node} is too old for snapshots. Upgrade it");
         }
 
-        RequireWithin(order.Limits, [.. primary.Complete.Where(report => !report.Snapshot.IsTemporary)]);
+        // An unrecorded attempt of the same object is removed only after this one has succeeded, so it must not prevent that.
+        RequireWithin(order.Limits, [.. primary.Complete.Where(r => !r.Snapshot.IsTemporary && r.Snapshot.Owner != order.Owner)]);
 
         // The snapshot is crash-consistent without this. With it, it also has the files that a pod has only just written.
         await Task.WhenAll(input.Record.Consumers.Select(consumer => TryAsync(
