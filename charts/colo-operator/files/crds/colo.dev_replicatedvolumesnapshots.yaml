@@ -93,12 +93,12 @@ spec:
                 maximum: 32
                 default: 1
               backupTarget:
-                description: Name of a backup target of the chart. The snapshot is Ready when its upload is complete. This field cannot be changed once it is set.
+                description: Name of a backup target of the chart. The snapshot is Ready when its upload is complete. If you change or remove the name, the backup stays in the former target, and no longer belongs to this object.
                 type: string
                 maxLength: 40
                 pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
               keepLocal:
-                description: If false, the snapshot is removed from the nodes as soon as a newer one of its volume is in the same target. This field must be true without a backupTarget.
+                description: If false, the snapshot is removed from the nodes as soon as a newer one of its volume is in the same target.
                 type: boolean
                 default: true
               backup:
@@ -119,12 +119,6 @@ spec:
             - rule: "!has(self.backup) || has(self.backupTarget)"
               message: needs backupTarget
               fieldPath: .backup
-            - rule: "self.keepLocal || has(self.backupTarget)"
-              message: must be true without a backupTarget
-              fieldPath: .keepLocal
-            - rule: "!has(oldSelf.backupTarget) || (has(self.backupTarget) ? has(oldSelf.backupTarget) && self.backupTarget == oldSelf.backupTarget : !has(oldSelf.backupTarget))"
-              message: cannot be changed once it is set
-              fieldPath: .backupTarget
             - rule: "has(self.volume) ? has(oldSelf.volume) && self.volume == oldSelf.volume : !has(oldSelf.volume)"
               message: cannot be changed
               fieldPath: .volume
@@ -179,6 +173,9 @@ spec:
                 description: State of the backup, if the snapshot has a target.
                 type: object
                 properties:
+                  target:
+                    description: The target that this state describes.
+                    type: string
                   reference:
                     description: The complete backup as REPOSITORY/ID. The repository is relative to the target, and the ID is restic's.
                     type: string
