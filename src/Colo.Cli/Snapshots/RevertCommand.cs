@@ -7,6 +7,8 @@ namespace Colo.Cli.Snapshots;
 
 internal static class RevertCommand
 {
+    private const string SafetyAnnotation = "colo.dev/before-revert";
+
     public static Command Create()
     {
         Command command = new("revert", "Return a volume without users to a snapshot. A new snapshot keeps its present content")
@@ -32,7 +34,7 @@ internal static class RevertCommand
         foreach (SnapshotRow row in rows)
         {
             string time = DateTime.UtcNow.ToString("yyyy-MM-ddTHH:mm:ss.fffZ", CultureInfo.InvariantCulture);
-            await client.AnnotateAsync(row, ReplicatedVolumeSnapshot.RevertAnnotation, time, token);
+            await client.AnnotateAsync(row, [new(ReplicatedVolumeSnapshot.RevertAnnotation, time)], token);
             const string Expiry = "The request expires after a minute";
             RevertStatus answer =
                 (await client.UntilAsync(row, s => s?.LastRevert?.RequestedAt == time, parsed.TimeoutOfRequest(), Expiry, token))!
@@ -41,6 +43,7 @@ internal static class RevertCommand
             Console.WriteLine(answer.Done
                 ? Printable.Of($"{row.Source}: {answer.Message}")
                 : throw new CommandException(ExitCode.Failed, $"{row.Source} is not reverted{others}: {answer.Message}"));
+            await (row.Claim is null ? Task.CompletedTask : ShareOriginAsync(client, row, token));
         }
 
         foreach ((SnapshotRow row, ClusterVolume volume) in rows.Zip(before))
@@ -52,6 +55,20 @@ internal static class RevertCommand
                     : null);
             await watch.UntilReadyAsync(parsed.TimeoutOfCopy(), token);
             Console.WriteLine($"{row.Source} is reverted to {row.Name}");
+        }
+    }
+
+    /// <summary>The operator's snapshot of the former content names no claim. It should be listed and restored like this one.</summary>
+    private static async Task ShareOriginAsync(SnapshotClient client, SnapshotRow row, CancellationToken token)
+    {
+        Dictionary<string, string> origin = SnapshotClient.OriginAnnotations(
+            row.Claim!, row.Annotation(SnapshotOrigin.VolumeModeAnnotation), row.Annotation(SnapshotOrigin.FilesystemAnnotation));
+        foreach (SnapshotRow other in await client.ListAsync(row.Key.Namespace, token))
+        {
+            if (other.Claim is null && other.Annotation(SafetyAnnotation) is not null && other.Source == row.Snapshot.Spec.Volume)
+            {
+                await client.AnnotateAsync(other, origin, token);
+            }
         }
     }
 

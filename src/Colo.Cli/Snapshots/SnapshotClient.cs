@@ -97,9 +97,10 @@ internal sealed class SnapshotClient(ClusterConnection cluster)
         ExplainedAsync(() => objects.DeleteAsync(row.Key, row.Snapshot.Metadata.Uid, token));
 
     /// <summary>The patch contains the UID, so it never changes a recreated snapshot.</summary>
-    public Task AnnotateAsync(SnapshotRow row, string key, string value, CancellationToken token)
+    public Task AnnotateAsync(SnapshotRow row, IEnumerable<KeyValuePair<string, string>> annotations, CancellationToken token)
     {
-        JsonObject metadata = new() { ["uid"] = row.Snapshot.Metadata.Uid, ["annotations"] = new JsonObject { [key] = value } };
+        JsonObject added = new(annotations.Select(pair => KeyValuePair.Create<string, JsonNode?>(pair.Key, pair.Value)));
+        JsonObject metadata = new() { ["uid"] = row.Snapshot.Metadata.Uid, ["annotations"] = added };
         return ExplainedAsync(() => objects.MergePatchAsync(row.Key, new JsonObject { ["metadata"] = metadata }, subresource: null, token));
     }
 

@@ -27,12 +27,12 @@ internal sealed record SnapshotRow(ReplicatedVolumeSnapshot Snapshot)
     public static SnapshotRow OfClaim(ReplicatedVolumeSnapshot snapshot, VolumeClaim claim, string? scope)
     {
         SnapshotRow row = new(snapshot) { Claim = claim };
-        string prefix = SnapshotClient.ObjectName("", claim);
-        return scope is not null && scope != claim.Namespace ? row : row with
-        {
-            Namespace = claim.Namespace,
-            Name = row.Name.StartsWith(prefix, StringComparison.Ordinal) ? row.Name[prefix.Length..] : row.Name,
-        };
+
+        // The operator names the snapshot before a revert after the volume.
+        string prefix = ((string[])[SnapshotClient.ObjectName("", claim), $"{snapshot.Spec.Volume}-"])
+            .FirstOrDefault(start => row.Name.StartsWith(start, StringComparison.Ordinal), "");
+        bool isSeenByClaim = scope is null || scope == claim.Namespace;
+        return isSeenByClaim ? row with { Namespace = claim.Namespace, Name = row.Name[prefix.Length..] } : row;
     }
 
     public string? Annotation(string key) => Snapshot.Metadata.Annotations?.GetValueOrDefault(key);

@@ -10,7 +10,7 @@ namespace Colo.Cli.Snapshots;
 internal static class TakeCommand
 {
     /// <summary>An upload recovers from these failures by itself.</summary>
-    private static readonly string[] Transient = ["StoreUnavailable", "SourceUnavailable", "RepositoryLocked", "TargetUnreachable"];
+    private static readonly string[] Transient = ["StoreUnavailable", "SourceUnavailable", "RepositoryLocked", "TargetUnavailable"];
 
     private static readonly Argument<string[]> Volumes = new("volume")
     {

@@ -65,6 +65,10 @@ public static class StatusView
             string taken = Age.Ago(now - newest.Time!.Value);
             Section(console, "Snapshots", SafeText.Of($"{snapshots.Count}. The newest is {newest.Name}, taken {taken}"));
         }
+        else if (status.Conditions.FirstOrDefault(c => c.Type == ConditionType.SnapshotsProtected) is { } copies)
+        {
+            Section(console, "Snapshots", SafeText.Of(copies.Message, copies.Status == "True" ? Style.Plain : new Style(Color.Yellow)));
+        }
 
         Section(console, "Errors", Errors(status));
         if (!isOfClaim)

@@ -28,6 +28,7 @@ public sealed class ReportTests(ColoCluster cluster)
     {
         Dictionary<string, string> files = await ReportAsync(new(await cluster.Server.KubeconfigForUserAsync("stranger"), "default"));
 
+        files["missing.txt"].ShouldMatch("resources/replicatedvolumesnapshots.yaml: .*forbidden");
         files["missing.txt"].ShouldMatch("resources/nodes.yaml: .*forbidden");
         files["doctor.txt"].ShouldContain("NOT CHECKED agents");
     }
