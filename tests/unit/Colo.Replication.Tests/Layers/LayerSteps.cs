@@ -1,0 +1,48 @@
+using Colo.Blocks;
+using Colo.Contracts;
+
+namespace Colo.Replication.Tests.Layers;
+
+internal static class LayerSteps
+{
+    public const int Grain = LayerLayout.GrainBytes;
+
+    public static string Id(int number) => SnapshotIdentity.IdOf(number);
+
+    public static byte[] RandomBytes(this Random random, int length)
+    {
+        byte[] bytes = new byte[length];
+        random.NextBytes(bytes);
+        return bytes;
+    }
+
+    public static async Task<SnapshotIdentity> CutAsync(this LayeredDisk disk, int number)
+    {
+        await disk.PrepareAsync(new() { Id = Id(number), Owner = "owner", TimeUnixMilliseconds = number });
+        disk.TrySwitch(Id(number)).ShouldBeTrue();
+        return await disk.CompleteAsync(Id(number));
+    }
+
+    /// <summary>Null if a read fails.</summary>
+    public static async Task<byte[]?> ReadAllAsync(this IBlockDevice device)
+    {
+        byte[] bytes = new byte[device.LengthBytes];
+        return await device.ReadAsync(0, bytes) == BlockStatus.Ok ? bytes : null;
+    }
+
+    public static async Task<byte[]?> ReadSnapshotAsync(this LayeredDisk disk, string id) =>
+        await (await disk.OpenSnapshotAsync(id)).ReadAllAsync();
+
+    public static async Task ShouldHoldAsync(this LayeredDisk disk, string id, byte[] content, string? when = null) =>
+        (await disk.ReadSnapshotAsync(id)).AsSpan().SequenceEqual(content).ShouldBeTrue($"the snapshot {id} is wrong. {when}");
+
+    public static Task FetchAsync(this LayeredDisk disk, SnapshotIdentity snapshot, string? commonId, LayeredDisk source)
+    {
+        disk.StartFetch(snapshot, commonId, async (since, _) =>
+            since is null ? await source.OpenSnapshotAsync(snapshot.Id) : new BitmapDevice(await source.ChangesAsync(snapshot.Id, since)));
+        return disk.Fetched;
+    }
+
+    public static async Task PutAsync(this LayeredDisk disk, long offset, byte[] data) =>
+        (await disk.WriteAsync(offset, data)).ShouldBe(BlockStatus.Ok);
+}
