@@ -36,7 +36,7 @@ ROUNDS ?= 20
 SEED ?=
 # Each takes less than an hour on two cores.
 PARTS ?= rare faults seeds upgrade kubevirt e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms vm memory stages powercut fuzz chaos \
-	simulate-mixed simulate-moves simulate-buffers simulate-loss simulate-unusable
+	simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable
 
 SIMULATOR = tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation
 
@@ -45,7 +45,7 @@ export DOTNET_CLI_TELEMETRY_OPTOUT := 1
 export DOTNET_NOLOGO := 1
 
 .PHONY: help deps build run run-vm vm test lint verify rare seeds faults bench format fuzz powercut stages chaos memory upgrade kubevirt scale
-.PHONY: simulate simulate-mixed simulate-moves simulate-buffers simulate-loss simulate-unusable e2e e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-kubevirt images manifests crds clean
+.PHONY: simulate simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable e2e e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-kubevirt images manifests crds clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -137,7 +137,7 @@ fuzz: deps build ## Send damaged input to all parsers
 	@mkdir -p artifacts/fuzz
 	@tests/faults/Colo.Fuzz/bin/$(CONFIGURATION)/net10.0/colo-fuzz --seconds $(FUZZ_SECONDS) --out artifacts/fuzz
 
-simulate: simulate-mixed simulate-moves simulate-buffers simulate-loss simulate-unusable ## Run 7,600 fixed and 50 random seeds of the fault simulator
+simulate: simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable ## Run 8,600 fixed and 50 random seeds of the fault simulator
 
 simulate-mixed: build ## The seeds of simulate with all kinds of faults
 	@$(SIMULATOR) --first $(SEED_FIRST) --seeds $(SEEDS) --coverage
@@ -149,6 +149,9 @@ simulate-moves: build ## ... in which copies move, and their number changes
 	@$(SIMULATOR) --first 20500 --seeds $$(($(SEEDS) / 2))
 	@$(SIMULATOR) --first 70000 --seeds $$(($(SEEDS) / 2))
 	@$(SIMULATOR) --first 120000 --seeds 50 # a VM in lockstep
+
+simulate-snapshots: build ## ... in which a user takes snapshots, and reverts to one
+	@$(SIMULATOR) --first 80000 --seeds $(SEEDS)
 
 simulate-buffers: build ## ... in which checkpoint buffers lose writes
 	@$(SIMULATOR) --first 40000 --seeds $(SEEDS)
