@@ -3,11 +3,13 @@
 # keep every byte and become Protected without a full copy. This runs once for each state in which the old version can leave a volume.
 #
 #   eng/upgrade.sh [COMMIT...]     the default is every release in tests/integration/Colo.Compatibility.Tests/Releases
+#
+# STATES limits the run to some of the states below.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 readonly new=$PWD/src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl size=256M timed_out=3
-readonly states=(clean killed degraded degraded-killed checkpoint checkpoint-killed checkpoint-alone)
+read -ra states <<<"${STATES:-clean killed degraded degraded-killed checkpoint checkpoint-killed checkpoint-alone snapshot}"
 releases=(tests/integration/Colo.Compatibility.Tests/Releases/*.txt)
 (($# > 0)) || mapfile -t commits < <(basename --suffix .txt "${releases[@]}")
 (($# == 0)) || commits=("$@")
@@ -109,6 +111,27 @@ adopt_checkpoint() {
   local_ down
 }
 
+# A snapshot copies nothing. The old agents would overwrite what it needs, so they must not serve the volume until it is deleted.
+adopt_for_snapshot() {
+  coloctl=$new
+  local_ up --timeout 2m -f "$(manifest)"
+  local_ snapshot create --name before
+  cp "$directory"/{expected,before}
+  (($(du -ck "$directory"/state/node-?/pools/*/*/snapshot-*.layer | tail -n 1 | cut -f 1) < 1024))
+  write 0x11 8M 4M
+  local_ down --keep-data
+  coloctl=$old
+  if local_ up --timeout 8s -f "$(manifest)"; then return 1; fi
+  grep -i 'version 2' "$directory"/state/*.log "$directory"/state/node-?/agent.log
+  local_ down --keep-data
+  coloctl=$new
+  local_ up --timeout 2m -f "$(manifest)"
+  expect expected
+  local_ snapshot revert before
+  expect before
+  local_ down
+}
+
 clean_up() {
   local status=$?
   exec >&3 2>&1
@@ -133,7 +156,11 @@ for commit in "${commits[@]}"; do
     mkdir "$directory"
     {
       leave_volume
-      if [[ $state == *alone ]]; then adopt_checkpoint; else adopt_volume; fi
+      case $state in
+        *alone) adopt_checkpoint ;;
+        snapshot) adopt_for_snapshot ;;
+        *) adopt_volume ;;
+      esac
     } >"$directory/output" 2>&1
     echo "ok: a volume of $commit was adopted ($state)"
     passed=$((passed + 1))

@@ -7,6 +7,7 @@ RootCommand root = new("Compares our speed with QEMU's block replication, qemu-n
 {
     ServeCommand.Create(),
     EmptyVolumes.Create(),
+    SnapshotCosts.Create(),
 };
 BenchCommand.AddTo(root);
 

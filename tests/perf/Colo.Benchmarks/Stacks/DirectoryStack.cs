@@ -70,6 +70,23 @@ internal sealed class DirectoryStack : IProtectedStack
         return this;
     }
 
+    /// <summary>Runs the load while the claim has a new snapshot. The operator deletes it afterwards.</summary>
+    public async Task<T> WithSnapshotAsync<T>(Func<Task<T>> load)
+    {
+        (AgentCluster nodes, Claim claim) = pod ?? throw new InvalidOperationException("only a claim has snapshots");
+        string[] snapshot = ["--namespace", nodes.Cluster.Namespace, "replicatedvolumesnapshot/measured"];
+        await nodes.Cluster.Admin.ApplyAsync($$"""
+            apiVersion: colo.dev/v1alpha1
+            kind: ReplicatedVolumeSnapshot
+            metadata: {name: measured, namespace: {{nodes.Cluster.Namespace}}}
+            spec: {volume: {{claim.Name}}}
+            """);
+        await nodes.Cluster.Admin.OutputAsync(["wait", "--for=condition=Protected", .. snapshot]);
+        T result = await load();
+        await nodes.Cluster.Admin.OutputAsync(["delete", .. snapshot]);
+        return result;
+    }
+
     public async Task CheckProtectedAsync()
     {
         if (pod is var (nodes, claim))
