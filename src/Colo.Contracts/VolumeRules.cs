@@ -43,7 +43,8 @@ public static partial class VolumeRules
             "must have at most one of url, nbd, volume and pvc",
             s => new[] { s.Source.Url, s.Source.Nbd, s.Source.Volume, s.Source.Pvc }.Count(value => value is not null) <= 1),
         new("source.snapshot",
-            "!has(self.source.snapshot) || !(has(self.source.url) || has(self.source.nbd) || has(self.source.volume) || has(self.source.pvc))",
+            "!has(self.source.snapshot)"
+                + " || !(has(self.source.url) || has(self.source.nbd) || has(self.source.volume) || has(self.source.pvc))",
             "cannot be combined with url, nbd, volume or pvc",
             s => s.Source.Snapshot is null || (s.Source.Url ?? s.Source.Nbd ?? s.Source.Volume ?? s.Source.Pvc) is null),
         new("source.checksum",

@@ -123,7 +123,7 @@ public static class AgentHost
         builder.Services.AddSingleton<IVolumeFronts, VolumeFronts>();
         builder.Services.AddSingleton<FillablePrimaries>().AddSingleton<SourceAddresses>().AddSingleton<VolumeFiller>();
         builder.Services.AddSingleton<SnapshotExports>().AddSingleton(services => new SnapshotCalls(
-            services.GetRequiredService<ReplicaRegistry>().Require,
+            services.GetRequiredService<ReplicaRegistry>().RequireForSnapshots,
             services.GetRequiredService<SnapshotExports>(),
             services.GetRequiredService<PeerClients>().OptionsFor));
         builder.Services.AddSingleton<ReplicaRegistry>();

@@ -45,7 +45,7 @@ public sealed class ReplicaRegistry(
     /// <summary>Does not wait for a pool that hangs or cannot be read. Its replicas are opened when it answers.</summary>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        await listeners.StartAsync(guests.OverTcp, Find, cancellationToken);
+        await listeners.StartAsync(guests.OverTcp, FindForSnapshots, cancellationToken);
         await guests.StartAsync(Find, cancellationToken);
         listings = options.Pools.ToDictionary(pool => pool.Key, pool => ListAsync(pool.Value), StringComparer.Ordinal);
         await WaitForDisksAsync(Task.WhenAll(listings.Values));
@@ -313,7 +313,11 @@ public sealed class ReplicaRegistry(
         {
             if (--entry.Calls == 0 && !entry.Replica.HasReplica)
             {
-                entries.Remove(entry.Replica.Uid);
+                if (!entry.Replica.HoldsSnapshots)
+                {
+                    entries.Remove(entry.Replica.Uid);
+                }
+
                 broadcaster.Remove(entry.Replica.Uid);
                 if (entry.Replica is { Spec: { } spec, Uid: var uid, Pool: var pool })
                 {
@@ -333,11 +337,17 @@ public sealed class ReplicaRegistry(
 
     internal Replica Require(string uid) => Find(uid) ?? throw NotFound(uid);
 
-    private Replica? Find(string uid)
+    internal Replica RequireForSnapshots(string uid) => FindForSnapshots(uid) ?? throw NotFound(uid);
+
+    private Replica? Find(string uid) => FindForSnapshots(uid) is { HasReplica: true } replica ? replica : null;
+
+    /// <summary>Includes a released replica, which stays loaded until its deletion if it had snapshots.</summary>
+    private Replica? FindForSnapshots(string uid)
     {
         lock (guard)
         {
-            return entries.TryGetValue(uid, out Entry? entry) && entry.Replica.HasReplica ? entry.Replica : null;
+            Replica? replica = entries.GetValueOrDefault(uid)?.Replica;
+            return replica is { HasReplica: true } or { HoldsSnapshots: true } ? replica : null;
         }
     }
 

@@ -4,7 +4,7 @@ namespace Colo.Control;
 
 internal abstract record SnapshotAction
 {
-    public sealed record Remove(string Node, string Id) : SnapshotAction;
+    public sealed record Remove(string Node, string Id, bool OnlyIfCutting) : SnapshotAction;
 
     /// <param name="CommonId">Empty if the two copies have no snapshot in common.</param>
     public sealed record Fetch(string Node, SnapshotIdentity Snapshot, SnapshotCopy Source, string CommonId) : SnapshotAction;
@@ -26,7 +26,7 @@ internal static class SnapshotPlanner
             from report in copy.Reports
             where report.Stage != SnapshotStage.Removing
             where report.Snapshot.IsTemporary ? fetches.Length == 0 : IsUnneeded(input, copy, report)
-            select new SnapshotAction.Remove(copy.Node, report.Snapshot.Id);
+            select new SnapshotAction.Remove(copy.Node, report.Snapshot.Id, report.Stage == SnapshotStage.Cutting);
         return [.. removals, .. fetches.Length > 0 ? fetches : steps.Take(1)];
     }
 

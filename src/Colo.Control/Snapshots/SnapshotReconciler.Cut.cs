@@ -61,7 +61,8 @@ public sealed partial class SnapshotReconciler
         SnapshotInput input = await ReadAsync([], [], token);
         RequireFilled(input.Record);
         string node = input.Record.Primary;
-        SnapshotCopy primary = input.CopyOn(node) ?? throw new SnapshotException("VolumeNotReady", $"its primary on {node} does not answer");
+        SnapshotCopy primary = input.CopyOn(node)
+            ?? throw new SnapshotException("VolumeNotReady", $"its primary on {node} does not answer");
         if (primary.IsTooOld)
         {
             throw new SnapshotException("AgentTooOld", $"the agent of {node} is too old for snapshots. Upgrade it");
@@ -135,7 +136,8 @@ public sealed partial class SnapshotReconciler
 
         /// <summary>A later reconcile removes what these calls miss.</summary>
         public Task<bool[]> DiscardAsync(CancellationToken token) =>
-            Task.WhenAll(input.Copies.Select(copy => TryAsync(volume.RemoveAsync(copy.Node, snapshot.Id, token))));
+            Task.WhenAll(input.Copies.Select(
+                copy => TryAsync(volume.RemoveAsync(new(copy.Node, snapshot.Id, OnlyIfCutting: false), token))));
 
         private Task<CutSnapshotReply> StepAsync(string node, CutStep step, CancellationToken token, bool hold = false)
         {

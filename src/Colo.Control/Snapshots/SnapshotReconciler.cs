@@ -142,7 +142,8 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
 
     private async Task<SnapshotCopy?> ListAsync(ObservedAgent agent, CancellationToken token)
     {
-        if (agent is not { Answers: true, Status: { } node, Volume: not null })
+        // A released copy is not reported, but it lists its snapshots.
+        if (agent is not { Answers: true, Status: { } node } || (agent.Volume is null && !node.CanSnapshot))
         {
             return null;
         }
@@ -164,7 +165,7 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
 
     private Task DoAsync(SnapshotAction action, SnapshotInput input, CancellationToken token) => action switch
     {
-        SnapshotAction.Remove remove => RemoveAsync(remove.Node, remove.Id, token),
+        SnapshotAction.Remove remove => RemoveAsync(remove, token),
         SnapshotAction.Fetch fetch => FetchAsync(fetch, token),
         _ => CutAsync([new(this, input, owner: "")], token),
     };
@@ -178,8 +179,11 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
         return CallAsync(fetch.Node, (agent, options) => agent.FetchSnapshotAsync(request, options), token);
     }
 
-    private Task<RemoveSnapshotReply> RemoveAsync(string node, string id, CancellationToken token) =>
-        CallAsync(node, (agent, options) => agent.RemoveSnapshotAsync(new() { Uid = uid, Id = id }, options), token);
+    private Task<RemoveSnapshotReply> RemoveAsync(SnapshotAction.Remove remove, CancellationToken token)
+    {
+        RemoveSnapshotRequest request = new() { Uid = uid, Id = remove.Id, OnlyIfCutting = remove.OnlyIfCutting };
+        return CallAsync(remove.Node, (agent, options) => agent.RemoveSnapshotAsync(request, options), token);
+    }
 
     private async Task<T> CallAsync<T>(
         string node, Func<Contracts.Agent.AgentClient, CallOptions, AsyncUnaryCall<T>> call, CancellationToken token)

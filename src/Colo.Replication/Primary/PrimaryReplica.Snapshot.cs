@@ -19,7 +19,8 @@ public sealed partial class PrimaryReplica
 
     /// <param name="withSecondary">If the secondary is not in sync or fails, only this copy switches.</param>
     /// <param name="holds">Writes keep waiting until <see cref="ConfirmCutAsync"/>.</param>
-    internal async Task SwitchLayerAsync(LayeredDisk disk, SnapshotIdentity snapshot, bool withSecondary, bool holds, CancellationToken token)
+    internal async Task SwitchLayerAsync(
+        LayeredDisk disk, SnapshotIdentity snapshot, bool withSecondary, bool holds, CancellationToken token)
     {
         RequireCuttable();
         WriteHold hold = new(gate, snapshot.Id);

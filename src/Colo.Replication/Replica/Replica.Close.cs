@@ -51,6 +51,11 @@ public sealed partial class Replica
                         VolumeFaultKind.Precondition, "not deleted: the replica has opened since its last report, and was not compared");
                 }
 
+                if (record is not null && record.Secondary != environment.NodeName && !request.SetAside)
+                {
+                    RequireNoSnapshots();
+                }
+
                 // The volume still exists. If the record names this node, the old copy may be needed until the rebuild is complete.
                 // Without its lineage, nothing shows that a former primary has no writes of its own.
                 bool hasOwnWrites = request.SetAside

@@ -7,8 +7,11 @@ namespace Colo.Replication;
 // The calls for snapshots. They run without the gate while the replica is open, so that they never delay a failover.
 public sealed partial class Replica
 {
-    /// <summary>The snapshots of a replica that is closed, such as a fenced primary. It may be the only copy that has one of them.</summary>
+    /// <summary>The snapshots of a closed replica, such as a fenced primary. It may be the only copy that has one of them.</summary>
     private volatile LayeredDisk? closedDisk;
+
+    /// <summary>True also after a release, because the current copies may still have to fetch them.</summary>
+    public bool HoldsSnapshots => fault is null && metadata.Known is { } known && CountSnapshots(known) > 0;
 
     internal LayeredDisk? Disk => primary?.Disk ?? secondary?.Disk ?? closedDisk;
 
@@ -53,13 +56,24 @@ public sealed partial class Replica
         await (disk?.DisposeAsync() ?? ValueTask.CompletedTask);
     }
 
+    private static int CountSnapshots(StoredReplica known) => known.Layers.Count(layer => layer is { IsComplete: true, Owner.Length: > 0 });
+
+    /// <summary>The control plane cannot see the snapshots of a released copy in its report. It lists and removes them first.</summary>
+    private void RequireNoSnapshots()
+    {
+        if (HoldsSnapshots)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.Precondition, "not deleted until the current copies have its snapshots");
+        }
+    }
+
     private void DescribeSnapshots(StoredReplica known, VolumeStatus status)
     {
-        status.Snapshots = known.Layers.Count(layer => layer is { IsComplete: true, Owner.Length: > 0 });
+        status.Snapshots = CountSnapshots(known);
         IReadOnlyList<SnapshotReport> reports = Disk?.List() ?? [];
         if (reports.Count + known.Layers.Count > 0)
         {
-            string state = string.Join(' ', reports.Select(report => $"{report.Snapshot.Id}{report.Stage}{report.Damaged}{report.Failure}"));
+            string state = string.Join(' ', reports.Select(r => $"{r.Snapshot.Id}{r.Stage}{r.Damaged}{r.Failure}"));
             status.SnapshotsVersion = FormattableString.Invariant($"{known.Layers.Count}-{Crc32C.Of(Encoding.UTF8.GetBytes(state)):x8}");
             status.SnapshotsUsedBytes = reports.Sum(report => report.UsedBytes);
         }

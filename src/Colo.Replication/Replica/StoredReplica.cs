@@ -9,7 +9,7 @@ public sealed record StoredReplica
     /// <summary>Raise this if an older agent could misread the file. An agent rejects a version above its own.</summary>
     public const int CurrentVersion = 2;
 
-    /// <summary>Written while there are no layers. An older agent would overwrite the grains of a snapshot, so it must reject version 2.</summary>
+    /// <summary>Written while there are no layers. An older agent would damage snapshots, so it must reject version 2.</summary>
     public const int VersionWithoutLayers = 1;
 
     public required int Version { get; init; }

@@ -27,6 +27,7 @@ public sealed class BitmapDevice(DirtyBitmap bitmap) : ComputedDevice
         bool isFound = bitmap.TryFindSet(range.Offset, out BlockRange run, range.Length + bitmap.GrainBytes);
         return isFound && run.Offset <= range.Offset
             ? new(BlockRange.FromTo(range.Offset, Math.Min(run.End, range.End)), ExtentKind.Data)
-            : new(BlockRange.FromTo(range.Offset, isFound ? Math.Min(run.Offset, range.End) : range.End), ExtentKind.Hole | ExtentKind.Zero);
+            : new(
+                BlockRange.FromTo(range.Offset, isFound ? Math.Min(run.Offset, range.End) : range.End), ExtentKind.Hole | ExtentKind.Zero);
     }
 }

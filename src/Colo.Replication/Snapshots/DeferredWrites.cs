@@ -206,7 +206,8 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
         long offsetBytes = BinaryPrimitives.ReadInt64LittleEndian(rest.Span);
         int length = BinaryPrimitives.ReadInt32LittleEndian(rest.Span[8..]);
         bool fits = length > 0 && length <= rest.Length - HeaderBytes && disk.CheckRead(offsetBytes, length) == BlockStatus.Ok;
-        return fits && BinaryPrimitives.ReadUInt32LittleEndian(rest.Span[12..]) == Crc32C.Of(rest.Span[..12], rest.Span.Slice(HeaderBytes, length))
+        return fits && BinaryPrimitives.ReadUInt32LittleEndian(rest.Span[12..])
+            == Crc32C.Of(rest.Span[..12], rest.Span.Slice(HeaderBytes, length))
             ? new Write(offsetBytes, rest.Slice(HeaderBytes, length))
             : null;
     }

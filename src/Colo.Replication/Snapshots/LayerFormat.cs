@@ -40,7 +40,7 @@ internal readonly record struct LayerEntry(uint Batch, uint Slot, uint Checksum)
 
     public bool HasData => Slot < Zero;
 
-    /// <summary>A damaged entry counts as an unreadable grain. The grain may have been overwritten, so it must not count as absent.</summary>
+    /// <summary>A damaged entry counts as unreadable and not as absent, because its grain may have been overwritten.</summary>
     public static LayerEntry Parse(ReadOnlySpan<byte> bytes, long grain) =>
         BinaryPrimitives.ReadUInt32LittleEndian(bytes[12..]) != ChecksumOf(bytes, grain) ? new(0, Unreadable, 0) : new(
             BinaryPrimitives.ReadUInt32LittleEndian(bytes),

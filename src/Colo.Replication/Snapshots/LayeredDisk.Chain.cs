@@ -60,7 +60,7 @@ public sealed partial class LayeredDisk
         }
     }
 
-    /// <summary>The last step of a snapshot. The flush comes first, because the snapshot reads the unchanged grains from the disk.</summary>
+    /// <summary>The last step of a snapshot. The flush comes first, because it reads the unchanged grains from the disk.</summary>
     public async Task<SnapshotIdentity> CompleteAsync(string id)
     {
         Layer layer = RequireSwitched();
@@ -74,10 +74,13 @@ public sealed partial class LayeredDisk
     }
 
     /// <summary>Gives up a snapshot for good. Its space is freed in the background.</summary>
-    public async Task RemoveAsync(string id)
+    /// <param name="onlyIfCutting">Keeps a snapshot that was completed meanwhile.</param>
+    public async Task RemoveAsync(string id, bool onlyIfCutting = false)
     {
-        await CancelFetchOfAsync(id);
-        await ChangeAsync(() => Find(id) is { } layer ? StoreStageAsync(layer, SnapshotStage.Removing) : Task.CompletedTask);
+        await (onlyIfCutting ? Task.CompletedTask : CancelFetchOfAsync(id));
+        await ChangeAsync(() => Find(id) is { } layer && (!onlyIfCutting || layer.Stage == SnapshotStage.Cutting)
+            ? StoreStageAsync(layer, SnapshotStage.Removing)
+            : Task.CompletedTask);
         Maintain();
     }
 

@@ -112,7 +112,8 @@ public sealed partial class LayeredDisk
         return suspects;
     }
 
-    private static async Task<IBlockDevice> OpenSourceAsync(SnapshotSource source, Layer layer, string? changesSince, CancellationToken token)
+    private static async Task<IBlockDevice> OpenSourceAsync(
+        SnapshotSource source, Layer layer, string? changesSince, CancellationToken token)
     {
         IBlockDevice device = await source(changesSince, token);
         if (device.LengthBytes == layer.LengthBytes)
@@ -150,7 +151,8 @@ public sealed partial class LayeredDisk
             await ChangeAsync(async () =>
             {
                 token.ThrowIfCancellationRequested();
-                int at = chain.Length < MaxLayers ? Array.IndexOf(chain, newer) : throw new IOException($"this copy has {MaxLayers} layers");
+                int at = chain.Length < MaxLayers ? Array.IndexOf(chain, newer)
+                    : throw new IOException($"this copy has {MaxLayers} layers");
                 await AddAsync(layer, [.. chain[..at], layer, .. chain[at..]], isComplete: true);
                 layer.Stage = SnapshotStage.Complete;
             });

@@ -136,7 +136,8 @@ public sealed partial class LayeredDisk
                 end++;
             }
 
-            status = end > first ? await file.SaveAsync(run.FirstGrain + first, run.Padded(first, end), run.Unreadable >> first, replaces) : status;
+            status = end > first ? await file.SaveAsync(run.FirstGrain + first, run.Padded(first, end), run.Unreadable >> first, replaces)
+                : status;
         }
 
         return status;

@@ -61,7 +61,11 @@ public sealed partial class LayeredDisk
 
     private static SnapshotReport ReportOf(Layer layer, bool isDamaged) => new()
     {
-        Snapshot = layer.Snapshot, Stage = layer.Stage, UsedBytes = layer.File?.UsedBytes ?? 0, Damaged = isDamaged, Failure = layer.Failure,
+        Snapshot = layer.Snapshot,
+        Stage = layer.Stage,
+        UsedBytes = layer.File?.UsedBytes ?? 0,
+        Damaged = isDamaged,
+        Failure = layer.Failure,
     };
 
     /// <summary>A snapshot inherits the bad grains of the next newer one, unless it has its own content for them.</summary>
@@ -122,7 +126,8 @@ public sealed partial class LayeredDisk
                 }
 
                 long from = Math.Max(part.Offset, offsetBytes), to = Math.Min(part.End, offsetBytes + destination.Length);
-                run.Exact(0, run.Count)[(int)(from - part.Offset)..(int)(to - part.Offset)].CopyTo(destination[(int)(from - offsetBytes)..]);
+                run.Exact(0, run.Count)[(int)(from - part.Offset)..(int)(to - part.Offset)]
+                    .CopyTo(destination[(int)(from - offsetBytes)..]);
             }
 
             return BlockStatus.Ok;

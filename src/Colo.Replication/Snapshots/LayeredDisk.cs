@@ -17,7 +17,7 @@ public sealed partial class LayeredDisk : ILocalDisk
     private readonly DeferredWrites deferred;
     private readonly CancellationTokenSource closing = new();
 
-    /// <summary>Held while grains are saved, and while a snapshot is read. So a reader never sees a grain that is being overwritten.</summary>
+    /// <summary>Held while grains are saved or a snapshot is read. So a reader never sees a grain that is being overwritten.</summary>
     private readonly RangeLock grains = new();
 
     /// <summary>Every use of a layer's file is inside this gate. It is drained before a layer stops getting writes, or is closed.</summary>
@@ -34,7 +34,8 @@ public sealed partial class LayeredDisk : ILocalDisk
     {
         (this.disk, this.files, this.list, this.time) = (disk, files, list, time);
         deferred = new(disk, files.OpenLog(), FlushLayersAsync);
-        chain = [.. list.Layers.Select(each => new Layer(each.ToIdentity(), each.IsComplete ? SnapshotStage.Complete : SnapshotStage.Removing))];
+        chain = [.. list.Layers.Select(each =>
+            new Layer(each.ToIdentity(), each.IsComplete ? SnapshotStage.Complete : SnapshotStage.Removing))];
     }
 
     public long LengthBytes => disk.LengthBytes;
@@ -91,7 +92,7 @@ public sealed partial class LayeredDisk : ILocalDisk
     {
         ValueTask<BlockStatus> drain = layerFailure == BlockStatus.Ok ? deferred.DrainAsync() : new(layerFailure);
         return !drain.IsCompletedSuccessfully ? FlushAfterAsync(drain)
-            : drain.Result is not BlockStatus.Ok and var failure ? new(failure)
+            : drain.Result is not BlockStatus.Ok and var failure ? FlushAfterAsync(new(failure))
             : disk.FlushAsync();
     }
 
@@ -203,8 +204,12 @@ public sealed partial class LayeredDisk : ILocalDisk
         return status == BlockStatus.Ok && deferred.Overlaps(range) ? await deferred.DrainAsync() : status;
     }
 
-    private async ValueTask<BlockStatus> FlushAfterAsync(ValueTask<BlockStatus> drain) =>
-        await drain is not BlockStatus.Ok and var failure ? failure : await disk.FlushAsync();
+    /// <summary>Flushes the disk also if the deferred writes fail, so that the other writes become durable.</summary>
+    private async ValueTask<BlockStatus> FlushAfterAsync(ValueTask<BlockStatus> drain)
+    {
+        BlockStatus drained = await drain, flushed = await disk.FlushAsync();
+        return flushed != BlockStatus.Ok ? flushed : drained;
+    }
 
     private async ValueTask<BlockStatus> FlushLayersAsync()
     {
@@ -243,7 +248,8 @@ public sealed partial class LayeredDisk : ILocalDisk
         {
             long from = Math.Max(Range.Offset, offsetBytes), to = Math.Min(Range.End, offsetBytes + present.Length);
             ReadOnlySpan<byte> covered = present.Slice((int)(from - offsetBytes), (int)(to - from));
-            return Data.IsEmpty ? !covered.IsAllZero() : !covered.SequenceEqual(Data.Span.Slice((int)(from - Range.Offset), covered.Length));
+            return Data.IsEmpty ? !covered.IsAllZero()
+                : !covered.SequenceEqual(Data.Span.Slice((int)(from - Range.Offset), covered.Length));
         }
     }
 }

@@ -199,7 +199,8 @@ internal sealed class Run
             if (world.Engine.Elapsed > limit)
             {
                 world.Violated(
-                    new("14 recovery", $"the guest on {serving.Node} cannot read its disk or waits for an answer, or a verify runs forever"));
+                    new("14 recovery",
+                        $"the guest on {serving.Node} cannot read its disk or waits for an answer, or a verify runs forever"));
                 return;
             }
         }

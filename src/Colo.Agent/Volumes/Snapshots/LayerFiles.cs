@@ -33,7 +33,8 @@ internal sealed class LayerFiles(string replicaDirectory, string memoryDirectory
 
     public Task DeleteAllExceptAsync(IReadOnlyCollection<string> ids) => FileThread.RunAsync(() =>
     {
-        foreach (string path in Directory.GetFiles(replicaDirectory, $"{Prefix}*{Suffix}").Except(ids.Select(PathOf), StringComparer.Ordinal))
+        string[] stored = Directory.GetFiles(replicaDirectory, $"{Prefix}*{Suffix}");
+        foreach (string path in stored.Except(ids.Select(PathOf), StringComparer.Ordinal))
         {
             Directories.DeleteFile(path);
         }

@@ -36,7 +36,8 @@ public sealed class SnapshotCalls(
     {
         Require(request.Snapshot is { IsValid: true, SizeBytes: > 0 }, "snapshot: expected what the other copy has listed");
         Require(request.Snapshot.SizeBytes % VolumeRules.GrainBytes == 0, "snapshot.size_bytes: expected a multiple of 4096");
-        Require(request.Source is { Node.Length: > 0, Address.Length: > 0, Export.Length: > 0 }, "source: expected node, address and export");
+        Require(
+            request.Source is { Node.Length: > 0, Address.Length: > 0, Export.Length: > 0 }, "source: expected node, address and export");
         Require(request.CommonId.Length == 0 || SnapshotIdentity.IsId(request.CommonId), "common_id: expected 16 hexadecimal digits");
         (await DiskOfAsync(request.Uid, token)).StartFetch(
             request.Snapshot,
@@ -48,7 +49,7 @@ public sealed class SnapshotCalls(
     public async Task<RemoveSnapshotReply> RemoveAsync(RemoveSnapshotRequest request, CancellationToken token)
     {
         Require(SnapshotIdentity.IsId(request.Id), "id: expected 16 hexadecimal digits");
-        await (await DiskOfAsync(request.Uid, token)).RemoveAsync(request.Id);
+        await (await DiskOfAsync(request.Uid, token)).RemoveAsync(request.Id, request.OnlyIfCutting);
         return new();
     }
 

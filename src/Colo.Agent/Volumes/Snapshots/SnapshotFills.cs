@@ -7,7 +7,7 @@ namespace Colo.Agent.Volumes;
 /// <summary>The fills whose source is a snapshot.</summary>
 internal static class SnapshotFills
 {
-    /// <summary>Copies a snapshot into a new volume. Each attempt uses the latest location, and resumes if the snapshot is the same.</summary>
+    /// <summary>Copies a snapshot into a new volume. An attempt uses the latest location, and resumes the same snapshot.</summary>
     public static async Task RestoreAsync(FillTarget target, PeerClients clients, CancellationToken token)
     {
         SnapshotLocation location = target.Access?.Snapshot ?? throw FillException.Waiting("The snapshot has no location.");
@@ -20,7 +20,7 @@ internal static class SnapshotFills
             token);
     }
 
-    /// <summary>Writes the grains that have changed since a snapshot of the volume itself. An attempt finds the rest of a former one.</summary>
+    /// <summary>Writes the grains that have changed since a snapshot of the volume itself. A second attempt finds the rest.</summary>
     public static async Task RevertAsync(ServedPrimary primary, FillTarget target, string id, CancellationToken token)
     {
         try

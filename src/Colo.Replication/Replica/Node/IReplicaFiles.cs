@@ -97,7 +97,8 @@ public interface IReplicaFiles
 
 internal static class LayeredOpen
 {
-    public static async Task<LayeredDisk> OpenLayeredAsync(this IReplicaFiles files, ReplicaMetadata metadata, IReplicaEnvironment environment)
+    public static async Task<LayeredDisk> OpenLayeredAsync(
+        this IReplicaFiles files, ReplicaMetadata metadata, IReplicaEnvironment environment)
     {
         ReplicaSpec spec = metadata.Current.Spec;
         return await LayeredDisk.OpenAsync(

@@ -70,7 +70,12 @@ public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetada
 
     /// <summary>A copy that has missed a whole revert is outdated, but it is not partly reverted.</summary>
     private static StoredReplica InRoundOf(StoredReplica known, VolumeRecord record) => record.Fill?.Round > known.FillRound
-        ? known with { Fill = record.AwaitsFill ? FillState.Pending : known.Fill, FillRound = record.Fill.Round, FillRevert = record.Fill.Revert }
+        ? known with
+        {
+            Fill = record.AwaitsFill ? FillState.Pending : known.Fill,
+            FillRound = record.Fill.Round,
+            FillRevert = record.Fill.Revert,
+        }
         : known;
 
     private FillState FillOf(StoredReplica known, VolumeRecord record)

@@ -27,6 +27,7 @@ internal sealed class SimAgent
     private readonly NbdServer server;
     private readonly SimSnapshots snapshots;
     private readonly PrepareParser parser = new(Options, ClusterAccess.Open(Options));
+    private int calls;
 
     private SimAgent(AgentParts parts)
     {
@@ -34,7 +35,8 @@ internal sealed class SimAgent
         Volume = new(parts, SimWorld.Uid, Pool);
         snapshots = new(parts, () => Volume);
         server = new NbdServer(
-            ServerOptions(parts), new FiberExports(Fronts.Beside(snapshots.Beside(parts.Exports)), parts.Profile.KeepsLineage, parts.Mutant),
+            ServerOptions(parts),
+            new FiberExports(Fronts.Beside(snapshots.Beside(parts.Exports)), parts.Profile.KeepsLineage, parts.Mutant),
             time: parts.Process.Time);
         if (parts.Profile.Users is UserKind.FollowingGuests or UserKind.Lockstep)
         {
@@ -113,6 +115,7 @@ internal sealed class SimAgent
     /// <summary>Handles a call as the agent's gRPC service does.</summary>
     public async Task<object> HandleAsync(object request, CancellationToken token)
     {
+        calls++;
         try
         {
             return await CallAsync(parts.Mutant.Change(request, Volume), token);
@@ -128,6 +131,7 @@ internal sealed class SimAgent
         }
         finally
         {
+            calls--;
             ForgetIfEmpty();
         }
     }
@@ -154,6 +158,8 @@ internal sealed class SimAgent
                 }
 
                 return new DeleteReply();
+            case ListSnapshotsRequest or RemoveSnapshotRequest when Volume.HoldsSnapshots:
+                return await snapshots.CallAsync(request, token);
         }
 
         if (!Volume.HasReplica)
@@ -236,7 +242,7 @@ internal sealed class SimAgent
     /// <summary>Forgets a released or deleted replica, as the agent's catalog does.</summary>
     private void ForgetIfEmpty()
     {
-        if (!Volume.HasReplica && !parts.Process.IsDead)
+        if (Volume is { HasReplica: false, HoldsSnapshots: false } && calls == 0 && !parts.Process.IsDead)
         {
             Volume = new(parts, SimWorld.Uid, Pool);
         }

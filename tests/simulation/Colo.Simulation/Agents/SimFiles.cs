@@ -91,7 +91,8 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
 
     public Task<ILocalDisk> OpenDiskToReadAsync(StoredReplica state)
     {
-        SimDisk disk = new(parts.Process, Machine.Medium!, Machine.Disk, parts.World.DiskDice(Machine)) { Capabilities = new(IsReadOnly: true) };
+        SimDisk disk =
+            new(parts.Process, Machine.Medium!, Machine.Disk, parts.World.DiskDice(Machine)) { Capabilities = new(IsReadOnly: true) };
         parts.Coverage.Count("case:a closed copy serves its snapshots");
         return Task.FromResult<ILocalDisk>(new OpenedDisk(disk, disk, Mutant.None));
     }

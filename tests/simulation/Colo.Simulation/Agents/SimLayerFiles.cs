@@ -18,7 +18,8 @@ internal sealed class SimLayerFiles(AgentParts parts, Medium disk) : ILayerFiles
 
     public Task DeleteAsync(string id) => Task.FromResult(Change(() => disk.Layers.Remove(id)));
 
-    public Task DeleteAllExceptAsync(IReadOnlyCollection<string> ids) => Task.WhenAll(disk.Layers.Keys.Except(ids).ToArray().Select(DeleteAsync));
+    public Task DeleteAllExceptAsync(IReadOnlyCollection<string> ids) =>
+        Task.WhenAll(disk.Layers.Keys.Except(ids).ToArray().Select(DeleteAsync));
 
     public IWriteLog OpenLog() => new Log(parts, disk);
 

@@ -38,7 +38,8 @@ internal sealed class GroupMember(SimProcess process, Dice dice, Action switched
 
     public Contracts.Agent.AgentClient Client(string node) => this;
 
-    public Task<VolumeRecord?> ReadAsync(CancellationToken token) => Task.FromResult<VolumeRecord?>(new(Uid, 1, Node, "", SecondaryState.None));
+    public Task<VolumeRecord?> ReadAsync(CancellationToken token) =>
+        Task.FromResult<VolumeRecord?>(new(Uid, 1, Node, "", SecondaryState.None));
 
     public Task<RecordChange> TryCreateAsync(VolumeRecord first, CancellationToken token) => throw new NotSupportedException();
 

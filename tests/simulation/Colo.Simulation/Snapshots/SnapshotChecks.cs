@@ -23,7 +23,8 @@ internal sealed class SnapshotChecks(SimWorld world)
     public void CheckOverwrite(Machine machine, Medium disk, int sector, ReadOnlySpan<byte> next)
     {
         if (machine.State?.Layers is not [.., { IsComplete: true } newest] || (long)sector * Medium.SectorBytes >= newest.Size
-            || next.SequenceEqual(disk.CachedSector(sector)) || machine.Agent?.Volume.Disk?.List() is not [.., { Stage: SnapshotStage.Complete }])
+            || next.SequenceEqual(disk.CachedSector(sector))
+            || machine.Agent?.Volume.Disk?.List() is not [.., { Stage: SnapshotStage.Complete }])
         {
             return;
         }

@@ -55,7 +55,8 @@ internal sealed class SnapshotEnding(SimWorld world, SimProcess watcher, TimeSpa
         }
 
         IEnumerable<string> layers = world.Machines.Select(m => $"{m.Node}: {string.Join(", ", m.Agent?.Volume.Disk?.List() ?? [])}");
-        world.Violated(new("26 both copies get each snapshot", $"{string.Join(", ", world.Snapshots.Objects)}; {string.Join("; ", layers)}"));
+        world.Violated(
+            new("26 both copies get each snapshot", $"{string.Join(", ", world.Snapshots.Objects)}; {string.Join("; ", layers)}"));
         return false;
     }
 

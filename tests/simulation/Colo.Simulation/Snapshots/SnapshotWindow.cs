@@ -25,7 +25,8 @@ internal sealed class SnapshotWindow
     }
 
     private static string? HistoryOf(SimWorld world) =>
-        world.Arbiter.Record is { } record && world.Machine(record.Primary) is { Agent.Volume.Primary: { } primary, HasLostWrites: false } machine
+        world.Arbiter.Record is { } record
+        && world.Machine(record.Primary) is { Agent.Volume.Primary: { } primary, HasLostWrites: false } machine
         && primary.Replica.Term.Value == record.Term && !primary.Replica.RecoversWrites
             ? $"{record.Term} {machine.Process!.Name} {machine.State!.Generation}"
             : null;

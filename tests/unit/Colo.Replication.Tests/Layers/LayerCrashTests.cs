@@ -47,7 +47,8 @@ public sealed class LayerCrashTests
 
     private byte[] Latest => [.. versions.SelectMany(sector => sector[^1])];
 
-    private void Reset(byte[] content) => (versions, unsure) = ([.. content.Chunk(Sector).Select(sector => new List<byte[]> { sector })], null);
+    private void Reset(byte[] content) =>
+        (versions, unsure) = ([.. content.Chunk(Sector).Select(sector => new List<byte[]> { sector })], null);
 
     private async Task<bool> TryStepAsync(LayeredDisk disk, Random random)
     {

@@ -89,7 +89,8 @@ internal sealed class VolatilePool : ILayerFiles, ILayerList
         public void Flush() => Cache.CopyTo(Durable, 0);
 
         public void Grow(int lengthBytes) =>
-            (Cache, Durable) = ([.. Cache, .. new byte[lengthBytes - Cache.Length]], [.. Durable, .. new byte[lengthBytes - Durable.Length]]);
+            (Cache, Durable) =
+                ([.. Cache, .. new byte[lengthBytes - Cache.Length]], [.. Durable, .. new byte[lengthBytes - Durable.Length]]);
 
         public void LosePower(Random random)
         {
@@ -137,13 +138,15 @@ internal sealed class VolatilePool : ILayerFiles, ILayerList
             {
                 medium.Unreadable = medium.Unreadable.Overlaps(new(offsetBytes, source.Length)) ? default : medium.Unreadable;
                 source.CopyTo(medium.Cache.AsMemory((int)offsetBytes));
-                source.Span[..(flags.HasFlag(RequestFlags.ForceUnitAccess) ? source.Length : 0)].CopyTo(medium.Durable.AsSpan((int)offsetBytes));
+                source.Span[..(flags.HasFlag(RequestFlags.ForceUnitAccess) ? source.Length : 0)]
+                    .CopyTo(medium.Durable.AsSpan((int)offsetBytes));
             });
 
         public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
             WriteAsync(range.Offset, new byte[range.Length], flags);
 
-        public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) => WriteZeroesAsync(range, flags);
+        public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+            WriteZeroesAsync(range, flags);
 
         public ValueTask<BlockStatus> FlushAsync() => Change(() =>
         {
