@@ -81,6 +81,8 @@ public sealed class SeedRangeTests
     [InlineData(52322)]
     [InlineData(60152)]
     [InlineData(70230)]
+    [InlineData(80070)]
+    [InlineData(80078)]
     public async Task A_rare_order_of_faults_loses_no_write(int seed) => (await Simulator.RunAsync("--seed", $"{seed}")).EnsureSuccess();
 
     [Fact, Trait("Run", "faults")]
