@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Colo.Chart.Tests.Cluster;
 using Colo.Testing;
+using Colo.Testing.Local;
 
 namespace Colo.Chart.Tests.Render;
 
@@ -25,6 +26,45 @@ public sealed class BackupTargetTests
         certificate.ShouldBeUsableAs("colo-backup");
         certificate.DnsNames.ShouldBe(["colo-backup"]);
         certificate.AuthorityPem.ShouldBe(TlsSecret.Of(all, "operator").AuthorityPem);
+    }
+
+    [Fact]
+    public async Task The_program_starts_with_the_charts_arguments_and_is_ready_without_its_bucket()
+    {
+        const string Key = "backup.targets.offsite";
+        string values = $"{Key}.endpoint=https://127.0.0.1:{LoopbackPort.FindFree()},{Key}.caConfigMap=ca,{Key}.pathStyle=true,"
+            + $"{Key}.prefix=a/b,{Key}.region=eu";
+        IReadOnlyList<Manifest> all = await ColoChart.TemplateAsync(ColoChart.Newest, "--set", $"{Offsite},{values}");
+        TlsSecret tls = TlsSecret.Of(all, "backup");
+        using TempDirectory root = new();
+        foreach ((string path, string text) in new[]
+        {
+            ("tls/tls.crt", tls.CertificatePem), ("tls/tls.key", tls.KeyPem), ("tls/ca.crt", tls.AuthorityPem),
+            ("s3-ca/ca.crt", tls.AuthorityPem), ("target/password", "p"), ("target/accessKeyId", "a"), ("target/secretAccessKey", "s"),
+        })
+        {
+            Directory.CreateDirectory(Path.GetDirectoryName(root.File(path))!);
+            await File.WriteAllTextAsync(root.File(path), text);
+        }
+
+        Manifest backup = all.Single(m => m.Id == "Deployment/colo-operator-backup-offsite");
+        string metrics = $"127.0.0.1:{LoopbackPort.FindFree()}";
+        await using RunningTool program = RunningTool.Start(
+            Built.Program("Colo.Backup", "colo-backup"),
+            [
+                .. backup.Arguments.Select(argument => argument.Replace("/etc/colo", root.Path, StringComparison.Ordinal)),
+                "--grpc-listen=127.0.0.1:0", "--nbd-listen=127.0.0.1:0", $"--metrics-listen={metrics}",
+            ]);
+
+        foreach (string probe in new[] { "livenessProbe", "readinessProbe" })
+        {
+            string url = $"http://{metrics}{backup.Container[probe]!["httpGet"]!["path"]}";
+            await Eventually.TrueAsync(
+                async () => program.Process.HasExited
+                    ? throw new InvalidOperationException(program.Output + program.Error)
+                    : (await Tool.RunAsync("curl", "--fail", "--silent", "--noproxy", "*", url)).ExitCode == 0,
+                probe);
+        }
     }
 
     [Theory]
