@@ -47,7 +47,8 @@ internal sealed class AgentRequestTarget : IFuzzTarget
             options, AgentIdentity.Open(options), new BoundAddresses(), new PoolProbe(options, NullLogger<PoolProbe>.Instance), volumes,
             new BufferMemory(options), new FrontReports(), lifetime);
         service = new(
-            volumes, filler: null!, new PrepareParser(options, ClusterAccess.Open(options)), new StatusBroadcaster(), node,
+            volumes, filler: null!, snapshots: null!, new PrepareParser(options, ClusterAccess.Open(options)),
+            new StatusBroadcaster(), node,
             new VmDirectories(options, TimeProvider.System), lifetime, options,
             TimeProvider.System,
             NullLogger<AgentService>.Instance);
