@@ -145,6 +145,13 @@ csi:
     # Fields of a volume's spec, such as {storagePool: fast, resync.maxBytesPerSecond: "100000000", csi.storage.k8s.io/fstype: xfs}.
     # The default of storagePool is the first of agent.pools. A cluster of one node needs {replicas: "1"}. See docs/claims.md.
     parameters: {}
+  # The chart creates these classes only if the cluster has their CRDs. After you install those, run helm upgrade.
+  snapshotClass:
+    create: true                  # creates a VolumeSnapshotClass and a VolumeGroupSnapshotClass for the driver
+    name: colo                    # the name of both
+    default: true                 # snapshots of our claims that name no class use this one
+    deletionPolicy: Delete        # Retain keeps the snapshot when its VolumeSnapshot is deleted
+    parameters: {}                # such as {backupTarget: s3, keepLocal: "false"}. See docs/claims.md
   kubeletDirectory: /var/lib/kubelet    # the kubelet's --root-dir
   # This value, lockMemory and ioFlusher keep volumes moving on a node that is short of memory.
   maxDirtyMiB: 32                 # limits the written data of one volume that may wait in the page cache

@@ -35,4 +35,36 @@ mountOptions:
 {{- end }}
 {{- end }}
 {{- end }}
+{{- with .Values.csi.snapshotClass }}
+{{- $apis := $.Capabilities.APIVersions }}
+{{- $kinds := dict }}
+{{- if $apis.Has "snapshot.storage.k8s.io/v1" }}
+{{- $_ := set $kinds "VolumeSnapshotClass" (list "snapshot" "v1") }}
+{{- end }}
+{{- range $version := list "v1beta2" "v1" }}
+{{- if $apis.Has (print "groupsnapshot.storage.k8s.io/" $version) }}
+{{- $_ := set $kinds "VolumeGroupSnapshotClass" (list "groupsnapshot" $version) }}
+{{- end }}
+{{- end }}
+{{- $class := . }}
+{{- range $kind, $api := ternary $kinds (dict) .create }}
+{{- $metadata := include "colo-operator.metadata" (list $ "csi") | fromYaml }}
+{{- if $class.default }}
+{{- $default := dict (print (first $api) ".storage.kubernetes.io/is-default-class") "true" }}
+{{- $_ := set $metadata "annotations" (merge $default (default dict $metadata.annotations)) }}
+{{- end }}
+---
+apiVersion: {{ first $api }}.storage.k8s.io/{{ last $api }}
+kind: {{ $kind }}
+metadata:
+  name: {{ $class.name }}
+  {{- toYaml $metadata | nindent 2 }}
+driver: csi.colo.dev
+deletionPolicy: {{ $class.deletionPolicy }}
+{{- with $class.parameters }}
+parameters:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- end }}

@@ -170,4 +170,74 @@ metadata:
 spec:
   policyName: {{ include "colo-operator.fullname" . }}-driver-labels
   validationActions: [Deny]
+---
+# Without this policy, the operator's token could delete the snapshots of other drivers, or bind them to another namespace.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-snapshot-contents
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [snapshot.storage.k8s.io, groupsnapshot.storage.k8s.io]
+        apiVersions: ["*"]
+        operations: [UPDATE]
+        resources: [volumesnapshotcontents, volumesnapshotcontents/status, volumegroupsnapshotcontents, volumegroupsnapshotcontents/status]
+  matchConditions:
+    - name: written-by-the-operator
+      expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:{{ include "colo-operator.operatorServiceAccount" . }}'
+  validations:
+    - expression: oldObject.spec.driver == 'csi.colo.dev'
+      reason: Forbidden
+      message: the operator writes only snapshot contents of the driver csi.colo.dev
+    - expression: dyn(object).spec == dyn(oldObject).spec
+      reason: Forbidden
+      message: the operator does not change the spec of a snapshot content
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-snapshot-contents
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  policyName: {{ include "colo-operator.fullname" . }}-snapshot-contents
+  validationActions: [Deny]
+---
+# The operator may create and delete only the snapshots of schedules. It cannot label an existing one.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-scheduled-snapshots
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [snapshot.storage.k8s.io, groupsnapshot.storage.k8s.io]
+        apiVersions: ["*"]
+        operations: [CREATE, DELETE]
+        resources: [volumesnapshots, volumegroupsnapshots]
+  matchConditions:
+    - name: written-by-the-operator
+      expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:{{ include "colo-operator.operatorServiceAccount" . }}'
+  validations:
+    - expression: >-
+        'colo.dev/schedule' in (request.operation == 'CREATE' ? object : oldObject).metadata.?labels.orValue({})
+      reason: Forbidden
+      message: the operator creates and deletes only snapshots with the label colo.dev/schedule
+    - expression: >-
+        request.operation != 'CREATE' || has(dyn(object).spec.source.persistentVolumeClaimName) || has(dyn(object).spec.source.selector)
+      reason: Forbidden
+      message: the operator creates no snapshot of an existing content
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-scheduled-snapshots
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  policyName: {{ include "colo-operator.fullname" . }}-scheduled-snapshots
+  validationActions: [Deny]
 {{- end }}

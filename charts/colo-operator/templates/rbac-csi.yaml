@@ -22,6 +22,30 @@ rules:
   - apiGroups: [colo.dev]
     resources: [imagesources]
     verbs: [get]
+  - apiGroups: [colo.dev]
+    resources: [snapshotschedules]
+    verbs: [get, list, watch]
+  - apiGroups: [colo.dev]
+    resources: [snapshotschedules/status]
+    verbs: [patch]
+  # The admission policies limit these writes to the driver's contents and to the snapshots of schedules.
+  - apiGroups: [snapshot.storage.k8s.io]
+    resources: [volumesnapshots]
+    verbs: [get, list, create, delete]
+  - apiGroups: [groupsnapshot.storage.k8s.io]
+    resources: [volumegroupsnapshots]
+    verbs: [list, create, delete]
+  {{- range $group, $kind := dict "snapshot" "volumesnapshot" "groupsnapshot" "volumegroupsnapshot" }}
+  - apiGroups: [{{ $group }}.storage.k8s.io]
+    resources: [{{ $kind }}classes]
+    verbs: [get]
+  - apiGroups: [{{ $group }}.storage.k8s.io]
+    resources: [{{ $kind }}contents]
+    verbs: [get, list, watch, patch]
+  - apiGroups: [{{ $group }}.storage.k8s.io]
+    resources: [{{ $kind }}contents/status]
+    verbs: [patch]
+  {{- end }}
   - apiGroups: [cdi.kubevirt.io]
     resources: [storageprofiles]
     verbs: [get, patch]
@@ -103,4 +127,31 @@ subjects:
   - kind: ServiceAccount
     name: {{ include "colo-operator.operatorServiceAccount" . }}
     namespace: {{ .Release.Namespace }}
+{{- if .Values.rbac.aggregate }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-view-schedules
+  labels:
+    {{- include "colo-operator.labels" . | nindent 4 }}
+    rbac.authorization.k8s.io/aggregate-to-view: "true"
+rules:
+  - apiGroups: [colo.dev]
+    resources: [snapshotschedules]
+    verbs: [get, list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-edit-schedules
+  labels:
+    {{- include "colo-operator.labels" . | nindent 4 }}
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+  - apiGroups: [colo.dev]
+    resources: [snapshotschedules]
+    verbs: [get, list, watch, create, update, patch, delete]
+{{- end }}
 {{- end }}
