@@ -19,6 +19,7 @@ public sealed class IdentityService : Identity.IdentityBase
             {
                 Capability(ServiceType.ControllerService),
                 Capability(ServiceType.VolumeAccessibilityConstraints),
+                Capability(ServiceType.GroupControllerService),
                 new PluginCapability { VolumeExpansion = new() { Type = PluginCapability.Types.VolumeExpansion.Types.Type.Online } },
             },
         });

@@ -144,6 +144,9 @@ public static class EventReason
     /// <summary>Warning on a claim. The volume cannot be created or filled. The message names the cause.</summary>
     public const string ProvisioningFailed = "ProvisioningFailed";
 
+    /// <summary>Warning on a VolumeSnapshotContent. The snapshot cannot be taken, found or uploaded. This is retried.</summary>
+    public const string SnapshotContentFailed = "SnapshotContentFailed";
+
     /// <summary>Normal on a claim. The volume is growing to the requested size.</summary>
     public const string Resizing = "Resizing";
 

@@ -16,7 +16,9 @@ using Colo.Operator.Provisioning;
 using Colo.Operator.Quiesce;
 using Colo.Operator.Requests;
 using Colo.Operator.Restores;
+using Colo.Operator.Schedules;
 using Colo.Operator.Snapshots;
+using Colo.Operator.Snapshotting;
 using Colo.Operator.Status;
 using Colo.Operator.Tls;
 using Colo.Operator.VmAccess;
@@ -61,6 +63,7 @@ public static class OperatorHost
         builder.Services.AddPodRecovery(options);
         builder.Services.AddLeadership(options);
         builder.Services.AddProvisioning(options);
+        builder.Services.AddSnapshotting(options);
         replace?.Invoke(builder.Services);
 
         WebApplication app = builder.Build();
@@ -211,6 +214,19 @@ public static class OperatorHost
         {
             services.AddSingleton<ControllerService>();
             services.AddHostedService<CsiSocket>();
+        }
+    }
+
+    private static void AddSnapshotting(this IServiceCollection services, OperatorOptions options)
+    {
+        services.AddSingleton<RestoreSources>().AddSingleton(new ScheduleMetrics(Prometheus.Metrics.DefaultRegistry));
+        if (options.Csi)
+        {
+            services.AddSingleton<ServedTypes>().AddSingleton<DriverSnapshots>();
+            services.AddSingleton<SnapshotCalls>().AddSingleton<GroupControllerService>();
+            services.AddSingleton<CloneSnapshots>().AddSingleton<ILeaderLoop>(s => s.GetRequiredService<CloneSnapshots>());
+            services.AddSingleton<ILeaderLoop, ScheduleController>();
+            services.AddSingleton<ILeaderLoop, Snapshotter>();
         }
     }
 

@@ -3,13 +3,14 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Csi;
 using Colo.Kubernetes;
+using Colo.Operator.Snapshotting;
 using Grpc.Core;
 using RpcType = Colo.Csi.ControllerServiceCapability.Types.RPC.Types.Type;
 
 namespace Colo.Operator.Provisioning;
 
 /// <summary>The CSI Controller service. A standby serves it too, because the sidecars elect their own leader.</summary>
-internal sealed class ControllerService(DriverVolumes volumes, TimeProvider time) : Csi.Controller.ControllerBase
+internal sealed class ControllerService(DriverVolumes volumes, SnapshotCalls snapshots, TimeProvider time) : Csi.Controller.ControllerBase
 {
     /// <summary>Below the timeout that the chart gives the sidecar, so that the claim's Event says why the volume is not ready.</summary>
     private static readonly TimeSpan WaitTimeout = TimeSpan.FromSeconds(45);
@@ -17,7 +18,10 @@ internal sealed class ControllerService(DriverVolumes volumes, TimeProvider time
     private static readonly TimeSpan CachePollInterval = TimeSpan.FromMilliseconds(100);
 
     private static readonly RpcType[] Capabilities =
-        [RpcType.CreateDeleteVolume, RpcType.GetCapacity, RpcType.CloneVolume, RpcType.SingleNodeMultiWriter, RpcType.ExpandVolume];
+    [
+        RpcType.CreateDeleteVolume, RpcType.GetCapacity, RpcType.CloneVolume, RpcType.SingleNodeMultiWriter, RpcType.ExpandVolume,
+        RpcType.CreateDeleteSnapshot, RpcType.ListSnapshots,
+    ];
 
     private readonly ConcurrentDictionary<string, bool> busyVolumes = new(StringComparer.Ordinal);
 
@@ -110,6 +114,23 @@ internal sealed class ControllerService(DriverVolumes volumes, TimeProvider time
             new GetCapacityResponse { AvailableCapacity = capacity.TotalBytes, MaximumVolumeSize = capacity.LargestBytes });
     }
 
+    public override Task<CreateSnapshotResponse> CreateSnapshot(CreateSnapshotRequest request, ServerCallContext context) =>
+        CallApiAsync(async () =>
+        {
+            SnapshotRequest order = SnapshotRequest.Parse(request.Name, request.SourceVolumeId, request.Parameters);
+            return new CreateSnapshotResponse { Snapshot = (await snapshots.CreateAsync([order], context.CancellationToken))[0] };
+        });
+
+    public override Task<DeleteSnapshotResponse> DeleteSnapshot(DeleteSnapshotRequest request, ServerCallContext context) =>
+        CallApiAsync(async () =>
+        {
+            await snapshots.DeleteAsync(request.SnapshotId, context.CancellationToken);
+            return new DeleteSnapshotResponse();
+        });
+
+    public override Task<ListSnapshotsResponse> ListSnapshots(Csi.ListSnapshotsRequest request, ServerCallContext context) =>
+        CallApiAsync(() => snapshots.ListAsync(request, context.CancellationToken));
+
     private async Task WaitUntilUsableAsync(Resource<ReplicatedVolume> volume, CancellationToken token)
     {
         long start = time.GetTimestamp();
@@ -146,7 +167,7 @@ internal sealed class ControllerService(DriverVolumes volumes, TimeProvider time
     }
 
     /// <summary>A failed write may have been applied. UNAVAILABLE makes the caller repeat the call, so that no volume is leaked.</summary>
-    private static async Task<T> CallApiAsync<T>(Func<Task<T>> call)
+    public static async Task<T> CallApiAsync<T>(Func<Task<T>> call)
     {
         try
         {

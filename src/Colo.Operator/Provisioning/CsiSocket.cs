@@ -1,5 +1,6 @@
 using Colo.Csi;
 using Colo.Operator.Options;
+using Colo.Operator.Snapshotting;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 
 namespace Colo.Operator.Provisioning;
@@ -8,7 +9,7 @@ namespace Colo.Operator.Provisioning;
 /// Serves the CSI services on a unix socket, which only its directory protects. It is a server of its own, so that these calls cannot be
 /// reached through the metrics port.
 /// </summary>
-internal sealed class CsiSocket(ControllerService controller, OperatorOptions options, ILoggerFactory logs)
+internal sealed class CsiSocket(ControllerService controller, GroupControllerService groups, OperatorOptions options, ILoggerFactory logs)
     : IHostedService, IAsyncDisposable
 {
     /// <summary>CSI limits a map to 4 KiB. Only the list of topologies grows, by about 100 bytes for each node.</summary>
@@ -29,10 +30,12 @@ internal sealed class CsiSocket(ControllerService controller, OperatorOptions op
             kestrel.Limits.KeepAliveTimeout = TimeSpan.FromDays(3650);
             kestrel.ListenUnixSocket(path, listen => listen.Protocols = HttpProtocols.Http2);
         });
-        builder.Services.AddSingleton(logs).AddSingleton(controller).AddGrpc(grpc => grpc.MaxReceiveMessageSize = MaxRequestBytes);
+        builder.Services.AddSingleton(logs).AddSingleton(controller).AddSingleton(groups);
+        builder.Services.AddGrpc(grpc => grpc.MaxReceiveMessageSize = MaxRequestBytes);
         server = builder.Build();
         server.MapGrpcService<IdentityService>();
         server.MapGrpcService<ControllerService>();
+        server.MapGrpcService<GroupControllerService>();
         return server.StartAsync(cancellationToken);
     }
 

@@ -3,6 +3,7 @@ using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Options;
+using Colo.Operator.Snapshotting;
 using Colo.Operator.Volumes;
 using Grpc.Core;
 using k8s;
@@ -11,7 +12,8 @@ using k8s.Models;
 namespace Colo.Operator.Provisioning;
 
 /// <summary>Looks up what a claim or a volume names as its source. It only ever looks in the namespace of that claim or volume.</summary>
-internal sealed class DataSources(IKubernetes api, ClusterWatch cluster, OperatorOptions options, TimeProvider time)
+internal sealed class DataSources(
+    IKubernetes api, ClusterWatch cluster, RestoreSources restores, OperatorOptions options, TimeProvider time)
 {
     /// <summary>The volume's failover waits for a look-up.</summary>
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(3);
@@ -120,7 +122,9 @@ internal sealed class DataSources(IKubernetes api, ClusterWatch cluster, Operato
         ObjectKey key = new(claim.Key.Namespace, source.Name);
         return IsImage(source) ? await OfImageAsync(key, filesystem, token)
             : source is { ApiGroup: null or "", Kind: "PersistentVolumeClaim" } ? await OfCloneAsync(key, filesystem, token)
-            : throw CsiError.Invalid(VolumeOrder.NoSnapshot);
+            : RestoreSources.IsSnapshot(source) ? await restores.OfClaimAsync(key, claim.Value.Spec.VolumeMode, token)
+            : throw CsiError.Invalid(
+                $"A {source.Kind} cannot be a source. Create the claim again with a VolumeSnapshot, another claim or an ImageSource.");
     }
 
     /// <summary>The volume of a claim is in the operator's namespace, but uses only the Secrets of its claim's namespace.</summary>
@@ -138,8 +142,9 @@ internal sealed class DataSources(IKubernetes api, ClusterWatch cluster, Operato
                 : throw CsiError.Of(StatusCode.NotFound, "The volume's claim does not exist, so its Secret is not read.");
     }
 
-    private static bool HasContent(Resource<ReplicatedVolume> volume) =>
-        volume.Value.Status is { RecordRevision: not null, RecordFill: null or { State: FillState.Complete } };
+    /// <summary>A revert is a later fill that needs no source.</summary>
+    public static bool HasContent(Resource<ReplicatedVolume> volume) =>
+        volume.Value.Status is { RecordRevision: not null, RecordFill: null or { State: FillState.Complete } or { Round: > 0 } };
 
     private static bool HasLostRecord(Resource<ReplicatedVolume> volume) =>
         volume.Value.Status?.RecordRevision is null && volume.Metadata.Finalizers?.Any(VolumeFinalizers.IsOfNode) == true;

@@ -6,6 +6,7 @@ using Colo.Csi;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Options;
+using Colo.Operator.Snapshotting;
 using Grpc.Core;
 using k8s;
 using k8s.Models;
@@ -17,7 +18,8 @@ namespace Colo.Operator.Provisioning;
 /// repeated. A rejection is an <see cref="RpcException"/> with the code that CSI prescribes.
 /// </summary>
 internal sealed class DriverVolumes(
-    IKubernetes api, ClusterWatch cluster, NodeInventory nodes, DeletionGuard guard, OperatorOptions options, TimeProvider time)
+    IKubernetes api, ClusterWatch cluster, NodeInventory nodes, DeletionGuard guard, RestoreSources restores, OperatorOptions options,
+    TimeProvider time)
 {
     /// <summary>Label on a volume. The CSI driver has created it. The driver deletes only volumes with this label.</summary>
     public const string CreatorLabel = "colo.dev/provisioned-by";
@@ -35,6 +37,8 @@ internal sealed class DriverVolumes(
 
     private readonly ResourceClient<ReplicatedVolume> volumes = new(api, ResourceVolumes.Type, time);
     private readonly ResourceClient<V1PersistentVolume> persistentVolumes = new(api, StorageResources.PersistentVolumes, time);
+
+    public string Namespace => options.Namespace;
 
     private IReadOnlyList<NodeFacts> Nodes => (cluster.Heard.IsCompletedSuccessfully ? nodes.Facts() : null)
         ?? throw CsiError.Of(StatusCode.Unavailable, "The operator is starting.");
@@ -58,6 +62,21 @@ internal sealed class DriverVolumes(
             [ClaimNameLabel] = claim.Name.Length <= MaxLabelLength ? claim.Name : null,
         },
     };
+
+    /// <summary>The metadata of a volume or snapshot that the driver creates.</summary>
+    public static JsonObject NewMetadata(string name, ObjectKey? claim)
+    {
+        JsonObject metadata = claim is { } key ? ClaimMetadata(key) : [];
+        JsonObject labels = (metadata["labels"] ??= new JsonObject()).AsObject();
+        foreach (string empty in labels.Where(l => l.Value is null).Select(l => l.Key).ToList())
+        {
+            labels.Remove(empty);
+        }
+
+        metadata["name"] = name;
+        labels[CreatorLabel] = CsiDriver.Name;
+        return metadata;
+    }
 
     public ObjectKey KeyOf(string name) => new(options.Namespace, name);
 
@@ -212,6 +231,11 @@ internal sealed class DriverVolumes(
 
     private async Task RequireSourceAsync(VolumeOrder order, CancellationToken token)
     {
+        if (order.Spec.Source.Snapshot is { } snapshot)
+        {
+            await restores.RequireFitAsync(snapshot, order, token);
+        }
+
         if (order.Spec.Source.Volume is not { } name)
         {
             return;
@@ -253,18 +277,10 @@ internal sealed class DriverVolumes(
 
     private JsonObject ToDocument(VolumeOrder order, string? label)
     {
-        JsonObject metadata = order.Claim is { } claim ? ClaimMetadata(claim) : [];
-        JsonObject labels = (metadata["labels"] ??= new JsonObject()).AsObject();
-        foreach (string empty in labels.Where(l => l.Value is null).Select(l => l.Key).ToList())
-        {
-            labels.Remove(empty);
-        }
-
-        metadata["name"] = order.Name;
-        labels[CreatorLabel] = CsiDriver.Name;
+        JsonObject metadata = NewMetadata(order.Name, order.Claim);
         if (label is not null)
         {
-            labels[label] = "true";
+            metadata["labels"]![label] = "true";
         }
 
         PlacementSpec placement = order.Spec.Placement with { PrimaryNode = PrimaryNodeFor(order) };

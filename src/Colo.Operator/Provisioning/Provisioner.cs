@@ -4,6 +4,7 @@ using Colo.Csi;
 using Colo.Kubernetes;
 using Colo.Operator.Events;
 using Colo.Operator.Options;
+using Colo.Operator.Snapshotting;
 using Grpc.Core;
 using k8s;
 using k8s.Models;
@@ -18,7 +19,7 @@ namespace Colo.Operator.Provisioning;
 /// </remarks>
 internal sealed class Provisioner(
     IKubernetes api, StorageWatch watch, DriverVolumes volumes, DataSources sources, EventRecorder events, OperatorOptions options,
-    DeletionGuard guard, TimeProvider time) : IReconciler
+    DeletionGuard guard, CloneSnapshots clones, TimeProvider time) : IReconciler
 {
     /// <summary>Label on a volume. Marks a new volume until its PersistentVolume exists.</summary>
     public const string ProvisioningLabel = "colo.dev/provisioning";
@@ -111,7 +112,7 @@ internal sealed class Provisioner(
         Resource<ReplicatedVolume> volume = await volumes.EnsureAsync(order, ProvisioningLabel, token);
         if (volume.Value.Status?.Fill is { } fill)
         {
-            ReportFill(claim, fill);
+            ReportFill(claim, volume, fill);
 
             // A change of the ImageSource causes no notification.
             return ReconcileResult.After(RoomRecheck);
@@ -182,9 +183,13 @@ internal sealed class Provisioner(
         return image;
     }
 
-    private void ReportFill(Resource<Claim> claim, FillStatus fill)
+    private void ReportFill(Resource<Claim> claim, Resource<ReplicatedVolume> volume, FillStatus fill)
     {
-        if (fill.Step == FillStep.Failed)
+        if (clones.Explain(volume) is { } clone)
+        {
+            Report(claim, clone.Type, EventReason.Provisioning, clone.Message);
+        }
+        else if (fill.Step == FillStep.Failed)
         {
             Report(claim, EventType.Warning, EventReason.ProvisioningFailed, $"The volume cannot be filled. {fill.Message}");
         }

@@ -3,6 +3,7 @@ using System.Text;
 using Colo.Contracts;
 using Colo.Csi;
 using Colo.Kubernetes;
+using Colo.Operator.Snapshotting;
 using Grpc.Core;
 
 namespace Colo.Operator.Provisioning;
@@ -15,8 +16,6 @@ internal sealed record VolumeOrder(string Name, ReplicatedVolumeSpec Spec, long 
 {
     /// <summary>A smaller ext4 filesystem would consist mostly of its journal.</summary>
     public const long MinBytes = 16 << 20;
-
-    public const string NoSnapshot = "Snapshots are not supported. Create the claim again with another claim or an ImageSource as source.";
 
     public const string NoAttributesClass =
         "A VolumeAttributesClass is not supported. Create the claim again without volumeAttributesClassName.";
@@ -40,7 +39,7 @@ internal sealed record VolumeOrder(string Name, ReplicatedVolumeSpec Spec, long 
     {
         string? fault = request.Name.Length == 0 ? "The name of the volume is missing."
             : request.VolumeCapabilities.Count == 0 ? "The volume capabilities are missing."
-            : request.VolumeContentSource is { Volume: null } ? NoSnapshot
+            : request.VolumeContentSource is { Volume: null, Snapshot: null or { SnapshotId: "" } } ? "The ID of the source is missing."
             : request.MutableParameters.Count > 0 ? NoAttributesClass
             : WhyUnsupported(request.VolumeCapabilities);
         if (fault is not null)
@@ -60,9 +59,13 @@ internal sealed record VolumeOrder(string Name, ReplicatedVolumeSpec Spec, long 
             : null;
         ReplicatedVolumeSpec spec = ClassParameters.ToSpec(request.Parameters, size) with
         {
-            Source = new() { Volume = request.VolumeContentSource?.Volume?.VolumeId },
+            Source = new()
+            {
+                Volume = request.VolumeContentSource?.Volume?.VolumeId,
+                Snapshot = request.VolumeContentSource?.Snapshot?.SnapshotId,
+            },
         };
-        return new(ToVolumeName(request.Name), spec, limitBytes, node, claim)
+        return new(ToObjectName(request.Name), spec, limitBytes, node, claim)
         {
             RequiredBytes = range.RequiredBytes,
             Filesystem = request.VolumeCapabilities[0].Mount is { } mount ? StorageResources.FilesystemOrDefault(mount.FsType) : null,
@@ -92,9 +95,12 @@ internal sealed record VolumeOrder(string Name, ReplicatedVolumeSpec Spec, long 
     /// <summary>Returns null if an existing volume with this spec fulfils the request.</summary>
     public string? WhyUnfulfilledBy(ReplicatedVolumeSpec existing) =>
         existing.Size.Bytes < RequiredBytes || existing.Size.Bytes > LimitBytes ? $"it has the size {existing.Size}"
-        : existing.Source != Spec.Source ? "it has another source"
+        : existing.Source != Spec.Source && !IsRedirectedClone(existing) ? "it has another source"
         : ClassParameters.FirstDifference(existing, Spec) is { } parameter ? $"it has another value of {parameter}"
         : null;
+
+    private bool IsRedirectedClone(ReplicatedVolumeSpec existing) =>
+        Spec.Source.Volume is not null && existing.Source.Snapshot == CloneSnapshots.NameOf(Name);
 
     private static long LimitOf(CapacityRange range) =>
         range.RequiredBytes < 0 || range.LimitBytes < 0 ? throw CsiError.Invalid("The capacity range must not be negative.")
@@ -114,6 +120,6 @@ internal sealed record VolumeOrder(string Name, ReplicatedVolumeSpec Spec, long 
     }
 
     /// <summary>CSI allows any text as a name. Kubernetes uses pvc-UID, which stays as it is.</summary>
-    private static string ToVolumeName(string name) =>
+    public static string ToObjectName(string name) =>
         VolumeRules.IsName(name) ? name : "csi-" + Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(name)).AsSpan(..20));
 }

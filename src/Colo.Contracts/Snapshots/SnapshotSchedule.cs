@@ -1,0 +1,108 @@
+namespace Colo.Contracts;
+
+/// <summary>Takes snapshots of the claims in its namespace at fixed times, and deletes the old ones. Its deletion keeps them.</summary>
+public sealed record SnapshotSchedule
+{
+    public const string KindName = "SnapshotSchedule";
+    public const string Plural = "snapshotschedules";
+
+    /// <summary>API group and version of the object.</summary>
+    public string ApiVersion { get; init; } = ReplicatedVolume.GroupVersion;
+
+    /// <summary>Kind of the object.</summary>
+    public string Kind { get; init; } = KindName;
+
+    public required ObjectMetadata Metadata { get; init; }
+
+    /// <summary>Desired state of the schedule.</summary>
+    public required ScheduleSpec Spec { get; init; }
+
+    /// <summary>Current state of the schedule. The operator writes it.</summary>
+    public ScheduleStatus? Status { get; init; }
+}
+
+public sealed record ScheduleSpec
+{
+    /// <summary>Selects claims by their labels. If it is empty, all bound claims of this driver in the namespace are selected.</summary>
+    public ClaimSelector Selector { get; init; } = new();
+
+    /// <summary>Minute, hour, day of the month, month and day of the week, such as `30 2 * * *`, or a macro such as `@hourly`.</summary>
+    public required string Cron { get; init; }
+
+    /// <summary>IANA time zone for `cron` and `keep`, such as `Europe/Berlin`.</summary>
+    public string TimeZone { get; init; } = "UTC";
+
+    /// <summary>Name of the VolumeSnapshotClass, or of the VolumeGroupSnapshotClass for a group. Without it, the default is used.</summary>
+    public string? ClassName { get; init; }
+
+    /// <summary>If true, each run creates one VolumeGroupSnapshot of all selected claims, which has one point in time.</summary>
+    public bool Group { get; init; }
+
+    /// <summary>If true, the schedule neither creates nor deletes snapshots.</summary>
+    public bool Suspend { get; init; }
+
+    /// <summary>The ready snapshots to keep for each claim. A snapshot stays if any rule keeps it. At least one rule must be set.</summary>
+    public required Retention Keep { get; init; }
+}
+
+public sealed record ClaimSelector
+{
+    /// <summary>Labels that a claim must have.</summary>
+    public IReadOnlyDictionary<string, string>? MatchLabels { get; init; }
+
+    /// <summary>Requirements that a claim's labels must meet.</summary>
+    public IReadOnlyList<LabelRequirement>? MatchExpressions { get; init; }
+}
+
+public sealed record LabelRequirement
+{
+    /// <summary>Key of the label.</summary>
+    public required string Key { get; init; }
+
+    /// <summary>Relation between the label and the values.</summary>
+    public required LabelOperator Operator { get; init; }
+
+    /// <summary>Values for In and NotIn.</summary>
+    public IReadOnlyList<string>? Values { get; init; }
+}
+
+public enum LabelOperator
+{
+    In,
+    NotIn,
+    Exists,
+    DoesNotExist,
+}
+
+public sealed record Retention
+{
+    /// <summary>Keeps this many of the newest snapshots.</summary>
+    public int Last { get; init; }
+
+    /// <summary>Keeps the newest snapshot of each of this many days. Days without a snapshot do not count.</summary>
+    public int Daily { get; init; }
+
+    /// <summary>Keeps the newest snapshot of each of this many weeks. A week begins on Monday.</summary>
+    public int Weekly { get; init; }
+
+    /// <summary>Keeps the newest snapshot of each of this many months.</summary>
+    public int Monthly { get; init; }
+}
+
+public sealed record ScheduleStatus
+{
+    /// <summary>The metadata.generation on which this status is based.</summary>
+    public long? ObservedGeneration { get; init; }
+
+    /// <summary>Due time of the last run whose snapshots were all created.</summary>
+    public DateTimeOffset? LastScheduleTime { get; init; }
+
+    /// <summary>Due time of the next run. It is absent while the schedule is suspended or invalid.</summary>
+    public DateTimeOffset? NextScheduleTime { get; init; }
+
+    /// <summary>Each selected claim has had a ready snapshot that was due at this time or later.</summary>
+    public DateTimeOffset? LastSuccessTime { get; init; }
+
+    /// <summary>The condition Ready. It is False if the schedule is suspended or invalid, or if a run fails.</summary>
+    public IReadOnlyList<VolumeCondition> Conditions { get; init; } = [];
+}

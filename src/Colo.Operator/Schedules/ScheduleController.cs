@@ -1,0 +1,160 @@
+using Colo.Contracts;
+using Colo.Kubernetes;
+using Colo.Operator.Hosting;
+using Colo.Operator.Provisioning;
+using Colo.Operator.Snapshotting;
+using k8s;
+
+namespace Colo.Operator.Schedules;
+
+/// <summary>
+/// Runs the SnapshotSchedules. A snapshot's name follows from its due time, and status.lastScheduleTime is written after the whole run.
+/// So a killed operator neither skips nor doubles a run.
+/// </summary>
+internal sealed class ScheduleController(
+    IKubernetes api, ServedTypes served, StorageWatch storage, ScheduleMetrics metrics, TimeProvider time, ILogger<ScheduleController> log)
+    : ILeaderLoop, IReconciler
+{
+    // Snapshots and claims are not watched. A run is polled, less often the longer it takes.
+    private static readonly TimeSpan ShortestPoll = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan LongestPoll = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan IdlePoll = TimeSpan.FromMinutes(5);
+
+    private static readonly ResourceType<SnapshotSchedule> Type =
+        new(ReplicatedVolume.Group, ReplicatedVolume.Version, SnapshotSchedule.Plural, VolumeDocument.JsonOptions)
+        {
+            Kind = SnapshotSchedule.KindName,
+            MaxObjectBytes = 64 << 10,
+        };
+
+    private readonly Informer<SnapshotSchedule> schedules = new(api, Type, new InformerOptions(), time, log);
+    private readonly StatusWriter<SnapshotSchedule> statuses = new(api, Type, new StatusWriterOptions(), time);
+    private readonly ResourceClient<Claim> claims = new(api, StorageResources.Claims, time);
+
+    public async Task RunAsync(CancellationToken token)
+    {
+        await served.WaitForAsync([Type], token);
+        await storage.Synced.WaitAsync(token);
+        using WorkQueue queue = new("snapshotschedule", new WorkQueueOptions { MaxDelay = LongestPoll }, time);
+        schedules.Changed += change => queue.Add(change.Key);
+        Controller controller = new(queue, this, new ControllerOptions { Name = queue.Name }, time, log);
+        await Together.RunAsync(token, schedules.RunAsync, end => controller.RunAsync(CancellationToken.None, end));
+    }
+
+    public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
+    {
+        if (schedules.Get(key) is not { IsBeingDeleted: false } schedule)
+        {
+            metrics.Forget(key);
+            return ReconcileResult.Done;
+        }
+
+        (ScheduleStatus status, TimeSpan overdue) = await RunOnceAsync(schedule, time.GetUtcNow(), token);
+        metrics.Observe(key, overdue);
+        await statuses.WriteAsync(schedule, status, token);
+
+        TimeSpan poll = overdue > TimeSpan.Zero ? Clamp(overdue / 4, LongestPoll)
+            : status.Conditions[0].Status == "True" ? IdlePoll
+            : LongestPoll;
+        return ReconcileResult.After(status.NextScheduleTime is { } next ? Clamp(next - time.GetUtcNow(), poll) : poll);
+
+        static TimeSpan Clamp(TimeSpan delay, TimeSpan longest) => new(Math.Clamp(delay.Ticks, ShortestPoll.Ticks, longest.Ticks));
+    }
+
+    private async Task<(ScheduleStatus Status, TimeSpan Overdue)> RunOnceAsync(
+        Resource<SnapshotSchedule> schedule, DateTimeOffset now, CancellationToken token)
+    {
+        ScheduleSpec spec = schedule.Value.Spec;
+        ScheduleStatus status = (schedule.Value.Status ?? new()) with { NextScheduleTime = null };
+        DateTimeOffset handled = status.LastScheduleTime ?? schedule.Value.Metadata.CreationTimestamp ?? now;
+        if (spec.Suspend)
+        {
+            return (With(status, "Suspended", "spec.suspend is set."), TimeSpan.Zero);
+        }
+
+        ScheduleInput input;
+        try
+        {
+            input = spec.Keep == new Retention()
+                ? throw new FormatException("spec.keep would keep no snapshot. Set last, daily, weekly or monthly.")
+                : new(spec, Timetable.Parse(spec.Cron, spec.TimeZone), handled, [], []);
+        }
+        catch (FormatException e)
+        {
+            // Its owner expects snapshots, so it counts as late.
+            return (With(status, "InvalidSpec", e.Message), now > handled ? now - handled : TimeSpan.Zero);
+        }
+
+        status = status with { NextScheduleTime = input.Timetable.Next(now) };
+        ResourceType<StandardSnapshot>[] versions =
+            spec.Group ? [.. SnapshotResources.GroupVersions.Select(SnapshotResources.GroupSnapshots)] : [SnapshotResources.Snapshots];
+        if (await served.FindAsync(versions, token) is not { } type)
+        {
+            string advice = $"The cluster has no {versions[0].Kind} API. Install the snapshot-controller and its CRDs.";
+            return (With(status, "SnapshotApiMissing", advice), SchedulePlanner.Overdue(input, now));
+        }
+
+        ScheduledSnapshots snapshots = new(new(api, type, time), schedule);
+        input = input with { Claims = await SelectAsync(schedule, token), Snapshots = await snapshots.ListAsync(token) };
+
+        // Deletions come first, so that they make room in a quota.
+        string? refusal = await ForEachAsync(SchedulePlanner.Expired(input), snapshots.DeleteAsync, token);
+        if (SchedulePlanner.DueRun(schedule.Key.Name, input, now) is [{ Due: var due }, ..] run)
+        {
+            ScheduledSnapshot[] missing = [.. run.ExceptBy(input.Snapshots.Select(s => s.Name), s => s.Name)];
+            if (await ForEachAsync(missing, snapshots.CreateAsync, token) is { } fault)
+            {
+                refusal = fault;
+            }
+            else
+            {
+                input = input with { HandledUntil = due, Snapshots = [.. input.Snapshots, .. missing] };
+                status = status with { LastScheduleTime = due };
+            }
+        }
+
+        status = status with { LastSuccessTime = SchedulePlanner.LastSuccess(input) ?? status.LastSuccessTime };
+        return (Describe(status, input, refusal), SchedulePlanner.Overdue(input, now));
+    }
+
+    private async Task<IReadOnlyList<string>> SelectAsync(Resource<SnapshotSchedule> schedule, CancellationToken token) =>
+    [
+        .. (await claims.ListAsync(new() { Namespace = schedule.Key.Namespace }, token)).Items
+            .Where(claim => claim is { IsBeingDeleted: false, Value.Status.Phase: "Bound" }
+                && storage.PersistentVolume(claim.Value.Spec.VolumeName)?.Value.VolumeName() is not null
+                && SchedulePlanner.Selects(schedule.Value.Spec.Selector, claim.Metadata.Labels))
+            .Select(claim => claim.Key.Name),
+    ];
+
+    /// <summary>Returns the first refusal. One claim's refusal does not stop the others.</summary>
+    private static async Task<string?> ForEachAsync(
+        IEnumerable<ScheduledSnapshot> snapshots, Func<ScheduledSnapshot, CancellationToken, Task> write, CancellationToken token)
+    {
+        string? refusal = null;
+        foreach (ScheduledSnapshot snapshot in snapshots)
+        {
+            try
+            {
+                await write(snapshot, token);
+            }
+            catch (ApiException e)
+            {
+                refusal ??= $"The snapshot {snapshot.Name} cannot be written, which is retried: {e.Message}";
+            }
+        }
+
+        return refusal;
+    }
+
+    private static ScheduleStatus Describe(ScheduleStatus status, ScheduleInput input, string? refusal) =>
+        refusal is not null ? With(status, "WriteFailed", refusal)
+        : input.Claims.Count == 0 ? With(status, "NoClaims", "spec.selector matches no bound claim of this driver.")
+        : SchedulePlanner.Awaited(input).FirstOrDefault(s => s.Error is not null) is { } failed
+        ? With(status, "SnapshotFailed", $"{failed.Name}: {failed.Error}")
+        : With(status, "Scheduled", $"Selected claims: {input.Claims.Count}", isReady: true);
+
+    private static ScheduleStatus With(ScheduleStatus status, string reason, string message, bool isReady = false) => status with
+    {
+        Conditions = [new() { Type = ConditionType.Ready, Status = isReady ? "True" : "False", Reason = reason, Message = message }],
+    };
+}

@@ -1,0 +1,101 @@
+using System.Globalization;
+using Colo.Contracts;
+
+namespace Colo.Operator.Schedules;
+
+/// <summary>A VolumeSnapshot or VolumeGroupSnapshot of a schedule that is not being deleted.</summary>
+/// <param name="Series">The name of its claim, or <see cref="SchedulePlanner.GroupSeries"/>. Retention applies to each series.</param>
+internal sealed record ScheduledSnapshot(string Name, string Series, DateTimeOffset Due, bool IsReady = false, string? Error = null);
+
+/// <param name="HandledUntil">The runs up to this time need no more snapshots.</param>
+/// <param name="Claims">The names of the selected claims.</param>
+internal sealed record ScheduleInput(
+    ScheduleSpec Spec, Timetable Timetable, DateTimeOffset HandledUntil, IReadOnlyList<string> Claims,
+    IReadOnlyList<ScheduledSnapshot> Snapshots)
+{
+    public IReadOnlyList<string> Series => Spec.Group && Claims.Count > 0 ? [SchedulePlanner.GroupSeries] : Claims;
+}
+
+/// <summary>Decides which snapshots a schedule creates and deletes. It has no side effects.</summary>
+internal static class SchedulePlanner
+{
+    public const string GroupSeries = "";
+
+    private const int MaxNameLength = 253;
+
+    /// <summary>Of the snapshots that are not ready, these newest ones stay. The oldest stays too, because its upload may run.</summary>
+    private const int NewestUnready = 2;
+
+    public static bool Selects(ClaimSelector selector, IDictionary<string, string>? labels)
+    {
+        return selector.MatchLabels?.All(label => ValueOf(label.Key) == label.Value) != false
+            && selector.MatchExpressions?.All(Holds) != false;
+
+        string? ValueOf(string key) => labels?.TryGetValue(key, out string? value) == true ? value : null;
+
+        bool Holds(LabelRequirement rule) => rule.Operator switch
+        {
+            LabelOperator.Exists => ValueOf(rule.Key) is not null,
+            LabelOperator.DoesNotExist => ValueOf(rule.Key) is null,
+            _ => (rule.Values ?? []).Any(value => value == ValueOf(rule.Key)) == (rule.Operator == LabelOperator.In),
+        };
+    }
+
+    /// <summary>The snapshots of the run that is due, including those that exist. Of several missed runs, the last is due.</summary>
+    public static IReadOnlyList<ScheduledSnapshot> DueRun(string schedule, ScheduleInput input, DateTimeOffset now) =>
+        input.Timetable.Latest(input.HandledUntil, now) is { } due
+            ? [.. input.Series.Select(series => new ScheduledSnapshot(NameOf(schedule, series, due), series, due))]
+            : [];
+
+    public static IReadOnlyList<ScheduledSnapshot> Expired(ScheduleInput input) =>
+    [
+        .. input.Snapshots.GroupBy(snapshot => snapshot.Series)
+            .SelectMany(series => series.Except(Kept([.. series.OrderByDescending(snapshot => snapshot.Due)], input))),
+    ];
+
+    /// <summary>The snapshots of selected claims that no ready one has superseded, oldest first.</summary>
+    public static IReadOnlyList<ScheduledSnapshot> Awaited(ScheduleInput input)
+    {
+        ILookup<string, ScheduledSnapshot> bySeries = input.Snapshots.OrderByDescending(s => s.Due).ToLookup(s => s.Series);
+        return [.. input.Series.SelectMany(series => bySeries[series].TakeWhile(s => !s.IsReady)).OrderBy(s => s.Due)];
+    }
+
+    /// <summary>How long ago the oldest run without a ready snapshot was due.</summary>
+    public static TimeSpan Overdue(ScheduleInput input, DateTimeOffset now)
+    {
+        DateTimeOffset oldest = Awaited(input).Select(s => s.Due).Append(input.Timetable.Next(input.HandledUntil)).Min();
+        return oldest < now ? now - oldest : TimeSpan.Zero;
+    }
+
+    /// <summary>Null if a selected claim has no ready snapshot.</summary>
+    public static DateTimeOffset? LastSuccess(ScheduleInput input)
+    {
+        ILookup<string, DateTimeOffset> ready = input.Snapshots.Where(s => s.IsReady).ToLookup(s => s.Series, s => s.Due);
+        return input.Series.Count > 0 && input.Series.All(ready.Contains) ? input.Series.Min(series => ready[series].Max()) : null;
+    }
+
+    private static IEnumerable<ScheduledSnapshot> Kept(ScheduledSnapshot[] newestFirst, ScheduleInput input)
+    {
+        Retention keep = input.Spec.Keep;
+        ScheduledSnapshot[] ready = [.. newestFirst.Where(s => s.IsReady)];
+        ScheduledSnapshot[] awaited = [.. newestFirst.TakeWhile(s => !s.IsReady)];
+        return
+        [
+            .. awaited.Take(NewestUnready), .. awaited.TakeLast(1), .. ready.Take(keep.Last),
+            .. NewestOfEach(keep.Daily, day => (day.Year, day.DayOfYear)),
+            .. NewestOfEach(keep.Weekly, day => (ISOWeek.GetYear(day), ISOWeek.GetWeekOfYear(day))),
+            .. NewestOfEach(keep.Monthly, day => (day.Year, day.Month)),
+        ];
+
+        IEnumerable<ScheduledSnapshot> NewestOfEach(int count, Func<DateTime, (int, int)> period) =>
+            ready.DistinctBy(s => period(input.Timetable.LocalTimeOf(s.Due))).Take(count);
+    }
+
+    /// <summary>The name of a schedule has no dot, so two schedules never choose the same name.</summary>
+    private static string NameOf(string schedule, string series, DateTimeOffset due)
+    {
+        string time = due.UtcDateTime.ToString("yyyyMMdd-HHmm", CultureInfo.InvariantCulture);
+        string name = series == GroupSeries ? $"{schedule}.{time}" : $"{schedule}.{series}.{time}";
+        return name.Length <= MaxNameLength ? name : $"{schedule}.{VolumeFill.IdOf(series)}.{time}";
+    }
+}

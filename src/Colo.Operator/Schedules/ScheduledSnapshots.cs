@@ -1,0 +1,83 @@
+using System.Globalization;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Colo.Contracts;
+using Colo.Kubernetes;
+using Colo.Operator.Provisioning;
+using Colo.Operator.Snapshotting;
+
+namespace Colo.Operator.Schedules;
+
+/// <summary>Reads and writes the VolumeSnapshots or VolumeGroupSnapshots of one schedule during one reconcile.</summary>
+internal sealed class ScheduledSnapshots(ResourceClient<StandardSnapshot> client, Resource<SnapshotSchedule> schedule)
+{
+    /// <summary>Label on a VolumeSnapshot. The name of the schedule that deletes it. Remove the label to keep the snapshot.</summary>
+    public const string ScheduleLabel = "colo.dev/schedule";
+
+    /// <summary>Annotation on a VolumeSnapshot. The time at which its schedule was due.</summary>
+    public const string DueAnnotation = "colo.dev/scheduled-at";
+
+    private readonly Dictionary<string, string> uids = new(StringComparer.Ordinal);
+
+    private ScheduleSpec Spec => schedule.Value.Spec;
+
+    /// <summary>Reads from the API server, because a deletion must not count on a snapshot that is gone.</summary>
+    public async Task<List<ScheduledSnapshot>> ListAsync(CancellationToken token)
+    {
+        List<ScheduledSnapshot> found = [];
+        ListOptions own = new() { Namespace = schedule.Key.Namespace, LabelSelector = $"{ScheduleLabel}={schedule.Key.Name}" };
+        foreach (Resource<StandardSnapshot> snapshot in (await client.ListAsync(own, token)).Items.Where(s => !s.IsBeingDeleted))
+        {
+            // A copy that a backup program has restored has the label too, but a content as its source.
+            (StandardSnapshotSource? source, StandardSnapshotStatus? status) = (snapshot.Value.Spec?.Source, snapshot.Value.Status);
+            string? dueText = snapshot.Metadata.Annotation(DueAnnotation);
+            if ((source?.Selector is null ? source?.PersistentVolumeClaimName : SchedulePlanner.GroupSeries) is { } series
+                && DateTimeOffset.TryParse(dueText, CultureInfo.InvariantCulture, out DateTimeOffset due))
+            {
+                uids[snapshot.Key.Name] = snapshot.Uid;
+                found.Add(new(snapshot.Key.Name, series, due, status?.ReadyToUse == true, status?.Error?.Message));
+            }
+        }
+
+        return found;
+    }
+
+    /// <summary>The snapshot gets no owner, so that it outlives its schedule.</summary>
+    public async Task CreateAsync(ScheduledSnapshot snapshot, CancellationToken token)
+    {
+        JsonObject spec = new()
+        {
+            ["source"] = Spec.Group
+                ? new JsonObject { ["selector"] = JsonSerializer.SerializeToNode(Spec.Selector, VolumeDocument.JsonOptions) }
+                : new JsonObject { ["persistentVolumeClaimName"] = snapshot.Series },
+        };
+        if (Spec.ClassName is not null)
+        {
+            spec[Spec.Group ? "volumeGroupSnapshotClassName" : "volumeSnapshotClassName"] = Spec.ClassName;
+        }
+
+        JsonObject document = new()
+        {
+            ["apiVersion"] = client.Type.ApiVersion,
+            ["kind"] = client.Type.Kind,
+            ["metadata"] = new JsonObject
+            {
+                ["name"] = snapshot.Name,
+                ["labels"] = new JsonObject { [ScheduleLabel] = schedule.Key.Name },
+                ["annotations"] = new JsonObject { [DueAnnotation] = ContentKind.Text(snapshot.Due) },
+            },
+            ["spec"] = spec,
+        };
+        try
+        {
+            await client.CreateAsync(schedule.Key.Namespace, document, token);
+        }
+        catch (ApiException e) when (e.Kind == ApiErrorKind.AlreadyExists)
+        {
+            // A former attempt has created it, and the user has deleted or unlabelled it since.
+        }
+    }
+
+    public Task DeleteAsync(ScheduledSnapshot snapshot, CancellationToken token) =>
+        client.DeleteAsync(new(schedule.Key.Namespace, snapshot.Name), uids.GetValueOrDefault(snapshot.Name), token);
+}
