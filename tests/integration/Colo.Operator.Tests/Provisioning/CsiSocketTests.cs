@@ -13,7 +13,7 @@ namespace Colo.Operator.Tests.Provisioning;
 
 /// <summary>The identity and controller cases of csi-sanity that apply to the driver's capabilities, and interrupted calls.</summary>
 [Collection<SharedStorageCluster>]
-public sealed class CsiSocketTests(StorageCluster cluster) : IAsyncLifetime
+public sealed partial class CsiSocketTests(StorageCluster cluster) : IAsyncLifetime
 {
     private const long Size = 16 << 20;
 
@@ -41,7 +41,8 @@ public sealed class CsiSocketTests(StorageCluster cluster) : IAsyncLifetime
     {
         GetPluginCapabilitiesResponse plugin = await Identity.GetPluginCapabilitiesAsync(new(), cancellationToken: Token);
         plugin.Capabilities.Select(c => c.Service?.Type)
-            .ShouldBe([ServiceType.ControllerService, ServiceType.VolumeAccessibilityConstraints, null]);
+            .ShouldBe(
+                [ServiceType.ControllerService, ServiceType.VolumeAccessibilityConstraints, ServiceType.GroupControllerService, null]);
         plugin.Capabilities[^1].VolumeExpansion.Type.ShouldBe(PluginCapability.Types.VolumeExpansion.Types.Type.Online);
     }
 
@@ -54,6 +55,7 @@ public sealed class CsiSocketTests(StorageCluster cluster) : IAsyncLifetime
         (await Controller.ControllerGetCapabilitiesAsync(new(), cancellationToken: Token)).Capabilities.Select(c => c.Rpc.Type)
             .ShouldBe([
                 RpcType.CreateDeleteVolume, RpcType.GetCapacity, RpcType.CloneVolume, RpcType.SingleNodeMultiWriter, RpcType.ExpandVolume,
+                RpcType.CreateDeleteSnapshot, RpcType.ListSnapshots,
             ]);
 
     [Fact]
@@ -186,7 +188,7 @@ public sealed class CsiSocketTests(StorageCluster cluster) : IAsyncLifetime
         ShouldFailAsync(CreateAsync(r => r.VolumeContentSource = new() { Volume = new() { VolumeId = id } }), StatusCode.NotFound);
 
     [Fact]
-    public Task CreateVolume_should_fail_with_a_snapshot_as_source() =>
+    public Task CreateVolume_should_fail_when_the_source_snapshot_has_no_id() =>
         ShouldFailAsync(CreateAsync(r => r.VolumeContentSource = new() { Snapshot = new() }), StatusCode.InvalidArgument);
 
     [Theory]

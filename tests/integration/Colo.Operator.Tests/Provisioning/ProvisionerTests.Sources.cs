@@ -11,6 +11,7 @@ namespace Colo.Operator.Tests.Provisioning;
 public sealed partial class ProvisionerTests
 {
     private const string Block = """ "volumeMode": "Block" """;
+    private const string NoSnapshots = """ "parameters": {"snapshots.maxCount": "0"} """;
 
     private static CancellationToken Token => TestContext.Current.CancellationToken;
 
@@ -46,9 +47,9 @@ public sealed partial class ProvisionerTests
     [Theory]
     [InlineData("a")]
     [InlineData("b")]
-    public async Task A_clone_waits_while_its_source_is_in_use_and_gets_its_last_write(string letter)
+    public async Task Without_snapshots_a_clone_waits_while_its_source_is_in_use_and_gets_its_last_write(string letter)
     {
-        await CreateClaimAsync(Late, Block);
+        await CreateClaimAsync($"{Late}, {NoSnapshots}", Block);
         await SelectNodeAsync(cluster.Colo.Node("a"));
         await BoundAsync();
         (byte[] content, string clone) = (ImageServer.Content(3 << 20), name + "-clone");
@@ -71,7 +72,7 @@ public sealed partial class ProvisionerTests
     [Fact]
     public async Task The_volume_of_a_deleted_claim_stays_until_its_clone_is_filled()
     {
-        await CreateClaimAsync(claim: Block);
+        await CreateClaimAsync(NoSnapshots, Block);
         await BoundAsync();
         (byte[] content, string clone) = (ImageServer.Content(1 << 20), name + "-clone");
         string cloned;

@@ -1,0 +1,102 @@
+using System.Globalization;
+using System.Text;
+using System.Text.Json.Nodes;
+using Colo.Testing;
+
+namespace Colo.Operator.Tests.Provisioning;
+
+// SnapshotSchedules. Each is due once a year and has missed several runs, so no test waits for the clock.
+public sealed partial class ProvisionerTests
+{
+    private const string Schedules = "/apis/colo.dev/v1alpha1/namespaces/default/snapshotschedules";
+
+    private static readonly int Year = DateTime.UtcNow.Year;
+
+    private string Schedule => $"{Schedules}/{name}";
+
+    [Fact]
+    public async Task A_schedule_makes_up_one_missed_run_deletes_the_oldest_snapshot_and_leaves_the_others_behind()
+    {
+        await using SnapshotController controller = await PrepareSnapshotsAsync(Block);
+        await CreateLabelledPairAsync();
+        foreach (int year in new[] { Year - 4, Year - 3 })
+        {
+            await CreateSnapshotAsync($"{name}-{year}", $$"""
+                "metadata": {"name": "{{name}}-{{year}}", "labels": {"colo.dev/schedule": "{{name}}"},
+                             "annotations": {"colo.dev/scheduled-at": "{{year}}-01-01T00:00:00Z"} }
+                """);
+            await ReadyContentAsync($"{name}-{year}");
+        }
+
+        await ResumeScheduleAsync();
+
+        JsonNode status = (await ScheduleSucceedsAsync())["status"]!;
+        ((DateTimeOffset)status["nextScheduleTime"]!).Year.ShouldBe(Year + 1);
+        (await OverdueSecondsAsync()).ShouldBe(0);
+        await cluster.GoneAsync($"{VolumeSnapshots}/{name}-{Year - 4}");
+        await cluster.DeleteAsync(Schedule);
+        await Eventually.TrueAsync(async () => await OverdueSecondsAsync() is null, "the schedule has no metric");
+        JsonNode[] left = await ItemsAsync($"{VolumeSnapshots}?labelSelector=colo.dev/schedule%3D{name}");
+        left.Select(snapshot => (string?)snapshot["metadata"]!["name"]).ShouldBe(
+            [$"{name}-{Year - 3}", $"{name}.{name}.{Year}0101-0000", $"{name}.{name}-b.{Year}0101-0000"], ignoreOrder: true);
+        left.ShouldAllBe(snapshot => snapshot["metadata"]!["ownerReferences"] == null);
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_schedule_with_group_creates_one_group_snapshot()
+    {
+        await using SnapshotController controller = await PrepareSnapshotsAsync(Block);
+        await CreateLabelledPairAsync();
+
+        await ResumeScheduleAsync(""" "group": true """);
+
+        await ScheduleSucceedsAsync();
+        await IsReadyAsync($"{GroupSnapshots}/{name}.{Year}0101-0000");
+        (await OwnSnapshotsAsync()).ShouldHaveSingleItem()["spec"]!["groupSize"]!.GetValue<int>().ShouldBe(2);
+        await cluster.DeleteAsync(Schedule);
+    }
+
+    [Theory, Trait("Run", "rare")]
+    [InlineData(""" "cron": "61 * * * *" """, "InvalidSpec")]
+    [InlineData(""" "keep": {} """, "InvalidSpec")]
+    [InlineData(""" "selector": {"matchExpressions": [{"key": "typo", "operator": "Exists"}]} """, "NoClaims")]
+    [InlineData("", "SnapshotFailed")]
+    public async Task A_schedule_that_fails_says_why_and_is_overdue(string fields, string reason)
+    {
+        await using SnapshotController controller = await PrepareSnapshotsAsync(Block, """ "parameters": {"keepLocal": "no"} """);
+        await CreateLabelledPairAsync();
+
+        await ResumeScheduleAsync(fields);
+
+        await UntilAsync(Schedule, s => (string?)s["status"]?["conditions"]?[0]?["reason"] == reason, reason);
+        (await OverdueSecondsAsync()).ShouldNotBeNull().ShouldBeGreaterThan(0);
+        await cluster.DeleteAsync(Schedule);
+    }
+
+    private async Task ResumeScheduleAsync(string fields = "")
+    {
+        string spec = $$"""
+            {"selector": {"matchLabels": {"app": "{{name}}"} }, "cron": "@yearly", "className": "{{name}}", "keep": {"last": 2},
+             "suspend": true}
+            """;
+        await cluster.CreateAsync(Schedules, $$"""
+            {"apiVersion": "colo.dev/v1alpha1", "kind": "SnapshotSchedule", "metadata": {"name": "{{name}}"},
+             "spec": {{With(spec, fields)}} }
+            """);
+        await UntilAsync(Schedule, s => (string?)s["status"]?["conditions"]?[0]?["reason"] == "Suspended", "it is suspended");
+        await cluster.PatchAsync($"{Schedule}/status", $$"""{"status": {"lastScheduleTime": "{{Year - 3}}-01-01T00:00:00Z"} }""");
+        await cluster.PatchAsync(Schedule, """{"spec": {"suspend": false} }""");
+    }
+
+    private Task<JsonNode> ScheduleSucceedsAsync() =>
+        UntilAsync(Schedule, s => ((DateTimeOffset?)s["status"]?["lastSuccessTime"])?.UtcDateTime.Year == Year, "this year's run succeeds");
+
+    private async Task<double?> OverdueSecondsAsync()
+    {
+        using MemoryStream text = new();
+        await Prometheus.Metrics.DefaultRegistry.CollectAndExportAsTextAsync(text, Token);
+        string series = $"colo_snapshot_schedule_overdue_seconds{{namespace=\"default\",schedule=\"{name}\"}} ";
+        return Encoding.UTF8.GetString(text.ToArray()).Split('\n').FirstOrDefault(l => l.StartsWith(series, StringComparison.Ordinal))
+            is { } line ? double.Parse(line[series.Length..], CultureInfo.InvariantCulture) : null;
+    }
+}

@@ -1,0 +1,121 @@
+using System.Globalization;
+using Colo.Contracts;
+using Colo.Operator.Schedules;
+
+namespace Colo.Operator.Tests.Schedules;
+
+public sealed class SchedulePlannerTests
+{
+    /// <summary>A Wednesday.</summary>
+    private static readonly DateTimeOffset Now = At("2030-03-13T12:10Z");
+
+    [Theory]
+    [InlineData("30 2 * * *", "Europe/Berlin", "2030-01-01T12:00Z", "2030-01-02T01:30Z")]
+    [InlineData("30 2 * * *", "Europe/Berlin", "2030-03-30T12:00Z", "2030-03-31T01:00Z")]
+    [InlineData("30 2 * * *", "Europe/Berlin", "2030-10-26T12:00Z", "2030-10-27T00:30Z")]
+    [InlineData("30 2 * * *", "Europe/Berlin", "2030-10-27T01:10Z", "2030-10-28T01:30Z")]
+    [InlineData("@hourly", "Asia/Kolkata", "2030-01-01T12:00Z", "2030-01-01T12:30Z")]
+    public void A_run_is_due_once_at_its_local_time(string cron, string zone, string after, string due) =>
+        Timetable.Parse(cron, zone).Next(At(after)).ShouldBe(At(due));
+
+    [Theory]
+    [InlineData("* * * *", "UTC", "five fields")]
+    [InlineData("0 * * * * *", "UTC", "five fields")]
+    [InlineData("H * * * *", "UTC", "five fields")]
+    [InlineData(" ", "UTC", "five fields")]
+    [InlineData("0 0 30 2 *", "UTC", "does not exist")]
+    [InlineData("@every_second", "UTC", "once a minute")]
+    [InlineData("@daily", "../etc/passwd", "spec.timeZone")]
+    public void A_wrong_cron_or_zone_is_named(string cron, string zone, string text) =>
+        Should.Throw<FormatException>(() => Timetable.Parse(cron, zone)).Message.ShouldContain(text);
+
+    [Theory]
+    [InlineData("* * * * *", "2030-03-13T12:10Z")]
+    [InlineData("0,1 3 * * *", "2030-03-13T03:01Z")]
+    [InlineData("@yearly", "2030-01-01T00:00Z")]
+    public void Only_the_last_of_the_missed_runs_is_made_up(string cron, string due)
+    {
+        ScheduleInput input = Input(new() { Last = 1 }) with { Timetable = Timetable.Parse(cron, "UTC"), HandledUntil = Now.AddYears(-20) };
+
+        SchedulePlanner.DueRun("s", input, Now).ShouldHaveSingleItem().Due.ShouldBe(At(due));
+        SchedulePlanner.DueRun("s", input with { HandledUntil = At(due) }, Now).ShouldBeEmpty();
+    }
+
+    [Fact]
+    public void Claims_with_the_longest_names_get_different_valid_names()
+    {
+        ScheduleInput input = Input(new()) with { Claims = [new('a', 253), new string('a', 252) + "b"], HandledUntil = Hour(1) };
+
+        SchedulePlanner.DueRun("s", input, Now).Select(s => s.Name).Where(name => name.Length <= 253).Distinct().Count().ShouldBe(2);
+    }
+
+    [Fact]
+    public void Each_rule_keeps_the_newest_snapshot_of_its_periods()
+    {
+        ScheduleInput input = Input(new() { Last = 2, Daily = 3, Weekly = 3, Monthly = 3 }, [.. Enumerable.Range(0, 2000).Select(Ready)]);
+
+        input.Snapshots.Except(SchedulePlanner.Expired(input)).Select(s => s.Due).ShouldBe(new[]
+        {
+            "03-13T12", "03-13T11", "03-12T23", "03-11T23", "03-10T23", "03-03T23", "02-28T23", "01-31T23",
+        }.Select(time => At($"2030-{time}:00Z")));
+    }
+
+    [Fact]
+    public void A_day_ends_at_midnight_in_the_schedules_zone()
+    {
+        ScheduleInput input = Input(new() { Daily = 2 }, [.. Enumerable.Range(0, 48).Select(Ready)]) with
+        {
+            Timetable = Timetable.Parse("@hourly", "Asia/Tokyo"),
+        };
+
+        input.Snapshots.Except(SchedulePlanner.Expired(input)).Last().Due.ShouldBe(At("2030-03-12T14:00Z"));
+    }
+
+    [Fact]
+    public void Snapshots_that_are_not_ready_neither_displace_ready_ones_nor_pile_up()
+    {
+        ScheduleInput input = Input(new() { Last = 2 }, [.. Enumerable.Range(0, 5).Select(Unready), Ready(5), Unready(6), Ready(7)]);
+
+        SchedulePlanner.Expired(input).ShouldBe([Unready(2), Unready(3), Unready(6)]);
+    }
+
+    [Fact]
+    public void The_snapshots_of_one_claim_do_not_displace_those_of_another() =>
+        SchedulePlanner.Expired(Input(new() { Last = 1 }, Ready(0), Ready(1), Ready(9) with { Series = "deleted" })).ShouldBe([Ready(1)]);
+
+    [Fact]
+    public void A_schedule_is_overdue_since_the_oldest_run_that_lacks_a_ready_snapshot()
+    {
+        ScheduleInput healthy = Input(new(), Ready(0), Unready(1), Unready(9) with { Series = "deleted" });
+        ScheduleInput uploading =
+            Input(new(), Unready(0), Unready(1), Ready(2), Ready(0) with { Series = "b" }) with { Claims = ["a", "b"] };
+
+        SchedulePlanner.Overdue(healthy, Now).ShouldBe(TimeSpan.Zero);
+        SchedulePlanner.Overdue(healthy with { HandledUntil = Hour(3) }, Now).ShouldBe(Now - Hour(2));
+        SchedulePlanner.Overdue(uploading, Now).ShouldBe(Now - Hour(1));
+        SchedulePlanner.LastSuccess(uploading).ShouldBe(Hour(2));
+    }
+
+    [Theory]
+    [InlineData(LabelOperator.In, "db", true)]
+    [InlineData(LabelOperator.In, null, false)]
+    [InlineData(LabelOperator.NotIn, "db", false)]
+    [InlineData(LabelOperator.NotIn, null, true)]
+    [InlineData(LabelOperator.Exists, "web", true)]
+    [InlineData(LabelOperator.DoesNotExist, "web", false)]
+    public void A_selector_means_what_it_means_in_Kubernetes(LabelOperator relation, string? label, bool isSelected) =>
+        SchedulePlanner.Selects(
+            new() { MatchExpressions = [new() { Key = "app", Operator = relation, Values = ["db"] }] },
+            label is null ? null : new Dictionary<string, string> { ["app"] = label }).ShouldBe(isSelected);
+
+    private static ScheduleInput Input(Retention keep, params ScheduledSnapshot[] snapshots) =>
+        new(new() { Cron = "@hourly", Keep = keep }, Timetable.Parse("@hourly", "UTC"), Hour(0), ["a"], snapshots);
+
+    private static ScheduledSnapshot Ready(int hoursAgo) => Unready(hoursAgo) with { IsReady = true };
+
+    private static ScheduledSnapshot Unready(int hoursAgo) => new($"{hoursAgo}", "a", Hour(hoursAgo));
+
+    private static DateTimeOffset Hour(int hoursAgo) => Now.AddMinutes(-10).AddHours(-hoursAgo);
+
+    private static DateTimeOffset At(string time) => DateTimeOffset.Parse(time, CultureInfo.InvariantCulture);
+}
