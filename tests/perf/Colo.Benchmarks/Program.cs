@@ -8,6 +8,7 @@ RootCommand root = new("Compares our speed with QEMU's block replication, qemu-n
     ServeCommand.Create(),
     EmptyVolumes.Create(),
     SnapshotCosts.Create(),
+    BackupSpeed.Create(),
 };
 BenchCommand.AddTo(root);
 
