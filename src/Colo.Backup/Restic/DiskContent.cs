@@ -19,6 +19,7 @@ internal sealed class DiskContent
     private const int ItemBytes = BlobId.Digits + 3;
 
     private const int CompressedItemBytes = 38;
+    private const long LargeBytes = 256L << 30;
     private const int BatchItems = 1024;
     private const int MaxStartBytes = 4096;
 
@@ -64,6 +65,15 @@ internal sealed class DiskContent
     }
 
     public int LengthAt(int position) => (int)Math.Min(BlobBytes, SizeBytes - ((long)position * BlobBytes));
+
+    /// <summary>Each phase of an upload has large buffers. Without this, the peak memory would be their sum.</summary>
+    public void FreeGarbageIfLarge()
+    {
+        if (SizeBytes >= LargeBytes)
+        {
+            GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
+        }
+    }
 
     /// <summary>Returns a complete pack that holds only the tree.</summary>
     public (ArraySegment<byte> Bytes, PackedBlob Tree) ToPack(CipherKey key, DateTimeOffset time)

@@ -56,13 +56,15 @@ internal sealed class PackWriter(Repository repository, RepositoryLock held, Upl
             StartUpload(token);
         }
 
-        (ArraySegment<byte> bytes, PackedBlob tree) = content.ToPack(repository.Key, taken);
-        unlisted.Add(await UploadAsync(bytes, [tree], token));
         while (uploads.TryDequeue(out (Task<Pack> Upload, byte[] Buffer) next))
         {
             unlisted.Add(await next.Upload);
         }
 
+        buffer = null;
+        content.FreeGarbageIfLarge();
+        (ArraySegment<byte> bytes, PackedBlob tree) = content.ToPack(repository.Key, taken);
+        unlisted.Add(await UploadAsync(bytes, [tree], token));
         await WriteIndexAsync(token);
         return tree.Id;
     }

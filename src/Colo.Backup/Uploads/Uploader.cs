@@ -70,6 +70,7 @@ internal sealed class Uploader(
 
         DiskContent content = new(await BlobIndex.LoadAsync(repository, token), source.SizeBytes);
         await ReadPlan.InheritAsync(content, repository, ReadPlan.Closest(backups, request.Snapshot), source, token);
+        content.FreeGarbageIfLarge();
         PackWriter packs = new(repository, held, progress, time);
         BlobId tree;
         using CancellationTokenSource attempt = CancellationTokenSource.CreateLinkedTokenSource(token);

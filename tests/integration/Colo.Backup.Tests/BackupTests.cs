@@ -110,7 +110,7 @@ public sealed class BackupTests : IAsyncDisposable
     }
 
     [Fact, Trait("Run", "rare")]
-    public async Task A_disk_with_more_blobs_than_one_index_file_or_pack_holds_is_restored()
+    public async Task A_disk_with_more_blobs_than_one_pack_holds_is_restored()
     {
         // Each blob is distinct and compresses to a few bytes.
         const int Blobs = 9000;
@@ -177,12 +177,16 @@ public sealed class BackupTests : IAsyncDisposable
     [Fact, Trait("Run", "rare")]
     public async Task Forgetting_needs_no_restic_and_a_later_process_frees_the_space()
     {
-        await target.StartAsync("--restic", target.Temp.File("missing"), "--prune-interval", "0s");
+        string metrics = $"127.0.0.1:{LoopbackPort.FindFree()}";
+        await target.StartAsync("--restic", target.Temp.File("missing"), "--prune-interval", "0s", "--metrics-listen", metrics);
         UploadBackupRequest request = target.Agent.Serve(1, ComputedDisk.Of(RandomBytes(MiB)));
         await target.UploadAsync(request);
         await target.ForgetAsync(new() { Repository = Repository, SnapshotId = request.Snapshot.Id });
         (await target.Api.ListAsync(new())).Backups.ShouldBeEmpty();
         target.Files("data").ShouldNotBeEmpty();
+        using HttpClient http = new(new SocketsHttpHandler { UseProxy = false });
+        (await http.GetStringAsync($"http://{metrics}/metrics")).ShouldMatch("colo_backup_prune_failures_total [1-9]");
+        (await http.GetStringAsync($"http://{metrics}/readyz")).ShouldBe("Healthy");
 
         await target.StartAsync("--prune-interval", "0s");
         await Eventually.TrueAsync(() => target.Files("forgotten").Length == 0, "the prune has run");

@@ -161,6 +161,25 @@ public sealed class FaultTests : IAsyncDisposable
         await target.ShouldHoldAsync(stored.Reference, bytes);
     }
 
+    [Fact, Trait("Run", "rare")]
+    public async Task A_long_upload_lists_its_packs_before_it_ends_so_that_a_kill_loses_little()
+    {
+        await target.StartAsync();
+        byte[] bytes = RandomBytes(70 * MiB);
+        TaskCompletionSource<BlockStatus> begin = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        ComputedDisk disk = ComputedDisk.Of(bytes);
+        disk.BeforeRead = at => at < 68 * MiB ? begin.Task : release.Task;
+        UploadBackupRequest request = target.Agent.Serve(1, disk);
+        await target.UploadAsync(request, reply => reply.TotalBytes > 0);
+        target.Skip(TimeSpan.FromMinutes(1));
+        begin.SetResult(BlockStatus.Ok);
+        await target.UploadAsync(request, reply => reply.DoneBytes == 68 * MiB);
+        target.Files("index").ShouldHaveSingleItem();
+
+        release.SetResult(BlockStatus.Ok);
+        await target.ShouldHoldAsync((await target.UploadAsync(request)).Reference, bytes);
+    }
+
     [Theory, Trait("Run", "rare")]
     [InlineData("index")]
     [InlineData("snapshots")]

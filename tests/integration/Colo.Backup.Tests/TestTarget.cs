@@ -15,6 +15,7 @@ internal sealed class TestTarget : IAsyncDisposable
 
     private static readonly Lazy<Task<string>> ResticProgram = new(() => InstallAsync("restic"));
 
+    private readonly ShortPauses clock = new();
     private WebApplication? app;
     private GrpcChannel? channel;
 
@@ -62,7 +63,7 @@ internal sealed class TestTarget : IAsyncDisposable
                     "--restic", await ResticProgram.Value, .. Arguments, .. more,
                 ],
                 new Hashtable()),
-            new ShortPauses());
+            clock);
         await app.StartAsync();
         channel = SnapshotServer.Connect(Temp.File("grpc"));
     }
@@ -158,6 +159,9 @@ internal sealed class TestTarget : IAsyncDisposable
         Temp.Dispose();
     }
 
+    /// <summary>Adds to all durations that colo-backup is measuring.</summary>
+    public void Skip(TimeSpan time) => clock.Skipped += time;
+
     public async Task StopAsync()
     {
         channel?.Dispose();
@@ -171,6 +175,10 @@ internal sealed class TestTarget : IAsyncDisposable
     /// <summary>Timers run a hundred times as fast. The clock does not.</summary>
     private sealed class ShortPauses : TimeProvider
     {
+        public TimeSpan Skipped { get; set; }
+
+        public override long GetTimestamp() => base.GetTimestamp() + (long)(Skipped.TotalSeconds * TimestampFrequency);
+
         public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
             base.CreateTimer(callback, state, dueTime > TimeSpan.Zero ? dueTime / 100 : dueTime, period);
     }
