@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The demo (`make run`). It fills a replicated disk, kills the primary's agent in the middle of writes, and verifies the disk after the
-# failover. The clients are nbdcopy, fio, qemu-img, e2fsck and a small Python guest. Nothing is simulated.
+# failover. Then a snapshot brings back a deleted file. The clients are nbdcopy, fio, qemu-img, e2fsck, debugfs and a small Python guest.
+# Nothing is simulated.
 #
 #   TMPDIR=DIR         parent of its working directory (default /var/tmp); needs about 4 GiB
 #   DEMO_FILES_MIB=N   amount of the machine's own files that goes into the image (default 256)
@@ -141,6 +142,11 @@ fio_job() {
     --verify=crc32c --verify_fatal=1 --verify_state_save=0 --randseed=7 --thread --output="$work/fio.$2" "${@:3}" >/dev/null 2>&1
 }
 
+# Copies the volume's file system to after.img, in which debugfs can read and change it.
+fetch_image() { qemu-img convert -O raw --image-opts "$(nbd_slice "$(socket_of "$uri")" "$(export_of "$uri")")" "$work/after.img"; }
+
+checksum_in() { debugfs -R "cat \"$2\"" "$work/$1" 2>/dev/null | sha256sum; }
+
 trap clean_up EXIT
 PATH=$PATH:/usr/sbin:/sbin
 current=Build
@@ -240,6 +246,26 @@ checked=$("$python" "$repo/eng/demo-guest.py" check "$uri" $GUEST_OFFSET $GUEST_
 local_ wait --for Protected --timeout 120s 2>/dev/null || fail "the volume did not become Protected after the switchover"
 done_ "$checked"
 
+step "Take a snapshot, and delete a file"
+local_ snapshot create --name before-the-mistake | sed 's/^/  /'
+file=$(tr '\0' '\n' < "$work/list" | sed -n 1p)
+original=$(sha256sum < "$file")
+fetch_image
+[[ $(checksum_in after.img "$file") == "$original" ]] || fail "$file is not on the volume"
+debugfs -w -R "rm \"$file\"" "$work/after.img" >/dev/null 2>&1
+nbdcopy --flush "$work/after.img" "$uri"
+fetch_image
+[[ $(checksum_in after.img "$file") != "$original" ]] || fail "$file is still on the volume"
+local_ snapshot list | sed 's/^/  /'
+done_ "$file is gone from both copies"
+
+step "Revert to the snapshot: the file is back"
+local_ snapshot revert before-the-mistake 2>&1 | sed 's/^/  /'
+fetch_image
+[[ $(checksum_in after.img "$file") == "$original" ]] || fail "$file has not come back"
+same_as_source "$uri" || fail "the reverted disk differs from the source image"
+done_ "$file has its former SHA-256; qemu-img compare: identical to the source image"
+
 local_ status
 print_table
 table=()
@@ -251,6 +277,7 @@ fi
 cat <<TEXT
   export PATH=${coloctl%/*}:\$PATH
   coloctl local status --dir $state --watch
+  coloctl local snapshot restore before-the-mistake copy --dir $state
   coloctl local stop-agent $primary --kill --dir $state
   nbdinfo '$uri'
 TEXT
