@@ -155,6 +155,68 @@ spec:
       reason: Forbidden
       message: the operator may only remove the labels of the driver csi.colo.dev
 ---
+# Without this policy, the operator's token could delete the snapshots of other drivers, or bind them to another namespace.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: colo-operator-snapshot-contents
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/component: operator
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [snapshot.storage.k8s.io, groupsnapshot.storage.k8s.io]
+        apiVersions: ["*"]
+        operations: [UPDATE]
+        resources: [volumesnapshotcontents, volumesnapshotcontents/status, volumegroupsnapshotcontents, volumegroupsnapshotcontents/status]
+  matchConditions:
+    - name: written-by-the-operator
+      expression: request.userInfo.username == 'system:serviceaccount:colo-system:colo-operator'
+  validations:
+    - expression: oldObject.spec.driver == 'csi.colo.dev'
+      reason: Forbidden
+      message: the operator writes only snapshot contents of the driver csi.colo.dev
+    - expression: dyn(object).spec == dyn(oldObject).spec
+      reason: Forbidden
+      message: the operator does not change the spec of a snapshot content
+---
+# The operator may create and delete only the snapshots of schedules. It cannot label an existing one.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: colo-operator-scheduled-snapshots
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/component: operator
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [snapshot.storage.k8s.io, groupsnapshot.storage.k8s.io]
+        apiVersions: ["*"]
+        operations: [CREATE, DELETE]
+        resources: [volumesnapshots, volumegroupsnapshots]
+  matchConditions:
+    - name: written-by-the-operator
+      expression: request.userInfo.username == 'system:serviceaccount:colo-system:colo-operator'
+  validations:
+    - expression: >-
+        'colo.dev/schedule' in (request.operation == 'CREATE' ? object : oldObject).metadata.?labels.orValue({})
+      reason: Forbidden
+      message: the operator creates and deletes only snapshots with the label colo.dev/schedule
+    - expression: >-
+        request.operation != 'CREATE' || has(dyn(object).spec.source.persistentVolumeClaimName) || has(dyn(object).spec.source.selector)
+      reason: Forbidden
+      message: the operator creates no snapshot of an existing content
+---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
@@ -209,4 +271,32 @@ metadata:
     app.kubernetes.io/component: operator
 spec:
   policyName: colo-operator-driver-labels
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: colo-operator-snapshot-contents
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/component: operator
+spec:
+  policyName: colo-operator-snapshot-contents
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: colo-operator-scheduled-snapshots
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/component: operator
+spec:
+  policyName: colo-operator-scheduled-snapshots
   validationActions: [Deny]

@@ -59,7 +59,7 @@ spec:
         apiVersions: [v1]
         operations: [DELETE]
         resources: [customresourcedefinitions]
-        resourceNames: [replicatedvolumes.colo.dev]
+        resourceNames: [replicatedvolumes.colo.dev, replicatedvolumesnapshots.colo.dev]
   validations:
     - expression: "!('colo.dev/persistent-volume' in params.metadata.?finalizers.orValue([]))"
       reason: Forbidden

@@ -305,3 +305,31 @@ spec:
           for: 7m
           labels:
             severity: warning
+        - alert: ColoBackupFailing
+          annotations:
+            description: The uploads are retried. Until they succeed, these snapshots exist
+              only in the cluster.
+            runbook: Run `kubectl get replicatedvolumesnapshots -A`, and read status.backup
+              of a snapshot that is not Ready.
+            runbook_url: http://localhost:4173/runbooks/ColoBackupFailing.html
+            summary: 'Backups to the target {{ $labels.target }} fail. Affected volumes: {{
+              $value }}'
+          expr: |-
+            count by (target) (group by (namespace, volume, target) (
+              colo_backup_failing
+              unless (colo_backup_failing{reason="SourceUnavailable"} and on (namespace, volume) colo:volume:node_reported)))
+          for: 15m
+          labels:
+            severity: warning
+        - alert: ColoBackupLate
+          annotations:
+            description: A run was due, but its snapshots or their backups are not complete.
+            runbook: Run `kubectl describe snapshotschedule -n {{ $labels.namespace }} {{
+              $labels.schedule }}`, and read the condition Ready.
+            runbook_url: http://localhost:4173/runbooks/ColoBackupLate.html
+            summary: Schedule {{ $labels.namespace }}/{{ $labels.schedule }} is {{ $value
+              | humanizeDuration }} late
+          expr: max by (namespace, schedule) (colo_snapshot_schedule_overdue_seconds) > 3600
+          for: 5m
+          labels:
+            severity: warning

@@ -26,6 +26,37 @@ rules:
   - apiGroups: [colo.dev]
     resources: [imagesources]
     verbs: [get]
+  - apiGroups: [colo.dev]
+    resources: [snapshotschedules]
+    verbs: [get, list, watch]
+  - apiGroups: [colo.dev]
+    resources: [snapshotschedules/status]
+    verbs: [patch]
+  # The admission policies limit these writes to the driver's contents and to the snapshots of schedules.
+  - apiGroups: [snapshot.storage.k8s.io]
+    resources: [volumesnapshots]
+    verbs: [get, list, create, delete]
+  - apiGroups: [groupsnapshot.storage.k8s.io]
+    resources: [volumegroupsnapshots]
+    verbs: [list, create, delete]
+  - apiGroups: [groupsnapshot.storage.k8s.io]
+    resources: [volumegroupsnapshotclasses]
+    verbs: [get]
+  - apiGroups: [groupsnapshot.storage.k8s.io]
+    resources: [volumegroupsnapshotcontents]
+    verbs: [get, list, watch, patch]
+  - apiGroups: [groupsnapshot.storage.k8s.io]
+    resources: [volumegroupsnapshotcontents/status]
+    verbs: [patch]
+  - apiGroups: [snapshot.storage.k8s.io]
+    resources: [volumesnapshotclasses]
+    verbs: [get]
+  - apiGroups: [snapshot.storage.k8s.io]
+    resources: [volumesnapshotcontents]
+    verbs: [get, list, watch, patch]
+  - apiGroups: [snapshot.storage.k8s.io]
+    resources: [volumesnapshotcontents/status]
+    verbs: [patch]
   - apiGroups: [cdi.kubevirt.io]
     resources: [storageprofiles]
     verbs: [get, patch]
@@ -37,6 +68,37 @@ rules:
   - apiGroups: [""]
     resources: [nodes/status]
     verbs: [patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: colo-operator-view-schedules
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    rbac.authorization.k8s.io/aggregate-to-view: "true"
+rules:
+  - apiGroups: [colo.dev]
+    resources: [snapshotschedules]
+    verbs: [get, list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: colo-operator-edit-schedules
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+  - apiGroups: [colo.dev]
+    resources: [snapshotschedules]
+    verbs: [get, list, watch, create, update, patch, delete]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -19,6 +19,21 @@ rules:
   - apiGroups: [colo.dev]
     resources: [replicatedvolumes/finalizers]
     verbs: [update]
+  # The operator creates a snapshot before a revert, and deletes it if it cannot be taken.
+  - apiGroups: [colo.dev]
+    resources: [replicatedvolumesnapshots]
+    verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: [colo.dev]
+    resources: [replicatedvolumesnapshots/status]
+    verbs: [patch]
+  # A backup stays if its snapshot is deleted with a namespace or the CRD.
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [get]
+  - apiGroups: [apiextensions.k8s.io]
+    resources: [customresourcedefinitions]
+    resourceNames: [replicatedvolumesnapshots.colo.dev]
+    verbs: [get]
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list, watch]
@@ -72,6 +87,10 @@ rules:
   - apiGroups: [colo.dev]
     resources: [colonodes]
     verbs: [get, list, watch, create, update, delete]
+  # `kubectl colo backup` requests the list of a target in a ConfigMap. Without a target, the answer says so.
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [list, watch, patch, delete]
   # The operator replaces outdated keepers.
   - apiGroups: [apps]
     resources: [daemonsets]

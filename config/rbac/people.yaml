@@ -13,10 +13,10 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [colo.dev]
-    resources: [replicatedvolumes, imagesources, protectedvirtualmachines]
+    resources: [replicatedvolumes, replicatedvolumesnapshots, imagesources, protectedvirtualmachines]
     verbs: [get, list, watch]
   - apiGroups: [colo.dev]
-    resources: [replicatedvolumes/status, protectedvirtualmachines/status]
+    resources: [replicatedvolumes/status, replicatedvolumesnapshots/status, protectedvirtualmachines/status]
     verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -33,5 +33,5 @@ metadata:
 rules:
   # Users cannot write the status, because it holds the record that names the primary.
   - apiGroups: [colo.dev]
-    resources: [replicatedvolumes, imagesources, protectedvirtualmachines]
+    resources: [replicatedvolumes, replicatedvolumesnapshots, imagesources, protectedvirtualmachines]
     verbs: [create, update, patch, delete]

@@ -204,7 +204,7 @@ public sealed record SnapshotLimits
     [Bounds(Min = "0", Max = "64")] // A replica's state lists them, and must fit into its preallocated slot.
     public int MaxCount { get; init; } = 64;
 
-    /// <summary>Maximum space that the snapshots take on each node. The default is twice the size of the disk.</summary>
+    /// <summary>No snapshot is taken while the existing ones take more than this on each node. By default there is no limit.</summary>
     public ByteQuantity? MaxSize { get; init; }
 }
 

@@ -168,7 +168,8 @@ public sealed class ReplicaRegistry(
 
     public StalledDisk? FindStall(string uid, long fencingToken) => guests.FindStall(uid, fencingToken);
 
-    public long ProvisionedBytes(string pool) => Replicas().Where(r => r.Pool == pool).Sum(r => r.SizeBytes + BufferOnDisk(r));
+    public long ProvisionedBytes(string pool) =>
+        Replicas().Where(r => r.Pool == pool).Sum(r => r.SizeBytes + r.SnapshotBytes + BufferOnDisk(r));
 
     /// <summary>Does no I/O, so that a hung pool cannot block the agent's reports.</summary>
     private long BufferOnDisk(Replica replica) =>

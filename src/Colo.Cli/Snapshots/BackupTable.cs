@@ -47,6 +47,8 @@ internal static class BackupTable
         ];
         return TextTable.Of(
             backups,
-            wide ? [.. columns, new("REFERENCE", backup => backup.Reference)] : TextTable.Fitting(backups, columns, ["SNAPSHOT", "SIZE"]));
+            wide
+                ? [.. columns, new("GROUP", backup => backup.Group ?? ""), new("REFERENCE", backup => backup.Reference)]
+                : TextTable.Fitting(backups, columns, ["SNAPSHOT", "SIZE"]));
     }
 }

@@ -42,7 +42,7 @@ internal static class ClusterBackupCommands
     {
         Argument<string[]> ids = new("backup")
         {
-            Description = "ID of a backup (default: the newest of each claim and volume)",
+            Description = "ID of a backup (default: the newest of each volume)",
             Arity = ArgumentArity.ZeroOrMore,
         };
         Option<bool> all = new("--all") { Description = "Import the older backups too" };
@@ -58,7 +58,7 @@ internal static class ClusterBackupCommands
             CatalogEntry[] chosen = parsed.GetValue(ids) is [_, ..] wanted
                 ? [.. wanted.Select(id => found.FirstOrDefault(backup => backup.HasId(id)) ?? throw Missing($"no backup '{id}'"))]
                 : parsed.GetValue(all) ? found
-                : [.. found.GroupBy(b => b.Claim ?? $"{NamespaceOf(b)}:{b.Volume}", StringComparer.Ordinal).Select(same => same.Last())];
+                : NewestBackups.Of(found, warning => Console.Error.WriteLine(Printable.Of(warning)));
             return await ImportAsync(parsed, new(cluster), home, chosen.Length > 0 ? chosen : throw Missing("no backups"), token);
 
             CommandException Missing(string what) => new(ExitCode.Usage, $"{what} in the target {parsed.GetValue(Target)}");

@@ -121,6 +121,9 @@ public sealed record VolumeRecord
     [JsonIgnore]
     public bool AwaitsFill => Fill is { State: not FillState.Complete };
 
+    [JsonIgnore]
+    public bool AwaitsRevert => AwaitsFill && Fill!.Revert is not null;
+
     /// <summary>
     /// A primary must not be created empty. Older versions do not write <see cref="Initialized"/>, but a second term or a secondary that
     /// was in sync implies it.

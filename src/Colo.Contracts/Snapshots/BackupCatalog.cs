@@ -23,6 +23,11 @@ public sealed record CatalogEntry(string Reference, DateTimeOffset Time, long Si
 
     /// <summary>ext4 or xfs, if the claim has a filesystem.</summary>
     public string? Filesystem { get; init; }
+
+    /// <summary>The backups of one group have this name and the same time.</summary>
+    public string? Group { get; init; }
+
+    public int? GroupSize { get; init; }
 }
 
 /// <summary>The operator's answer to one request.</summary>

@@ -115,6 +115,8 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>It holds snapshots that can be read.</summary>
     public bool HasSnapshots { get; init; }
 
+    public long SnapshotBytes { get; init; }
+
     /// <summary>Primary: the further peer of a move, or null.</summary>
     public MoveReport? Move { get; init; }
 
@@ -294,6 +296,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         Revert = status.FillRound > 0 && SnapshotIdentity.IsId(status.FillRevert)
             ? VolumeFill.Reverting(status.FillRevert, status.FillRound)
             : null,
+        SnapshotBytes = Math.Clamp(status.SnapshotsUsedBytes, 0, VolumeRules.MaxSizeBytes),
         HasSnapshots = status is { Snapshots: > 0, State: not ReplicaState.Faulted },
         FillReport = status.Fill,
         Move = status.Move,

@@ -71,9 +71,14 @@ public static class Replacement
         Target(input, record, Gathering.Successor(input, record) ?? input.Spec.Placement.SecondaryNode, out refusal);
 
     /// <summary>If the preferred node does not fit, returns another one. A second copy matters more than its place.</summary>
-    internal static string? Target(VolumeInput input, VolumeRecord record, string preferred, out string refusal)
+    /// <remarks>A volume without a second copy also takes a node that has no room for its snapshots.</remarks>
+    internal static string? Target(VolumeInput input, VolumeRecord record, string preferred, out string refusal) =>
+        Target(input, record, input.SpecWithSnapshots(record), preferred, out refusal)
+        ?? (record.SecondaryState == SecondaryState.InSync ? null : Target(input, record, input.SpecWithDiskSize, preferred, out refusal));
+
+    private static string? Target(VolumeInput input, VolumeRecord record, ReplicatedVolumeSpec sized, string preferred, out string refusal)
     {
-        ReplicatedVolumeSpec spec = input.SpecWithDiskSize with { Placement = input.Spec.Placement with { SecondaryNode = preferred } };
+        ReplicatedVolumeSpec spec = sized with { Placement = input.Spec.Placement with { SecondaryNode = preferred } };
         try
         {
             refusal = "";
@@ -98,7 +103,8 @@ public static class Replacement
                 {
                     [input.Spec.StoragePool] = pool with
                     {
-                        FreeBytes = Math.Max(pool.FreeBytes, 0) + Math.Min(copy.SizeBytes, input.SpecWithDiskSize.Size.Bytes),
+                        FreeBytes = Math.Max(pool.FreeBytes, 0) + Math.Min(copy.SizeBytes, input.SpecWithDiskSize.Size.Bytes)
+                            + copy.SnapshotBytes,
                     },
                 },
             }

@@ -100,6 +100,11 @@ public sealed record VolumeInput(
 
     public ReplicatedVolumeSpec SpecWithDiskSize => DiskSize is { } made ? Spec with { Size = made } : Spec;
 
+    /// <summary>For the placement of a moved copy, which also needs room for the primary's snapshots.</summary>
+    public ReplicatedVolumeSpec SpecWithSnapshots(VolumeRecord record) => Replica(record.Primary) is { SnapshotBytes: > 0 and var bytes }
+        ? SpecWithDiskSize with { Size = new(SpecWithDiskSize.Size.Bytes + bytes) }
+        : SpecWithDiskSize;
+
     internal string FailoverCommand => Command("failover");
 
     internal string SwitchoverCommand => Command("switchover");

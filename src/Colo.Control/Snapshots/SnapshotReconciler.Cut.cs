@@ -18,7 +18,7 @@ public sealed partial class SnapshotReconciler
     {
         if (orders.DistinctBy(order => order.Volume.Uid, StringComparer.Ordinal).Count() < orders.Count)
         {
-            throw new SnapshotException("InvalidGroup", "the group names a volume twice");
+            throw new SnapshotException(SnapshotRefusal.InvalidGroup, "the group names a volume twice");
         }
 
         List<SemaphoreSlim> held = [];
@@ -62,10 +62,10 @@ public sealed partial class SnapshotReconciler
         RequireFilled(input.Record);
         string node = input.Record.Primary;
         SnapshotCopy primary = input.CopyOn(node)
-            ?? throw new SnapshotException("VolumeNotReady", $"its primary on {node} does not answer");
+            ?? throw new SnapshotException(SnapshotRefusal.VolumeNotReady, $"its primary on {node} does not answer");
         if (primary.IsTooOld)
         {
-            throw new SnapshotException("AgentTooOld", $"the agent of {node} is too old for snapshots. Upgrade it");
+            throw new SnapshotException(SnapshotRefusal.AgentTooOld, $"the agent of {node} is too old for snapshots. Upgrade it");
         }
 
         // An unrecorded attempt of the same object is removed only after this one has succeeded, so it must not prevent that.
@@ -80,13 +80,12 @@ public sealed partial class SnapshotReconciler
     private static void RequireWithin(SnapshotLimits limits, SnapshotReport[] existing)
     {
         long usedBytes = existing.Sum(report => report.UsedBytes);
-        ByteQuantity maxSize = limits.MaxSize ?? new(2 * existing.Select(report => report.Snapshot.SizeBytes).DefaultIfEmpty().Max());
         string? excess = existing.Length >= limits.MaxCount ? $"the volume has {existing.Length} snapshots (spec.snapshots.maxCount)"
-            : usedBytes > maxSize.Bytes ? $"the volume's snapshots take more than {maxSize} (spec.snapshots.maxSize)"
+            : usedBytes > limits.MaxSize?.Bytes ? $"the volume's snapshots take more than {limits.MaxSize} (spec.snapshots.maxSize)"
             : null;
         if (excess is not null)
         {
-            throw new SnapshotException("LimitReached", $"{excess}. Delete one, or raise the limit");
+            throw new SnapshotException(SnapshotRefusal.LimitReached, $"{excess}. Delete one, or raise the limit");
         }
     }
 

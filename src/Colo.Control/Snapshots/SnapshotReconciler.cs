@@ -78,6 +78,7 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
     /// <summary>
     /// Records that the volume returns to a snapshot. The volume's reconciler does the rest, and admits no guest meanwhile. The volume's
     /// status shows the progress as a fill. The caller should take a snapshot first, because the present content is overwritten.
+    /// It replaces a revert that has not ended, which needs no snapshot first.
     /// </summary>
     /// <param name="checksOnly">Only throws if the revert would be refused now.</param>
     /// <exception cref="SnapshotException">The volume is in use, or a copy lacks the snapshot.</exception>
@@ -88,23 +89,23 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
         {
             SnapshotInput input = await ReadAsync([], [], token);
             VolumeRecord record = input.Record;
-            RequireFilled(record);
+            RequireFilled(record, acceptsRevert: true);
             IReadOnlyList<ObservedAgent> primary = await agents.PollAsync(uid, [record.Primary], token);
             if (record.Consumers.Count > 0 || primary is [{ Volume.GuestConnections: > 0 }])
             {
-                throw new SnapshotException("InUse", "the volume is in use. Stop its pod, VM or guest first");
+                throw new SnapshotException(SnapshotRefusal.InUse, "the volume is in use. Stop its pod, VM or guest first");
             }
 
             ObservedSnapshot? snapshot = SnapshotPlanner.Describe(input).Find(id);
             if ((snapshot is null ? "no node has it" : snapshot.Unprotected) is { } lack)
             {
-                throw new SnapshotException("NotProtected", $"a revert needs the snapshot on each copy, but {lack}");
+                throw new SnapshotException(SnapshotRefusal.NotProtected, $"a revert needs the snapshot on each copy, but {lack}");
             }
 
             VolumeRecord next = record with { Fill = VolumeFill.Reverting(id, (record.Fill?.Round ?? 0) + 1) };
             if (!checksOnly && !(await UseRecordAsync(records.TryReplaceAsync(record, next, token))).Done)
             {
-                throw new SnapshotException("RecordChanged", "the volume's record has changed. Try again");
+                throw new SnapshotException(SnapshotRefusal.RecordChanged, "the volume's record has changed. Try again");
             }
         }
         finally
@@ -112,6 +113,8 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
             turn.Release();
         }
     }
+
+    public async Task<bool> IsRevertingAsync(CancellationToken token) => await records.ReadAsync(token) is { AwaitsRevert: true };
 
     /// <summary>Without a record, only an object that never got a snapshot can go.</summary>
     private static VolumeSnapshots Unknown(IReadOnlyList<WantedSnapshot> objects, SnapshotException failure) => new()
@@ -121,11 +124,11 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
         IsBusy = true,
     };
 
-    private static void RequireFilled(VolumeRecord record)
+    private static void RequireFilled(VolumeRecord record, bool acceptsRevert = false)
     {
-        if (record.AwaitsFill)
+        if (record.AwaitsFill && !(acceptsRevert && record.AwaitsRevert))
         {
-            throw new SnapshotException("Filling", "the volume is being filled or reverted");
+            throw new SnapshotException(SnapshotRefusal.Filling, "the volume is being filled or reverted");
         }
     }
 
@@ -133,7 +136,7 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
         IReadOnlyList<WantedSnapshot> objects, IReadOnlyCollection<string> holders, CancellationToken token)
     {
         VolumeRecord record = await UseRecordAsync(records.ReadAsync(token))
-            ?? throw new SnapshotException("VolumeNotReady", "the volume has no disk yet, or its record is being rebuilt");
+            ?? throw new SnapshotException(SnapshotRefusal.VolumeNotReady, "the volume has no disk yet, or its record is being rebuilt");
         string[] nodes = [.. holders.Concat([record.Primary, record.Secondary]).Where(node => node.Length > 0).Distinct()];
         IReadOnlyList<ObservedAgent> seen = await agents.LookAsync(uid, nodes, token);
         SnapshotCopy?[] copies = await Task.WhenAll(seen.Select(agent => ListAsync(agent, token)));
@@ -195,7 +198,7 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
         catch (Exception e) when (e is RpcException or ObjectDisposedException && !token.IsCancellationRequested)
         {
             Status status = (e as RpcException)?.Status ?? new(StatusCode.Unavailable, "its connection was closed");
-            string reason = status.StatusCode == StatusCode.ResourceExhausted ? "NoSpace" : "VolumeNotReady";
+            string reason = status.StatusCode == StatusCode.ResourceExhausted ? SnapshotRefusal.NoSpace : SnapshotRefusal.VolumeNotReady;
             throw new SnapshotException(reason, $"{node}: {ReportCheck.Cut(status.Detail)}", e);
         }
     }
@@ -211,7 +214,7 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
         }
         catch (Exception e) when (e is IOException or InvalidDataException)
         {
-            throw new SnapshotException("VolumeNotReady", $"the volume's record is unavailable: {e.Message}", e);
+            throw new SnapshotException(SnapshotRefusal.VolumeNotReady, $"the volume's record is unavailable: {e.Message}", e);
         }
     }
 }

@@ -20,6 +20,7 @@ internal sealed class BackupTagger(OperatorOptions options, StorageWatch? storag
             Volume = volume.Key.Name,
             SnapshotName = snapshot.Key.Name,
             Group = snapshot.Value.Spec.Group ?? "",
+            GroupSize = snapshot.Value.Spec.Group is null ? "" : $"{snapshot.Value.Spec.GroupSize}",
         };
 
         // A tenant could name any claim, and an import would then offer the tenant's data in that claim's namespace.

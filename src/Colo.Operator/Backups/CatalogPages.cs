@@ -1,3 +1,4 @@
+using System.Globalization;
 using Colo.Contracts;
 
 namespace Colo.Operator.Backups;
@@ -54,6 +55,8 @@ internal static class CatalogPages
             Claim = tags.ClaimName.Length == 0 ? null : Printable.Of($"{tags.ClaimNamespace}/{tags.ClaimName}"),
             VolumeMode = TextOrNull(tags.VolumeMode),
             Filesystem = TextOrNull(tags.Filesystem),
+            Group = TextOrNull(tags.Group),
+            GroupSize = int.TryParse(tags.GroupSize, CultureInfo.InvariantCulture, out int size) ? size : null,
         };
     }
 

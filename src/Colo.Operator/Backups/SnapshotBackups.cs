@@ -10,12 +10,14 @@ namespace Colo.Operator.Backups;
 
 /// <summary>Uploads, finds, opens and forgets the backups of snapshot objects. It keeps no durable state.</summary>
 internal sealed class SnapshotBackups(
-    BackupTargets targets, BackupTagger tagger, ClusterWatch cluster, EventRecorder events, OperatorOptions options, TimeProvider time)
-    : ISnapshotBackups
+    BackupTargets targets,
+    BackupTagger tagger,
+    BackupKeeping keeping,
+    ClusterWatch cluster,
+    EventRecorder events,
+    OperatorOptions options,
+    TimeProvider time) : ISnapshotBackups
 {
-    /// <summary>Annotation on a snapshot. If you set it to <c>true</c>, deleting the snapshot leaves its backup in the target.</summary>
-    private const string KeepAnnotation = "colo.dev/keep-backup";
-
     private readonly Dictionary<string, Target> byName =
         targets.All.ToDictionary(connection => connection.Target, connection => new Target(connection, time), StringComparer.Ordinal);
 
@@ -34,7 +36,7 @@ internal sealed class SnapshotBackups(
 
     public async Task<bool> ReleaseAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token)
     {
-        if (snapshot.AnnotatedWith(KeepAnnotation) == "true" || ForgetRequestOf(snapshot) is not { } request)
+        if (ForgetRequestOf(snapshot) is not { } request || await keeping.KeepsAsync(snapshot, token))
         {
             return true;
         }
@@ -152,7 +154,7 @@ internal sealed class SnapshotBackups(
         SnapshotWatch.Type.ReferenceTo(snapshot), EventType.Warning, EventReason.BackupNotDeleted,
         $"The deletion waits for the backup ({failure.Reason}): {BackupConnection.TextOf(failure)}. "
         + $"To leave it in the target instead, run: kubectl -n {snapshot.Key.Namespace} annotate {ReplicatedVolumeSnapshot.Plural} "
-        + $"{snapshot.Key.Name} {KeepAnnotation}=true");
+        + $"{snapshot.Key.Name} {BackupKeeping.KeepAnnotation}=true");
 
     /// <summary>The operator's namespace holds the volumes of all claims, and only administrators may write there.</summary>
     private BackupFailure? RefusalOf(Resource<ReplicatedVolumeSnapshot> snapshot, string reference) =>

@@ -166,7 +166,7 @@ public static class OperatorHost
         services.AddSingleton<ILeaderLoop, CatalogController>();
         if (options.BackupTargets.Count > 0)
         {
-            services.AddSingleton<BackupTagger>();
+            services.AddSingleton<BackupTagger>().AddSingleton<BackupKeeping>();
             services.AddSingleton<ISnapshotBackups, SnapshotBackups>();
         }
     }

@@ -95,13 +95,18 @@ internal sealed class ScheduleController(
         }
 
         ScheduledSnapshots snapshots = new(new(api, type, time), schedule);
-        input = input with { Claims = await SelectAsync(schedule, token), Snapshots = await snapshots.ListAsync(token) };
+        SortedDictionary<string, string> volumes = await SelectAsync(schedule, token);
+        input = input with { Claims = [.. volumes.Keys], Snapshots = await snapshots.ListAsync(token) };
 
         // Deletions come first, so that they make room in a quota.
         string? refusal = await ForEachAsync(SchedulePlanner.Expired(input), snapshots.DeleteAsync, token);
         if (SchedulePlanner.DueRun(schedule.Key.Name, input, now) is [{ Due: var due }, ..] run)
         {
-            ScheduledSnapshot[] missing = [.. run.ExceptBy(input.Snapshots.Select(s => s.Name), s => s.Name)];
+            ScheduledSnapshot[] missing =
+            [
+                .. run.ExceptBy(input.Snapshots.Select(s => s.Name), s => s.Name)
+                    .Select(s => s with { Volumes = spec.Group ? VolumeFill.IdOf([.. volumes.Values]) : volumes[s.Series] }),
+            ];
             if (await ForEachAsync(missing, snapshots.CreateAsync, token) is { } fault)
             {
                 refusal = fault;
@@ -117,14 +122,14 @@ internal sealed class ScheduleController(
         return (Describe(status, input, refusal), SchedulePlanner.Overdue(input, now));
     }
 
-    private async Task<IReadOnlyList<string>> SelectAsync(Resource<SnapshotSchedule> schedule, CancellationToken token) =>
-    [
-        .. (await claims.ListAsync(new() { Namespace = schedule.Key.Namespace }, token)).Items
+    /// <summary>Returns the names of the selected claims, each with its PersistentVolume.</summary>
+    private async Task<SortedDictionary<string, string>> SelectAsync(Resource<SnapshotSchedule> schedule, CancellationToken token) => new(
+        (await claims.ListAsync(new() { Namespace = schedule.Key.Namespace }, token)).Items
             .Where(claim => claim is { IsBeingDeleted: false, Value.Status.Phase: "Bound" }
                 && storage.PersistentVolume(claim.Value.Spec.VolumeName)?.Value.VolumeName() is not null
                 && SchedulePlanner.Selects(schedule.Value.Spec.Selector, claim.Metadata.Labels))
-            .Select(claim => claim.Key.Name),
-    ];
+            .ToDictionary(claim => claim.Key.Name, claim => claim.Value.Spec.VolumeName, StringComparer.Ordinal),
+        StringComparer.Ordinal);
 
     /// <summary>Returns the first refusal. One claim's refusal does not stop the others.</summary>
     private static async Task<string?> ForEachAsync(

@@ -5,7 +5,11 @@ namespace Colo.Operator.Schedules;
 
 /// <summary>A VolumeSnapshot or VolumeGroupSnapshot of a schedule that is not being deleted.</summary>
 /// <param name="Series">The name of its claim, or <see cref="SchedulePlanner.GroupSeries"/>. Retention applies to each series.</param>
-internal sealed record ScheduledSnapshot(string Name, string Series, DateTimeOffset Due, bool IsReady = false, string? Error = null);
+internal sealed record ScheduledSnapshot(string Name, string Series, DateTimeOffset Due, bool IsReady = false, string? Error = null)
+{
+    /// <summary>Identifies the volumes. A claim that was created again must not displace the former one's snapshots.</summary>
+    public string? Volumes { get; init; }
+}
 
 /// <param name="HandledUntil">The runs up to this time need no more snapshots.</param>
 /// <param name="Claims">The names of the selected claims.</param>
@@ -23,7 +27,7 @@ internal static class SchedulePlanner
 
     private const int MaxNameLength = 253;
 
-    /// <summary>Of the snapshots that are not ready, these newest ones stay. The oldest stays too, because its upload may run.</summary>
+    /// <summary>Of the snapshots that are not ready, at least these newest ones stay, and the oldest, whose upload may run.</summary>
     private const int NewestUnready = 2;
 
     public static bool Selects(ClaimSelector selector, IDictionary<string, string>? labels)
@@ -49,7 +53,7 @@ internal static class SchedulePlanner
 
     public static IReadOnlyList<ScheduledSnapshot> Expired(ScheduleInput input) =>
     [
-        .. input.Snapshots.GroupBy(snapshot => snapshot.Series)
+        .. input.Snapshots.GroupBy(snapshot => (snapshot.Series, snapshot.Volumes))
             .SelectMany(series => series.Except(Kept([.. series.OrderByDescending(snapshot => snapshot.Due)], input))),
     ];
 
@@ -81,7 +85,7 @@ internal static class SchedulePlanner
         ScheduledSnapshot[] awaited = [.. newestFirst.TakeWhile(s => !s.IsReady)];
         return
         [
-            .. awaited.Take(NewestUnready), .. awaited.TakeLast(1), .. ready.Take(keep.Last),
+            .. awaited.Take(Math.Max(NewestUnready, keep.Last)), .. awaited.TakeLast(1), .. ready.Take(keep.Last),
             .. NewestOfEach(keep.Daily, day => (day.Year, day.DayOfYear)),
             .. NewestOfEach(keep.Weekly, day => (ISOWeek.GetYear(day), ISOWeek.GetWeekOfYear(day))),
             .. NewestOfEach(keep.Monthly, day => (day.Year, day.Month)),

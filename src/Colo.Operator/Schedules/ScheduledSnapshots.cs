@@ -17,6 +17,9 @@ internal sealed class ScheduledSnapshots(ResourceClient<StandardSnapshot> client
     /// <summary>Annotation on a VolumeSnapshot. The time at which its schedule was due.</summary>
     public const string DueAnnotation = "colo.dev/scheduled-at";
 
+    /// <summary>Annotation on a VolumeSnapshot. Identifies its volumes. Retention applies to each set of them.</summary>
+    public const string VolumesAnnotation = "colo.dev/scheduled-volumes";
+
     private readonly Dictionary<string, string> uids = new(StringComparer.Ordinal);
 
     private ScheduleSpec Spec => schedule.Value.Spec;
@@ -35,7 +38,10 @@ internal sealed class ScheduledSnapshots(ResourceClient<StandardSnapshot> client
                 && DateTimeOffset.TryParse(dueText, CultureInfo.InvariantCulture, out DateTimeOffset due))
             {
                 uids[snapshot.Key.Name] = snapshot.Uid;
-                found.Add(new(snapshot.Key.Name, series, due, status?.ReadyToUse == true, status?.Error?.Message));
+                found.Add(new(snapshot.Key.Name, series, due, status?.ReadyToUse == true, status?.Error?.Message)
+                {
+                    Volumes = snapshot.Metadata.Annotation(VolumesAnnotation),
+                });
             }
         }
 
@@ -64,7 +70,8 @@ internal sealed class ScheduledSnapshots(ResourceClient<StandardSnapshot> client
             {
                 ["name"] = snapshot.Name,
                 ["labels"] = new JsonObject { [ScheduleLabel] = schedule.Key.Name },
-                ["annotations"] = new JsonObject { [DueAnnotation] = ContentKind.Text(snapshot.Due) },
+                ["annotations"] =
+                    new JsonObject { [DueAnnotation] = ContentKind.Text(snapshot.Due), [VolumesAnnotation] = snapshot.Volumes },
             },
             ["spec"] = spec,
         };

@@ -52,7 +52,7 @@ internal sealed class SnapshotGuard
             {
                 Type = ConditionType.SnapshotsProtected,
                 Status = lacking.Length == 0 ? "True" : "False",
-                Reason = lacking.Length == 0 ? "Complete" : SnapshotReason.CopyMissing,
+                Reason = lacking.Length == 0 ? SnapshotReason.Complete : SnapshotReason.CopyMissing,
                 Message = lacking.Length == 0 ? "no snapshot lacks a copy" : $"snapshots lack a copy: {SnapshotObjects.Listed(lacking)}",
             };
         }

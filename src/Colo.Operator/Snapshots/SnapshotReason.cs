@@ -10,6 +10,7 @@ internal static class SnapshotReason
     public const string InvalidId = "InvalidId";
     public const string NoTarget = "NoTarget";
 
+    public const string Complete = "Complete";
     public const string OnBothNodes = "OnBothNodes";
     public const string InBackup = "InBackup";
     public const string OnlyInBackup = "OnlyInBackup";

@@ -44,7 +44,8 @@ internal sealed class SnapshotReverts(SnapshotWatch watch, SnapshotCutter cutter
         string suffix = $"-before-revert-{VolumeFill.IdOf(snapshot.Uid, request)[..8]}";
         ObjectKey key = new(snapshot.Key.Namespace, name[..Math.Min(name.Length, LongestName - suffix.Length)] + suffix);
         Resource<ReplicatedVolumeSnapshot>? safety = await watch.Client.FindAsync(key, token);
-        VolumeFill? fill = (await volume.Record.ReadAsync(token))?.Fill;
+        VolumeRecord? record = await volume.Record.ReadAsync(token);
+        VolumeFill? fill = record?.Fill;
         RevertStatus begun = Answer(true, $"the volume {name} returns to this snapshot. Its former content is in the snapshot {key.Name}");
         if (safety is not null && fill?.Revert == id && safety.AnnotatedWith(RoundAnnotation) == $"{fill.Round}")
         {
@@ -59,12 +60,18 @@ internal sealed class SnapshotReverts(SnapshotWatch watch, SnapshotCutter cutter
                 throw new SnapshotException(EventReason.RevertRefused, refusal);
             }
 
+            if (safety is null && record is { AwaitsRevert: true })
+            {
+                await volume.Reconciler.BeginRevertAsync(id, checksOnly: false, token);
+                return Answer(true, $"the volume {name} returns to this snapshot, in place of the revert that had not ended");
+            }
+
             bool isSaved = safety?.RecordedId() is not null;
             await volume.Reconciler.BeginRevertAsync(id, checksOnly: !isSaved, token);
             await (safety is null ? CreateAsync(key, name, round, token) : Task.CompletedTask);
             return isSaved ? begun : null;
         }
-        catch (SnapshotException e) when (e.InnerException is not null || e.Reason == "RecordChanged")
+        catch (SnapshotException e) when (e.InnerException is not null || e.Reason == SnapshotRefusal.RecordChanged)
         {
             // The write of the record may have been applied. The next reconcile finds out.
             return null;
@@ -87,7 +94,7 @@ internal sealed class SnapshotReverts(SnapshotWatch watch, SnapshotCutter cutter
         DateTimeOffset now = time.GetUtcNow();
         bool isExpired = (now - made).Duration() > Lifetime;
         return !isTime ? $"the value of {ReplicatedVolumeSnapshot.RevertAnnotation} must be the present time in RFC 3339"
-            : obstacle is not null && (isExpired || obstacle.Reason is "LimitReached" or "NoSpace")
+            : obstacle is not null && (isExpired || obstacle.Reason is SnapshotRefusal.LimitReached or SnapshotRefusal.NoSpace)
                 ? $"the present content cannot be saved first: {obstacle.Message}"
             : isExpired ? $"expired: it was made at {made:u}, and it is {now:u} now. A revert must begin within a minute"
             : snapshot.IsBeingDeleted ? "the snapshot is being deleted"

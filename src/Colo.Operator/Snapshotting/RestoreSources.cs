@@ -53,7 +53,8 @@ internal sealed class RestoreSources(IKubernetes api, SnapshotWatch watch, Opera
                 $"The snapshot has {found}, and this claim has {wanted}. Create it again with a StorageClass whose fstype is {found}.");
         }
 
-        if (!snapshot.IsReady())
+        // A failing backup must not prevent a restore from the nodes.
+        if (!snapshot.IsReady() && snapshot.Value.Status is not { Phase: SnapshotPhase.Uploading, Nodes.Count: > 0 })
         {
             throw CsiError.Of(StatusCode.Unavailable, snapshot.WhyNotReady());
         }
@@ -82,7 +83,7 @@ internal sealed class RestoreSources(IKubernetes api, SnapshotWatch watch, Opera
             { Value.Spec.Driver: not CsiDriver.Name } => throw CsiError.Invalid(
                 $"The VolumeSnapshot {key} belongs to another driver. Restore it with that driver, and copy the data with a pod."),
             { IsBeingDeleted: true } => throw CsiError.Of(StatusCode.NotFound, $"The VolumeSnapshot {key} is being deleted."),
-            { Value: { IsReady: true, SnapshotHandle: not null } } => content,
+            { Value.SnapshotHandle: not null } => content,
             _ => throw CsiError.Of(
                 StatusCode.Unavailable,
                 $"The VolumeSnapshot {key} is not ready. The restore starts when it is. {content.Value.Error}".Trim()),

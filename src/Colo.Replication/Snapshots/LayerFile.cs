@@ -12,7 +12,12 @@ namespace Colo.Replication;
 internal sealed partial class LayerFile : IAsyncDisposable
 {
     private readonly ILocalDisk file;
+    private const int PageBytes = 4096;
+
     private readonly LayerLayout layout;
+
+    /// <summary>Has a bit for each page of the table that has an entry.</summary>
+    private readonly DirtyBitmap tablePages;
     private readonly long number;
 
     /// <summary>A flush drains this gate, so that every entry of its batch is written before it begins.</summary>
@@ -32,6 +37,7 @@ internal sealed partial class LayerFile : IAsyncDisposable
     {
         (this.file, layout, number) = (file, new(snapshot.SizeBytes), snapshot.Number);
         Durable = new(snapshot.SizeBytes, GrainBytes);
+        tablePages = new(snapshot.SizeBytes, PageBytes / LayerEntry.Bytes * GrainBytes);
     }
 
     /// <summary>The grains that may be overwritten on the disk. Bits are never cleared.</summary>
@@ -39,7 +45,7 @@ internal sealed partial class LayerFile : IAsyncDisposable
 
     public BlockStatus FlushFailure => file.FlushFailure;
 
-    public long UsedBytes => Volatile.Read(ref dataGrains) * GrainBytes;
+    public long UsedBytes => (Volatile.Read(ref dataGrains) * GrainBytes) + (tablePages.CountSet * PageBytes);
 
     public int UnflushedGrains
     {
@@ -206,7 +212,11 @@ internal sealed partial class LayerFile : IAsyncDisposable
         hasUnflushedHeader = await file.WriteAsync(flushedBatch % 2 * HeaderSlotBytes, header.ToSlot()) == BlockStatus.Ok;
     }
 
-    private void MarkDurable(long grain) => Durable.Set(new(grain * GrainBytes, 1));
+    private void MarkDurable(long grain)
+    {
+        Durable.Set(new(grain * GrainBytes, 1));
+        tablePages.Set(new(grain * GrainBytes, 1));
+    }
 
     private bool TryPlace(LayerEntry[] entries, ReadOnlySpan<byte> grains, ulong unreadable)
     {

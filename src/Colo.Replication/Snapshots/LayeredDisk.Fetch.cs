@@ -79,6 +79,11 @@ public sealed partial class LayeredDisk
             for (long at = 0; suspects.TryFindSet(at, out BlockRange run, RunBytes); at = run.End)
             {
                 token.ThrowIfCancellationRequested();
+                if (!files.HasSpareRoom)
+                {
+                    throw new IOException("the pool has no room for this snapshot. Free some space, or delete snapshots");
+                }
+
                 await CopyDifferencesAsync(layer.File, newer, remote, run);
             }
 

@@ -47,6 +47,28 @@ public sealed class LocalSnapshotTests
     }
 
     [Fact, Trait("Run", "rare")]
+    public async Task A_revert_to_a_damaged_snapshot_can_be_replaced_by_one_to_the_former_content()
+    {
+        await using LocalInstallation local = new();
+        await local.UpAsync();
+        await local.WriteAsync(1, "0", "2M");
+        await SnapshotAsync(local, "create", "--name", "damaged");
+        await local.WriteAsync(2, "0", "2M");
+        foreach (string layer in Directory.GetFiles(local.State, "snapshot-*.layer", SearchOption.AllDirectories))
+        {
+            using FileStream file = File.Open(layer, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+            file.Position = 3 << 19;
+            file.WriteByte(9);
+        }
+
+        (await local.LocalAsync("snapshot", "revert", "damaged", "--timeout", "5s")).ExitCode.ShouldNotBe(0);
+        string former = (await NamesAsync(local)).Single(name => name != "damaged");
+
+        (await SnapshotAsync(local, "revert", former)).ShouldStartWith("this replaces the revert");
+        await local.ShouldReadAsync(2, "0", "2M");
+    }
+
+    [Fact, Trait("Run", "rare")]
     public async Task A_snapshot_of_a_degraded_volume_reaches_the_other_copy_although_the_control_loop_is_killed()
     {
         await using LocalInstallation local = new();

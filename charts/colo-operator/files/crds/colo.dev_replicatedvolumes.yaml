@@ -270,7 +270,7 @@ spec:
                     maximum: 64
                     default: 64
                   maxSize:
-                    description: Maximum space that the snapshots take on each node. The default is twice the size of the disk.
+                    description: No snapshot is taken while the existing ones take more than this on each node. By default there is no limit.
                     anyOf:
                     - type: integer
                     - type: string

@@ -177,7 +177,8 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
             Memory<byte> chunk = buffer.AsMemory(0, (int)Math.Clamp(source.LengthBytes - run.Offset, 0, run.Length));
             if (!chunk.IsEmpty && await source.ReadAsync(run.Offset, chunk) != BlockStatus.Ok)
             {
-                throw new FillException($"The snapshot cannot be read at offset {run.Offset}. It is repaired from the other copy.");
+                throw new FillException(
+                    $"The snapshot cannot be read at offset {run.Offset}. Unless another copy repairs it, revert to another snapshot.");
             }
 
             Require(await (chunk.Span.IsAllZero()

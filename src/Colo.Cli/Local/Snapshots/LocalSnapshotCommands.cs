@@ -107,7 +107,10 @@ internal static class LocalSnapshotCommands
         {
             (LocalLayout layout, string name) = (parsed.Layout(), parsed.GetValue(SnapshotOptions.Snapshot)!);
             SnapshotReply begun = await new SnapshotRequest(SnapshotVerb.Revert, name).SendAsync(layout, parsed.GetValue(timeout), token);
-            Console.WriteLine($"the snapshot {begun.Taken[0].Group ?? begun.Taken[0].Name} holds the former content");
+            LocalSnapshot first = begun.Taken[0];
+            Console.WriteLine(first.Name == name || first.Group == name
+                ? "this replaces the revert that had not ended"
+                : $"the snapshot {first.Group ?? first.Name} holds the former content");
             foreach (LocalVolume volume in LocalState.LoadRequired(layout).Volumes.Where(v => begun.Taken.Any(s => s.VolumeUid == v.Uid)))
             {
                 await new FillWatch(volume.Name, t => RevertStatusAsync(layout, volume, t))

@@ -120,10 +120,12 @@ internal sealed class LocalSnapshots(LocalLayout layout, SnapshotStore store, Fu
         }
 
         await BeginAsync(checksOnly: true, "");
-        IReadOnlyList<LocalSnapshot> safety = await TakeAsync(
-            Reserve(volumes, name: null, "before-revert", backupDirectory: null), "the present content cannot be saved first", token);
+        bool[] isReverting = await Task.WhenAll(volumes.Select(loop => loop.Reconciler.IsRevertingAsync(token)));
+        SnapshotLoop[] intact = [.. volumes.Where((_, i) => !isReverting[i])];
+        IReadOnlyList<LocalSnapshot> safety = intact.Length == 0 ? [] : await TakeAsync(
+            Reserve(intact, name: null, "before-revert", backupDirectory: null), "the present content cannot be saved first", token);
         await BeginAsync(checksOnly: false, volumes.Length > 1 ? ", although others of its group may be" : "");
-        return new(ExitCode.Ok) { Taken = safety };
+        return new(ExitCode.Ok) { Taken = [.. safety, .. snapshots] };
 
         async Task BeginAsync(bool checksOnly, string others)
         {
@@ -208,7 +210,8 @@ internal sealed class LocalSnapshots(LocalLayout layout, SnapshotStore store, Fu
             }
             catch (SnapshotException e)
             {
-                if (e.Reason is "LimitReached" or "NoSpace" or "AgentTooOld" || Stopwatch.GetElapsedTime(start) > RetryTime)
+                if (e.Reason is SnapshotRefusal.LimitReached or SnapshotRefusal.NoSpace or SnapshotRefusal.AgentTooOld
+                    || Stopwatch.GetElapsedTime(start) > RetryTime)
                 {
                     throw new CommandException(ExitCode.Failed, $"{failure}: {e.Message}");
                 }

@@ -53,7 +53,7 @@ internal sealed record Relocation(string? Target, string Reason)
         {
             return nodes.Length == 0
                 ? Refused(node is null ? "there is no other node" : $"there is no node {node}")
-                : new(Placement.ChooseSingle(input.Uid, input.SpecWithDiskSize, nodes), cause);
+                : new(Placement.ChooseSingle(input.Uid, input.SpecWithSnapshots(record), nodes), cause);
         }
         catch (PlacementException e)
         {

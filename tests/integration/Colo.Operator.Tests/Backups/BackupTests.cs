@@ -51,9 +51,9 @@ public sealed class BackupTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Fact]
-    public async Task A_second_backup_stores_only_the_change_and_restores_after_its_volume_is_gone()
+    public async Task A_second_backup_stores_only_the_change_and_restores_after_its_namespace_and_volume_are_deleted()
     {
-        await Cluster.AnnotateAsync("v", "colo.dev/claim=shop/db");
+        await Cluster.AnnotateAsync("v", $"colo.dev/claim={Tenant}/db");
         BackupStatus full = await BackUpAsync("first");
         await WriteAsync("write -P 7 2M 64k");
         BackupStatus incremental = await BackUpAsync("second");
@@ -64,12 +64,13 @@ public sealed class BackupTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await MetricAsync($$"""colo_backup_stored_bytes{{{Labels}}} {{incremental.StoredBytes}}""");
 
         await DeleteAsync("first");
-        await LeaveBackupAsync("second");
+        await Cluster.Admin.OutputAsync("delete", "namespace", Tenant, "--wait=false");
         await DeleteAsync("second");
         await Cluster.Admin.OutputAsync("delete", "rvol", "v", "-n", Cluster.Namespace);
 
         CatalogEntry entry = (await ListAsync(Target)).Entries.ShouldHaveSingleItem();
-        (entry.Reference, entry.Snapshot, entry.Claim, entry.SizeBytes).ShouldBe((incremental.Reference!, "second", "shop/db", 16L << 20));
+        (entry.Reference, entry.Snapshot, entry.Claim, entry.SizeBytes)
+            .ShouldBe((incremental.Reference!, "second", $"{Tenant}/db", 16L << 20));
         await CreateAsync("imported", $"backupTarget: {Target}, backup: {entry.Reference}");
         (await StatusAsync("imported", status => status.Phase == SnapshotPhase.Ready)).Size.ShouldBe(new ByteQuantity(16 << 20));
         await Cluster.CreateVolumeAsync("restored", "size: 16Mi, source: {snapshot: imported}");

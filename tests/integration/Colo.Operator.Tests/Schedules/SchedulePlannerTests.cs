@@ -72,6 +72,14 @@ public sealed class SchedulePlannerTests
     }
 
     [Fact]
+    public void A_claim_that_was_created_again_displaces_no_snapshot_of_the_former_one() =>
+        SchedulePlanner.Expired(Input(new() { Last = 1 }, Ready(0), Ready(1), Ready(2) with { Volumes = "former" })).ShouldBe([Ready(1)]);
+
+    [Fact]
+    public void The_last_snapshots_stay_while_their_backups_fail() =>
+        SchedulePlanner.Expired(Input(new() { Last = 4 }, [.. Enumerable.Range(0, 6).Select(Unready)])).ShouldBe([Unready(4)]);
+
+    [Fact]
     public void Snapshots_that_are_not_ready_neither_displace_ready_ones_nor_pile_up()
     {
         ScheduleInput input = Input(new() { Last = 2 }, [.. Enumerable.Range(0, 5).Select(Unready), Ready(5), Unready(6), Ready(7)]);

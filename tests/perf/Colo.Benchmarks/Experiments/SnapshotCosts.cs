@@ -5,7 +5,7 @@ using Colo.Benchmarks.Stacks;
 
 namespace Colo.Benchmarks.Experiments;
 
-/// <summary>Measures what a snapshot costs the guest: the pause, first writes, and pgbench. Each figure is a ratio of two medians.</summary>
+/// <summary>Measures what a snapshot costs the guest: the pause, first writes, and pgbench. Figures are ratios of medians.</summary>
 internal static class SnapshotCosts
 {
     private const int Rounds = 3;
@@ -28,7 +28,8 @@ internal static class SnapshotCosts
 
     public static Command Create()
     {
-        Dictionary<string, Func<Task>> parts = new() { ["pause"] = PausesAsync, ["writes"] = FirstWritesAsync, ["pgbench"] = DatabaseAsync };
+        Dictionary<string, Func<Task>> parts =
+            new() { ["pause"] = PausesAsync, ["writes"] = FirstWritesAsync, ["pgbench"] = DatabaseAsync };
         Argument<string[]> chosen = new("part") { Arity = ArgumentArity.ZeroOrMore, DefaultValueFactory = _ => [.. parts.Keys] };
         chosen.AcceptOnlyFromAmong([.. parts.Keys]);
         Command command = new("snapshots", "Time the pause of a snapshot, and the writes after it") { chosen };

@@ -78,7 +78,7 @@ internal sealed class SnapshotUser(SimWorld world)
     {
         SnapshotWindow window = new(world);
         SnapshotOrder[] others = dice.Chance(0.3) ? [new GroupMember(process, dice, window.NoteOtherMember).Order] : [];
-        SnapshotLimits limits = new() { MaxSize = ByteQuantity.FromGibibytes(1) };
+        SnapshotLimits limits = new();
         IReadOnlyList<SnapshotIdentity> taken =
             await SnapshotReconciler.TakeAsync([new(reconciler, pending.Owner, limits), .. others], CancellationToken.None);
         if (!process.IsDead && Objects.IndexOf(pending) is >= 0 and var index)

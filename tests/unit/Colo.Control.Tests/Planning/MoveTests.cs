@@ -159,6 +159,10 @@ public sealed class MoveTests
         Written(Plan(input)).ShouldNotBeNull().Secondary.ShouldBe("node-c");
     }
 
+    [Fact]
+    public void A_copy_does_not_move_to_a_node_that_has_no_room_for_its_snapshots() =>
+        Written(Plan(Input(Given.Record(), Given.Primary() with { SnapshotBytes = 1L << 40 }, Given.Secondary()))).ShouldBeNull();
+
     private static ObservedReplica Primary(MoveState state) =>
         Given.Primary() with { PeerNode = "node-b", Move = new() { Node = "node-c", State = state } };
 

@@ -1,0 +1,32 @@
+using Colo.Cli.Snapshots;
+using Colo.Contracts;
+
+namespace Colo.Cli.Tests;
+
+public sealed class NewestBackupsTests
+{
+    private readonly List<string> warnings = [];
+
+    [Fact]
+    public void A_group_that_lacks_a_backup_is_passed_over()
+    {
+        CatalogEntry[] monday = [InGroup("data", 1), InGroup("log", 1)];
+
+        NewestBackups.Of([.. monday, InGroup("log", 2)], warnings.Add).ShouldBe(monday);
+        warnings.ShouldHaveSingleItem().ShouldContain("shop/log is incomplete");
+    }
+
+    [Fact]
+    public void A_claim_that_was_created_again_does_not_hide_its_former_volume()
+    {
+        CatalogEntry former = Backup("former", "db", 2), empty = Backup("empty", "db", 3);
+
+        NewestBackups.Of([Backup("former", "db", 1), former, empty], warnings.Add).ShouldBe([former, empty]);
+        warnings.ShouldHaveSingleItem().ShouldContain("2 volumes had the claim shop/db");
+    }
+
+    private static CatalogEntry InGroup(string claim, int day) => Backup(claim, claim, day) with { Group = $"day-{day}", GroupSize = 2 };
+
+    private static CatalogEntry Backup(string volume, string claim, int day) =>
+        new($"colo-system/{volume}/{day:x64}", DateTimeOffset.UnixEpoch.AddDays(day), 1 << 20) { Claim = $"shop/{claim}" };
+}
