@@ -92,6 +92,9 @@ public sealed partial class LayeredDisk
         {
             using RangeLock.Held held = await grains.AcquireAsync(run.Range);
             BlockStatus status = layer.Stage == SnapshotStage.Complete ? await ReadRunAsync(layer, run) : BlockStatus.Shutdown;
+
+            // The next instance may have overwritten the disk during a slow read.
+            status = closing.IsCancellationRequested ? BlockStatus.Shutdown : status;
             for (int i = 0; i < run.Count && status == BlockStatus.Ok; i++)
             {
                 layer.File!.NoteRead(run.FirstGrain + i, run.IsReadable(i));
@@ -146,7 +149,7 @@ public sealed partial class LayeredDisk
                 extents.Add(extent);
             }
 
-            return layer.Stage == SnapshotStage.Complete ? status : BlockStatus.Shutdown;
+            return layer.Stage == SnapshotStage.Complete && !owner.closing.IsCancellationRequested ? status : BlockStatus.Shutdown;
         }
 
         private static IEnumerable<BlockExtent> Split(BlockExtent extent, DirtyBitmap[] saved)
