@@ -27,13 +27,16 @@ rules:
   - apiGroups: [colo.dev]
     resources: [replicatedvolumesnapshots/status]
     verbs: [patch]
-  # A backup stays if its snapshot is deleted with a namespace or the CRD.
+  # A backup stays if its snapshot is deleted with a namespace or a CRD.
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
-    resourceNames: [replicatedvolumesnapshots.colo.dev]
+    resourceNames:
+      - replicatedvolumesnapshots.colo.dev
+      - volumesnapshots.snapshot.storage.k8s.io
+      - volumegroupsnapshots.groupsnapshot.storage.k8s.io
     verbs: [get]
   - apiGroups: [""]
     resources: [nodes]

@@ -14,12 +14,15 @@ internal static class NewestBackups
     {
         ILookup<(string?, DateTimeOffset), CatalogEntry> groups = backups.ToLookup(backup => (backup.Group, backup.Time));
         CatalogEntry[] chosen =
-            [.. backups.GroupBy(b => b.Reference[..b.Reference.LastIndexOf('/')], StringComparer.Ordinal).Select(NewestOf)];
+        [
+            .. backups.GroupBy(b => b.Reference[..b.Reference.LastIndexOf('/')], StringComparer.Ordinal).Select(NewestOf)
+                .SelectMany(backup => backup.Group is null ? [backup] : groups[(backup.Group, backup.Time)]).Distinct(),
+        ];
         foreach (IGrouping<string?, CatalogEntry> same in chosen.GroupBy(backup => backup.Claim, StringComparer.Ordinal))
         {
             if (same.Key is { } claim && same.Count() > 1)
             {
-                warn($"{same.Count()} volumes had the claim {claim}. Each gets a snapshot, so check the times before you restore one");
+                warn($"the claim {claim} gets {same.Count()} snapshots, of several volumes or groups. Check their times before a restore");
             }
         }
 

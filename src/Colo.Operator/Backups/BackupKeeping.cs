@@ -14,6 +14,8 @@ internal sealed class BackupKeeping(IKubernetes api, ClusterWatch cluster, TimeP
     public const string KeepAnnotation = "colo.dev/keep-backup";
 
     private const string Definition = $"{ReplicatedVolumeSnapshot.Plural}.colo.dev";
+    private const string VolumeSnapshots = "volumesnapshots.snapshot.storage.k8s.io";
+    private const string VolumeGroupSnapshots = "volumegroupsnapshots.groupsnapshot.storage.k8s.io";
 
     private readonly ResourceClient<JsonObject> namespaces = new(api, new("", "v1", "namespaces"), time);
     private readonly ResourceClient<JsonObject> definitions =
@@ -30,11 +32,23 @@ internal sealed class BackupKeeping(IKubernetes api, ClusterWatch cluster, TimeP
             ?? cluster.Volume(new(snapshot.Key.Namespace, snapshot.Value.Spec.Volume ?? ""))?.Metadata
                 .Annotation(DriverVolumes.ClaimAnnotation);
         string? ofClaim = claim?.Split('/') is [{ Length: > 0 } name, _] ? name : null;
-        return await IsGoingAsync(definitions, Definition, token)
-            || await IsGoingAsync(namespaces, snapshot.Key.Namespace, token)
-            || (ofClaim is not null && await IsGoingAsync(namespaces, ofClaim, token));
+        DateTimeOffset created = snapshot.Value.Metadata.CreationTimestamp.GetValueOrDefault();
+        bool[] areGoing = await Task.WhenAll(
+        [
+            .. DefinitionsOf(snapshot).Select(definition => IsGoingAsync(definitions, definition)),
+            .. ((string?[])[snapshot.Key.Namespace, ofClaim]).OfType<string>().Select(each => IsGoingAsync(namespaces, each)),
+        ]);
+        return areGoing.Contains(true);
+
+        // One that is younger than the snapshot was deleted and created again.
+        async Task<bool> IsGoingAsync(ResourceClient<JsonObject> client, string key) =>
+            await client.FindAsync(new("", key), token) is not { IsBeingDeleted: false } found
+            || found.Metadata.CreationTimestamp?.ToUniversalTime() > created.UtcDateTime;
     }
 
-    private static async Task<bool> IsGoingAsync(ResourceClient<JsonObject> client, string name, CancellationToken token) =>
-        await client.FindAsync(new("", name), token) is null or { IsBeingDeleted: true };
+    /// <summary>The CSI driver's snapshots have a claim. So do those of kubectl colo, but their names have a dot.</summary>
+    private static string[] DefinitionsOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
+        snapshot.Metadata.Annotation(DriverVolumes.ClaimAnnotation) is null || snapshot.Key.Name.Contains('.', StringComparison.Ordinal)
+            ? [Definition]
+            : snapshot.Value.Spec.Group is null ? [Definition, VolumeSnapshots] : [Definition, VolumeSnapshots, VolumeGroupSnapshots];
 }

@@ -105,7 +105,7 @@ internal sealed class ScheduleController(
             ScheduledSnapshot[] missing =
             [
                 .. run.ExceptBy(input.Snapshots.Select(s => s.Name), s => s.Name)
-                    .Select(s => s with { Volumes = spec.Group ? VolumeFill.IdOf([.. volumes.Values]) : volumes[s.Series] }),
+                    .Select(s => s with { Volumes = spec.Group ? string.Join(',', volumes.Values) : volumes[s.Series] }),
             ];
             if (await ForEachAsync(missing, snapshots.CreateAsync, token) is { } fault)
             {

@@ -7,7 +7,7 @@ namespace Colo.Operator.Schedules;
 /// <param name="Series">The name of its claim, or <see cref="SchedulePlanner.GroupSeries"/>. Retention applies to each series.</param>
 internal sealed record ScheduledSnapshot(string Name, string Series, DateTimeOffset Due, bool IsReady = false, string? Error = null)
 {
-    /// <summary>Identifies the volumes. A claim that was created again must not displace the former one's snapshots.</summary>
+    /// <summary>The PersistentVolumes, with commas. A claim that was created again must not displace the former one's.</summary>
     public string? Volumes { get; init; }
 }
 
@@ -53,8 +53,8 @@ internal static class SchedulePlanner
 
     public static IReadOnlyList<ScheduledSnapshot> Expired(ScheduleInput input) =>
     [
-        .. input.Snapshots.GroupBy(snapshot => (snapshot.Series, snapshot.Volumes))
-            .SelectMany(series => series.Except(Kept([.. series.OrderByDescending(snapshot => snapshot.Due)], input))),
+        .. input.Snapshots.GroupBy(snapshot => snapshot.Series)
+            .SelectMany(series => series.Except(KeptOfSeries([.. series.OrderByDescending(snapshot => snapshot.Due)], input))),
     ];
 
     /// <summary>The snapshots of selected claims that no ready one has superseded, oldest first.</summary>
@@ -76,6 +76,21 @@ internal static class SchedulePlanner
     {
         ILookup<string, DateTimeOffset> ready = input.Snapshots.Where(s => s.IsReady).ToLookup(s => s.Series, s => s.Due);
         return input.Series.Count > 0 && input.Series.All(ready.Contains) ? input.Series.Min(series => ready[series].Max()) : null;
+    }
+
+    /// <summary>
+    /// The rules apply separately to the snapshots of volumes that have left the series. A former group keeps only its newest, because
+    /// it takes room on the volumes that have stayed.
+    /// </summary>
+    private static IEnumerable<ScheduledSnapshot> KeptOfSeries(ScheduledSnapshot[] newestFirst, ScheduleInput input)
+    {
+        string[] present = [.. VolumesOf(newestFirst[0])];
+        return newestFirst.GroupBy(s => VolumesOf(s).Except(present, StringComparer.Ordinal).Any() ? s.Volumes : null)
+            .SelectMany(same => same is { Key: not null } && same.First().Series == GroupSeries
+                ? same.Where(s => s.IsReady).Take(1)
+                : Kept([.. same], input));
+
+        static string[] VolumesOf(ScheduledSnapshot snapshot) => snapshot.Volumes?.Split(',') ?? [];
     }
 
     private static IEnumerable<ScheduledSnapshot> Kept(ScheduledSnapshot[] newestFirst, ScheduleInput input)

@@ -17,7 +17,7 @@ internal sealed class ScheduledSnapshots(ResourceClient<StandardSnapshot> client
     /// <summary>Annotation on a VolumeSnapshot. The time at which its schedule was due.</summary>
     public const string DueAnnotation = "colo.dev/scheduled-at";
 
-    /// <summary>Annotation on a VolumeSnapshot. Identifies its volumes. Retention applies to each set of them.</summary>
+    /// <summary>Annotation on a VolumeSnapshot. Its PersistentVolumes. Retention applies to each set of them.</summary>
     public const string VolumesAnnotation = "colo.dev/scheduled-volumes";
 
     private readonly Dictionary<string, string> uids = new(StringComparer.Ordinal);

@@ -145,6 +145,12 @@ internal sealed class VolumeWorker(
                 && (plan.Actions.Count > 0 || plan.State == VolumeState.LinkBroken
                     || !StatusEvents.IsServed(decision.Status) || !StatusEvents.IsServed(session.Before)));
         VolumeOutcome outcome = await session.Reconciler.ExecuteAsync(request, decision, token);
+        if (!outcome.Worked && plan.Actions.OfType<VolumeAction.DeleteReplica>().Any())
+        {
+            // A released copy is not reported, and refuses its deletion while it has snapshots.
+            snapshotQueues.Volumes.Add(session.Volume.Key);
+        }
+
         session.OpenedAt =
             plan.State is VolumeState.TakingOver or VolumeState.PrimaryUnprepared && outcome.Worked ? time.GetTimestamp() : null;
         if (plan.IsSteady || (plan.Actions.Count > 0 && !outcome.Worked))

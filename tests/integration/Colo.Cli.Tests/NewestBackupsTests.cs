@@ -22,7 +22,7 @@ public sealed class NewestBackupsTests
         CatalogEntry former = Backup("former", "db", 2), empty = Backup("empty", "db", 3);
 
         NewestBackups.Of([Backup("former", "db", 1), former, empty], warnings.Add).ShouldBe([former, empty]);
-        warnings.ShouldHaveSingleItem().ShouldContain("2 volumes had the claim shop/db");
+        warnings.ShouldHaveSingleItem().ShouldContain("shop/db gets 2 snapshots");
     }
 
     private static CatalogEntry InGroup(string claim, int day) => Backup(claim, claim, day) with { Group = $"day-{day}", GroupSize = 2 };

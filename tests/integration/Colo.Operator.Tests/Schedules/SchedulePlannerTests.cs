@@ -75,6 +75,15 @@ public sealed class SchedulePlannerTests
     public void A_claim_that_was_created_again_displaces_no_snapshot_of_the_former_one() =>
         SchedulePlanner.Expired(Input(new() { Last = 1 }, Ready(0), Ready(1), Ready(2) with { Volumes = "former" })).ShouldBe([Ready(1)]);
 
+    [Theory]
+    [InlineData("a,b,c")]
+    [InlineData("a,c")]
+    public void A_group_that_changes_its_claims_does_not_keep_a_second_set_of_snapshots(string present) =>
+        SchedulePlanner.Expired(Input(
+            new() { Last = 2 },
+            [.. Enumerable.Range(0, 4).Select(age => Ready(age) with { Series = "", Volumes = age == 0 ? present : "a,b" })]))
+            .Select(s => s.Name).ShouldBe(["2", "3"]);
+
     [Fact]
     public void The_last_snapshots_stay_while_their_backups_fail() =>
         SchedulePlanner.Expired(Input(new() { Last = 4 }, [.. Enumerable.Range(0, 6).Select(Unready)])).ShouldBe([Unready(4)]);
