@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Hosting;
@@ -31,6 +32,9 @@ internal sealed class ScheduleController(
     private readonly StatusWriter<SnapshotSchedule> statuses = new(api, Type, new StatusWriterOptions(), time);
     private readonly ResourceClient<Claim> claims = new(api, StorageResources.Claims, time);
 
+    /// <summary>When each schedule last created snapshots. For a missed run, that is long after it was due.</summary>
+    private readonly ConcurrentDictionary<ObjectKey, DateTimeOffset> started = [];
+
     public async Task RunAsync(CancellationToken token)
     {
         await served.WaitForAsync([Type], token);
@@ -46,6 +50,7 @@ internal sealed class ScheduleController(
         if (schedules.Get(key) is not { IsBeingDeleted: false } schedule)
         {
             metrics.Forget(key);
+            started.TryRemove(key, out _);
             return ReconcileResult.Done;
         }
 
@@ -53,7 +58,7 @@ internal sealed class ScheduleController(
         metrics.Observe(key, overdue);
         await statuses.WriteAsync(schedule, status, token);
 
-        TimeSpan poll = overdue > TimeSpan.Zero ? Clamp(overdue / 4, LongestPoll)
+        TimeSpan poll = overdue > TimeSpan.Zero ? Clamp((time.GetUtcNow() - started.GetValueOrDefault(key)) / 4, LongestPoll)
             : status.Conditions[0].Status == "True" ? IdlePoll
             : LongestPoll;
         return ReconcileResult.After(status.NextScheduleTime is { } next ? Clamp(next - time.GetUtcNow(), poll) : poll);
@@ -115,6 +120,7 @@ internal sealed class ScheduleController(
             {
                 input = input with { HandledUntil = due, Snapshots = [.. input.Snapshots, .. missing] };
                 status = status with { LastScheduleTime = due };
+                started[schedule.Key] = now;
             }
         }
 
