@@ -98,6 +98,8 @@ internal sealed class DriverVolumes(
 
         if (volume.IsBeingDeleted)
         {
+            // Waiting would not help if the source is wrong.
+            await RequireSourceAsync(order, token);
             throw CsiError.Of(StatusCode.Aborted, $"The former volume {volume.Key} is still being deleted.");
         }
 
