@@ -142,7 +142,12 @@ public sealed partial class SnapshotReconciler
         {
             CutSnapshotRequest request = new()
             {
-                Uid = volume.Uid, Term = Record.Term, Step = step, Snapshot = snapshot, WithSecondary = withSecondary, Hold = hold,
+                Uid = volume.Uid,
+                Term = Record.Term,
+                Step = step,
+                Snapshot = snapshot,
+                WithSecondary = withSecondary,
+                Hold = hold,
             };
             return volume.CallAsync(node, (agent, options) => agent.CutSnapshotAsync(request, options), token);
         }

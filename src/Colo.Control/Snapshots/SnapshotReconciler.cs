@@ -177,7 +177,10 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
     {
         FetchSnapshotRequest request = new()
         {
-            Uid = uid, Snapshot = fetch.Snapshot, Source = fetch.Source.LocationOf(fetch.Snapshot.Id), CommonId = fetch.CommonId,
+            Uid = uid,
+            Snapshot = fetch.Snapshot,
+            Source = fetch.Source.LocationOf(fetch.Snapshot.Id),
+            CommonId = fetch.CommonId,
         };
         return CallAsync(fetch.Node, (agent, options) => agent.FetchSnapshotAsync(request, options), token);
     }

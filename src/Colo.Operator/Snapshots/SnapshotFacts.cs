@@ -121,7 +121,10 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
 
     private VolumeCondition Condition(string type, bool holds, string reason, string message) => new()
     {
-        Type = type, Status = holds ? "True" : "False", Reason = reason, Message = message,
+        Type = type,
+        Status = holds ? "True" : "False",
+        Reason = reason,
+        Message = message,
         ObservedGeneration = Snapshot.Metadata.Generation,
     };
 }

@@ -109,7 +109,9 @@ internal sealed class SnapshotReverts(SnapshotWatch watch, SnapshotCutter cutter
         {
             Metadata = new()
             {
-                Namespace = key.Namespace, Name = key.Name, Annotations = new Dictionary<string, string> { [RoundAnnotation] = round },
+                Namespace = key.Namespace,
+                Name = key.Name,
+                Annotations = new Dictionary<string, string> { [RoundAnnotation] = round },
             },
             Spec = new() { Volume = volume },
         };

@@ -42,7 +42,9 @@ internal sealed class SnapshotServer : IAsyncDisposable
     {
         SnapshotLocation location = new()
         {
-            Id = SnapshotIdentity.IdOf(number), Node = "node-a", Address = server.Endpoints[0].ToString(),
+            Id = SnapshotIdentity.IdOf(number),
+            Node = "node-a",
+            Address = server.Endpoints[0].ToString(),
             Export = $"ticket/{Guid.NewGuid():N}",
         };
         exports.Add(new(location.Export, disk));
@@ -53,7 +55,8 @@ internal sealed class SnapshotServer : IAsyncDisposable
                 range => Enumerable.Range(0, (int)((range.Length + Grain - 1) / Grain)).Select(i => range.Offset + ((long)i * Grain)))];
             exports.Add(new(location.ChangesSince(SnapshotIdentity.IdOf(since)), new ComputedDisk(disk.LengthBytes, (_, _) => { })
             {
-                GrainBytes = Grain, HasData = grains.Contains,
+                GrainBytes = Grain,
+                HasData = grains.Contains,
             }));
         }
 

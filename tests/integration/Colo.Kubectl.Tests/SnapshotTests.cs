@@ -97,7 +97,9 @@ public sealed class SnapshotTests(ColoCluster kube)
         CatalogEntry Backup(char id, int day, string? claim) =>
             new($"{system.Namespace}/uid/{new string(id, 64)}", new(2027, 1, day, 2, 0, 0, TimeSpan.Zero), 16 << 20)
             {
-                Volume = "disk", Claim = claim, VolumeMode = claim is null ? null : "Block",
+                Volume = "disk",
+                Claim = claim,
+                VolumeMode = claim is null ? null : "Block",
             };
         CatalogPage[] pages =
         [

@@ -45,7 +45,10 @@ public sealed class DrainPlannerTests
             node => node,
             node => new DrainNode(node, [volume])
             {
-                AgentAnswers = true, IsGuarded = true, IsDraining = node == name, IsExcluded = isExcluded && node == name,
+                AgentAnswers = true,
+                IsGuarded = true,
+                IsDraining = node == name,
+                IsExcluded = isExcluded && node == name,
             },
             StringComparer.Ordinal);
         return DrainPlanner.Plan(nodes[name], nodes);

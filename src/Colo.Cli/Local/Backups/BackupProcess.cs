@@ -41,7 +41,9 @@ internal sealed class BackupProcess : IAsyncDisposable
         ];
         ProcessStartInfo info = new("/bin/sh", arguments)
         {
-            RedirectStandardInput = true, RedirectStandardOutput = true, UseShellExecute = false,
+            RedirectStandardInput = true,
+            RedirectStandardOutput = true,
+            UseShellExecute = false,
         };
 
         // Each of its options is also a variable, which could name another target.

@@ -112,7 +112,9 @@ internal static class LocalBackupCommands
             Repository = $"local/{volume.Uid}",
             Snapshot = new()
             {
-                Id = snapshot.Id, Owner = snapshot.Uid, SizeBytes = snapshot.SizeBytes,
+                Id = snapshot.Id,
+                Owner = snapshot.Uid,
+                SizeBytes = snapshot.SizeBytes,
                 TimeUnixMilliseconds = snapshot.Time!.Value.ToUnixTimeMilliseconds(),
             },
             Tags = new() { Volume = volume.Name, SnapshotName = snapshot.Name, Group = snapshot.Group ?? "" },
@@ -226,7 +228,8 @@ internal static class LocalBackupCommands
     private static CatalogEntry EntryOf(StoredBackup backup) =>
         new(backup.Reference, DateTimeOffset.FromUnixTimeMilliseconds(backup.Snapshot.TimeUnixMilliseconds), backup.Snapshot.SizeBytes)
         {
-            Snapshot = backup.Tags?.SnapshotName, Volume = backup.Tags?.Volume,
+            Snapshot = backup.Tags?.SnapshotName,
+            Volume = backup.Tags?.Volume,
         };
 
     /// <summary>Does not create it, because a missing directory may be a disk that is not mounted.</summary>

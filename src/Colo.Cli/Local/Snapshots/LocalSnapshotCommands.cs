@@ -60,7 +60,8 @@ internal static class LocalSnapshotCommands
         {
             SnapshotRequest request = new(SnapshotVerb.Create, parsed.GetValue(SnapshotOptions.Name))
             {
-                Volumes = parsed.GetValue(volumes) ?? [], Vm = parsed.GetValue(SnapshotOptions.Vm),
+                Volumes = parsed.GetValue(volumes) ?? [],
+                Vm = parsed.GetValue(SnapshotOptions.Vm),
             };
             foreach (LocalSnapshot taken in (await request.SendAsync(parsed.Layout(), parsed.GetValue(timeout), token)).Taken)
             {

@@ -31,7 +31,9 @@ public sealed record LocalSnapshot(string Name, string Uid, string VolumeUid)
 
     public LocalSnapshot TakenAs(SnapshotIdentity taken) => this with
     {
-        Id = taken.Id, Time = DateTimeOffset.FromUnixTimeMilliseconds(taken.TimeUnixMilliseconds), SizeBytes = taken.SizeBytes,
+        Id = taken.Id,
+        Time = DateTimeOffset.FromUnixTimeMilliseconds(taken.TimeUnixMilliseconds),
+        SizeBytes = taken.SizeBytes,
     };
 }
 

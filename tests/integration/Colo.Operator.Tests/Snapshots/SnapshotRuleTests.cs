@@ -23,7 +23,8 @@ public sealed class SnapshotRuleTests
 
         static SnapshotStatus Uploaded(string target, bool isComplete, int hours) => new()
         {
-            Time = DateTimeOffset.UnixEpoch.AddHours(hours), Backup = new() { Target = target, Reference = isComplete ? "a/b" : null },
+            Time = DateTimeOffset.UnixEpoch.AddHours(hours),
+            Backup = new() { Target = target, Reference = isComplete ? "a/b" : null },
         };
     }
 

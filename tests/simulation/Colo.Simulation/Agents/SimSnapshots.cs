@@ -51,7 +51,8 @@ internal sealed class SimSnapshots(AgentParts parts, Func<Replica> replica)
     private NbdClientOptions OptionsFor(SnapshotLocation location) =>
         SimConnection.OptionsOf(parts, new(location.Node, location.Address, "", ""), location.Export) with
         {
-            RequestCheckpoint = false, RequestTimeout = TimeSpan.FromSeconds(30),
+            RequestCheckpoint = false,
+            RequestTimeout = TimeSpan.FromSeconds(30),
         };
 
     /// <summary>One attempt. The control plane starts the next one, because no fill is reported.</summary>

@@ -27,10 +27,15 @@ internal static class SnapshotFaults
 
     public static Profile Adapt(Profile drawn, long seed) => (seed % 2 == 0 ? CopyChanges.Adapt(drawn, seed) : drawn with
     {
-        Users = UserKind.LocalGuests, KeepsLineage = true, CarriesCheckpoints = true, HasThirdNode = false, DiskBytes = 512 << 10,
+        Users = UserKind.LocalGuests,
+        KeepsLineage = true,
+        CarriesCheckpoints = true,
+        HasThirdNode = false,
+        DiskBytes = 512 << 10,
     }) with
     {
-        HasSnapshots = true, HasSparseDisks = seed % 4 < 2,
+        HasSnapshots = true,
+        HasSparseDisks = seed % 4 < 2,
     };
 
     public static IReadOnlyList<Fault> Of(long seed, TimeSpan length)
@@ -43,7 +48,8 @@ internal static class SnapshotFaults
             faults.Add(Draw(dice, profile, faults.Count + 1, dice.Pick(Interruptions), length));
             faults.Add(Draw(dice, profile, faults.Count + 1, dice.Pick(Interruptions), TimeSpan.FromMilliseconds(dice.Pick([1, 30]))) with
             {
-                After = dice.Pick(Steps), Nth = 1 + dice.Below(12),
+                After = dice.Pick(Steps),
+                Nth = 1 + dice.Below(12),
             });
         }
 
