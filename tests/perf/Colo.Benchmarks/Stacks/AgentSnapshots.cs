@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Testing.Local;
@@ -16,7 +15,7 @@ internal sealed class AgentSnapshots(ColoLocal local) : IDisposable
         VolumeStatus volume = await VolumeAsync();
         SnapshotIdentity snapshot = new()
         {
-            Id = RandomNumberGenerator.GetHexString(16, lowercase: true),
+            Id = SnapshotIdentity.IdOf(Random.Shared.NextInt64()),
             Owner = Guid.NewGuid().ToString(),
             TimeUnixMilliseconds = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(),
         };
