@@ -4,3 +4,4 @@ resources:
   - colo.dev_protectedvirtualmachines.yaml
   - colo.dev_replicatedvolumes.yaml
   - colo.dev_replicatedvolumesnapshots.yaml
+  - colo.dev_snapshotschedules.yaml
