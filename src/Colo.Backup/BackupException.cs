@@ -19,7 +19,7 @@ internal enum FailureReason
     InternalError,
 }
 
-/// <summary>A failure that the user is told about. Its message contains no secret.</summary>
+/// <summary>A failure that is shown to the user. Its message contains no secret.</summary>
 internal sealed class BackupException(FailureReason reason, string message) : Exception(message)
 {
     private const int MaxMessageLength = 600;

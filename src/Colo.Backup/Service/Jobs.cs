@@ -119,7 +119,7 @@ internal sealed class Job
     /// <summary>The request of the latest call.</summary>
     public object Request { get; set; } = null!;
 
-    /// <summary>What the attempt has to report: its progress, and then its result.</summary>
+    /// <summary>The attempt's progress, and then its result.</summary>
     public object? State { get; set; }
 
     /// <summary>Why the last attempt failed.</summary>

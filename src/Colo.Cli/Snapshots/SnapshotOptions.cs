@@ -2,7 +2,7 @@ using System.CommandLine;
 
 namespace Colo.Cli.Snapshots;
 
-/// <summary>What the commands on a cluster and on one machine have in common.</summary>
+/// <summary>The options that the commands on a cluster and on one machine share.</summary>
 internal static class SnapshotOptions
 {
     /// <summary>The limit of spec.groupSize.</summary>

@@ -1,7 +1,7 @@
 namespace Colo.Contracts;
 
 /// <summary>
-/// What the snapshot of a claim records besides the claim's name in colo.dev/claim. Its backup and its restore need it after the claim's
+/// A claim's snapshot has these annotations besides colo.dev/claim. Its backup and its restore need them after the claim's
 /// PersistentVolume is gone.
 /// </summary>
 public static class SnapshotOrigin

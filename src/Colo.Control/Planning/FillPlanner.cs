@@ -135,7 +135,7 @@ internal static class FillPlanner
             Step = report.Step != FillStep.Unspecified && Enum.IsDefined(report.Step) ? report.Step : FillStep.Waiting,
             Percent = report.TotalBytes == 0 ? 0 : Math.Min(100, Math.Round(100.0 * report.DoneBytes / report.TotalBytes, 1)),
             Done = new(report.DoneBytes),
-            Message = report.Message,
+            Message = input.SourceSnapshot?.Fault ?? report.Message,
         };
 
     private static string Describe(FillStatus status) => status switch

@@ -73,13 +73,14 @@ internal sealed class SnapshotBackups(
         BackupFailure? refusal = target is null ? UnknownTargetOf(snapshot) : RefusalOf(snapshot, reference);
         OpenBackupReply? reply = refusal is not null ? new() { Failure = refusal }
             : await target!.Opens.PollAsync(reference, () => target.Connection.OpenAsync(reference), token);
-        return reply switch
-        {
-            { Location: { } location } => new(new() { Id = location.Id, Address = location.Address, Export = location.Export }),
-            { Failure: { } failure } =>
-                new(null, $"the backup of {snapshot.Key} cannot be read ({failure.Reason}): {BackupConnection.TextOf(failure)}"),
-            _ => new(null, $"the backup of {snapshot.Key} is being opened"),
-        };
+
+        // An open backup has a failure too if a read has just failed, such as one of a damaged pack.
+        string? fault = reply?.Failure is { } failure
+            ? $"the backup of {snapshot.Key} cannot be read ({failure.Reason}): {BackupConnection.TextOf(failure)}"
+            : null;
+        return reply?.Location is { } location
+            ? new(new() { Id = location.Id, Address = location.Address, Export = location.Export }, fault)
+            : new(null, fault ?? $"the backup of {snapshot.Key} is being opened");
     }
 
     private async Task<BackupProgress> UploadAsync(

@@ -27,7 +27,7 @@ internal static class SchedulePlanner
 
     private const int MaxNameLength = 253;
 
-    /// <summary>Of the snapshots that are not ready, at least these newest ones stay, and the oldest, whose upload may run.</summary>
+    /// <summary>At least so many snapshots stay that are not ready. The oldest stays too, because its upload may run.</summary>
     private const int NewestUnready = 2;
 
     public static bool Selects(ClaimSelector selector, IDictionary<string, string>? labels)

@@ -35,7 +35,7 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
     /// <summary>A failure without any snapshot may mean that the volume's record was unavailable.</summary>
     private bool AllHaveAnswered => Seen.SilentNodes.Count == 0 && (Seen.All.Count > 0 || Seen.Failures.Count == 0);
 
-    /// <summary>Whether keepLocal lets the nodes give up the snapshot.</summary>
+    /// <summary>True if keepLocal lets the nodes give up the snapshot.</summary>
     public static bool IsSuperseded(
         Resource<ReplicatedVolumeSnapshot> snapshot, IEnumerable<Resource<ReplicatedVolumeSnapshot>> ofVolume) =>
         !snapshot.Value.Spec.KeepLocal && snapshot.HasCompleteBackup() && ofVolume.Any(

@@ -4,7 +4,7 @@ using Colo.Kubernetes;
 
 namespace Colo.Operator.Snapshots;
 
-/// <summary>What a volume's own reconcile needs to know about its snapshots.</summary>
+/// <summary>Answers the questions of a volume's own reconcile about its snapshots.</summary>
 internal sealed class SnapshotGuard
 {
     private readonly SnapshotWatch watch;

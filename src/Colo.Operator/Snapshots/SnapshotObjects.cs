@@ -3,7 +3,7 @@ using Colo.Kubernetes;
 
 namespace Colo.Operator.Snapshots;
 
-/// <summary>What the metadata and the status of a snapshot object mean.</summary>
+/// <summary>Interprets the metadata and the status of a snapshot object.</summary>
 internal static class SnapshotObjects
 {
     /// <summary>Finalizer on a snapshot. Keeps the object until its volume's nodes and its backup target have given it up.</summary>

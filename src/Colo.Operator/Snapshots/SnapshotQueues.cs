@@ -18,7 +18,7 @@ internal sealed class SnapshotQueues : IDisposable
     private readonly SnapshotWatch watch;
     private readonly SnapshotVolumes volumes;
 
-    /// <summary>What the agents last reported about the volumes that have layers or snapshot objects.</summary>
+    /// <summary>The agents' last reports about the volumes that have layers or snapshot objects.</summary>
     private readonly ConcurrentDictionary<ObjectKey, string> reported = new();
 
     public SnapshotQueues(SnapshotWatch watch, ClusterWatch cluster, SnapshotVolumes volumes, TimeProvider time)

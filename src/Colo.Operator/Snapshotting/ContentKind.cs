@@ -6,7 +6,7 @@ using Colo.Operator.Provisioning;
 
 namespace Colo.Operator.Snapshotting;
 
-/// <summary>What distinguishes a VolumeSnapshotContent from a VolumeGroupSnapshotContent.</summary>
+/// <summary>The differences between a VolumeSnapshotContent and a VolumeGroupSnapshotContent.</summary>
 /// <param name="keyPrefix">The start of its annotations and of its finalizer.</param>
 internal abstract class ContentKind(ResourceType<Content> contents, ResourceType<SnapshotClass> classes, string keyPrefix)
 {

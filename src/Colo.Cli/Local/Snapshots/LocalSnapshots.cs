@@ -227,5 +227,5 @@ internal sealed class LocalSnapshots(LocalLayout layout, SnapshotStore store, Fu
     private string TheseExist() => $"There are: {string.Join(", ", loops.Select(loop => loop.Volume.Name))}";
 }
 
-/// <summary>What `status` shows of a volume's snapshots.</summary>
+/// <summary>Describes a volume's snapshots for `status`.</summary>
 public sealed record SnapshotSummary(int Count, LocalSnapshot Newest);

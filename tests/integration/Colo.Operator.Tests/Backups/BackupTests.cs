@@ -106,6 +106,26 @@ public sealed class BackupTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Fact, Trait("Run", "rare")]
+    public async Task A_restore_from_a_damaged_pack_names_the_cause_and_serves_no_disk()
+    {
+        string reference = (await BackUpAsync("first")).Reference!;
+        FileInfo pack = new DirectoryInfo(Cluster.File("target")).GetFiles("*", SearchOption.AllDirectories).MaxBy(file => file.Length)!;
+        using (FileStream file = pack.OpenWrite())
+        {
+            file.Position = DataBytes / 2;
+            file.Write(new byte[64]);
+        }
+
+        await CreateAsync("imported", $"backupTarget: {Target}, backup: {reference}");
+        await Cluster.CreateVolumeAsync("restored", "size: 16Mi, source: {snapshot: imported}");
+
+        await Eventually.TrueAsync(
+            async () => (await Cluster.StatusAsync("restored", "fill.message"))?.Contains("Damaged", StringComparison.Ordinal) == true,
+            "the status names the damage");
+        (await Cluster.ConditionAsync("restored", "Ready")).ShouldBe("False");
+    }
+
+    [Fact, Trait("Run", "rare")]
     public async Task A_tenant_cannot_name_the_backup_of_another_namespace()
     {
         string reference = (await BackUpAsync("first")).Reference!;

@@ -7,7 +7,7 @@ using Colo.Testing.Kube;
 
 namespace Colo.Operator.Tests.Snapshots;
 
-/// <summary>What a user does with the snapshots and the volumes of a cluster.</summary>
+/// <summary>A user's commands for the snapshots and the volumes of a cluster.</summary>
 internal sealed class ClusterSnapshots(ColoCluster cluster)
 {
     private string Api => $"/apis/colo.dev/v1alpha1/namespaces/{cluster.Namespace}";
