@@ -120,10 +120,13 @@ adopt_for_snapshot() {
   (($(du -ck "$directory"/state/node-?/pools/*/*/snapshot-*.layer | tail -n 1 | cut -f 1) < 1024))
   write 0x11 8M 4M
   local_ down --keep-data
-  coloctl=$old
-  if local_ up --timeout 8s -f "$(manifest)"; then return 1; fi
-  grep -i 'version 2' "$directory"/state/*.log "$directory"/state/node-?/agent.log
-  local_ down --keep-data
+  # The oldest release cannot read this version's state.json, so it starts no agent.
+  if [[ $commit != 320686eb* ]]; then
+    coloctl=$old
+    if local_ up --timeout 8s -f "$(manifest)"; then return 1; fi
+    grep -i 'version 2' "$directory"/state/*.log "$directory"/state/node-?/agent.log
+    local_ down --keep-data
+  fi
   coloctl=$new
   local_ up --timeout 2m -f "$(manifest)"
   expect expected

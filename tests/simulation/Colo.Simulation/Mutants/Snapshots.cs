@@ -68,6 +68,9 @@ internal static class SnapshotBugs
     {
         public override ObservedAgent Change(ObservedAgent observed) =>
             observed.Volume is { } volume ? observed with { Volume = new(volume) { Snapshots = 0 } } : observed;
+
+        // The agent would refuse any other deletion.
+        public override object Change(object call) => call is DeleteRequest delete ? new DeleteRequest(delete) { SetAside = true } : call;
     }
 
     public sealed class RevertCompletedEarly : OfSnapshots
