@@ -1,5 +1,5 @@
 using Colo.Agent.Checks;
-using Colo.Agent.Devices;
+using Colo.Agent.Csi;
 using Colo.Agent.Hosting;
 using Colo.Agent.Options;
 using Colo.Contracts;

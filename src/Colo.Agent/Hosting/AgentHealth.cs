@@ -1,5 +1,5 @@
 using Colo.Agent.Cluster;
-using Colo.Agent.Devices;
+using Colo.Agent.Csi;
 using Colo.Agent.Pools;
 using Colo.Agent.Volumes;
 using Microsoft.Extensions.Diagnostics.HealthChecks;

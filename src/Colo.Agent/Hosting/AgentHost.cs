@@ -1,6 +1,6 @@
 using System.Security.Cryptography;
 using Colo.Agent.Cluster;
-using Colo.Agent.Devices;
+using Colo.Agent.Csi;
 using Colo.Agent.Metrics;
 using Colo.Agent.Options;
 using Colo.Agent.Pools;

@@ -1,4 +1,4 @@
-using Colo.Agent.Devices;
+using Colo.Agent.Csi;
 using Colo.Contracts;
 using Grpc.Core;
 

@@ -2,7 +2,7 @@ using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Provisioning;
+using Colo.Operator.Csi.Volumes;
 using k8s;
 
 namespace Colo.Operator.Backups;

@@ -1,8 +1,7 @@
 using Colo.Contracts;
 using Colo.Kubernetes;
+using Colo.Operator.Cluster;
 using Colo.Operator.Hosting;
-using Colo.Operator.Metrics;
-using Colo.Operator.Snapshots;
 using Prometheus;
 
 namespace Colo.Operator.Backups;

@@ -1,7 +1,8 @@
 using Colo.Contracts;
 using Colo.Kubernetes;
+using Colo.Operator.Cluster;
+using Colo.Operator.Csi.Volumes;
 using Colo.Operator.Options;
-using Colo.Operator.Provisioning;
 using k8s.Models;
 
 namespace Colo.Operator.Backups;

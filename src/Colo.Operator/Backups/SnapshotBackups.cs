@@ -2,7 +2,6 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Events;
 using Colo.Operator.Options;
 using Colo.Operator.Snapshots;
 

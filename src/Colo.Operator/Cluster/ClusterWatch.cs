@@ -2,8 +2,6 @@ using System.Collections.Concurrent;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
-using Colo.Operator.Agents;
-using Colo.Operator.Hosting;
 using Colo.Operator.Options;
 using k8s;
 using k8s.Models;

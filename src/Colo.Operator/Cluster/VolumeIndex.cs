@@ -1,6 +1,5 @@
 using Colo.Contracts;
 using Colo.Kubernetes;
-using Colo.Operator.Volumes;
 
 namespace Colo.Operator.Cluster;
 

@@ -1,7 +1,7 @@
 using Colo.Contracts;
 using Colo.Kubernetes;
-using Colo.Operator.Consumers;
-using Colo.Operator.Provisioning;
+using Colo.Operator.Cluster;
+using Colo.Operator.Volumes.Consumers;
 using k8s;
 using k8s.Models;
 

@@ -1,6 +1,6 @@
 using Colo.Contracts;
 using Colo.Control;
-using Colo.Operator.Events;
+using Colo.Operator.Cluster;
 
 namespace Colo.Operator.DeadMounts;
 

@@ -1,8 +1,6 @@
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Consumers;
-using Colo.Operator.Events;
 using Colo.Operator.Hosting;
 using Colo.Operator.Options;
 using Colo.Operator.Snapshots;

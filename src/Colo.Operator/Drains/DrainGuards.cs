@@ -1,10 +1,8 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Kubernetes;
-using Colo.Operator.Consumers;
-using Colo.Operator.Hosting;
+using Colo.Operator.Cluster;
 using Colo.Operator.Options;
-using Colo.Operator.Volumes;
 using k8s;
 
 namespace Colo.Operator.Drains;

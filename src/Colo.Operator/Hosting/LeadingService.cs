@@ -1,9 +1,7 @@
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Events;
 using Colo.Operator.LostNodes;
 using Colo.Operator.Options;
-using Colo.Operator.Snapshots;
 using Colo.Operator.Tls;
 using Colo.Operator.Volumes;
 using k8s.Models;

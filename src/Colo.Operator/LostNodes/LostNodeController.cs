@@ -1,7 +1,5 @@
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Consumers;
-using Colo.Operator.Events;
 using k8s;
 using k8s.Models;
 

@@ -1,5 +1,5 @@
 using Colo.Kubernetes;
-using Colo.Operator.Consumers;
+using Colo.Operator.Cluster;
 using k8s.Models;
 
 namespace Colo.Operator.LostNodes;

@@ -1,9 +1,8 @@
 using Colo.Csi;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Consumers;
 using Colo.Operator.Options;
-using Colo.Operator.Provisioning;
+using Colo.Operator.Volumes.Consumers;
 using k8s;
 using k8s.Models;
 

@@ -1,7 +1,6 @@
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Operator.Cluster;
-using Colo.Operator.Volumes;
 
 namespace Colo.Operator.Nodes;
 

@@ -1,3 +1,4 @@
+using Colo.Operator.Cluster;
 using Colo.Operator.Hosting;
 
 namespace Colo.Operator.Nodes;

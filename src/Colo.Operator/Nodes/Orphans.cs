@@ -1,7 +1,6 @@
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Events;
 using Grpc.Core;
 
 namespace Colo.Operator.Nodes;

@@ -1,11 +1,9 @@
 using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Kubernetes;
-using Colo.Operator.Agents;
 using Colo.Operator.Cluster;
 using Colo.Operator.Hosting;
 using Colo.Operator.Options;
-using Colo.Operator.Volumes;
 using k8s;
 using k8s.Models;
 

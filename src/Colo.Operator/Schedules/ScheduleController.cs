@@ -1,9 +1,10 @@
 using System.Collections.Concurrent;
 using Colo.Contracts;
 using Colo.Kubernetes;
+using Colo.Operator.Cluster;
+using Colo.Operator.Csi.Snapshots;
+using Colo.Operator.Csi.Volumes;
 using Colo.Operator.Hosting;
-using Colo.Operator.Provisioning;
-using Colo.Operator.Snapshotting;
 using k8s;
 
 namespace Colo.Operator.Schedules;

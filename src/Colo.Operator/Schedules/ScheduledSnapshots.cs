@@ -3,8 +3,8 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Kubernetes;
-using Colo.Operator.Provisioning;
-using Colo.Operator.Snapshotting;
+using Colo.Operator.Cluster;
+using Colo.Operator.Csi.Snapshots;
 
 namespace Colo.Operator.Schedules;
 

@@ -1,4 +1,5 @@
 using Colo.Kubernetes;
+using Colo.Operator.Cluster;
 using Colo.Operator.Hosting;
 
 namespace Colo.Operator.Snapshots;

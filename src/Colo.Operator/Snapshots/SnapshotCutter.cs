@@ -3,7 +3,7 @@ using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
-using Colo.Operator.Events;
+using Colo.Operator.Cluster;
 using k8s;
 
 namespace Colo.Operator.Snapshots;

@@ -1,6 +1,7 @@
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
+using Colo.Operator.Cluster;
 
 namespace Colo.Operator.Snapshots;
 

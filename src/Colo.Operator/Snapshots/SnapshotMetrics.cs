@@ -1,7 +1,7 @@
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
-using Colo.Operator.Metrics;
+using Colo.Operator.Cluster;
 using Prometheus;
 
 namespace Colo.Operator.Snapshots;

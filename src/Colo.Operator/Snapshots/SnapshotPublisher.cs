@@ -3,7 +3,6 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Events;
 using k8s;
 
 namespace Colo.Operator.Snapshots;

@@ -3,7 +3,7 @@ using System.Text.Json;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
-using Colo.Operator.Events;
+using Colo.Operator.Cluster;
 
 namespace Colo.Operator.Snapshots;
 

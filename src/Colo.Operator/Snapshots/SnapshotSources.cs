@@ -2,7 +2,6 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Vms;
 using Colo.Operator.Volumes;
 
 namespace Colo.Operator.Snapshots;

@@ -3,7 +3,6 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Hosting;
-using Colo.Operator.Metrics;
 
 namespace Colo.Operator.Vms;
 

@@ -5,8 +5,8 @@ using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Options;
-using Colo.Operator.Requests;
 using Colo.Operator.Vms.Disks;
+using Colo.Operator.Volumes.Requests;
 using k8s;
 
 namespace Colo.Operator.Vms;

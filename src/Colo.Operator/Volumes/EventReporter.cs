@@ -2,9 +2,6 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Events;
-using Colo.Operator.Metrics;
-using Colo.Operator.Provisioning;
 
 namespace Colo.Operator.Volumes;
 

@@ -2,8 +2,8 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Consumers;
-using Colo.Operator.Requests;
+using Colo.Operator.Volumes.Consumers;
+using Colo.Operator.Volumes.Requests;
 
 namespace Colo.Operator.Volumes;
 

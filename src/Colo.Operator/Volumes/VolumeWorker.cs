@@ -2,16 +2,15 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Consumers;
+using Colo.Operator.Csi.Volumes;
 using Colo.Operator.DeadMounts;
-using Colo.Operator.Events;
-using Colo.Operator.Provisioning;
-using Colo.Operator.Quiesce;
-using Colo.Operator.Requests;
-using Colo.Operator.Restores;
 using Colo.Operator.Snapshots;
-using Colo.Operator.Status;
 using Colo.Operator.Vms.Disks;
+using Colo.Operator.Volumes.Adoption;
+using Colo.Operator.Volumes.Consumers;
+using Colo.Operator.Volumes.Quiesce;
+using Colo.Operator.Volumes.Requests;
+using Colo.Operator.Volumes.Status;
 
 namespace Colo.Operator.Volumes;
 
@@ -31,7 +30,7 @@ internal sealed class VolumeWorker(
     SnapshotSources snapshotSources,
     SnapshotQueues snapshotQueues,
     SnapshotGuard snapshotGuard,
-    Adoption adoption,
+    Adopter adoption,
     WorkerLimit limit,
     TimeProvider time,
     DiskGroups? groups = null) : IReconciler

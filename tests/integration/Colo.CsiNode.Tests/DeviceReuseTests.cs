@@ -1,4 +1,4 @@
-using Colo.Agent.Devices;
+using Colo.Agent.Csi;
 using Colo.Linux.Devices;
 using Colo.Testing;
 using Grpc.Core;

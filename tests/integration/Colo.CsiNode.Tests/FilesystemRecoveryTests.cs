@@ -1,4 +1,4 @@
-using Colo.Agent.Devices;
+using Colo.Agent.Csi;
 using Colo.Agent.Volumes;
 using Colo.Blocks;
 using Colo.Contracts;

@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using Colo.Agent.Devices;
+using Colo.Agent.Csi;
 using Colo.Agent.Options;
 using Colo.Blocks;
 using Colo.Contracts;

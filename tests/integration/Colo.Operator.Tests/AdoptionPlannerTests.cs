@@ -1,5 +1,5 @@
 using Colo.Contracts;
-using Colo.Operator.Restores;
+using Colo.Operator.Volumes.Adoption;
 
 namespace Colo.Operator.Tests;
 

@@ -1,4 +1,4 @@
-using Colo.Operator.Agents;
+using Colo.Operator.Cluster;
 using k8s.Models;
 
 namespace Colo.Operator.Tests;

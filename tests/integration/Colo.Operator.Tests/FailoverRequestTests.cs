@@ -1,6 +1,6 @@
 using Colo.Contracts;
 using Colo.Control;
-using Colo.Operator.Requests;
+using Colo.Operator.Volumes.Requests;
 
 namespace Colo.Operator.Tests;
 

@@ -1,4 +1,4 @@
-using Colo.Operator.Volumes;
+using Colo.Operator.Cluster;
 
 namespace Colo.Operator.Tests;
 

@@ -1,5 +1,5 @@
 using System.Net;
-using Colo.Operator.Quiesce;
+using Colo.Operator.Volumes.Quiesce;
 using k8s;
 using Microsoft.Extensions.Logging.Abstractions;
 

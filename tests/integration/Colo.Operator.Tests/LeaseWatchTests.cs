@@ -1,6 +1,6 @@
 using Colo.Contracts;
 using Colo.Kubernetes;
-using Colo.Operator.Agents;
+using Colo.Operator.Cluster;
 using Colo.Operator.Tests.Kit;
 using Colo.Testing;
 using Colo.Testing.Kube;

@@ -1,7 +1,6 @@
 using System.Text.Json.Nodes;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Consumers;
 using Colo.Operator.LostNodes;
 
 namespace Colo.Operator.Tests;

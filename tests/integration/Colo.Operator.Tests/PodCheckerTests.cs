@@ -4,7 +4,7 @@ using System.Net;
 using System.Web;
 using Colo.Contracts;
 using Colo.Kubernetes;
-using Colo.Operator.Consumers;
+using Colo.Operator.Volumes.Consumers;
 using Colo.Testing;
 using k8s;
 

@@ -1,8 +1,8 @@
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
-using Colo.Operator.Requests;
 using Colo.Operator.Volumes;
+using Colo.Operator.Volumes.Requests;
 
 namespace Colo.Operator.Tests;
 

@@ -1,5 +1,5 @@
 using Colo.Contracts;
-using Colo.Operator.Status;
+using Colo.Operator.Volumes.Status;
 
 namespace Colo.Operator.Tests;
 

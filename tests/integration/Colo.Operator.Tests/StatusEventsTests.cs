@@ -1,5 +1,5 @@
 using Colo.Contracts;
-using Colo.Operator.Events;
+using Colo.Operator.Cluster;
 
 namespace Colo.Operator.Tests;
 

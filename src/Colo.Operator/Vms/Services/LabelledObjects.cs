@@ -1,7 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Kubernetes;
-using Colo.Operator.Hosting;
 using k8s;
 
 namespace Colo.Operator.Vms.Services;

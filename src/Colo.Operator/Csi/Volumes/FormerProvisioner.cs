@@ -1,0 +1,85 @@
+using System.Text.Json.Nodes;
+using Colo.Csi;
+using Colo.Kubernetes;
+using Colo.Operator.Cluster;
+using Colo.Operator.Hosting;
+using Colo.Operator.Options;
+using k8s;
+using k8s.Models;
+
+namespace Colo.Operator.Csi.Volumes;
+
+/// <summary>
+/// Removes what the other provisioner leaves after a change between the sidecars and the built-in one. It repeats that, because both run
+/// during the rollout.
+/// </summary>
+internal sealed partial class FormerProvisioner(
+    IKubernetes api, StorageWatch watch, OperatorOptions options, TimeProvider time, ILogger<FormerProvisioner> log) : ILeaderLoop
+{
+    /// <summary>The sidecar puts it on the source of a clone, and removes it only when that claim is deleted.</summary>
+    private const string CloneFinalizer = "provisioner.storage.kubernetes.io/cloning-protection";
+
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(10);
+
+    private readonly ResourceClient<V1CSIStorageCapacity> capacities = new(api, StorageResources.Capacities, time);
+    private readonly ResourceClient<Claim> claims = new(api, StorageResources.Claims, time);
+
+    public async Task RunAsync(CancellationToken token)
+    {
+        await watch.Synced.WaitAsync(token);
+        while (true)
+        {
+            await TryAsync(DeleteCapacitiesAsync(token));
+            foreach (Resource<Claim> source in watch.Claims.Where(IsHeldInVain))
+            {
+                await TryAsync(ReleaseAsync(source, token));
+            }
+
+            await Task.Delay(Interval, time, token);
+        }
+    }
+
+    /// <summary>The scheduler accepts a node if any object reports room, also one that is no longer updated.</summary>
+    private async Task DeleteCapacitiesAsync(CancellationToken token)
+    {
+        string manager = options.RunsProvisioner ? "external-provisioner" : ClassPublisher.Manager;
+        string selector = $"{ClassPublisher.DriverLabel}={CsiDriver.Name},{ClassPublisher.ManagerLabel}={manager}";
+        ListOptions former = new() { Namespace = options.Namespace, LabelSelector = selector };
+        foreach (Resource<V1CSIStorageCapacity> capacity in (await capacities.ListAsync(former, token)).Items)
+        {
+            await capacities.DeleteAsync(capacity.Key, capacity.Uid, token);
+        }
+    }
+
+    private bool IsHeldInVain(Resource<Claim> source) =>
+        source.IsBeingDeleted && source.Metadata.Finalizers?.Contains(CloneFinalizer) == true
+        && watch.PersistentVolume(source.Value.Spec.VolumeName)?.Value.VolumeName() is not null
+        && !watch.Claims.Any(claim => IsPendingCloneOf(claim, source.Key));
+
+    private static bool IsPendingCloneOf(Resource<Claim> claim, ObjectKey source) =>
+        claim.Value.Spec is { VolumeName: "", Source: { Kind: "PersistentVolumeClaim" } named }
+        && new ObjectKey(claim.Key.Namespace, named.Name) == source;
+
+    /// <summary>A write of the status can change finalizers, so the operator needs no right to edit claims.</summary>
+    private Task<Resource<Claim>> ReleaseAsync(Resource<Claim> source, CancellationToken token)
+    {
+        JsonArray kept = [.. source.Metadata.Finalizers.Where(f => f != CloneFinalizer).Select(f => (JsonNode?)f)];
+        JsonObject metadata = new() { ["resourceVersion"] = source.ResourceVersion, ["finalizers"] = kept };
+        return claims.MergePatchAsync(source.Key, new JsonObject { ["metadata"] = metadata }, "status", token);
+    }
+
+    private async Task TryAsync(Task step)
+    {
+        try
+        {
+            await step;
+        }
+        catch (ApiException e)
+        {
+            NotRemoved(log, e.Message);
+        }
+    }
+
+    [LoggerMessage(2142, LogLevel.Warning, "the objects of the former provisioner cannot be cleaned up: {Reason}")]
+    private static partial void NotRemoved(ILogger log, string reason);
+}
