@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
@@ -7,6 +6,7 @@ using System.Security.Cryptography.X509Certificates;
 using Colo.Contracts;
 using Colo.Hosting;
 using Colo.Kubernetes;
+using Colo.Operator.Options;
 using Grpc.Core;
 using Grpc.Net.Client;
 using k8s.Models;
@@ -16,8 +16,6 @@ namespace Colo.Operator.Backups;
 /// <summary>The connection to the colo-backup of one target.</summary>
 internal sealed class BackupConnection : IDisposable
 {
-    /// <summary>The pod of a Service is read from its EndpointSlices, so a restore needs neither cluster DNS nor kube-proxy.</summary>
-    private const string ServicePrefix = "service/";
     private const string ServicePort = "grpc";
 
     private const int MaxMessageLength = 500;
@@ -58,9 +56,6 @@ internal sealed class BackupConnection : IDisposable
     }
 
     public string Target { get; }
-
-    public static bool IsValid(string target, string address) =>
-        VolumeRules.IsName(target) && (ServiceOf(address) is { } service ? VolumeRules.IsName(service) : Parse(address) is not null);
 
     public Task<UploadBackupReply> UploadAsync(UploadBackupRequest request) =>
         CallAsync(options => client.UploadAsync(request, options), failure => new() { Failure = failure }, CancellationToken.None);
@@ -118,7 +113,8 @@ internal sealed class BackupConnection : IDisposable
 
     private async ValueTask<Stream> ConnectAsync(CancellationToken token)
     {
-        EndPoint endpoint = ServiceOf(address) is { } service ? await FindPodAsync(service, token) : Parse(address)!;
+        EndPoint endpoint =
+            BackupAddress.ServiceOf(address) is { } service ? await FindPodAsync(service, token) : BackupAddress.Parse(address)!;
         Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         try
         {
@@ -146,16 +142,6 @@ internal sealed class BackupConnection : IDisposable
             select new IPEndPoint(IPAddress.Parse(pod.Addresses[0]), port.Port!.Value);
         return ready.FirstOrDefault() ?? throw new IOException($"the Service {service} has no ready pod");
     }
-
-    private static string? ServiceOf(string address) =>
-        address.StartsWith(ServicePrefix, StringComparison.Ordinal) ? address[ServicePrefix.Length..] : null;
-
-    private static DnsEndPoint? Parse(string address) =>
-        address.LastIndexOf(':') is > 0 and int colon
-        && ushort.TryParse(address.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out ushort port) && port > 0
-        && address[..colon].Trim('[', ']') is { } host && Uri.CheckHostName(host) != UriHostNameType.Unknown
-            ? new(host, port)
-            : null;
 
     private static SslClientAuthenticationOptions Mutual(CertificateFiles certificates) => new()
     {

@@ -2,7 +2,6 @@ using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Csi.Volumes;
 using k8s;
 
 namespace Colo.Operator.Backups;
@@ -28,9 +27,9 @@ internal sealed class BackupKeeping(IKubernetes api, ClusterWatch cluster, TimeP
             return true;
         }
 
-        string? claim = snapshot.Metadata.Annotation(DriverVolumes.ClaimAnnotation)
+        string? claim = snapshot.Metadata.Annotation(DriverMarks.ClaimAnnotation)
             ?? cluster.Volume(new(snapshot.Key.Namespace, snapshot.Value.Spec.Volume ?? ""))?.Metadata
-                .Annotation(DriverVolumes.ClaimAnnotation);
+                .Annotation(DriverMarks.ClaimAnnotation);
         string? ofClaim = claim?.Split('/') is [{ Length: > 0 } name, _] ? name : null;
         DateTimeOffset created = snapshot.Value.Metadata.CreationTimestamp.GetValueOrDefault();
         bool[] areGoing = await Task.WhenAll(
@@ -48,7 +47,7 @@ internal sealed class BackupKeeping(IKubernetes api, ClusterWatch cluster, TimeP
 
     /// <summary>The CSI driver's snapshots have a claim. So do those of kubectl colo, but their names have a dot.</summary>
     private static string[] DefinitionsOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
-        snapshot.Metadata.Annotation(DriverVolumes.ClaimAnnotation) is null || snapshot.Key.Name.Contains('.', StringComparison.Ordinal)
+        snapshot.Metadata.Annotation(DriverMarks.ClaimAnnotation) is null || snapshot.Key.Name.Contains('.', StringComparison.Ordinal)
             ? [Definition]
             : snapshot.Value.Spec.Group is null ? [Definition, VolumeSnapshots] : [Definition, VolumeSnapshots, VolumeGroupSnapshots];
 }

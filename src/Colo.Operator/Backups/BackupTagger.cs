@@ -26,7 +26,7 @@ internal sealed class BackupTagger(OperatorOptions options, StorageWatch? storag
 
         // A tenant could name any claim, and an import would then offer the tenant's data in that claim's namespace.
         string? claim = snapshot.Key.Namespace != options.Namespace ? null
-            : snapshot.Metadata.Annotation(DriverVolumes.ClaimAnnotation) ?? volume.Metadata.Annotation(DriverVolumes.ClaimAnnotation);
+            : snapshot.Metadata.Annotation(DriverMarks.ClaimAnnotation) ?? volume.Metadata.Annotation(DriverMarks.ClaimAnnotation);
         if (claim?.Split('/') is [string claimNamespace, string claimName])
         {
             (string? mode, string? filesystem) = FormatOf(snapshot, volume.Key.Name);

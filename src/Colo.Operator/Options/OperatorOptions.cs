@@ -1,7 +1,6 @@
 using System.Net;
 using Colo.Contracts;
 using Colo.Hosting;
-using Colo.Operator.Backups;
 
 namespace Colo.Operator.Options;
 
@@ -159,7 +158,7 @@ public sealed class OperatorOptions : IProgramOptions
             yield return $"--agent-service-account: expected the name of a service account, not '{AgentServiceAccount}'";
         }
 
-        foreach ((string name, string address) in BackupTargets.Where(target => !BackupConnection.IsValid(target.Key, target.Value)))
+        foreach ((string name, string address) in BackupTargets.Where(target => !BackupAddress.IsValid(target.Key, target.Value)))
         {
             yield return $"--backup-target: expected NAME=HOST:PORT or NAME=service/NAME, not '{name}={address}'";
         }

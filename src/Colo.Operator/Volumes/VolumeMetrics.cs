@@ -2,7 +2,6 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Csi.Volumes;
 using Prometheus;
 
 namespace Colo.Operator.Volumes;
@@ -94,7 +93,7 @@ internal sealed class VolumeMetrics
     private void ShowPlacement(Resource<ReplicatedVolume> volume, VolumeObservation seen)
     {
         string primary = seen.Record?.Primary ?? "", secondary = seen.Record?.Secondary ?? "";
-        info.Show(volume.Key, ([volume.Metadata.Annotation(DriverVolumes.ClaimAnnotation) ?? "", primary, secondary], 1));
+        info.Show(volume.Key, ([volume.Metadata.Annotation(DriverMarks.ClaimAnnotation) ?? "", primary, secondary], 1));
         replicas.Show(volume.Key, [.. Replica(primary, "primary"), .. Replica(secondary, "secondary")]);
 
         (string[] Labels, double Value)[] Replica(string node, string role) => node.Length == 0

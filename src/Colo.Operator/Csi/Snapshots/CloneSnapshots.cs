@@ -95,7 +95,7 @@ internal sealed class CloneSnapshots(
             return ReconcileResult.Done;
         }
 
-        if (!DriverVolumes.IsCreatedByDriver(clone.Value) || clone.Value.Spec.Source.Volume is not { } source)
+        if (!DriverMarks.IsCreatedByDriver(clone.Value) || clone.Value.Spec.Source.Volume is not { } source)
         {
             return ReconcileResult.Done;
         }

@@ -23,8 +23,6 @@ internal static class ClaimTranslation
 
     private const string ReadWriteMany = "ReadWriteMany";
 
-    public static string VolumeNameOf(Resource<Claim> claim) => "pvc-" + claim.Uid;
-
     /// <summary>Kubernetes still gives the old annotation precedence over the field.</summary>
     public static string ClassNameOf(Resource<Claim> claim) =>
         claim.Metadata.Annotation("volume.beta.kubernetes.io/storage-class") ?? claim.Value.Spec.StorageClassName;
@@ -46,7 +44,7 @@ internal static class ClaimTranslation
 
         CreateVolumeRequest request = new()
         {
-            Name = VolumeNameOf(claim),
+            Name = DriverMarks.VolumeNameOf(claim),
 
             // The stock provisioner ignores a claim's limit too. A size that is rounded up could never meet an equal limit.
             CapacityRange = new() { RequiredBytes = claim.Value.RequestedBytes },
@@ -61,7 +59,7 @@ internal static class ClaimTranslation
     public static JsonNode ToPersistentVolume(Resource<Claim> claim, V1StorageClass storageClass, ByteQuantity size)
     {
         ClaimSpec spec = claim.Value.Spec;
-        string name = VolumeNameOf(claim);
+        string name = DriverMarks.VolumeNameOf(claim);
         V1PersistentVolume persistent = new()
         {
             ApiVersion = "v1",

@@ -129,14 +129,14 @@ internal sealed class DataSources(
     /// <summary>The volume of a claim is in the operator's namespace, but uses only the Secrets of its claim's namespace.</summary>
     private async Task<string> TenantOfAsync(Resource<ReplicatedVolume> volume, CancellationToken token)
     {
-        if (volume.Key.Namespace != options.Namespace || !DriverVolumes.IsCreatedByDriver(volume.Value))
+        if (volume.Key.Namespace != options.Namespace || !DriverMarks.IsCreatedByDriver(volume.Value))
         {
             return volume.Key.Namespace;
         }
 
-        return volume.Metadata.Annotation(DriverVolumes.ClaimAnnotation)?.Split('/') is [var space, var name]
+        return volume.Metadata.Annotation(DriverMarks.ClaimAnnotation)?.Split('/') is [var space, var name]
             && VolumeRules.IsName(space) && VolumeRules.Broken(new() { Pvc = name }) is null
-            && await claims.FindAsync(new(space, name), token) is { } claim && ClaimTranslation.VolumeNameOf(claim) == volume.Key.Name
+            && await claims.FindAsync(new(space, name), token) is { } claim && DriverMarks.VolumeNameOf(claim) == volume.Key.Name
                 ? space
                 : throw CsiError.Of(StatusCode.NotFound, "The volume's claim does not exist, so its Secret is not read.");
     }
@@ -163,7 +163,7 @@ internal sealed class DataSources(
             // An administrator may have bound the volume to another tenant's claim since the fill recorded it.
             { Pvc: { } name } => copy.Value.Status?.RecordFill?.SourceUid == source.Value.DataUid
                 && source.Key.Namespace == options.Namespace
-                && source.Metadata.Annotation(DriverVolumes.ClaimAnnotation) == new ObjectKey(copy.Key.Namespace, name).ToString(),
+                && source.Metadata.Annotation(DriverMarks.ClaimAnnotation) == new ObjectKey(copy.Key.Namespace, name).ToString(),
             _ => false,
         };
 

@@ -22,12 +22,6 @@ internal sealed class DriverVolumes(
     IKubernetes api, ClusterWatch cluster, NodeInventory nodes, DeletionGuard guard, RestoreSources restores, OperatorOptions options,
     TimeProvider time)
 {
-    /// <summary>Label on a volume. The CSI driver has created it. The driver deletes only volumes with this label.</summary>
-    public const string CreatorLabel = "colo.dev/provisioned-by";
-
-    /// <summary>Annotation on a volume. <c>NAMESPACE/NAME</c> of its claim.</summary>
-    public const string ClaimAnnotation = "colo.dev/claim";
-
     /// <summary>Label on a volume. The namespace of its claim.</summary>
     private const string ClaimNamespaceLabel = "colo.dev/claim-namespace";
 
@@ -50,13 +44,10 @@ internal sealed class DriverVolumes(
         && status.Phase is VolumePhase.Protected or VolumePhase.Degraded or VolumePhase.SingleCopy
         && status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });
 
-    public static bool IsCreatedByDriver(ReplicatedVolume volume) =>
-        volume.Metadata.Labels?.GetValueOrDefault(CreatorLabel) == CsiDriver.Name;
-
     /// <summary>Labels and annotation that name a claim. In a merge patch, a null removes the label of a former claim.</summary>
     public static JsonObject ClaimMetadata(ObjectKey claim) => new()
     {
-        ["annotations"] = new JsonObject { [ClaimAnnotation] = claim.ToString() },
+        ["annotations"] = new JsonObject { [DriverMarks.ClaimAnnotation] = claim.ToString() },
         ["labels"] = new JsonObject
         {
             [ClaimNamespaceLabel] = claim.Namespace,
@@ -75,7 +66,7 @@ internal sealed class DriverVolumes(
         }
 
         metadata["name"] = name;
-        labels[CreatorLabel] = CsiDriver.Name;
+        labels[DriverMarks.CreatorLabel] = CsiDriver.Name;
         return metadata;
     }
 
@@ -104,7 +95,8 @@ internal sealed class DriverVolumes(
             throw CsiError.Of(StatusCode.Aborted, $"The former volume {volume.Key} is still being deleted.");
         }
 
-        if ((IsCreatedByDriver(volume.Value) ? order.WhyUnfulfilledBy(volume.Value.Spec) : "the driver did not create it") is { } conflict)
+        if ((DriverMarks.IsCreatedByDriver(volume.Value) ? order.WhyUnfulfilledBy(volume.Value.Spec) : "the driver did not create it")
+            is { } conflict)
         {
             throw CsiError.Of(StatusCode.AlreadyExists, $"The volume {volume.Key} exists, but {conflict}. Create the claim again.");
         }
@@ -198,7 +190,7 @@ internal sealed class DriverVolumes(
             return;
         }
 
-        if (!IsCreatedByDriver(volume.Value))
+        if (!DriverMarks.IsCreatedByDriver(volume.Value))
         {
             throw CsiError.Of(
                 StatusCode.FailedPrecondition,

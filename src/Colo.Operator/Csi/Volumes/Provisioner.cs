@@ -14,7 +14,7 @@ namespace Colo.Operator.Csi.Volumes;
 
 /// <summary>Turns a claim into a volume and a PersistentVolume, and deletes both when the claim is released.</summary>
 /// <remarks>
-/// The operator may crash between any two steps. A new volume has <see cref="ProvisioningLabel"/> until its PersistentVolume exists, and
+/// The operator may crash between any two steps. A new volume has the label colo.dev/provisioning until its PersistentVolume exists, and
 /// the PersistentVolume keeps its finalizer until that label is gone. So a volume with the label and without a PersistentVolume never held
 /// data, and can be deleted with its claim. A retained volume cannot be mistaken for it.
 /// </remarks>
@@ -22,9 +22,6 @@ internal sealed class Provisioner(
     IKubernetes api, StorageWatch watch, DriverVolumes volumes, DataSources sources, EventRecorder events, OperatorOptions options,
     DeletionGuard guard, CloneSnapshots clones, TimeProvider time) : IReconciler
 {
-    /// <summary>Label on a volume. Marks a new volume until its PersistentVolume exists.</summary>
-    public const string ProvisioningLabel = "colo.dev/provisioning";
-
     /// <summary>Kubernetes sets it on a claim for which it found no existing PersistentVolume.</summary>
     private const string ProvisionerAnnotation = "volume.kubernetes.io/storage-provisioner";
 
@@ -40,8 +37,6 @@ internal sealed class Provisioner(
     private readonly ResourceClient<Claim> claims = new(api, StorageResources.Claims, time);
     private readonly ResourceClient<V1PersistentVolume> persistentVolumes = new(api, StorageResources.PersistentVolumes, time);
     private readonly FinalizerPatcher<V1PersistentVolume> finalizers = new(api, StorageResources.PersistentVolumes, time);
-
-    public static bool IsProvisioning(Resource<ReplicatedVolume> volume) => volume.Metadata.Labels?.ContainsKey(ProvisioningLabel) == true;
 
     public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
@@ -65,7 +60,7 @@ internal sealed class Provisioner(
             return await ProvisionOrReportAsync(claim, token);
         }
 
-        return volumes.Cached(name) is { IsBeingDeleted: false } volume && IsProvisioning(volume)
+        return volumes.Cached(name) is { IsBeingDeleted: false } volume && DriverMarks.IsProvisioning(volume)
             ? await DeleteIfAbandonedAsync(name, token)
             : ReconcileResult.Done;
     }
@@ -110,7 +105,7 @@ internal sealed class Provisioner(
         }
 
         VolumeOrder order = ClaimTranslation.ToOrder(claim, storageClass).From(await SourceOfAsync(claim, storageClass, token));
-        Resource<ReplicatedVolume> volume = await volumes.EnsureAsync(order, ProvisioningLabel, token);
+        Resource<ReplicatedVolume> volume = await volumes.EnsureAsync(order, DriverMarks.ProvisioningLabel, token);
         if (volume.Value.Status?.Fill is { } fill)
         {
             ReportFill(claim, volume, fill);
@@ -131,7 +126,7 @@ internal sealed class Provisioner(
         }
 
         // The volume already had a PersistentVolume and may be retained. A new one for a deleted claim would be released, and delete it.
-        if (!IsProvisioning(volume) && !await IsStillUnboundAsync(claim, token))
+        if (!DriverMarks.IsProvisioning(volume) && !await IsStillUnboundAsync(claim, token))
         {
             return ReconcileResult.Done;
         }
@@ -157,7 +152,7 @@ internal sealed class Provisioner(
     private async Task<SourceSpec> SourceOfAsync(Resource<Claim> claim, V1StorageClass storageClass, CancellationToken token)
     {
         string? filesystem = ClaimTranslation.FilesystemOf(claim.Value.Spec, storageClass);
-        if (claim.Value.Spec.Source is null || await volumes.FindAsync(ClaimTranslation.VolumeNameOf(claim), token) is not { } volume)
+        if (claim.Value.Spec.Source is null || await volumes.FindAsync(DriverMarks.VolumeNameOf(claim), token) is not { } volume)
         {
             return await sources.OfClaimAsync(claim, filesystem, token);
         }
@@ -202,7 +197,7 @@ internal sealed class Provisioner(
         {
             Report(claim, EventType.Normal, EventReason.Provisioning,
                 "The volume is being filled. To see the progress, run: "
-                + $"kubectl colo status -n {options.Namespace} {ClaimTranslation.VolumeNameOf(claim)}");
+                + $"kubectl colo status -n {options.Namespace} {DriverMarks.VolumeNameOf(claim)}");
         }
     }
 
@@ -232,12 +227,13 @@ internal sealed class Provisioner(
 
         // The finalizer may be removed next, so an outdated cache must not hide the label.
         if ((volumes.Cached(name) ?? await volumes.FindAsync(name, token)) is not { } volume
-            || !DriverVolumes.IsCreatedByDriver(volume.Value))
+            || !DriverMarks.IsCreatedByDriver(volume.Value))
         {
             return;
         }
 
-        if (IsProvisioning(volume) || (claim is not null && volume.Metadata.Annotation(DriverVolumes.ClaimAnnotation) != claim.ToString()))
+        if (DriverMarks.IsProvisioning(volume)
+            || (claim is not null && volume.Metadata.Annotation(DriverMarks.ClaimAnnotation) != claim.ToString()))
         {
             await MarkProvisionedAsync(volume, claim, token);
         }
@@ -278,13 +274,13 @@ internal sealed class Provisioner(
     /// <summary>The caches only suggest that the claim is gone. Every fact is read again from the API server.</summary>
     private async Task<ReconcileResult> DeleteIfAbandonedAsync(string name, CancellationToken token)
     {
-        if (await volumes.FindAsync(name, token) is not { } volume || !IsProvisioning(volume)
-            || volume.Metadata.Annotation(DriverVolumes.ClaimAnnotation)?.Split('/') is not [string claimNamespace, string claimName])
+        if (await volumes.FindAsync(name, token) is not { } volume || !DriverMarks.IsProvisioning(volume)
+            || volume.Metadata.Annotation(DriverMarks.ClaimAnnotation)?.Split('/') is not [string claimNamespace, string claimName])
         {
             return ReconcileResult.Done;
         }
 
-        if (await claims.FindAsync(new(claimNamespace, claimName), token) is { } claim && ClaimTranslation.VolumeNameOf(claim) == name
+        if (await claims.FindAsync(new(claimNamespace, claimName), token) is { } claim && DriverMarks.VolumeNameOf(claim) == name
             && (claim.Value.Spec.VolumeName == name || claim is { IsBeingDeleted: false, Value.Spec.VolumeName: "" }))
         {
             return ReconcileResult.After(SlowAfter);
@@ -298,7 +294,7 @@ internal sealed class Provisioner(
     private async Task MarkProvisionedAsync(Resource<ReplicatedVolume> volume, ObjectKey? claim, CancellationToken token)
     {
         JsonObject metadata = claim is { } key ? DriverVolumes.ClaimMetadata(key) : [];
-        (metadata["labels"] ??= new JsonObject())[ProvisioningLabel] = null;
+        (metadata["labels"] ??= new JsonObject())[DriverMarks.ProvisioningLabel] = null;
         await volumes.PatchAsync(volume, new() { ["metadata"] = metadata }, token);
     }
 

@@ -96,7 +96,7 @@ internal sealed class StorageWatch : IDisposable
             GrowingClaims.Add(change.Key);
         }
 
-        string name = ClaimTranslation.VolumeNameOf((change.New ?? change.Old)!);
+        string name = DriverMarks.VolumeNameOf((change.New ?? change.Old)!);
         if (change.New is { IsBeingDeleted: false, Value.Spec.VolumeName: "" } unbound)
         {
             unboundClaims[name] = unbound;
@@ -121,7 +121,7 @@ internal sealed class StorageWatch : IDisposable
     private void OnVolume(ResourceChange<ReplicatedVolume> change)
     {
         bool matters = change is not { Old: { } old, New: { } volume } || DeletionGuard.Holds(old) != DeletionGuard.Holds(volume)
-            || Provisioner.IsProvisioning(volume) || UnboundClaim(volume.Key.Name) is not null;
+            || DriverMarks.IsProvisioning(volume) || UnboundClaim(volume.Key.Name) is not null;
         if (matters && change.Key.Namespace == options.Namespace)
         {
             Enqueue(change.Key.Name);

@@ -2,7 +2,6 @@ using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Csi.Volumes;
 using Colo.Operator.Volumes.Status;
 using k8s;
 
@@ -83,7 +82,7 @@ internal sealed class Adopter(
 
         // The garbage collector would delete the volume for the former UID of an owner, and the provisioner for this label.
         metadata["ownerReferences"] = null;
-        metadata["labels"] = new JsonObject { [Provisioner.ProvisioningLabel] = null };
+        metadata["labels"] = new JsonObject { [DriverMarks.ProvisioningLabel] = null };
         JsonObject spec = hasGrown ? new() { ["size"] = new ByteQuantity(sizeBytes).ToString() } : [];
         await PatchAsync(session, new() { ["metadata"] = metadata, ["spec"] = spec }, token);
         if (!isAdopted)

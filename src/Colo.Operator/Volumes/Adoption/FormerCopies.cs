@@ -1,7 +1,6 @@
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Csi.Volumes;
 using Colo.Operator.Options;
 using k8s;
 
@@ -30,7 +29,7 @@ internal sealed class FormerCopies(IKubernetes api, ClusterWatch cluster, Unread
         Resource<ReplicatedVolume> volume, IEnumerable<FormerCopy> copies, CancellationToken token)
     {
         string? requested = AdoptionPlanner.RequestedUid(volume.Value);
-        bool isOfDriver = options.Csi && volume.Key.Namespace == options.Namespace && DriverVolumes.IsCreatedByDriver(volume.Value);
+        bool isOfDriver = options.Csi && volume.Key.Namespace == options.Namespace && DriverMarks.IsCreatedByDriver(volume.Value);
         return new(volume.Value, copies.Select(c => c.Status.Uid).ToHashSet(StringComparer.Ordinal))
         {
             IsOfFormerClaim = isOfDriver && requested is null && await IsOfFormerClaimAsync(volume, token),
@@ -46,13 +45,13 @@ internal sealed class FormerCopies(IKubernetes api, ClusterWatch cluster, Unread
     private async Task<bool> IsOfFormerClaimAsync(Resource<ReplicatedVolume> volume, CancellationToken token)
     {
         bool isNamedAfterClaim = volume.Key.Name.Split('-', 2) is ["pvc", var uid] && Guid.TryParse(uid, out _);
-        if (!isNamedAfterClaim || Provisioner.IsProvisioning(volume)
-            || volume.Metadata.Annotation(DriverVolumes.ClaimAnnotation)?.Split('/') is not [var space, { Length: > 0 } name])
+        if (!isNamedAfterClaim || DriverMarks.IsProvisioning(volume)
+            || volume.Metadata.Annotation(DriverMarks.ClaimAnnotation)?.Split('/') is not [var space, { Length: > 0 } name])
         {
             return false;
         }
 
         return await claims.FindAsync(new(space, name), token) is not { Value.Spec.VolumeName: "" } claim
-            || ClaimTranslation.VolumeNameOf(claim) != volume.Key.Name;
+            || DriverMarks.VolumeNameOf(claim) != volume.Key.Name;
     }
 }

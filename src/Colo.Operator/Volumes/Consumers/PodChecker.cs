@@ -3,7 +3,6 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Csi.Volumes;
 using Colo.Operator.Options;
 using k8s;
 using k8s.Models;
@@ -89,7 +88,7 @@ internal sealed class PodChecker(IKubernetes api, ClusterWatch cluster, WorkQueu
             return new(
                 false,
                 $"it belongs to no claim. Bind a claim to a PersistentVolume named {volume.Key.Name}, "
-                + $"or annotate the volume with {DriverVolumes.ClaimAnnotation}=NAMESPACE/NAME");
+                + $"or annotate the volume with {DriverMarks.ClaimAnnotation}=NAMESPACE/NAME");
         }
 
         return await pods.AnyAsync(Pods.OnNode(node, claim.Namespace), PageSize, pageSlots, pod => Uses(pod, claim.Name), token)
@@ -118,7 +117,7 @@ internal sealed class PodChecker(IKubernetes api, ClusterWatch cluster, WorkQueu
                 : null;
         }
 
-        return volume.Value.Metadata.Annotations?.GetValueOrDefault(DriverVolumes.ClaimAnnotation)?.Split('/') is [var space, var name]
+        return volume.Value.Metadata.Annotations?.GetValueOrDefault(DriverMarks.ClaimAnnotation)?.Split('/') is [var space, var name]
             && VolumeRules.IsName(space) && name.Length is > 0 and <= Pods.MaxClaimNameLength
             ? new(space, name)
             : null;

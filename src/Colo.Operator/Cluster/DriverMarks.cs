@@ -1,0 +1,25 @@
+using Colo.Contracts;
+using Colo.Csi;
+using Colo.Kubernetes;
+
+namespace Colo.Operator.Cluster;
+
+/// <summary>The name, labels and annotation that the CSI driver gives to the volume of a claim.</summary>
+internal static class DriverMarks
+{
+    /// <summary>Label on a volume. The CSI driver has created it. The driver deletes only volumes with this label.</summary>
+    public const string CreatorLabel = "colo.dev/provisioned-by";
+
+    /// <summary>Annotation on a volume. <c>NAMESPACE/NAME</c> of its claim.</summary>
+    public const string ClaimAnnotation = "colo.dev/claim";
+
+    /// <summary>Label on a volume. Marks a new volume until its PersistentVolume exists.</summary>
+    public const string ProvisioningLabel = "colo.dev/provisioning";
+
+    public static string VolumeNameOf(Resource<Claim> claim) => "pvc-" + claim.Uid;
+
+    public static bool IsCreatedByDriver(ReplicatedVolume volume) =>
+        volume.Metadata.Labels?.GetValueOrDefault(CreatorLabel) == CsiDriver.Name;
+
+    public static bool IsProvisioning(Resource<ReplicatedVolume> volume) => volume.Metadata.Labels?.ContainsKey(ProvisioningLabel) == true;
+}
