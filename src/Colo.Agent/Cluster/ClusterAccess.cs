@@ -25,6 +25,8 @@ public sealed class ClusterAccess : IDisposable
 
     public TimeSpan RequestTimeout { get; }
 
+    public ApiTransport? Transport { get; private init; }
+
     public static ClusterAccess Open(AgentOptions options)
     {
         TimeSpan timeout = options.Limits.KubernetesTimeout;
@@ -41,15 +43,13 @@ public sealed class ClusterAccess : IDisposable
                 ? Kubeconfig.Load(options.Kubeconfig)
                 : KubernetesClientConfiguration.InClusterConfig();
 
-            // With HTTP/2, all requests would wait until the one dead connection is detected. With HTTP/1.1, a request that times out
-            // closes its connection, and the next one opens a new one.
-            configuration.DisableHttp2 = true;
             configuration.HttpClientTimeout = timeout;
             string @namespace = options.KubernetesNamespace.Length > 0 ? options.KubernetesNamespace
                 : options.Kubeconfig.Length == 0 && File.Exists(NamespaceFile) ? File.ReadAllText(NamespaceFile).Trim()
                 : configuration.Namespace is { Length: > 0 } own ? own
                 : "default";
-            return new(new k8s.Kubernetes(configuration), @namespace, timeout);
+            ApiTransport transport = new(TimeProvider.System);
+            return new(new k8s.Kubernetes(configuration, transport), @namespace, timeout) { Transport = transport };
         }
         catch (Exception e) when (e is KubeConfigException or KubernetesClientException or InvalidOperationException or FormatException
             or System.Security.Cryptography.CryptographicException or YamlDotNet.Core.YamlException)

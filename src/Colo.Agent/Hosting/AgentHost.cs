@@ -6,6 +6,7 @@ using Colo.Agent.Options;
 using Colo.Agent.Pools;
 using Colo.Agent.Service;
 using Colo.Agent.Volumes;
+using Colo.Contracts;
 using Colo.Hosting;
 using Colo.Replication;
 using Microsoft.AspNetCore.Diagnostics.HealthChecks;
@@ -48,6 +49,7 @@ public static class AgentHost
         replace?.Invoke(builder.Services);
 
         WebApplication app = builder.Build();
+        app.Services.GetRequiredService<ClusterAccess>().Transport?.LogTo(app.Services.GetRequiredService<ILogger<ApiTransport>>());
         app.MapGrpcService<AgentService>();
         app.MapGrpcService<InventoryService>();
         app.MapGrpcHealthChecksService();

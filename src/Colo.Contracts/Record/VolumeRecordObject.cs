@@ -12,7 +12,7 @@ namespace Colo.Contracts;
 /// patch that tests the UID and the record, so changes of other fields do not disturb it. If the API server rejects the patch, this class
 /// reads the object, compares the record, and patches with the object's resourceVersion. It caches no record.
 /// </summary>
-/// <remarks>The caller owns the client. It should not use HTTP/2, because all requests would wait on one dead connection.</remarks>
+/// <remarks>The caller owns the client. With an <see cref="ApiTransport"/>, no request waits for a dead API server.</remarks>
 public sealed partial class VolumeRecordObject : IVolumeRecordStore
 {
     private const string Group = ReplicatedVolume.Group;
@@ -21,6 +21,9 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
 
     /// <summary>Attempts of one change while others keep changing other fields of the object.</summary>
     private const int MaxAttempts = 8;
+
+    /// <summary>Each patch tests the revision or the resource version, and changes it.</summary>
+    private static readonly Dictionary<string, IReadOnlyList<string>> Repeatable = new() { [ApiTransport.RepeatableHeader] = [Revision] };
 
     private readonly IKubernetes client;
     private readonly string @namespace;
@@ -140,7 +143,7 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
         {
             using HttpOperationResponse<JsonElement> answer = await client.CustomObjects
                 .PatchNamespacedCustomObjectStatusWithHttpMessagesAsync<JsonElement>(
-                    patch, Group, Version, @namespace, Plural, name, cancellationToken: limit);
+                    patch, Group, Version, @namespace, Plural, name, customHeaders: Repeatable, cancellationToken: limit);
             return answer.Body;
         },
         hasTests: patch.Type == V1Patch.PatchType.JsonPatch,
@@ -162,7 +165,8 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
         }
         catch (OperationCanceledException e)
         {
-            throw new IOException($"{Location}: the API server does not answer within {RequestTimeout.TotalSeconds:0.#} s", e);
+            throw new RecordUnreachableException(
+                $"{Location}: the API server does not answer within {RequestTimeout.TotalSeconds:0.#} s", e);
         }
         catch (HttpOperationException e) when (IsDefiniteRejection(e, hasTests))
         {
@@ -170,7 +174,10 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
         }
         catch (HttpOperationException e)
         {
-            throw new IOException($"{Location}: {(int)e.Response.StatusCode} {MessageOf(e)}", e);
+            string message = $"{Location}: {(int)e.Response.StatusCode} {MessageOf(e)}";
+            throw e.Response.StatusCode >= HttpStatusCode.TooManyRequests
+                ? new RecordUnreachableException(message, e)
+                : new IOException(message, e);
         }
         catch (JsonException e)
         {
@@ -179,7 +186,7 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
         catch (Exception e)
         {
             // A failure of the connection, TLS or credentials.
-            throw new IOException($"{Location}: {e.GetBaseException().Message}", e);
+            throw new RecordUnreachableException($"{Location}: {e.GetBaseException().Message}", e);
         }
     }
 

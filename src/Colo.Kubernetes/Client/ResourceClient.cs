@@ -111,11 +111,13 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
 
     /// <summary>RFC 7396. A metadata.resourceVersion in it makes it conditional.</summary>
     public Task<Resource<T>> MergePatchAsync(ObjectKey key, JsonNode patch, string? subresource, CancellationToken token) =>
-        SendAsync(HttpMethod.Patch, Type.ObjectPath(key, subresource), Json(patch, "application/merge-patch+json"), token);
+        SendAsync(HttpMethod.Patch, Type.ObjectPath(key, subresource),
+            Json(patch, "application/merge-patch+json", isConditional: patch["metadata"]?["resourceVersion"] is not null), token);
 
     /// <summary>RFC 6902. A failed test is <see cref="ApiErrorKind.Invalid"/>.</summary>
     public Task<Resource<T>> JsonPatchAsync(ObjectKey key, JsonArray patch, string? subresource, CancellationToken token) =>
-        SendAsync(HttpMethod.Patch, Type.ObjectPath(key, subresource), Json(patch, "application/json-patch+json"), token);
+        SendAsync(HttpMethod.Patch, Type.ObjectPath(key, subresource),
+            Json(patch, "application/json-patch+json", isConditional: patch.Any(NamesVersion)), token);
 
     public Task<bool> DeleteAsync(ObjectKey key, string? uid, CancellationToken token) => DeleteAsync(key, uid, null, token);
 
@@ -156,8 +158,10 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
         }
     }
 
+    private static bool NamesVersion(JsonNode? step) => (string?)step?["path"] == "/metadata/resourceVersion";
+
     /// <summary>Escapes like the API server, which compares strings in a patch's "test" byte by byte.</summary>
-    private static ByteArrayContent Json(JsonNode document, string mediaType)
+    private static ByteArrayContent Json(JsonNode document, string mediaType, bool isConditional = false)
     {
         string text = document.ToJsonString(WithoutEscapes)
             .Replace("<", "\\u003c", StringComparison.Ordinal)
@@ -165,6 +169,12 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
             .Replace("&", "\\u0026", StringComparison.Ordinal);
         ByteArrayContent content = new(Encoding.UTF8.GetBytes(text));
         content.Headers.ContentType = new MediaTypeHeaderValue(mediaType);
+        if (isConditional)
+        {
+            // The client's transport may send it again, because it can be applied only once.
+            content.Headers.Add("Idempotency-Key", "resourceVersion");
+        }
+
         return content;
     }
 }

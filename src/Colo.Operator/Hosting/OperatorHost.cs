@@ -74,7 +74,9 @@ public static class OperatorHost
 
     private static void AddCluster(this IServiceCollection services, OperatorOptions options)
     {
-        services.AddSingleton<IKubernetes>(_ => KubernetesConnection.Open(Kubeconfig.Find(options.Kubeconfig)));
+        services.AddSingleton<IKubernetes>(s => KubernetesConnection.Open(
+            Kubeconfig.Find(options.Kubeconfig),
+            new ApiTransport(s.GetRequiredService<TimeProvider>()).LogTo(s.GetRequiredService<ILogger<ApiTransport>>())));
         services.AddSingleton(s => new WorkQueue(
             "replicatedvolume", new WorkQueueOptions { MaxDelay = TimeSpan.FromSeconds(10) }, s.GetRequiredService<TimeProvider>()));
         services.AddSingleton<ClusterWatch>();

@@ -12,11 +12,11 @@ internal static class Cluster
 {
     public static ResourceType<V1ConfigMap> ConfigMapType { get; } = new("", "v1", "configmaps") { Kind = "ConfigMap" };
 
-    public static k8s.Kubernetes Connect(KubeApiServer server, Uri? through = null)
+    public static k8s.Kubernetes Connect(KubeApiServer server, Uri? through = null, params DelegatingHandler[] handlers)
     {
         KubernetesClientConfiguration configuration = Kubeconfig.Find(server.AdminKubeconfig);
         configuration.Host = through?.ToString() ?? configuration.Host;
-        return KubernetesConnection.Open(configuration);
+        return KubernetesConnection.Open(configuration, handlers);
     }
 
     public static JsonObject ConfigMap(string name, string value = "1", string? label = null)

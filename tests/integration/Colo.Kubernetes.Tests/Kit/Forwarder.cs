@@ -14,6 +14,7 @@ internal sealed class Forwarder : IAsyncDisposable
     private Socket? listener;
     private TaskCompletionSource flowing = Flowing();
     private int stranded;
+    private int unanswered;
     private int accepted;
 
     public Forwarder(Uri server)
@@ -26,6 +27,18 @@ internal sealed class Forwarder : IAsyncDisposable
 
     public Uri Address => new($"https://127.0.0.1:{port}");
 
+    public int Connections => Volatile.Read(ref accepted);
+
+    /// <summary>Closes every connection. New connections work.</summary>
+    public void Break()
+    {
+        lock (guard)
+        {
+            sockets.ForEach(s => s.Dispose());
+            sockets.Clear();
+        }
+    }
+
     /// <summary>Closes every connection and rejects new ones.</summary>
     public void Cut()
     {
@@ -33,8 +46,7 @@ internal sealed class Forwarder : IAsyncDisposable
         {
             listener?.Dispose();
             listener = null;
-            sockets.ForEach(s => s.Dispose());
-            sockets.Clear();
+            Break();
         }
     }
 
@@ -53,6 +65,15 @@ internal sealed class Forwarder : IAsyncDisposable
         lock (guard)
         {
             stranded = accepted;
+        }
+    }
+
+    /// <summary>Like <see cref="Strand"/>, but the requests still arrive.</summary>
+    public void DropAnswers()
+    {
+        lock (guard)
+        {
+            unanswered = accepted;
         }
     }
 
@@ -125,8 +146,8 @@ internal sealed class Forwarder : IAsyncDisposable
                 }
 
                 await far.ConnectAsync(IPAddress.Loopback, target);
-                Own(PumpAsync(near, far, number));
-                Own(PumpAsync(far, near, number));
+                Own(PumpAsync(near, far, () => number > stranded));
+                Own(PumpAsync(far, near, () => number > Math.Max(stranded, unanswered)));
             }
         }
         catch (Exception e) when (e is SocketException or ObjectDisposedException)
@@ -139,7 +160,7 @@ internal sealed class Forwarder : IAsyncDisposable
         }
     }
 
-    private async Task PumpAsync(Socket from, Socket to, int number)
+    private async Task PumpAsync(Socket from, Socket to, Func<bool> isDelivered)
     {
         byte[] buffer = new byte[16 * 1024];
         try
@@ -147,7 +168,7 @@ internal sealed class Forwarder : IAsyncDisposable
             while (await from.ReceiveAsync(buffer) is var read and > 0)
             {
                 await flowing.Task;
-                if (number > stranded)
+                if (isDelivered())
                 {
                     await to.SendAsync(buffer.AsMemory(0, read));
                 }

@@ -1,0 +1,149 @@
+using Colo.Contracts;
+using Colo.Kubernetes.Tests.Kit;
+using Colo.Testing;
+using Colo.Testing.Kube;
+using k8s.Models;
+using Microsoft.Extensions.Time.Testing;
+
+namespace Colo.Kubernetes.Tests;
+
+/// <summary>The forwarder's kernel keeps each TCP connection alive, like a proxy in front of an API server that hangs.</summary>
+public sealed class ApiTransportTests(KubeApiServerFixture kube) : IAsyncLifetime
+{
+    private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
+
+    private readonly FakeTimeProvider time = new();
+    private readonly Forwarder proxy = new(kube.Server.Address);
+    private readonly k8s.Kubernetes direct = Cluster.Connect(kube.Server);
+    private k8s.Kubernetes client = null!;
+    private ResourceClient<V1ConfigMap> maps = null!;
+    private Resource<V1ConfigMap> map = null!;
+
+    public async ValueTask InitializeAsync()
+    {
+        client = Cluster.Connect(kube.Server, proxy.Address, new ApiTransport(time));
+        maps = new(client, Cluster.ConfigMapType) { RequestTimeout = Eventually.Bound };
+        map = await maps.CreateAsync(await kube.NewNamespaceAsync(), Cluster.ConfigMap("map"), default);
+    }
+
+    public ValueTask DisposeAsync()
+    {
+        client.Dispose();
+        direct.Dispose();
+        return proxy.DisposeAsync();
+    }
+
+    [Fact]
+    public async Task A_read_leaves_a_server_that_hangs_and_later_requests_follow_it()
+    {
+        proxy.Strand();
+
+        Task<Resource<V1ConfigMap>> read = maps.GetAsync(map.Key, default);
+        time.Advance(Second);
+
+        await Eventually.TrueAsync(() => proxy.Connections == 2, "a second connection is open");
+        (await read).Uid.ShouldBe(map.Uid);
+        (await maps.ListAsync(new() { Namespace = map.Key.Namespace }, default)).Items.ShouldContain(item => item.Uid == map.Uid);
+        proxy.Connections.ShouldBe(2);
+    }
+
+    [Fact]
+    public async Task A_conditional_write_leaves_a_server_that_hangs()
+    {
+        proxy.Strand();
+
+        Task<Resource<V1ConfigMap>> write = maps.MergePatchAsync(map.Key, ConditionalPatch("2"), null, default);
+        time.Advance(Second);
+
+        (await write).Value.Data["value"].ShouldBe("2");
+    }
+
+    [Fact]
+    public async Task A_write_that_conflicts_with_its_own_first_attempt_is_not_reported_as_rejected()
+    {
+        proxy.DropAnswers();
+        Task write = maps.MergePatchAsync(map.Key, ConditionalPatch("2"), null, default);
+        await Eventually.TrueAsync(async () => await ValueAsync() == "2", "the first attempt is applied");
+
+        await PassSecondsUntilAsync(() => write.IsCompleted);
+
+        (await Should.ThrowAsync<ApiException>(write)).Kind.ShouldBe(ApiErrorKind.Unreachable);
+    }
+
+    [Fact]
+    public async Task A_conflict_of_the_only_attempt_is_reported()
+    {
+        await maps.MergePatchAsync(map.Key, ConditionalPatch("2"), null, default);
+
+        ApiException refusal = await Should.ThrowAsync<ApiException>(maps.MergePatchAsync(map.Key, ConditionalPatch("3"), null, default));
+
+        refusal.Kind.ShouldBe(ApiErrorKind.Conflict);
+    }
+
+    [Fact]
+    public async Task A_write_without_a_condition_is_sent_once()
+    {
+        proxy.Strand();
+
+        Task write = maps.MergePatchAsync(map.Key, Cluster.ValuePatch("2"), null, default);
+        time.Advance(Second);
+        proxy.Break();
+
+        (await Should.ThrowAsync<ApiException>(write)).Kind.ShouldBe(ApiErrorKind.Unreachable);
+        (await ValueAsync()).ShouldBe("1");
+    }
+
+    [Fact]
+    public async Task A_long_stall_opens_few_connections_and_the_request_still_succeeds()
+    {
+        proxy.Silence();
+        Task<Resource<V1ConfigMap>> read = maps.GetAsync(map.Key, default);
+        DateTimeOffset end = time.GetUtcNow().AddSeconds(30);
+        await PassSecondsUntilAsync(() => time.GetUtcNow() >= end);
+
+        proxy.Heal();
+
+        (await read).Uid.ShouldBe(map.Uid);
+        proxy.Connections.ShouldBeInRange(2, 15);
+    }
+
+    [Fact]
+    public async Task A_server_that_is_always_slow_gets_no_second_attempts()
+    {
+        for (int i = 0; i < 10; i++)
+        {
+            await SlowReadAsync();
+        }
+
+        int connections = proxy.Connections;
+        await SlowReadAsync();
+
+        proxy.Connections.ShouldBe(connections);
+
+        async Task SlowReadAsync()
+        {
+            proxy.Silence();
+            Task read = maps.GetAsync(map.Key, default);
+            time.Advance(2 * Second);
+            proxy.Heal();
+            await read;
+        }
+    }
+
+    private Task PassSecondsUntilAsync(Func<bool> condition) => Eventually.TrueAsync(
+        () =>
+        {
+            time.Advance(Second);
+            return condition();
+        },
+        "enough time has passed");
+
+    private async Task<string> ValueAsync() => (await Cluster.ConfigMaps(direct).GetAsync(map.Key, default)).Value.Data["value"];
+
+    private JsonObject ConditionalPatch(string value)
+    {
+        JsonObject patch = Cluster.ValuePatch(value);
+        patch["metadata"] = new JsonObject { ["resourceVersion"] = map.ResourceVersion };
+        return patch;
+    }
+}
