@@ -23,6 +23,9 @@ internal static partial class KubernetesLog
     [LoggerMessage(5005, LogLevel.Warning, "{Resource} {Key}: ignoring an unreadable object: {Reason}")]
     public static partial void UnreadableObject(this ILogger log, string resource, ObjectKey key, string reason);
 
+    [LoggerMessage(5006, LogLevel.Information, "{Resource}: resuming without a list: {Reason}")]
+    public static partial void WatchResumes(this ILogger log, string resource, string reason);
+
     [LoggerMessage(5100, LogLevel.Error, "{Controller}: reconcile of {Key} failed (attempt {Failures})")]
     public static partial void ReconcileFailed(this ILogger log, Exception cause, string controller, ObjectKey key, int failures);
 

@@ -39,6 +39,12 @@ internal sealed class CollectionReader<T>(ApiRequests requests, ResourceType<T> 
         return await WatchStream<T>.OpenAsync(response, type, idle, time, token);
     }
 
+    /// <summary>Reads one object at most. False if the server's version is lower, or cannot be compared.</summary>
+    public async Task<bool> HasReachedAsync(string version, TimeSpan timeout, CancellationToken token) =>
+        ulong.TryParse(version, CultureInfo.InvariantCulture, out ulong known)
+        && ulong.TryParse((await ReadPageAsync(1, null, timeout, token)).ResourceVersion, CultureInfo.InvariantCulture, out ulong reached)
+        && reached >= known;
+
     public async IAsyncEnumerable<ListPage<T>> PagesAsync(int pageSize, TimeSpan timeout, [EnumeratorCancellation] CancellationToken token)
     {
         string? next = null;

@@ -11,6 +11,9 @@ public sealed class Informer<T>
 {
     private const int RefusalsBeforeRelist = 3;
 
+    /// <summary>An attempt costs an absent server nothing, and a leader continues with this cache as soon as the server is back.</summary>
+    private static readonly TimeSpan LongestReconnect = TimeSpan.FromSeconds(3);
+
     private readonly CollectionReader<T> reader;
     private readonly ResourceType<T> type;
     private readonly InformerOptions options;
@@ -83,7 +86,8 @@ public sealed class Informer<T>
             catch (ApiException e)
             {
                 HandleFailure(e);
-                await WaitAsync(backoff.Next(e.RetryAfter), token);
+                TimeSpan delay = backoff.Next(e.RetryAfter);
+                await WaitAsync(e.Kind == ApiErrorKind.Unreachable && delay > LongestReconnect ? LongestReconnect : delay, token);
             }
             catch (OperationCanceledException) when (token.IsCancellationRequested)
             {
@@ -123,7 +127,7 @@ public sealed class Informer<T>
             await reader.WatchAsync(version!, serverTimeout, options.RequestTimeout, options.IdleTimeout, time, token);
         long opened = time.GetTimestamp();
         bool receivedAny = false;
-        while (await stream.NextAsync(token) is { } watchEvent)
+        while (await NextAsync(stream, token) is { } watchEvent)
         {
             receivedAny = true;
             backoff.Reset();
@@ -143,6 +147,28 @@ public sealed class Informer<T>
         }
 
         return receivedAny || lasted >= options.IdleTimeout || lasted >= options.WatchTimeout;
+    }
+
+    /// <summary>
+    /// A broken watch resumes without a list, unless the server has a lower version by then. It was restored in that case. If the
+    /// server cannot be reached for that check, <see cref="HandleFailure"/> causes a list.
+    /// </summary>
+    private async ValueTask<WatchEvent<T>?> NextAsync(WatchStream<T> stream, CancellationToken token)
+    {
+        try
+        {
+            return await stream.NextAsync(token);
+        }
+        catch (ApiException e) when (e.Kind == ApiErrorKind.Unreachable)
+        {
+            if (!await reader.HasReachedAsync(version!, options.RequestTimeout, token))
+            {
+                throw;
+            }
+
+            log.WatchResumes(type.Plural, e.Message);
+            return null;
+        }
     }
 
     private void Apply(WatchEvent<T> watchEvent)

@@ -132,6 +132,42 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
+    public async Task A_broken_watch_resumes_without_a_list()
+    {
+        string ns = await kube.NewNamespaceAsync();
+        await using Forwarder forwarder = new(kube.Server.Address);
+        using k8s.Kubernetes client = Cluster.Connect(kube.Server, forwarder.Address);
+        await using Following<V1ConfigMap> following = new(client, Cluster.ConfigMapType, new InformerOptions { Namespace = ns });
+        await following.Informer.Synced;
+        await CreateAsync(Cluster.ConfigMaps(direct), ns, "before");
+        await Eventually.TrueAsync(() => following.Changes.Contains("+before"), "the watch works");
+
+        forwarder.Break();
+        await CreateAsync(Cluster.ConfigMaps(direct), ns, "after");
+
+        await Eventually.TrueAsync(() => following.Changes.Contains("+after"), "the next watch delivers it");
+        following.Informer.Requests.ShouldBe((1, 2));
+    }
+
+    [Fact]
+    public async Task A_broken_watch_leads_to_a_list_if_the_server_has_an_older_version()
+    {
+        string ns = await kube.NewNamespaceAsync();
+        ProxyAnswer restored = new(200, """{"metadata":{"resourceVersion":"1"},"items":[]}""");
+        await using ApiProxy proxy = new(direct) { Interfere = url => url.EndsWith("limit=1", StringComparison.Ordinal) ? restored : null };
+        await using Forwarder forwarder = new(proxy.Address);
+        using k8s.Kubernetes client = Cluster.Connect(kube.Server, new UriBuilder(proxy.Address) { Port = forwarder.Address.Port }.Uri);
+        await using Following<V1ConfigMap> following = new(client, Cluster.ConfigMapType, new InformerOptions { Namespace = ns });
+        await following.Informer.Synced;
+        await CreateAsync(Cluster.ConfigMaps(direct), ns, "before");
+        await Eventually.TrueAsync(() => following.Changes.Contains("+before"), "the watch works");
+
+        forwarder.Break();
+
+        await Eventually.TrueAsync(() => following.Informer.Requests.Lists == 2, "it lists again");
+    }
+
+    [Fact]
     public async Task Watches_that_are_accepted_but_stay_empty_lead_to_a_list()
     {
         string ns = await kube.NewNamespaceAsync();
