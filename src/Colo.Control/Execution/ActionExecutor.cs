@@ -125,14 +125,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
 
     private async Task<ActionOutcome> ReplaceAsync(VolumeAction.ReplaceRecord replace, VolumeObservation seen, CancellationToken token)
     {
-        VolumeRecord expected = replace.Expected;
-        VolumeRecord? current = await store.ReadAsync(token);
-        if (current is null || current != expected)
-        {
-            return ActionOutcome.Failure("the record has changed. Retrying");
-        }
-
-        RecordChange change = await store.TryReplaceAsync(current, WithId(replace.Next, seen), token);
+        RecordChange change = await store.TryReplaceAsync(replace.Expected, WithId(replace.Next, seen), token);
 
         // An API server with the older definition drops the ID. That must not stop a failover, only the attempts to add an ID.
         bool addsOnlyId = replace.Next with { Initialized = replace.Expected.Initialized } == replace.Expected;

@@ -13,8 +13,12 @@ internal sealed class ReconcileRecordStore(IVolumeRecordStore record) : IVolumeR
 
     public string Location => record.Location;
 
+    /// <summary>A request of this reconcile found the API server unavailable.</summary>
+    public bool IsUnreachable { get; private set; }
+
     public void Begin(VolumeRecord? cached)
     {
+        IsUnreachable = false;
         copy = cached;
         mayAnswerFromCopy = true;
     }
@@ -27,14 +31,27 @@ internal sealed class ReconcileRecordStore(IVolumeRecordStore record) : IVolumeR
             return Task.FromResult(copy);
         }
 
-        return record.ReadAsync(token);
+        return NoteAsync(record.ReadAsync(token));
     }
 
-    public Task<RecordChange> TryCreateAsync(VolumeRecord first, CancellationToken token) => record.TryCreateAsync(first, token);
+    public Task<RecordChange> TryCreateAsync(VolumeRecord first, CancellationToken token) => NoteAsync(record.TryCreateAsync(first, token));
 
     public Task<RecordChange> TryReplaceAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token) =>
-        record.TryReplaceAsync(expected, next, token);
+        NoteAsync(record.TryReplaceAsync(expected, next, token));
 
     /// <summary>The record is deleted with its object. Until then, deleting a replica still needs the term.</summary>
     public Task DeleteAsync(CancellationToken token) => Task.CompletedTask;
+
+    private async Task<T> NoteAsync<T>(Task<T> request)
+    {
+        try
+        {
+            return await request;
+        }
+        catch (RecordUnreachableException)
+        {
+            IsUnreachable = true;
+            throw;
+        }
+    }
 }

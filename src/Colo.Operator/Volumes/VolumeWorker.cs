@@ -244,6 +244,12 @@ internal sealed class VolumeWorker(
 
         IReadOnlyList<SettledRequest> answers = requestHandler.Answer(session, requests, outcome.Settled);
         RequestHandler.KeepUnwritten(session, requests, answers);
+        if (session.Record.IsUnreachable && answers.Count == 0)
+        {
+            // The status would wait for the same API server, and delay the next attempt.
+            return outcome.RequeueAfter;
+        }
+
         if (outcome.Plan is null || answers.Count > 0 || (outcome.Plan.State == VolumeState.TakingOver && !outcome.Worked))
         {
             ReplicatedVolumeStatus status = Complete(session, outcome.Status, outcome.Plan, outcome.Seen);
