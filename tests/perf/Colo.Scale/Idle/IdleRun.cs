@@ -101,6 +101,7 @@ internal sealed class IdleRun(IdlePlan plan, Action<string> say)
         }
 
         // Like a dead node, a frozen agent closes no connection. A new primary records Stale just before it serves.
+        ApiRequestCounts before = await ApiRequestCounts.ReadAsync(cluster);
         say($"freezing the agent of {primary.Node}");
         start = Stopwatch.GetTimestamp();
         await primary.SignalAsync("STOP");
@@ -111,6 +112,11 @@ internal sealed class IdleRun(IdlePlan plan, Action<string> say)
         say($"all failed over after {failover.TotalSeconds:0.0} s; repeating only the writes of the records");
         await @operator.KillAsync();
         await secondary.KillAsync();
+        foreach ((string kind, double count) in (await ApiRequestCounts.ReadAsync(cluster)).Since(before))
+        {
+            say($"requests for each volume until then: {count / Total:0.00} {kind}");
+        }
+
         return new(costs[0], costs[1], creation, failover, await RecordFloor.MeasureAsync(cluster, watch.Volumes, token));
 
         bool IsProtected(WatchedVolume volume) => volume.Phase == "Protected" && volume.Primary == primary.Node;
