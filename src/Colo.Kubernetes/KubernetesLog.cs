@@ -56,6 +56,12 @@ internal static partial class KubernetesLog
     [LoggerMessage(5207, LogLevel.Information, "lease {Lease}: {Holder} is gone. Taken after {Silent:F1} s of its {Duration:F0} s")]
     public static partial void HolderGone(this ILogger log, ObjectKey lease, string holder, double silent, double duration);
 
+    [LoggerMessage(5208, LogLevel.Warning, "lease {Lease}: {Identity} cannot renew it and pauses")]
+    public static partial void LeaderPauses(this ILogger log, ObjectKey lease, string identity);
+
+    [LoggerMessage(5209, LogLevel.Information, "lease {Lease}: {Identity} has renewed it and continues")]
+    public static partial void LeaderContinues(this ILogger log, ObjectKey lease, string identity);
+
     [LoggerMessage(5300, LogLevel.Warning, "Event {Reason} on {About} could not be sent: {Error}")]
     public static partial void EventNotSent(this ILogger log, string reason, ObjectKey about, string error);
 

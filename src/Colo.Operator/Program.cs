@@ -23,7 +23,7 @@ return await program.RunAsync(args, async options =>
         // It was stopped while it waited for its CA.
     }
 
-    // After a few exits, the kubelet would wait up to five minutes. Short API outages could so leave no operator to fail over.
+    // After a few exits, the kubelet would wait up to five minutes. Changes of the leader could so leave no standby.
     if (Environment.ExitCode == LeaderElectionService.LostExitCode && !isTerminated)
     {
         OwnProcess.Restart();

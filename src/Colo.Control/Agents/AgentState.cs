@@ -77,7 +77,10 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     {
         lock (guard)
         {
-            return new(node, address, answers, answers ? TimeSpan.Zero : Silence, answers ? null : fault, status, [.. volumes.Values]);
+            return new(node, address, answers, answers ? TimeSpan.Zero : Silence, answers ? null : fault, status, [.. volumes.Values])
+            {
+                AnswersFor = answers ? time.GetElapsedTime(answersSince) : TimeSpan.Zero,
+            };
         }
     }
 
@@ -89,11 +92,11 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         }
     }
 
-    public void RecordIndirectHeartbeat()
+    public void RecordIndirectHeartbeat(TimeSpan delay)
     {
         lock (guard)
         {
-            lastHeartbeat = time.GetTimestamp();
+            lastHeartbeat = Math.Max(lastHeartbeat, time.GetTimestamp() - (long)(delay.TotalSeconds * time.TimestampFrequency));
         }
     }
 

@@ -57,7 +57,8 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
     /// <summary>Closes the connection. The time since the last heartbeat keeps counting.</summary>
     public void Remove(string node) => Disconnect(node, "its address is unknown");
 
-    public void HeardFrom(string node) => StateOf(node).RecordIndirectHeartbeat();
+    /// <param name="delay">The age of the heartbeat when it arrived.</param>
+    public void HeardFrom(string node, TimeSpan delay = default) => StateOf(node).RecordIndirectHeartbeat(delay);
 
     /// <summary>Records whether the agent's Lease announces a shutdown. This is not a heartbeat.</summary>
     public void SetStopping(string node, bool isStopping) => StateOf(node).SetStopping(isStopping);
@@ -153,4 +154,8 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
 /// reachable or has not been contacted.
 /// </summary>
 public sealed record AgentNode(
-    string Node, string? Address, bool Answers, TimeSpan SilentFor, string? Fault, NodeStatus? Status, IReadOnlyList<VolumeStatus> Volumes);
+    string Node, string? Address, bool Answers, TimeSpan SilentFor, string? Fault, NodeStatus? Status, IReadOnlyList<VolumeStatus> Volumes)
+{
+    /// <summary>The time since the agent last became reachable. Zero if it is unreachable.</summary>
+    public TimeSpan AnswersFor { get; init; }
+}

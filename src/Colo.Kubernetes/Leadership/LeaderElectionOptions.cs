@@ -18,7 +18,7 @@ public sealed record LeaderElectionOptions
     /// <summary>Another candidate takes over after it has seen the Lease unchanged for this long.</summary>
     public TimeSpan LeaseDuration { get; init; } = TimeSpan.FromSeconds(15);
 
-    /// <summary>A leader stops if it cannot renew the Lease for this long.</summary>
+    /// <summary>A leader pauses if it cannot renew the Lease for this long.</summary>
     public TimeSpan RenewDeadline { get; init; } = TimeSpan.FromSeconds(10);
 
     public TimeSpan RetryPeriod { get; init; } = TimeSpan.FromSeconds(2);

@@ -3,7 +3,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Kubernetes;
 
-/// <summary>A process that loses leadership exits, so that none of its unfinished work continues.</summary>
+/// <summary>
+/// A leader that cannot renew its Lease pauses, and keeps what it knows. If another process holds the Lease, the former leader exits, so
+/// that none of its unfinished work continues.
+/// </summary>
 public sealed class LeaderElectionService
 {
     public const int LostExitCode = 70;
@@ -16,10 +19,12 @@ public sealed class LeaderElectionService
     private readonly ILogger log;
     private readonly Action<string> onLost;
     private readonly ObjectKey lease;
+    private readonly Lock guard = new();
     private int started;
     private volatile Phase phase = Phase.NotStarted;
+    private volatile Tenure tenure = new(0, 0);
+    private TaskCompletionSource renewed = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <param name="client">Should be a separate client, so that a busy leader can still renew.</param>
     /// <param name="onLost">
     /// Called once with the reason, after the work's token is cancelled. It must stop the process. The default is Environment.Exit.
     /// </param>
@@ -40,20 +45,36 @@ public sealed class LeaderElectionService
         NotStarted,
         Waiting,
         Leading,
+        Paused,
         Over,
     }
+
+    /// <param name="Since">When this process began to lead, or ended its last pause.</param>
+    private sealed record Tenure(long Since, long RenewedAt);
 
     /// <summary>
     /// True if this process holds the Lease and renewed it within the deadline. Each call reads the clock, so a process that was frozen
     /// sees false as soon as it resumes.
     /// </summary>
-    public bool IsLeader => phase == Phase.Leading && Remaining > TimeSpan.Zero;
+    public bool IsLeader => phase == Phase.Leading && time.GetElapsedTime(tenure.RenewedAt) < options.RenewDeadline;
 
-    private TimeSpan Remaining => options.RenewDeadline - time.GetElapsedTime(candidate.RenewedAt);
+    /// <summary>The time since this process began to lead, or ended its last pause.</summary>
+    public TimeSpan LeadsFor => IsLeader ? time.GetElapsedTime(tenure.Since) : TimeSpan.Zero;
+
+    private TimeSpan ShortestPause => options.RetryPeriod / PollSpeedupIfHolderIsGone;
+
+    /// <summary>The work must await this before each step, because its token is not cancelled during a pause.</summary>
+    public async Task WaitUntilLeadingAsync(CancellationToken token)
+    {
+        for (Task next = Volatile.Read(ref renewed).Task; !IsLeader; next = Volatile.Read(ref renewed).Task)
+        {
+            await next.WaitAsync(token);
+        }
+    }
 
     /// <summary>
     /// Waits for leadership, then runs <paramref name="lead"/>. On cancellation, it waits for the work to end and releases the Lease. If
-    /// leadership is lost, it cancels the work, calls the callback and throws <see cref="LeadershipLostException"/>. Call it only once.
+    /// another takes the Lease, it cancels the work, calls the callback and throws <see cref="LeadershipLostException"/>. Call it once.
     /// </summary>
     public async Task RunAsync(Func<CancellationToken, Task> lead, CancellationToken token)
     {
@@ -80,11 +101,16 @@ public sealed class LeaderElectionService
     {
         while (!await candidate.TryAcquireAsync(token))
         {
-            TimeSpan pause = candidate.IsHolderGone ? options.RetryPeriod / PollSpeedupIfHolderIsGone : options.RetryPeriod;
-            await Task.Delay(pause * (1 + ((LeaderElectionOptions.Jitter - 1) * Random.Shared.NextDouble())), time, token);
+            TimeSpan step = ShortestPause * (1 + ((LeaderElectionOptions.Jitter - 1) * Random.Shared.NextDouble()));
+            int steps = 0;
+            do
+            {
+                await Task.Delay(step, time, token);
+            }
+            while (++steps < PollSpeedupIfHolderIsGone && !candidate.IsHolderGone);
         }
 
-        Become(Phase.Leading);
+        Lead(since: time.GetTimestamp());
         log.Leading(lease, options.Identity);
     }
 
@@ -130,32 +156,42 @@ public sealed class LeaderElectionService
 
     private async Task<string> RenewAsync(CancellationToken stop)
     {
-        while (true)
+        try
         {
-            TimeSpan pause = TimeSpan.FromTicks(Math.Min(options.RetryPeriod.Ticks, Math.Max(0, Remaining.Ticks)));
-            try
+            while (true)
             {
-                await Task.Delay(pause, time, stop);
-                TimeSpan remaining = Remaining;
-                if (remaining <= TimeSpan.Zero)
-                {
-                    return $"not renewed within {options.RenewDeadline}";
-                }
-
-                // WaitAsync enforces the deadline even if the transport ignores the token.
-                Task<string?> renewal = candidate.RenewAsync(remaining, stop);
-                if (await renewal.WaitAsync(TimeSpan.FromTicks(Math.Max(0, Remaining.Ticks)), time, stop) is { } takenBy)
+                // The period counts from the last request, so that a slow API server does not stretch it.
+                TimeSpan pause = options.RetryPeriod - time.GetElapsedTime(candidate.RenewedAt);
+                await Task.Delay(pause > ShortestPause ? pause : ShortestPause, time, stop);
+                if (await candidate.RenewAsync(stop) is { } takenBy)
                 {
                     return $"{takenBy} holds it";
                 }
+
+                NoteRenewal();
             }
-            catch (TimeoutException)
+        }
+        catch (OperationCanceledException) when (stop.IsCancellationRequested)
+        {
+            return "stopped";
+        }
+    }
+
+    private void NoteRenewal()
+    {
+        bool wasLeader = IsLeader;
+        if (!wasLeader && phase == Phase.Leading)
+        {
+            Become(Phase.Paused);
+            log.LeaderPauses(lease, options.Identity);
+        }
+
+        if (time.GetElapsedTime(candidate.RenewedAt) < options.RenewDeadline)
+        {
+            Lead(since: wasLeader ? tenure.Since : time.GetTimestamp());
+            if (!wasLeader)
             {
-                // The next iteration checks the deadline.
-            }
-            catch (OperationCanceledException) when (stop.IsCancellationRequested)
-            {
-                return "stopped";
+                log.LeaderContinues(lease, options.Identity);
             }
         }
     }
@@ -192,10 +228,21 @@ public sealed class LeaderElectionService
         }
     }
 
+    private void Lead(long since)
+    {
+        tenure = new(since, candidate.RenewedAt);
+        Become(Phase.Leading);
+        Interlocked.Exchange(ref renewed, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
+    }
+
     private void Become(Phase next)
     {
-        phase = next;
-        KubernetesMetrics.Leader.WithLabels(options.Name).Set(next == Phase.Leading ? 1 : 0);
+        // A renewal may end after the work has.
+        lock (guard)
+        {
+            phase = phase == Phase.Over ? phase : next;
+            KubernetesMetrics.Leader.WithLabels(options.Name).Set(phase == Phase.Leading ? 1 : 0);
+        }
     }
 }
 

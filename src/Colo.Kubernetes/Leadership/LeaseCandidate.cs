@@ -8,37 +8,43 @@ using Microsoft.Extensions.Logging;
 namespace Colo.Kubernetes;
 
 /// <summary>
-/// Acquires, renews and releases the Lease by compare-and-swap. Expiry is measured on the candidate's monotonic clock. The timestamps in
-/// the Lease are only informational. Not thread-safe.
+/// Acquires, renews and releases the Lease by compare-and-swap. Expiry is measured on the candidate's monotonic clock, never by the
+/// timestamps in the Lease. Not thread-safe.
 /// </summary>
 internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions options, TimeProvider time, ILogger log)
 {
     /// <summary>Even a holder that is known to be gone keeps a third of the duration, so it must miss more than one renewal.</summary>
     private const int DurationDivisorIfGone = 3;
 
-    private readonly ResourceClient<V1Lease> leases =
-        new(client, ResourceTypes.Leases, time) { RequestTimeout = options.RenewDeadline / 2 };
+    private readonly ResourceClient<V1Lease> leases = new(client, ResourceTypes.Leases, time) { RequestTimeout = options.RenewDeadline };
     private readonly ObjectKey key = new(options.Namespace, options.Name);
 
     /// <summary>The Lease as last seen, or null if there is none.</summary>
     private Resource<V1Lease>? seen;
 
     private long seenSince = time.GetTimestamp();
+
+    /// <summary>How late the last change was seen.</summary>
+    private TimeSpan seenDelay;
+
+    /// <summary>The first answer after an outage of the API server. Null during an outage.</summary>
+    private long? answersSince;
     private bool hasExisted;
-    private long renewedAt;
     private string? loggedHolder;
 
     /// <summary>When the last successful write was sent. Other candidates start counting later than this.</summary>
-    public long RenewedAt => Volatile.Read(ref renewedAt);
+    public long RenewedAt { get; private set; }
 
-    public bool IsHolderGone =>
-        seen?.Value.Spec?.HolderIdentity is { Length: > 0 } holder && options.IsHolderGone(holder, time.GetElapsedTime(seenSince));
+    public bool IsHolderGone => seen?.Value.Spec?.HolderIdentity is { Length: > 0 } holder && options.IsHolderGone(holder, HolderSilentFor);
+
+    private TimeSpan HolderSilentFor => time.GetElapsedTime(seenSince) + seenDelay;
 
     public async Task<bool> TryAcquireAsync(CancellationToken token)
     {
         try
         {
             Observe(await leases.FindAsync(key, token));
+            answersSince ??= time.GetTimestamp();
             if (!MayTake())
             {
                 LogHolder();
@@ -50,28 +56,22 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
         }
         catch (ApiException e)
         {
+            answersSince = e.IsTransient ? null : answersSince;
             log.LeaseAttemptFailed(key, e.Message);
             return false;
         }
     }
 
     /// <summary>Returns the new holder if the Lease was lost, otherwise null. Only a success advances <see cref="RenewedAt"/>.</summary>
-    public async Task<string?> RenewAsync(TimeSpan within, CancellationToken token)
+    public async Task<string?> RenewAsync(CancellationToken token)
     {
-        using CancellationTokenSource limit = new(within, time);
-        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, token);
         try
         {
-            return await WriteIfHeldAsync(options.Identity, either.Token);
+            return await WriteIfHeldAsync(options.Identity, token);
         }
         catch (ApiException e)
         {
             log.LeaseAttemptFailed(key, e.Message);
-            return null;
-        }
-        catch (OperationCanceledException) when (!token.IsCancellationRequested)
-        {
-            log.LeaseAttemptFailed(key, "no answer before the deadline");
             return null;
         }
     }
@@ -123,7 +123,10 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
     {
         if (latest?.Uid != seen?.Uid || latest?.ResourceVersion != seen?.ResourceVersion)
         {
-            seenSince = time.GetTimestamp();
+            Renewal now = new(latest?.Value.Spec?.RenewTime, time.GetTimestamp());
+            bool isRenewal = latest?.Value.Spec?.HolderIdentity == seen?.Value.Spec?.HolderIdentity;
+            seenDelay = isRenewal ? now.DelayAfter(new(seen?.Value.Spec?.RenewTime, seenSince), time) : TimeSpan.Zero;
+            seenSince = now.SeenAt;
         }
 
         seen = latest;
@@ -142,17 +145,20 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
         TimeSpan duration = TimeSpan.FromSeconds(seen.Value.Spec?.LeaseDurationSeconds ?? 0);
         TimeSpan needed = duration > options.LeaseDuration ? duration : options.LeaseDuration;
         string? holder = seen.Value.Spec?.HolderIdentity;
-        if (string.IsNullOrEmpty(holder) || holder == options.Identity || unchanged >= needed)
+
+        // A holder cannot renew during an outage of the API server, so it gets some time afterwards.
+        bool isExpired = unchanged >= needed && time.GetElapsedTime(answersSince!.Value) >= needed / DurationDivisorIfGone;
+        if (string.IsNullOrEmpty(holder) || holder == options.Identity || isExpired)
         {
             return true;
         }
 
-        if (unchanged < needed / DurationDivisorIfGone || !IsHolderGone)
+        if (HolderSilentFor < needed / DurationDivisorIfGone || !IsHolderGone)
         {
             return false;
         }
 
-        log.HolderGone(key, holder, unchanged.TotalSeconds, needed.TotalSeconds);
+        log.HolderGone(key, holder, HolderSilentFor.TotalSeconds, needed.TotalSeconds);
         return true;
     }
 
@@ -173,7 +179,7 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
         Observe(seen is null
             ? await leases.CreateAsync(key.Namespace, document, token)
             : await leases.ReplaceAsync(key, document, null, token));
-        Volatile.Write(ref renewedAt, sent);
+        RenewedAt = sent;
     }
 
     /// <summary>Builds the Lease from the version last seen, which keeps the labels and owners that others set.</summary>

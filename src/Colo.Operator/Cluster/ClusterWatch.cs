@@ -23,6 +23,7 @@ public sealed class ClusterWatch : IDisposable
     private readonly ResourceClient<V1Lease> leaseClient;
     private readonly string leaseNamespace;
     private readonly ConcurrentDictionary<string, string> lastRenewals = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, Renewal> watchedRenewals = new(StringComparer.Ordinal);
     private readonly Informer<V1Node> nodes;
     private readonly AgentWatcher watcher;
     private readonly VolumeIndex index = new();
@@ -173,7 +174,7 @@ public sealed class ClusterWatch : IDisposable
         }
     }
 
-    /// <summary>A leader restarts during a restore of etcd. Its standby must know what the record said before.</summary>
+    /// <summary>A standby may take over after a restore of etcd. It must know what the record said before.</summary>
     private void NoteRestoredRecord(ResourceChange<ReplicatedVolume> change)
     {
         if (change.Old is not { } old)
@@ -204,6 +205,7 @@ public sealed class ClusterWatch : IDisposable
             {
                 watcher.Remove(before.Node);
                 lastRenewals.TryRemove(before.Node, out _);
+                watchedRenewals.Remove(before.Node);
             }
 
             return;
@@ -211,13 +213,14 @@ public sealed class ClusterWatch : IDisposable
 
         // A Lease outlives its agent, so only an observed renewal is a heartbeat.
         watcher.Set(now.Node, now.GrpcAddress);
+        Renewal renewal = new(change.New!.Value.Spec.RenewTime, time.GetTimestamp());
         if (before is not null && before.Renewal != now.Renewal)
         {
-            watcher.HeardFrom(now.Node);
+            watcher.HeardFrom(now.Node, renewal.DelayAfter(watchedRenewals[now.Node], time));
             renewals.Add();
         }
 
-        lastRenewals[now.Node] = now.Renewal;
+        (lastRenewals[now.Node], watchedRenewals[now.Node]) = (now.Renewal, renewal);
         if (before?.IsStopping != now.IsStopping)
         {
             watcher.SetStopping(now.Node, now.IsStopping);

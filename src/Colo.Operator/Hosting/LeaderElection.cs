@@ -1,30 +1,36 @@
-using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
-using Colo.Operator.Cluster;
 using Colo.Operator.Options;
+using k8s;
 
 namespace Colo.Operator.Hosting;
 
-/// <summary>Leader election uses a separate connection, so that a busy leader can still renew its Lease.</summary>
-internal sealed class LeaderElection : IDisposable
+/// <summary>
+/// The election shares the operator's client. Its request each second finds a dead API server before a failover needs the connection.
+/// </summary>
+internal sealed class LeaderElection
 {
     public const string LeaseName = "colo-operator";
 
     /// <summary>The agents' heartbeat interval of one second, plus a margin for delays.</summary>
     private static readonly TimeSpan AgentsCadence = TimeSpan.FromSeconds(2);
 
-    private readonly k8s.Kubernetes? api;
+    /// <summary>The longest pause before a new connection to an agent, and the timeout of the attempt before it.</summary>
+    private static readonly TimeSpan ReconnectTime = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan ReconnectCheck = TimeSpan.FromMilliseconds(50);
+
+    private readonly AgentWatcher agents;
+    private readonly TimeProvider time;
     private readonly LeaderElectionService? service;
 
-    public LeaderElection(OperatorOptions options, ClusterWatch cluster, TimeProvider time, ILogger<LeaderElection> log)
+    public LeaderElection(IKubernetes api, OperatorOptions options, AgentWatcher agents, TimeProvider time, ILogger<LeaderElection> log)
     {
+        (this.agents, this.time) = (agents, time);
         if (!options.LeaderElect)
         {
             return;
         }
 
-        api = KubernetesConnection.Open(Kubeconfig.Find(options.Kubeconfig));
         TimeSpan retry = options.LeaderLease / 6;
         TimeSpan together = Together(retry);
         LeaderElectionOptions election = new()
@@ -36,7 +42,7 @@ internal sealed class LeaderElection : IDisposable
             RenewDeadline = options.LeaderLease * 2 / 3,
             RetryPeriod = retry,
             ShutdownGrace = TimeSpan.FromSeconds(5),
-            IsHolderGone = (holder, silent) => HasDiedWithItsNode(holder, silent, cluster.Agents, together),
+            IsHolderGone = (holder, silent) => HasDiedWithItsNode(holder, silent, agents, together),
         };
 
         // LeadingService stops the process, so the callback does nothing.
@@ -46,6 +52,21 @@ internal sealed class LeaderElection : IDisposable
     public bool IsLeader => service?.IsLeader ?? true;
 
     public Task RunAsync(Func<CancellationToken, Task> lead, CancellationToken token) => service?.RunAsync(lead, token) ?? lead(token);
+
+    /// <summary>Completes when this process may act. After an outage of the whole network, the agents first get time to answer.</summary>
+    public async Task WaitUntilLeadingAsync(CancellationToken token)
+    {
+        while (service is not null)
+        {
+            await service.WaitUntilLeadingAsync(token);
+            if (service.LeadsFor >= ReconnectTime || !IsReconnecting([.. agents.Nodes.Select(agents.Describe)]))
+            {
+                return;
+            }
+
+            await Task.Delay(ReconnectCheck, time, token);
+        }
+    }
 
     /// <summary>
     /// If the leader and the agent on its node stop together, the node has failed. Guests may be waiting, so a standby does not wait for
@@ -61,7 +82,11 @@ internal sealed class LeaderElection : IDisposable
             && agent.SilentFor - silent <= together;
     }
 
-    public void Dispose() => api?.Dispose();
+    /// <summary>
+    /// True if an agent is silent, and most were a moment ago. This process was then probably cut off, and that agent may be healthy.
+    /// </summary>
+    internal static bool IsReconnecting(IReadOnlyCollection<AgentNode> nodes) =>
+        nodes.Any(node => !node.Answers) && nodes.Count(node => node.AnswersFor < ReconnectTime) * 2 > nodes.Count;
 
     /// <summary>A renewal is observed up to one poll late, so a dead leader's Lease appears to stop later than its agent.</summary>
     private static TimeSpan Together(TimeSpan retry) => (retry * LeaderElectionOptions.Jitter) + AgentsCadence;

@@ -32,14 +32,14 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
         long cut = Stopwatch.GetTimestamp();
         forwarder.Cut();
         await Eventually.TrueAsync(() => second.Acts > 0, "the second takes over");
-        first.LostReason.ShouldNotBeNull("the callback that ends the process was called");
         first.IsLeader.ShouldBeFalse();
         first.LastAct.ShouldBeLessThan(second.FirstAct, "never two at once");
         Stopwatch.GetElapsedTime(cut, first.LastAct).ShouldBeLessThan(RenewDeadline);
-        await Should.ThrowAsync<LeadershipLostException>(first.Running);
 
-        forwarder.Heal();
         int acts = first.Acts;
+        forwarder.Heal();
+        await Should.ThrowAsync<LeadershipLostException>(first.Running);
+        first.LostReason.ShouldBe("second holds it", "the callback that ends the process was called");
         int more = second.Acts + 20;
         await Eventually.TrueAsync(() => second.Acts >= more, "the second goes on");
         first.Acts.ShouldBe(acts, "leadership does not come back to who lost it");
@@ -68,7 +68,7 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
-    public async Task A_silent_network_ends_leadership_as_a_closed_one_does()
+    public async Task A_leader_pauses_while_the_network_is_silent_and_then_continues()
     {
         string ns = await kube.NewNamespaceAsync();
         await using Forwarder forwarder = new(kube.Server.Address);
@@ -76,8 +76,47 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
         await using Candidate only = new(through, ns, "only", TimeProvider.System);
         await Eventually.TrueAsync(() => only.Acts > 0, "it leads");
         forwarder.Silence();
-        await Eventually.TrueAsync(() => only.LostReason is not null, "it gives up");
-        only.IsLeader.ShouldBeFalse();
+        await Eventually.TrueAsync(() => !only.IsLeader, "it pauses");
+        Task allowed = only.WaitUntilLeadingAsync();
+        allowed.IsCompleted.ShouldBeFalse();
+
+        forwarder.Heal();
+
+        await allowed;
+        int acts = only.Acts;
+        await Eventually.TrueAsync(() => only.Acts > acts, "the same work continues");
+        only.LostReason.ShouldBeNull();
+        (await LeaseAsync(ns)).Spec.LeaseTransitions.ShouldBe(0);
+    }
+
+    [Fact]
+    public async Task A_standby_leaves_the_holder_time_to_renew_after_an_outage_of_the_API_server()
+    {
+        string ns = await kube.NewNamespaceAsync();
+        await WriteLeaseAsync(ns, "holder", DateTime.UtcNow);
+        await using Polled standby = await Polled.StartAsync(kube, HourOptions(ns));
+
+        await standby.MissAsync(TimeSpan.FromHours(2));
+        (await standby.TryAcquireAsync()).ShouldBeFalse();
+
+        standby.Time.Jump(TimeSpan.FromMinutes(20));
+        (await standby.TryAcquireAsync()).ShouldBeTrue();
+    }
+
+    [Theory]
+    [InlineData(1, true)]
+    [InlineData(1800, false)]
+    public async Task A_renewal_that_is_seen_late_counts_from_when_it_was_written(int writtenAfterSeconds, bool isTaken)
+    {
+        string ns = await kube.NewNamespaceAsync();
+        DateTime holdersClock = new(2001, 1, 1, 0, 0, 0, DateTimeKind.Utc);
+        await WriteLeaseAsync(ns, "holder", holdersClock);
+        await using Polled standby = await Polled.StartAsync(kube, HourOptions(ns) with { IsHolderGone = (_, _) => true });
+
+        await WriteLeaseAsync(ns, "holder", holdersClock.AddSeconds(writtenAfterSeconds));
+        await standby.MissAsync(TimeSpan.FromMinutes(30));
+
+        (await standby.TryAcquireAsync()).ShouldBe(isTaken);
     }
 
     [Fact]
@@ -90,7 +129,8 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
         only.IsLeader.ShouldBeTrue();
         time.Jump(Duration);
         only.IsLeader.ShouldBeFalse("by the clock, whatever no task had time to notice");
-        await Eventually.TrueAsync(() => only.LostReason is not null, "and the process is ended");
+        await only.WaitUntilLeadingAsync();
+        only.LostReason.ShouldBeNull("the next renewal shows that no other has taken the Lease");
     }
 
     [Fact]
@@ -213,6 +253,7 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
         forwarder.Cut();
         await Eventually.TrueAsync(() => knowing.Acts + waiting.Acts > 0, "a standby takes over");
         (await LeaseAsync(ns)).Spec.HolderIdentity.ShouldBe("knowing");
+        forwarder.Heal();
         await Eventually.TrueAsync(() => first.LostReason is not null, "who was given up wrongly gives up too");
     }
 
@@ -234,6 +275,22 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
     /// <summary>A third of the duration is still many renewals.</summary>
     private static LeaderElectionOptions LongOptions(string ns, string identity) =>
         Options(ns, identity) with { LeaseDuration = TimeSpan.FromSeconds(15), RenewDeadline = TimeSpan.FromSeconds(10) };
+
+    private static LeaderElectionOptions HourOptions(string ns) =>
+        Options(ns, "standby") with { LeaseDuration = TimeSpan.FromHours(1), RenewDeadline = TimeSpan.FromMinutes(10) };
+
+    private async Task WriteLeaseAsync(string ns, string holder, DateTime renewed)
+    {
+        ResourceClient<V1Lease> leases = new(client, ResourceTypes.Leases);
+        JsonObject lease = new()
+        {
+            ["metadata"] = new JsonObject { ["name"] = "colo" },
+            ["spec"] = new JsonObject { ["holderIdentity"] = holder, ["renewTime"] = $"{renewed:yyyy-MM-ddTHH:mm:ss.ffffff}Z" },
+        };
+        await (await leases.FindAsync(new(ns, "colo"), default) is null
+            ? leases.CreateAsync(ns, lease, default)
+            : leases.MergePatchAsync(new(ns, "colo"), lease, null, default));
+    }
 
     private async Task<V1Lease> LeaseAsync(string ns) =>
         (await new ResourceClient<V1Lease>(client, ResourceTypes.Leases).GetAsync(new ObjectKey(ns, "colo"), default)).Value;
@@ -271,6 +328,8 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
 
         public Task Running() => running;
 
+        public Task WaitUntilLeadingAsync() => election.WaitUntilLeadingAsync(default);
+
         public async ValueTask DisposeAsync()
         {
             await stop.CancelAsync();
@@ -304,6 +363,35 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
         }
     }
 
+    /// <summary>A standby that has seen the Lease once, and polls only when the test says so.</summary>
+    private sealed record Polled(LeaseCandidate Candidate, JumpingTime Time, Forwarder Network, IDisposable Client) : IAsyncDisposable
+    {
+        public static async Task<Polled> StartAsync(KubeApiServerFixture kube, LeaderElectionOptions options)
+        {
+            (JumpingTime time, Forwarder network) = (new(), new(kube.Server.Address));
+            k8s.Kubernetes through = Cluster.Connect(kube.Server, network.Address);
+            Polled standby = new(new(through, options, time, NullLogger.Instance), time, network, through);
+            (await standby.TryAcquireAsync()).ShouldBeFalse();
+            return standby;
+        }
+
+        public Task<bool> TryAcquireAsync() => Candidate.TryAcquireAsync(default);
+
+        public async Task MissAsync(TimeSpan outage)
+        {
+            Network.Cut();
+            (await TryAcquireAsync()).ShouldBeFalse();
+            Time.Jump(outage);
+            Network.Heal();
+        }
+
+        public ValueTask DisposeAsync()
+        {
+            Client.Dispose();
+            return Network.DisposeAsync();
+        }
+    }
+
     /// <summary>The system clock plus a jump, as a process sees it after SIGSTOP and SIGCONT.</summary>
     private sealed class JumpingTime : TimeProvider
     {
@@ -311,6 +399,6 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
 
         public override long GetTimestamp() => base.GetTimestamp() + Volatile.Read(ref ahead);
 
-        public void Jump(TimeSpan by) => Volatile.Write(ref ahead, (long)(by.TotalSeconds * TimestampFrequency));
+        public void Jump(TimeSpan by) => Interlocked.Add(ref ahead, (long)(by.TotalSeconds * TimestampFrequency));
     }
 }

@@ -25,7 +25,7 @@ public sealed class ApiOutageTests(KubeApiServerFixture own) : ClusterTest(own)
         await guest.WaitForWritesAsync(100, "a guest writes");
 
         await Cluster.Server.StopAsync();
-        await Eventually.TrueAsync(() => op.HasLostLeadership, "a leader that cannot renew stops");
+        await Eventually.TrueAsync(() => op.Log.Contains("cannot renew it and pauses", StringComparison.Ordinal), "the leader pauses");
         await guest.WaitForWritesAsync(500, "the guest writes without an API server");
 
         await Cluster.Agents[secondary].KillAsync();
@@ -40,6 +40,7 @@ public sealed class ApiOutageTests(KubeApiServerFixture own) : ClusterTest(own)
                 await Cluster.StatusAsync("v", "secondaryState") == "InSync" && await Cluster.StatusAsync("v", "phase") == "Protected",
             "the replica is rebuilt");
         await guest.VerifyAsync();
+        op.HasLostLeadership.ShouldBeFalse();
     }
 
     private static async Task<bool> StandsStillAsync(GuestWriter guest)
