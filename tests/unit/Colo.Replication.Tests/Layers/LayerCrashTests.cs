@@ -37,8 +37,10 @@ public sealed class LayerCrashTests
                 {
                 }
 
+                string when = $"seed {seed}, crash {crash}";
+                pool.ChangesLeft.ShouldBe(0, $"a step failed before the process died: {when}");
                 disk = await pool.RestartAsync(disk, losesPower ? random : null);
-                await CheckAsync(disk, losesPower, $"seed {seed}, crash {crash}");
+                await CheckAsync(disk, losesPower, when);
             }
 
             await disk.DisposeAsync();
@@ -107,7 +109,7 @@ public sealed class LayerCrashTests
                 .Any(allowed => allowed.AsSpan().SequenceEqual(sector)).ShouldBeTrue($"sector {index} is wrong: {when}");
         }
 
-        await disk.Maintained;
+        await disk.ShouldBeMaintainedAsync(when);
         foreach ((string id, byte[] expected) in snapshots)
         {
             await disk.ShouldHoldAsync(id, expected, when);

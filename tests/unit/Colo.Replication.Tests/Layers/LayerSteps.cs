@@ -7,6 +7,8 @@ internal static class LayerSteps
 {
     public const int Grain = LayerLayout.GrainBytes;
 
+    private static readonly TimeSpan FailurePollPause = TimeSpan.FromMilliseconds(50);
+
     public static string Id(int number) => SnapshotIdentity.IdOf(number);
 
     public static byte[] RandomBytes(this Random random, int length)
@@ -35,6 +37,21 @@ internal static class LayerSteps
 
     public static async Task ShouldHoldAsync(this LayeredDisk disk, string id, byte[] content, string? when = null) =>
         (await disk.ReadSnapshotAsync(id)).AsSpan().SequenceEqual(content).ShouldBeTrue($"the snapshot {id} is wrong. {when}");
+
+    /// <summary>Waits for opens and merges. Fails with a layer's failure, because the disk would retry without end.</summary>
+    public static async Task ShouldBeMaintainedAsync(this LayeredDisk disk, string? when = null)
+    {
+        Task maintained = disk.Maintained;
+        while (await Task.WhenAny(maintained, Task.Delay(FailurePollPause)) != maintained)
+        {
+            if (disk.List().FirstOrDefault(report => report.Failure != "") is { } failed)
+            {
+                Assert.Fail($"the layer {failed.Snapshot.Id} ({failed.Stage}) reports: {failed.Failure}. {when}");
+            }
+        }
+
+        await maintained;
+    }
 
     public static Task FetchAsync(this LayeredDisk disk, SnapshotIdentity snapshot, string? commonId, LayeredDisk source)
     {

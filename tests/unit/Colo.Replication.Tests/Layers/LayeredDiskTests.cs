@@ -59,7 +59,7 @@ public sealed class LayeredDiskTests
         (await disk.FlushAsync()).ShouldBe(BlockStatus.Ok);
         (await disk.ReadAllAsync()).ShouldBe(first);
         await disk.RemoveAsync(Id(1));
-        await disk.Maintained;
+        await disk.ShouldBeMaintainedAsync();
         await disk.PutAsync(0, new byte[4096]);
         pool.Files.ShouldBeEmpty();
     }
@@ -132,7 +132,7 @@ public sealed class LayeredDiskTests
 
         pool.Files.Remove(Id(2));
         await using LayeredDisk disk = await pool.RestartAsync(former);
-        await disk.Maintained;
+        await disk.ShouldBeMaintainedAsync();
 
         pool.Layers.Select(layer => layer.Id).ShouldBe([Id(3)]);
         await disk.ShouldHoldAsync(Id(3), first);
@@ -148,7 +148,7 @@ public sealed class LayeredDiskTests
             await disk.CutAsync(number);
             Task[] writers = [.. Enumerable.Range(0, 4).Select(part => Task.Run(() => WriteAsync(part, new(number + part))))];
             await Task.WhenAll([.. writers, disk.RemoveAsync(Id(number)), Task.Run(() => disk.ShouldHoldAsync(Id(1), first))]);
-            await disk.Maintained;
+            await disk.ShouldBeMaintainedAsync();
         }
 
         await disk.ShouldHoldAsync(Id(1), first);
