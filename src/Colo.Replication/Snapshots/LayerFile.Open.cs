@@ -40,7 +40,7 @@ internal sealed partial class LayerFile
             return false;
         }
 
-        DirtyBitmap usedSlots = new(layout.Slots * GrainBytes, GrainBytes);
+        DirtyBitmap usedSlots = NoSlots();
         List<long> late = [];
         uint lastBatch = header.Batch;
         await ForEachEntryAsync((grain, entry) =>
@@ -108,12 +108,8 @@ internal sealed partial class LayerFile
 
     private void Adopt(long grain, LayerEntry entry, DirtyBitmap usedSlots)
     {
-        if (entry.Slot < layout.Slots)
-        {
-            dataGrains += usedSlots.Set(new(entry.Slot * (long)GrainBytes, 1));
-            nextSlot = Math.Max(nextSlot, entry.Slot + 1L);
-        }
-        else if (entry.Slot != LayerEntry.Zero)
+        NoteSlot(entry, usedSlots);
+        if (entry.Slot >= layout.Slots && entry.Slot != LayerEntry.Zero)
         {
             damaged.Add(grain);
         }
@@ -143,12 +139,26 @@ internal sealed partial class LayerFile
         return discarded;
     }
 
+    private DirtyBitmap NoSlots() => new(layout.Slots * GrainBytes, GrainBytes);
+
+    private void NoteSlot(LayerEntry entry, DirtyBitmap usedSlots)
+    {
+        if (entry.Slot < layout.Slots)
+        {
+            usedSlots.Set(new(entry.Slot * (long)GrainBytes, 1));
+            nextSlot = Math.Max(nextSlot, entry.Slot + 1L);
+        }
+    }
+
+    /// <summary>No save may be in flight.</summary>
     private void CollectFreeSlots(DirtyBitmap usedSlots)
     {
-        // More gaps than this remain only after damage. The layer then reports a full pool somewhat early.
+        // This limits the memory. The next reclaim finds the other gaps.
         const int MaxFreeSlots = 1 << 20;
+        Volatile.Write(ref dataGrains, usedSlots.CountSet);
+        freeSlots.Clear();
         long slot = 0;
-        foreach (BlockRange used in usedSlots.SetRanges())
+        foreach (BlockRange used in usedSlots.SetRanges().Append(new(nextSlot * GrainBytes, 0)))
         {
             for (; slot < used.Offset / GrainBytes && freeSlots.Count < MaxFreeSlots; slot++)
             {

@@ -20,7 +20,7 @@ internal sealed partial class LayerFile : IAsyncDisposable
     private readonly DirtyBitmap tablePages;
     private readonly long number;
 
-    /// <summary>A flush drains this gate, so that every entry of its batch is written before it begins.</summary>
+    /// <summary>A flush drains this gate, so that every entry of its batch is written before it begins. So does a reclaim.</summary>
     private readonly RequestGate saving = new();
     private readonly SemaphoreSlim flushing = new(1);
     private readonly Lock guard = new();
@@ -69,6 +69,8 @@ internal sealed partial class LayerFile : IAsyncDisposable
             }
         }
     }
+
+    private long FreeSlots => layout.Slots - nextSlot + freeSlots.Count;
 
     public static async Task<LayerFile> CreateAsync(ILayerFiles files, SnapshotIdentity snapshot)
     {
@@ -125,31 +127,24 @@ internal sealed partial class LayerFile : IAsyncDisposable
     /// <param name="replaces">An open must not discard these entries, because the disk may no longer have their content.</param>
     public async ValueTask<BlockStatus> SaveAsync(long firstGrain, ReadOnlyMemory<byte> grains, ulong unreadable, bool replaces = false)
     {
-        await saving.EnterAsync();
-        try
+        BlockStatus status = BlockStatus.Ok;
+        for (int done = 0, total = grains.Length / GrainBytes, most = total; done < total && status == BlockStatus.Ok;)
         {
-            LayerEntry[] entries = new LayerEntry[grains.Length / GrainBytes];
-            BlockStatus status = TryPlace(entries, grains.Span, unreadable) ? await WriteGrainsAsync(entries, grains) : BlockStatus.NoSpace;
-            status = status == BlockStatus.Ok && replaces ? await file.FlushAsync() : status;
-            if (status != BlockStatus.Ok)
+            int count = Math.Min(most, total - done);
+            ReadOnlyMemory<byte> part = grains.Slice(done * GrainBytes, count * GrainBytes);
+            if (await TrySaveAsync(firstGrain + done, part, unreadable >> done, replaces) is { } result)
             {
-                Free(entries);
-                return status;
+                (status, done) = (result, done + count);
             }
-
-            // If this write fails, some entries may exist all the same. So their slots are not used again.
-            status = await file.WriteAsync(EntryAt(firstGrain), TableOf(entries, firstGrain));
-            if (status == BlockStatus.Ok)
+            else
             {
-                NoteSaved(entries, firstGrain);
+                // Each grain has one entry, so at least the spare slots can always be reclaimed.
+                most = Math.Min(count, layout.SpareSlots);
+                status = await ReclaimSlotsAsync(wanted: most);
             }
+        }
 
-            return status;
-        }
-        finally
-        {
-            saving.Exit();
-        }
+        return status;
     }
 
     /// <summary>Makes all grains durable that were saved before the call. Concurrent callers share a flush.</summary>
@@ -176,6 +171,78 @@ internal sealed partial class LayerFile : IAsyncDisposable
 
     /// <summary>Closes a file that is about to be deleted.</summary>
     public ValueTask AbandonAsync() => file.DisposeAsync();
+
+    /// <summary>Null if too few slots are free.</summary>
+    private async ValueTask<BlockStatus?> TrySaveAsync(long firstGrain, ReadOnlyMemory<byte> grains, ulong unreadable, bool replaces)
+    {
+        await saving.EnterAsync();
+        try
+        {
+            LayerEntry[] entries = new LayerEntry[grains.Length / GrainBytes];
+            if (!TryPlace(entries, grains.Span, unreadable))
+            {
+                return null;
+            }
+
+            BlockStatus status = await WriteGrainsAsync(entries, grains);
+            status = status == BlockStatus.Ok && replaces ? await file.FlushAsync() : status;
+            if (status != BlockStatus.Ok)
+            {
+                Free(entries);
+                return status;
+            }
+
+            // If this write fails, some entries may exist all the same. So only a reclaim frees their slots.
+            status = await file.WriteAsync(EntryAt(firstGrain), TableOf(entries, firstGrain));
+            if (status == BlockStatus.Ok)
+            {
+                NoteSaved(entries, firstGrain);
+            }
+
+            return status;
+        }
+        finally
+        {
+            saving.Exit();
+        }
+    }
+
+    /// <summary>
+    /// Frees the slots that no entry names. A discarded entry, a failed write of the table and a repair each leave such a slot behind.
+    /// </summary>
+    private async ValueTask<BlockStatus> ReclaimSlotsAsync(int wanted)
+    {
+        await flushing.WaitAsync(CancellationToken.None);
+        saving.Hold();
+        try
+        {
+            await saving.DrainAsync();
+            if (FreeSlots >= wanted)
+            {
+                return BlockStatus.Ok;
+            }
+
+            // Without this flush, a power cut could bring back an entry whose slot has been used again.
+            if (await file.FlushAsync() is not BlockStatus.Ok and var failure)
+            {
+                return failure;
+            }
+
+            DirtyBitmap usedSlots = NoSlots();
+            await ForEachEntryAsync((_, entry) => NoteSlot(entry, usedSlots));
+            CollectFreeSlots(usedSlots);
+            return FreeSlots >= wanted ? BlockStatus.Ok : BlockStatus.NoSpace;
+        }
+        catch (Exception e) when (e is IOException or VolumeFaultException)
+        {
+            return BlockStatus.IoError;
+        }
+        finally
+        {
+            saving.Release();
+            flushing.Release();
+        }
+    }
 
     private async ValueTask<BlockStatus> FlushBatchAsync()
     {
@@ -232,9 +299,8 @@ internal sealed partial class LayerFile : IAsyncDisposable
 
         lock (guard)
         {
-            if (needed > layout.Slots - nextSlot + freeSlots.Count)
+            if (needed > FreeSlots)
             {
-                Array.Fill(entries, new(0, LayerEntry.Zero, 0));
                 return false;
             }
 

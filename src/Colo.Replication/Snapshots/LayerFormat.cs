@@ -18,8 +18,10 @@ internal readonly record struct LayerLayout(long DiskBytes)
 
     public long TableEnd => EntryAt(Grains);
 
-    /// <summary>A grain that is repaired takes a further slot.</summary>
-    public long Slots => Math.Min(Grains + Math.Min(8 + (Grains / 64), 4096), LayerEntry.Zero);
+    /// <summary>A grain that is saved again takes a further slot, until its former one is reclaimed.</summary>
+    public int SpareSlots => (int)Math.Min(8 + (Grains / 64), 4096);
+
+    public long Slots => Math.Min(Grains + SpareSlots, LayerEntry.Zero);
 
     public long FileBytes => SlotAt(Slots);
 

@@ -31,7 +31,11 @@ internal sealed class VolatilePool : ILayerFiles, ILayerList
     /// <param name="powerCut">Decides which unflushed sectors survive. Null if only the process ends.</param>
     public async Task<LayeredDisk> RestartAsync(LayeredDisk former, Random? powerCut = null)
     {
-        (process, ChangesLeft) = (process + 1, 0);
+        lock (gate)
+        {
+            (process, ChangesLeft) = (process + 1, 0);
+        }
+
         await former.DisposeAsync();
         if (powerCut is not null)
         {
@@ -86,7 +90,12 @@ internal sealed class VolatilePool : ILayerFiles, ILayerList
 
         public BlockRange Unreadable { get; set; }
 
+        public BlockRange Unwritable { get; set; }
+
         public void Flush() => Cache.CopyTo(Durable, 0);
+
+        /// <summary>The kernel may write any part of its cache before a flush.</summary>
+        public void WriteBack(BlockRange range) => Array.Copy(Cache, range.Offset, Durable, range.Offset, range.Length);
 
         public void Grow(int lengthBytes) =>
             (Cache, Durable) =
@@ -134,7 +143,9 @@ internal sealed class VolatilePool : ILayerFiles, ILayerList
         }
 
         public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
-            pool.IsFull && medium != pool.Disk && offsetBytes >= LayerLayout.TableAt ? new(BlockStatus.NoSpace) : Change(() =>
+            pool.IsFull && medium != pool.Disk && offsetBytes >= LayerLayout.TableAt ? new(BlockStatus.NoSpace)
+            : medium.Unwritable.Overlaps(new(offsetBytes, source.Length)) ? new(BlockStatus.IoError)
+            : Change(() =>
             {
                 medium.Unreadable = medium.Unreadable.Overlaps(new(offsetBytes, source.Length)) ? default : medium.Unreadable;
                 source.CopyTo(medium.Cache.AsMemory((int)offsetBytes));
