@@ -37,6 +37,8 @@ export DOTNET_EnableDiagnostics=0 GOGC=400
 limit_seconds=${TEST_TIMEOUT_SECONDS:-3000}
 # A hung test fails early enough for the rest of its project to finish.
 export COLO_SECONDS_PER_TEST=${COLO_SECONDS_PER_TEST:-$((limit_seconds / 2))}
+# The limit of a test in tests/unit without the trait Run. The slowest takes 52 s on two busy cores, 30 s of which is a timer.
+export COLO_SECONDS_PER_UNIT_TEST=${COLO_SECONDS_PER_UNIT_TEST:-$((COLO_SECONDS_PER_TEST < 115 ? COLO_SECONDS_PER_TEST : 115))}
 # Limits for all projects together and for all repeats together.
 readonly total_seconds=$limit_seconds repeat_seconds=600
 # These start first, so that none of them runs alone at the end.
@@ -67,6 +69,12 @@ summary_of() {
 
 executable_of() { echo tests/*/"$1/bin/$configuration/net10.0/$1"; }
 
+# name_timeouts LOG PID: until that process ends, prints each test that reaches its limit. The project's report comes only at its end.
+name_timeouts() {
+  tail --lines=+1 --follow --sleep-interval=0.2 --pid="$2" "$1" |
+    LC_ALL=C sed --unbuffered -n '/ \[FAIL\]$/h; /^ *Test execution timed out after/{g; s/^ *\(.*\) \[FAIL\]$/timed out: \1/p}'
+}
+
 # Runs one project for at most LIMIT seconds. Its summary goes into $name.sum as "passed failed skipped seconds note"; the note says why the
 # project as a whole has failed.
 run_project() {
@@ -78,8 +86,12 @@ run_project() {
   # Their tests mostly wait for timeouts. With one test for each of two cores, they would end long after the others.
   [[ $name != Colo.Operator.Tests && $name != Colo.Agent.Tests ]] || arguments+=(-maxThreads 2x)
   rm -f "$results/$name".{json,log,sum}
+  touch "$results/$name.log"
   timeout --kill-after=10 "$limit" "$(executable_of "$name")" -noColor -noLogo -result-ctrf "$results/$name.json" "${arguments[@]}" \
-    >"$results/$name.log" 2>&1 </dev/null || code=$?
+    >"$results/$name.log" 2>&1 </dev/null {console}>&- &
+  local program=$!
+  name_timeouts "$results/$name.log" "$program" >&"$console" || true
+  wait "$program" || code=$?
 
   if [[ $code -eq 124 || $code -eq 137 ]]; then
     failed=1 note="still ran after $limit s, or was killed"
@@ -106,7 +118,7 @@ repeat_failed() {
   local name=$1 left=$2 passed failed skipped took note flaky
   read -r passed failed skipped took note <"$results/$name.sum"
   if [[ -z $note ]]; then
-    eng/repeat.sh "$results/$name.json" "$left" "$(executable_of "$name")" | tee "$results/$name.repeated"
+    eng/repeat.sh "$results/$name.json" "$left" "$(executable_of "$name")" {console}>&- | tee "$results/$name.repeated"
     flaky=$(grep -c '^flaky: ' "$results/$name.repeated") || true
     echo "$((passed + flaky)) $((failed - flaky)) $skipped" >"$results/$name.sum"
     return
@@ -153,6 +165,8 @@ main() {
   export SSL_CERT_FILE=/dev/null SSL_CERT_DIR=/nonexistent
   # Idle threads of the API server and etcd would spin.
   export GOMAXPROCS=1
+  # For what a project prints while it runs.
+  exec {console}>&1
   SECONDS=0
   for name in "${names[@]}"; do
     if [[ $running -ge $jobs ]]; then
