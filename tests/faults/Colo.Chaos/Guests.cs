@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Colo.Chaos.World;
 using Colo.Nbd.Client;
 using Colo.Testing;
@@ -23,31 +22,28 @@ internal sealed class Guests(WriteJournal journal)
         ThinkTime = TimeSpan.FromMilliseconds(4),
     };
 
-    private readonly Lock gate = new();
+    private readonly AcknowledgingNodes acknowledging = new();
     private readonly SemaphoreSlim restarting = new(1);
     private readonly Dictionary<string, GuestWriter> writers = new(StringComparer.Ordinal);
     private int seed;
-    private string? servingNode;
-    private long servingSince;
-    private long lastAck;
 
     public WriteJournal Journal => journal;
 
-    public long Writes { get; private set; }
+    public long Writes => acknowledging.Writes;
 
     public long Reads { get; private set; }
 
     public long Flushes { get; private set; }
 
     /// <summary>How often the acknowledging node has changed. Each change needs a new term.</summary>
-    public int Moves { get; private set; }
+    public int Moves => acknowledging.Moves;
 
     /// <summary>The longest time between two acknowledgements in this round.</summary>
-    public TimeSpan LongestSilence { get; private set; }
+    public TimeSpan LongestSilence => acknowledging.LongestSilence;
 
     public void Start(Testbed testbed, int round)
     {
-        (LongestSilence, lastAck) = (TimeSpan.Zero, Stopwatch.GetTimestamp());
+        acknowledging.ResetSilence();
         seed = round * 100;
         foreach (string node in Testbed.Nodes)
         {
@@ -81,25 +77,6 @@ internal sealed class Guests(WriteJournal journal)
 
     private void StartWriter(Testbed testbed, string node) => writers[node] = GuestWriter.Start(
         () => Task.FromResult<NbdEndpoint?>(NbdEndpoint.Unix(testbed.GuestSocket(node), testbed.Uid + "/local")),
-        Load with { Seed = seed += 10, OnAcknowledged = sent => CountAcknowledgement(node, sent) },
+        Load with { Seed = seed += 10, OnAcknowledged = sent => acknowledging.Count(node, sent) },
         journal);
-
-    private void CountAcknowledgement(string node, long sent)
-    {
-        lock (gate)
-        {
-            Writes++;
-            long now = Stopwatch.GetTimestamp();
-            TimeSpan silence = Stopwatch.GetElapsedTime(lastAck, now);
-            LongestSilence = silence > LongestSilence ? silence : LongestSilence;
-            lastAck = now;
-
-            // The acknowledgement of a write that was sent before the last move may simply have arrived late.
-            if (node != servingNode && sent > servingSince)
-            {
-                Moves += servingNode is null ? 0 : 1;
-                (servingNode, servingSince) = (node, now);
-            }
-        }
-    }
 }

@@ -114,7 +114,7 @@ internal sealed class Injector(Testbed testbed, Guests guests)
         await agent.KillAsync();
 
         // This fails while the disk below fails.
-        bool isHidden = (await Tool.RunAsync("mount", "-t", "tmpfs", "-o", "ro,mode=700", Links.Run, pool)).ExitCode == 0;
+        bool isHidden = (await Tool.RunAsync("mount", "-t", "tmpfs", "-o", "ro,mode=700", testbed.Links.Run, pool)).ExitCode == 0;
         await agent.EnsureStartedAsync();
         return async () =>
         {

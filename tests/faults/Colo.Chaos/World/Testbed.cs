@@ -144,7 +144,7 @@ internal sealed class Testbed : IAsyncDisposable
 
     private async Task BuildAsync(CancellationToken token)
     {
-        links = await Links.CreateAsync();
+        links = await Links.CreateAsync(Leftovers.Run);
         api = await KubeApiServer.StartAsync(links.Host, []);
         token.ThrowIfCancellationRequested();
         (string operatorConfig, string agentConfig) = await InstallAsync();

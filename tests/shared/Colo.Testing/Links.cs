@@ -1,12 +1,11 @@
 using System.Globalization;
 using System.Net;
 using System.Security.Cryptography;
-using Colo.Testing;
 
-namespace Colo.Chaos.World;
+namespace Colo.Testing;
 
 /// <summary>Which packets of a link are dropped, seen from the place that is named first.</summary>
-internal enum Direction
+public enum Direction
 {
     Both,
     Inbound,
@@ -14,17 +13,17 @@ internal enum Direction
 }
 
 /// <summary>
-/// The network of one run: a bridge, and a namespace for each agent and the operator. Firewall rules exist only inside these namespaces.
+/// The network of one run: a bridge, and a namespace for each place, such as a node. Firewall rules exist only inside these namespaces.
 /// Without root, it uses loopback addresses, and links cannot be cut.
 /// </summary>
-internal sealed class Links : IAsyncDisposable
+public sealed class Links : IAsyncDisposable
 {
     private readonly string subnet;
     private readonly List<string> places = [];
 
-    private Links(bool isIsolated)
+    private Links(string run, bool isIsolated)
     {
-        IsIsolated = isIsolated;
+        (Run, IsIsolated) = (run, isIsolated);
 
         // RFC 2544 reserves 198.18.0.0/15 for benchmarks, so no LAN uses it.
         subnet = string.Create(
@@ -38,13 +37,13 @@ internal sealed class Links : IAsyncDisposable
     public IPAddress Host => IPAddress.Parse(subnet + ".1");
 
     /// <summary>The unique prefix of this run's links, namespaces and mounts.</summary>
-    public static string Run => Leftovers.Run;
+    public string Run { get; }
 
     private string Bridge => Run + "br";
 
-    public static async Task<Links> CreateAsync()
+    public static async Task<Links> CreateAsync(string run)
     {
-        Links links = new(Environment.IsPrivilegedProcess);
+        Links links = new(run, Environment.IsPrivilegedProcess);
         if (links.IsIsolated)
         {
             await Ip("link", "add", links.Bridge, "type", "bridge");
@@ -79,6 +78,9 @@ internal sealed class Links : IAsyncDisposable
     /// <summary>Returns the command that runs a program in a namespace. `ip netns exec` keeps the PID.</summary>
     public (string File, IReadOnlyList<string> Arguments) In(string place, string program, IReadOnlyList<string> arguments) =>
         IsIsolated ? ("ip", ["netns", "exec", Namespace(place), program, .. arguments]) : (program, arguments);
+
+    /// <summary>Switches the bridge's port. While it is down, the other places get neither an answer nor a reset.</summary>
+    public Task SetPortAsync(string place, bool isUp) => Ip("link", "set", Run + place, isUp ? "up" : "down");
 
     /// <returns>A function that restores the link.</returns>
     public async Task<Func<Task>> CutAsync(string place, IPAddress other, Direction direction)
