@@ -10,6 +10,7 @@
 #   DOCS_BASE=/colo/          docs: the path under which the site is served
 #   FUZZ_SECONDS=60           fuzz
 #   ROUNDS=20 SEED=7          chaos
+#   STACKED='--cases 0 2'     pauses, deaths, lossy: arguments
 #   FROM=COMMIT               upgrade, e2e: the older version (upgrade: default is each release)
 #   SCENARIO='*drained*'      e2e: only these scenarios
 #   KUBEVIRT=FOLDER           e2e-kubevirt: KubeVirt's manifest and image archives (docs/kubevirt.md)
@@ -29,6 +30,7 @@ JOBS ?= 4
 BENCH ?=
 FUZZ_SECONDS ?= 60
 SCALE ?=
+STACKED ?=
 POINTS ?= 2000
 SEEDS ?= 1000
 SEED_FIRST ?= 1
@@ -36,9 +38,10 @@ ROUNDS ?= 20
 SEED ?=
 # Each takes less than an hour on two cores.
 PARTS ?= rare faults seeds upgrade kubevirt e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms vm memory stages powercut fuzz chaos \
-	simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable
+	pauses deaths lossy simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable
 
 SIMULATOR = tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation
+STACKED_CLUSTER = eng/precompile.sh && tests/faults/Colo.Stacked/bin/$(CONFIGURATION)/net10.0/colo-stacked
 
 export CONFIGURATION TESTS FILTER JOBS SCENARIO FROM
 export DOTNET_CLI_TELEMETRY_OPTOUT := 1
@@ -167,6 +170,16 @@ chaos: deps build ## Kill, freeze and isolate real processes under load (root)
 	@tests/faults/Colo.Chaos/bin/$(CONFIGURATION)/net10.0/colo-chaos --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED))
 	@COLO_KILL_ROUNDS=$(ROUNDS) COLO_SEED=$(SEED) tests/integration/Colo.EndToEnd.Tests/bin/$(CONFIGURATION)/net10.0/Colo.EndToEnd.Tests \
 		-noColor -noLogo -class '*SigkillRoundsTests'
+
+.PHONY: pauses deaths lossy
+pauses: deps build ## Measure the pause when a node dies with its etcd member and API server (root)
+	@$(STACKED_CLUSTER) pauses $(STACKED)
+
+deaths: deps build ## Kill a random node of that cluster 30 times under writers (root)
+	@$(STACKED_CLUSTER) deaths $(STACKED)
+
+lossy: deps build ## Run that cluster for 10 minutes with packet loss and slow API servers (root)
+	@$(STACKED_CLUSTER) lossy $(STACKED)
 
 memory: build ## Use claims on an emulated node: without free memory, and on an old kernel (root)
 	@eng/deps.sh memory

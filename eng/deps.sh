@@ -55,6 +55,7 @@ curl                curl
 iproute2            ip
 iptables            iptables
 nftables            nft
+conntrack           conntrack
 mount               losetup
 util-linux          flock
 strace              strace
@@ -105,7 +106,6 @@ bsdextrautils                column
 containerd                   containerd
 runc                         runc
 containernetworking-plugins  /usr/lib/cni/bridge
-conntrack                    conntrack
 ethtool                      ethtool
 catatonit                    catatonit
 buildah                      buildah

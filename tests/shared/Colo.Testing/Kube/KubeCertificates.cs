@@ -34,10 +34,12 @@ public sealed class KubeCertificates : IDisposable
     public X509Certificate2 Authority => authority;
 
     /// <summary>For a server on that address, and on the loopback.</summary>
-    public PemPair IssueServer(string name, IPAddress address, params string[] dnsNames)
+    public PemPair IssueServer(string name, IPAddress address, params string[] dnsNames) => IssueServer(name, [address], dnsNames);
+
+    public PemPair IssueServer(string name, IEnumerable<IPAddress> addresses, params string[] dnsNames)
     {
         SubjectAlternativeNameBuilder names = new();
-        if (!address.Equals(IPAddress.Loopback))
+        foreach (IPAddress address in addresses.Except([IPAddress.Loopback]))
         {
             names.AddIpAddress(address);
         }

@@ -3,7 +3,7 @@ using System.Text;
 namespace Colo.Testing.Kube;
 
 /// <summary>Writes kubeconfig files that need no other file: everything is inline.</summary>
-internal static class KubeconfigFile
+public static class KubeconfigFile
 {
     public static Task WithCertificateAsync(string path, Uri server, string authorityPem, PemPair client) =>
         WriteAsync(

@@ -3,7 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 namespace Colo.Testing.Kube;
 
 /// <summary>An HTTP client that trusts one CA and presents one certificate.</summary>
-internal static class TrustingHttp
+public static class TrustingHttp
 {
     /// <summary>A starting server may accept a connection and never answer.</summary>
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(15);

@@ -10,10 +10,12 @@ public static class Built
     public static string ProgramsCheckout { get; set; } = Repository;
 
     /// <exception cref="FileNotFoundException">not built (make build).</exception>
-    public static string Program(string project, string program)
+    public static string Program(string project, string program) => Program(ProgramsCheckout, project, program);
+
+    public static string Program(string checkout, string project, string program)
     {
         string configuration = AppContext.BaseDirectory.Contains("/Release/", StringComparison.Ordinal) ? "Release" : "Debug";
-        string path = Path.Combine(ProgramsCheckout, "src", project, "bin", configuration, "net10.0", program);
+        string path = Path.Combine(checkout, "src", project, "bin", configuration, "net10.0", program);
         return File.Exists(path) ? path : throw new FileNotFoundException($"{path} is not built (make build)");
     }
 
