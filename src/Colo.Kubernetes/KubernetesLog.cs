@@ -32,6 +32,12 @@ internal static partial class KubernetesLog
     [LoggerMessage(5101, LogLevel.Warning, "{Controller}: reconcile of {Key} failed (attempt {Failures}): {Reason}")]
     public static partial void ReconcileRefused(this ILogger log, string controller, ObjectKey key, int failures, string reason);
 
+    [LoggerMessage(5102, LogLevel.Error, "{Controller}: failed outside a reconcile, and restarts")]
+    public static partial void ControllerFailed(this ILogger log, Exception cause, string controller);
+
+    [LoggerMessage(5103, LogLevel.Error, "{Controller}: reconcile of {Key} hangs, although it was cancelled")]
+    public static partial void ReconcileHangs(this ILogger log, string controller, ObjectKey key);
+
     [LoggerMessage(5200, LogLevel.Information, "lease {Lease}: {Identity} leads")]
     public static partial void Leading(this ILogger log, ObjectKey lease, string identity);
 

@@ -1,19 +1,18 @@
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Hosting;
 using Prometheus;
 
 namespace Colo.Operator.Backups;
 
 /// <summary>Sums up the backups of each volume. It reads the snapshots' statuses, so a new leader exports the same values.</summary>
-internal sealed class BackupMetrics : ILeaderLoop
+internal sealed class BackupMetrics : IControllerSource, IReconciler
 {
     private static readonly string[] Labels = ["namespace", "volume", "target"];
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(10);
 
     private readonly SnapshotWatch snapshots;
-    private readonly TimeProvider time;
     private readonly ObjectSeries lastSuccess;
     private readonly ObjectSeries failing;
     private readonly ObjectSeries progress;
@@ -21,10 +20,11 @@ internal sealed class BackupMetrics : ILeaderLoop
     private readonly ObjectSeries stored;
     private HashSet<ObjectKey> shown = [];
     private volatile bool hasChanged = true;
+    private bool hasFailed;
 
-    public BackupMetrics(SnapshotWatch snapshots, CollectorRegistry registry, TimeProvider time)
+    public BackupMetrics(SnapshotWatch snapshots, CollectorRegistry registry)
     {
-        (this.snapshots, this.time) = (snapshots, time);
+        this.snapshots = snapshots;
         MetricFactory make = Prometheus.Metrics.WithCustomRegistry(registry);
         lastSuccess = new(make.CreateGauge(
             "colo_backup_last_success_timestamp_seconds", "time of the newest snapshot whose backup is complete", Labels));
@@ -37,30 +37,31 @@ internal sealed class BackupMetrics : ILeaderLoop
         snapshots.Changed += _ => hasChanged = true;
     }
 
-    public async Task RunAsync(CancellationToken token)
+    public IEnumerable<ControllerDefinition> DefineControllers() => [ControllerDefinition.OfPasses("backupmetrics", this, RetryDelay)];
+
+    public ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
-        using PeriodicTimer timer = new(Interval, time);
-        do
+        if (hasChanged || hasFailed)
         {
-            if (hasChanged)
-            {
-                hasChanged = false;
-                Update();
-            }
+            (hasChanged, hasFailed) = (false, true);
+            Update(new(token));
+            hasFailed = false;
         }
-        while (await timer.WaitForNextTickAsync(token));
+
+        return ValueTask.FromResult(ReconcileResult.After(Interval));
     }
 
-    private void Update()
+    private void Update(PassFailures failures)
     {
         ILookup<ObjectKey, Backup> byVolume = snapshots.All.Select(BackupOf).OfType<Backup>().ToLookup(backup => backup.Volume);
         HashSet<ObjectKey> volumes = [.. byVolume.Select(backups => backups.Key)];
         foreach (ObjectKey volume in volumes.Union(shown))
         {
-            Show(volume, [.. byVolume[volume]]);
+            failures.Try(() => Show(volume, [.. byVolume[volume]]));
         }
 
         shown = volumes;
+        failures.ThrowIfAny();
     }
 
     private void Show(ObjectKey volume, Backup[] backups)

@@ -1,7 +1,6 @@
 using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Kubernetes;
-using Colo.Operator.Hosting;
 using Colo.Operator.Options;
 using k8s;
 using k8s.Models;
@@ -9,7 +8,7 @@ using k8s.Models;
 namespace Colo.Operator.Backups;
 
 /// <summary>Answers the ConfigMaps of <see cref="BackupCatalog"/>.</summary>
-internal sealed class CatalogController : IReconciler, ILeaderLoop, IDisposable
+internal sealed class CatalogController : IControllerSource, IReconciler
 {
     private static readonly ResourceType<V1ConfigMap> Type = new("", "v1", "configmaps");
 
@@ -22,8 +21,6 @@ internal sealed class CatalogController : IReconciler, ILeaderLoop, IDisposable
     private readonly TimeProvider time;
     private readonly ResourceClient<V1ConfigMap> client;
     private readonly Informer<V1ConfigMap> requests;
-    private readonly WorkQueue queue;
-    private readonly Controller controller;
 
     public CatalogController(
         IKubernetes api, BackupTargets targets, OperatorOptions options, TimeProvider time, ILogger<CatalogController> log)
@@ -31,13 +28,10 @@ internal sealed class CatalogController : IReconciler, ILeaderLoop, IDisposable
         (this.targets, this.time) = (targets, time);
         client = new(api, Type, time);
         requests = new(api, Type, new() { Namespace = options.Namespace, LabelSelector = BackupCatalog.RequestLabel }, time, log);
-        queue = new("backupcatalog", new WorkQueueOptions(), time);
-        controller = new(queue, this, new ControllerOptions { Name = queue.Name }, time, log);
-        requests.Changed += change => queue.Add(change.Key);
     }
 
-    public Task RunAsync(CancellationToken token) =>
-        Together.RunAsync(token, requests.RunAsync, together => controller.RunAsync(CancellationToken.None, together));
+    public IEnumerable<ControllerDefinition> DefineControllers() =>
+        [new("backupcatalog", this) { Watches = [KeySources.Changes(requests)] }];
 
     public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
@@ -61,8 +55,6 @@ internal sealed class CatalogController : IReconciler, ILeaderLoop, IDisposable
 
         return ReconcileResult.After(left);
     }
-
-    public void Dispose() => queue.Dispose();
 
     private async Task<byte[]> ListAsync(string name, string after, CancellationToken token)
     {

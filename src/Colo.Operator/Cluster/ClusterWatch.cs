@@ -91,6 +91,9 @@ public sealed class ClusterWatch : IDisposable
 
     public Resource<ReplicatedVolume>? Volume(ObjectKey key) => volumes.Select(v => v.Get(key)).FirstOrDefault(v => v is not null);
 
+    /// <param name="uid">A <see cref="ReplicatedVolume.DataUid"/>.</param>
+    public bool HasVolume(string uid) => index.OfUid(uid) is not null;
+
     public IReadOnlyList<Resource<V1Node>> Nodes => nodes.List();
 
     public Resource<V1Node>? Node(string name) => nodes.Get(new("", name));
@@ -155,7 +158,15 @@ public sealed class ClusterWatch : IDisposable
         NoteRestoreSign(change);
         NoteRestoredRecord(change);
         queue.Add(change.Key);
-        VolumeChanged?.Invoke(change);
+
+        // The failure of one feature's handler must not hide the change from the others.
+        PassFailures failures = new(CancellationToken.None);
+        foreach (Action<ResourceChange<ReplicatedVolume>> handler in Delegate.EnumerateInvocationList(VolumeChanged))
+        {
+            failures.Try(() => handler(change));
+        }
+
+        failures.ThrowIfAny();
     }
 
     private void NoteRestoreSign(ResourceChange<ReplicatedVolume> change)

@@ -1,7 +1,7 @@
+using System.Collections.Concurrent;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Hosting;
 using Colo.Operator.Options;
 
 namespace Colo.Operator.DeadMounts;
@@ -9,10 +9,10 @@ namespace Colo.Operator.DeadMounts;
 /// <summary>Deletes the pods whose mount an agent reports as dead, so that their controllers replace them, or says why they stay.</summary>
 internal sealed class DeadMountController(
     ClusterWatch cluster, ClaimUsers users, DeadMountStatus status, EventRecorder events, OperatorOptions options, TimeProvider time,
-    ILogger<DeadMountController> log) : ILeaderLoop
+    ILogger<DeadMountController> log) : IControllerSource, IReconciler
 {
-    /// <summary>A pass makes no API call unless a mount is dead.</summary>
-    private static readonly TimeSpan PassInterval = TimeSpan.FromSeconds(1);
+    /// <summary>A volume is reconciled only while it has a dead mount, and once after that.</summary>
+    private static readonly TimeSpan ReportCheck = TimeSpan.FromSeconds(1);
 
     /// <summary>A dead mount may stay for days. Its pods are listed, and a refused deletion is repeated, only this often.</summary>
     private static readonly TimeSpan ListInterval = TimeSpan.FromSeconds(15);
@@ -24,35 +24,60 @@ internal sealed class DeadMountController(
     private static readonly TimeSpan EventInterval = TimeSpan.FromMinutes(10);
 
     private readonly ReplacementBackOff backOff = new(time);
-    private Dictionary<MountPlace, Incident> incidents = [];
+    private readonly ConcurrentDictionary<ObjectKey, Incident[]> incidents = new();
 
-    public async Task RunAsync(CancellationToken token)
+    public IEnumerable<ControllerDefinition> DefineControllers() =>
+        [new("deadmount", this) { Watches = [WatchAsync], Retries = new() { MaxDelay = ListInterval } }];
+
+    public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
-        using PeriodicTimer timer = new(PassInterval, time);
-        do
+        Resource<ReplicatedVolume>? volume = key.Namespace == options.Namespace ? cluster.Volume(key) : null;
+        List<DeadMountFinding> findings = [];
+        foreach (Incident incident in UpdateIncidents(key, volume?.Value.DataUid))
         {
-            await PassAsync(token);
+            await ListPodsIfDueAsync(volume!, incident, token);
+            findings.AddRange(await HandleAsync(volume!, incident, token));
         }
-        while (await timer.WaitForNextTickAsync(token));
+
+        status.Publish(key, findings);
+        return ReconcileResult.Done;
     }
 
-    private async Task PassAsync(CancellationToken token)
+    private Task WatchAsync(WorkQueue queue, CancellationToken token)
     {
-        incidents = cluster.Agents.Nodes.SelectMany(node => ReportedBy(node).Select(mount => new MountPlace(node, mount.VolumeUid)))
-            .Distinct()
-            .ToDictionary(place => place, place => incidents.GetValueOrDefault(place) ?? new Incident(place, time.GetTimestamp()));
-        ILookup<string, Incident> byVolume = incidents.Values.ToLookup(i => i.Place.VolumeUid, StringComparer.Ordinal);
-        List<DeadMountFinding> findings = [];
-        foreach (Resource<ReplicatedVolume> volume in incidents.Count == 0 ? [] : cluster.Volumes)
+        status.Inherit(cluster.Volumes);
+        return KeySources.Every(ReportCheck, time, AffectedVolumes)(queue, token);
+    }
+
+    private IEnumerable<ObjectKey> AffectedVolumes()
+    {
+        HashSet<string> reported = [.. cluster.Agents.Nodes.SelectMany(ReportedBy).Select(mount => mount.VolumeUid)];
+        return (reported.Count == 0 ? [] : cluster.Volumes)
+            .Where(volume => volume.Key.Namespace == options.Namespace && reported.Contains(volume.Value.DataUid))
+            .Select(volume => volume.Key).Concat(incidents.Keys).Concat(status.Volumes);
+    }
+
+    /// <param name="uid">Null if the volume is gone.</param>
+    private Incident[] UpdateIncidents(ObjectKey volume, string? uid)
+    {
+        Incident[] before = incidents.GetValueOrDefault(volume, []);
+        Incident[] now =
+        [
+            .. from node in cluster.Agents.Nodes
+               where ReportedBy(node).Any(mount => mount.VolumeUid == uid)
+               let place = new MountPlace(node, uid!)
+               select Array.Find(before, incident => incident.Place == place) ?? new Incident(place, time.GetTimestamp()),
+        ];
+        if (now.Length == 0)
         {
-            foreach (Incident incident in volume.Key.Namespace == options.Namespace ? byVolume[volume.Value.DataUid] : [])
-            {
-                await ListPodsIfDueAsync(volume, incident, token);
-                findings.AddRange(await HandleAsync(volume, incident, token));
-            }
+            incidents.TryRemove(volume, out _);
+        }
+        else
+        {
+            incidents[volume] = now;
         }
 
-        status.Publish(findings);
+        return now;
     }
 
     /// <summary>The last report of an unreachable agent may be outdated.</summary>
@@ -88,7 +113,7 @@ internal sealed class DeadMountController(
         bool isNew = time.GetElapsedTime(incident.BeganAt) < DeletionDelay, hasDeleted = false;
         foreach (ClaimUser user in incident.Users)
         {
-            // Read the report again, because the calls since the start of the pass may have taken long.
+            // Read the report again, because the calls since the start of the reconcile may have taken long.
             if (Array.Find(ReportedBy(place.Node), m => m.VolumeUid == place.VolumeUid && m.PodUid == user.MountedBy) is not { } mount)
             {
                 continue;
@@ -108,7 +133,7 @@ internal sealed class DeadMountController(
                 hasDeleted |= hold == ReplacementRules.Ending;
             }
 
-            findings.Add(new(volume.Key, hold.Reason, $"{cause}. {hold.Advice}"));
+            findings.Add(new(hold.Reason, $"{cause}. {hold.Advice}"));
             if (hold != ReplacementRules.Ending && incident.TryBeginEvent(user, hold, time))
             {
                 Report(user, EventReason.MountDead, findings[^1].Message);

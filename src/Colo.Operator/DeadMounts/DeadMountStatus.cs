@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Options;
@@ -6,7 +7,7 @@ using Prometheus;
 namespace Colo.Operator.DeadMounts;
 
 /// <summary>One pod with a dead mount, and what happens to it.</summary>
-internal sealed record DeadMountFinding(ObjectKey Volume, string Reason, string Message);
+internal sealed record DeadMountFinding(string Reason, string Message);
 
 /// <summary>Shows the dead mounts as a condition of their volumes and as a metric.</summary>
 internal sealed class DeadMountStatus(WorkQueue queue, CollectorRegistry registry, OperatorOptions options)
@@ -17,8 +18,11 @@ internal sealed class DeadMountStatus(WorkQueue queue, CollectorRegistry registr
     private readonly Gauge pods = Prometheus.Metrics.WithCustomRegistry(registry).CreateGauge(
         "colo_volume_dead_mounts", "pods whose device or filesystem of the volume has failed for good", "namespace", "volume");
 
-    /// <summary>Null until the first pass. A new leader keeps the conditions of its predecessor until then.</summary>
-    private volatile Dictionary<ObjectKey, VolumeCondition>? conditions = options.Csi ? null : [];
+    /// <summary>Only the conditions that are True. Null until <see cref="Inherit"/>.</summary>
+    private volatile ConcurrentDictionary<ObjectKey, VolumeCondition>? conditions = options.Csi ? null : new();
+
+    /// <summary>The volumes whose condition is True.</summary>
+    public IEnumerable<ObjectKey> Volumes => conditions?.Keys ?? [];
 
     public ReplicatedVolumeStatus WithCondition(ObjectKey volume, ReplicatedVolumeStatus before, ReplicatedVolumeStatus now)
     {
@@ -28,27 +32,32 @@ internal sealed class DeadMountStatus(WorkQueue queue, CollectorRegistry registr
         return now with { Conditions = [.. now.Conditions.Where(c => c.Type != ConditionType.MountDead), condition ?? None] };
     }
 
-    public void Publish(IEnumerable<DeadMountFinding> findings)
+    /// <summary>A new leader keeps each condition of its predecessor until it has examined that volume.</summary>
+    public void Inherit(IEnumerable<Resource<ReplicatedVolume>> volumes) => conditions ??= new(
+        from volume in volumes
+        let dead = volume.Value.Status?.Conditions.FirstOrDefault(c => c is { Type: ConditionType.MountDead, Status: "True" })
+        where dead is not null
+        select KeyValuePair.Create(volume.Key, dead));
+
+    public void Publish(ObjectKey volume, IReadOnlyList<DeadMountFinding> findings)
     {
-        Dictionary<ObjectKey, VolumeCondition> before = conditions ?? [], now = [];
-        foreach (IGrouping<ObjectKey, DeadMountFinding> volume in findings.GroupBy(f => f.Volume))
+        ConcurrentDictionary<ObjectKey, VolumeCondition> known = conditions!;
+        VolumeCondition? before = known.GetValueOrDefault(volume);
+        if (findings is [var first, ..])
         {
-            (DeadMountFinding first, int count) = (volume.First(), volume.Count());
-            string others = count > 1 ? $". The claim's Events name all {count} pods" : "";
-            now[volume.Key] = None with { Status = "True", Reason = first.Reason, Message = first.Message + others };
-            pods.WithLabels(volume.Key.Namespace, volume.Key.Name).Set(count);
+            string others = findings.Count > 1 ? $". The claim's Events name all {findings.Count} pods" : "";
+            known[volume] = None with { Status = "True", Reason = first.Reason, Message = first.Message + others };
+            pods.WithLabels(volume.Namespace, volume.Name).Set(findings.Count);
+        }
+        else
+        {
+            known.TryRemove(volume, out _);
+            pods.RemoveLabelled(volume.Namespace, volume.Name);
         }
 
-        conditions = now;
-        foreach (ObjectKey cured in before.Keys.Except(now.Keys))
+        if (known.GetValueOrDefault(volume) != before)
         {
-            pods.RemoveLabelled(cured.Namespace, cured.Name);
-            queue.Add(cured);
-        }
-
-        foreach (ObjectKey changed in now.Keys.Where(key => now[key] != before.GetValueOrDefault(key)))
-        {
-            queue.Add(changed);
+            queue.Add(volume);
         }
     }
 }

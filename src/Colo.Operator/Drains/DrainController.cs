@@ -1,7 +1,6 @@
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Hosting;
 using Colo.Operator.Options;
 using Colo.Operator.Snapshots;
 using k8s.Models;
@@ -11,7 +10,7 @@ namespace Colo.Operator.Drains;
 /// <summary>Creates and removes the guards that <see cref="DrainPlanner"/> wants. The volumes' own planner moves the copies.</summary>
 internal sealed partial class DrainController(
     ClusterWatch cluster, SnapshotWatch snapshots, DrainGuards guards, EventRecorder events, OperatorOptions options, TimeProvider time,
-    ILogger<DrainController> log) : ILeaderLoop
+    ILogger<DrainController> log) : IControllerSource, IReconciler
 {
     /// <summary>A pass makes no API call unless a guard must change.</summary>
     private static readonly TimeSpan PassInterval = TimeSpan.FromMilliseconds(500);
@@ -25,41 +24,37 @@ internal sealed partial class DrainController(
     /// <summary>By node, the time of the next Event about its waiting drain.</summary>
     private readonly Dictionary<string, DateTimeOffset> reportsDue = new(StringComparer.Ordinal);
 
-    public Task RunAsync(CancellationToken token) => Together.RunAsync(token, guards.WatchAsync, ControlAsync);
-
-    private async Task ControlAsync(CancellationToken token)
-    {
-        await Task.WhenAll(guards.Synced, snapshots.Synced).WaitAsync(token);
-        while (true)
+    public IEnumerable<ControllerDefinition> DefineControllers() =>
+    [
+        ControllerDefinition.OfPasses("drain", this, RetryPause, KeySources.Running(guards.WatchAsync)) with
         {
-            await Task.Delay(await PassAsync(token) ? PassInterval : RetryPause, time, token);
-        }
-    }
+            Synced = Task.WhenAll(guards.Synced, snapshots.Synced),
+        },
+    ];
 
-    /// <returns>False if a request failed.</returns>
-    private async Task<bool> PassAsync(CancellationToken token)
+    public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
         Dictionary<string, DrainNode> nodes = Observe();
         Dictionary<string, DrainPlan> plans =
             nodes.ToDictionary(n => n.Key, n => DrainPlanner.Plan(n.Value, nodes), StringComparer.Ordinal);
         string[] guarded = [.. plans.Where(p => p.Value.NeedsGuard).Select(p => p.Key)];
-        bool hasWorked = true;
+        PassFailures failures = new(token);
         foreach (string name in guards.Names.Except(guarded.Select(DrainGuards.NameFor), StringComparer.Ordinal))
         {
-            hasWorked &= await TryAsync(name, guards.RemoveAsync(name, token)) is null;
+            await failures.TryAsync(() => ChangeAsync(name, guards.RemoveAsync(name, token)));
         }
 
         foreach (string node in guarded)
         {
-            if (await TryAsync(DrainGuards.NameFor(node), guards.EnsureAsync(node, token)) is { } failure)
+            if (await failures.TryAsync(() => ChangeAsync(DrainGuards.NameFor(node), guards.EnsureAsync(node, token))) is { } failure)
             {
-                Warn(node, EventReason.DrainGuardFailed, $"A drain of this node would not wait for its volumes: {failure}");
-                hasWorked = false;
+                Warn(node, EventReason.DrainGuardFailed, $"A drain of this node would not wait for its volumes: {failure.Message}");
             }
         }
 
         ReportWaits(plans);
-        return hasWorked;
+        failures.ThrowIfAny();
+        return ReconcileResult.After(PassInterval);
     }
 
     private Dictionary<string, DrainNode> Observe()
@@ -130,23 +125,20 @@ internal sealed partial class DrainController(
         }
     }
 
-    /// <returns>The reason for a failure, or null.</returns>
-    private async Task<string?> TryAsync(string guard, Task change)
+    private async Task ChangeAsync(string guard, Task change)
     {
         try
         {
             await change;
-            return null;
         }
         catch (ApiException e) when (e.Kind is ApiErrorKind.AlreadyExists or ApiErrorKind.Conflict)
         {
             // The cache does not show the previous pass yet.
-            return null;
         }
         catch (ApiException e)
         {
             GuardNotChanged(log, guard, e.Message);
-            return e.Message;
+            throw;
         }
     }
 

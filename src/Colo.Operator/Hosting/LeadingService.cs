@@ -3,17 +3,14 @@ using Colo.Operator.Cluster;
 using Colo.Operator.LostNodes;
 using Colo.Operator.Options;
 using Colo.Operator.Tls;
-using Colo.Operator.Volumes;
 using k8s.Models;
 
 namespace Colo.Operator.Hosting;
 
-/// <summary>Watches the cluster even as a standby. Stops the process if the Lease is lost or a loop fails.</summary>
+/// <summary>Watches the cluster even as a standby. Stops the process if the Lease is lost or a watch of the cluster ends.</summary>
 internal sealed class LeadingService(
     ClusterWatch cluster,
     SnapshotWatch snapshots,
-    WorkQueue queue,
-    VolumeWorker worker,
     EventRecorder recorder,
     VolumeEventSender events,
     LeaderElection election,
@@ -21,9 +18,8 @@ internal sealed class LeadingService(
     IHostApplicationLifetime lifetime,
     TimeProvider time,
     ILogger<LeadingService> log,
-    IEnumerable<ILeaderLoop> loops,
-    LostNodeController? lostNodes = null,
-    AgentCertificateSigner? certificates = null) : BackgroundService
+    IEnumerable<IControllerSource> features,
+    KubeletLeases? kubelets = null) : BackgroundService
 {
     private volatile bool isReconciling;
 
@@ -57,25 +53,26 @@ internal sealed class LeadingService(
         }
     }
 
-    private Task WatchAsync(CancellationToken token) =>
-        Together.RunAsync(token, [cluster.RunAsync, snapshots.RunAsync, .. Loop(lostNodes, l => l.WatchAsync)]);
+    /// <summary>A new leader then already knows how long each agent and each kubelet has been silent.</summary>
+    private Task WatchAsync(CancellationToken token) => kubelets is null
+        ? Together.RunAsync(token, cluster.RunAsync, snapshots.RunAsync)
+        : Together.RunAsync(token, cluster.RunAsync, snapshots.RunAsync, kubelets.RunAsync);
 
     /// <summary>Signing starts at once, because an agent without a certificate is unreachable.</summary>
-    private Task LeadAsync(CancellationToken stop, CancellationToken token) => Together.RunAsync(
-        token, [together => DriveAsync(stop, together), .. Loop(certificates, c => c.RunAsync), .. Loop(lostNodes, l => l.RunAsync)]);
+    private Task LeadAsync(CancellationToken stop, CancellationToken token)
+    {
+        ControllerHost host = new(election.WaitUntilLeadingAsync, time, log);
+        ILookup<bool, ControllerDefinition> signs =
+            features.SelectMany(feature => feature.DefineControllers()).ToLookup(c => c.Name == AgentCertificateSigner.Name);
+        return Together.RunAsync(token, end => host.RunAsync(signs[true], stop, end), end => DriveAsync(host, signs[false], stop, end));
+    }
 
-    private static Func<CancellationToken, Task>[] Loop<T>(T? optional, Func<T, Func<CancellationToken, Task>> run)
-        where T : class => optional is null ? [] : [run(optional)];
-
-    private async Task DriveAsync(CancellationToken stop, CancellationToken token)
+    private async Task DriveAsync(
+        ControllerHost host, IEnumerable<ControllerDefinition> controllers, CancellationToken stop, CancellationToken token)
     {
         await cluster.Heard.WaitAsync(token);
         log.Leads(options.Identity, options.WatchNamespaces.Count == 0 ? "all namespaces" : string.Join(", ", options.WatchNamespaces));
         isReconciling = true;
-        Controller volumes = new(queue, worker, new ControllerOptions { Name = "replicatedvolume", Workers = options.Workers }, time, log);
-
-        // VMs are reconciled until the volumes have finished, because the promotion of a VM's disk waits for the VM.
-        await Together.RunAsync(
-            token, [together => volumes.RunAsync(stop, together), .. loops.Select(l => (Func<CancellationToken, Task>)l.RunAsync)]);
+        await host.RunAsync(controllers, stop, token);
     }
 }

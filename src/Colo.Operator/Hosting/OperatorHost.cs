@@ -78,7 +78,7 @@ public static class OperatorHost
             Kubeconfig.Find(options.Kubeconfig),
             new ApiTransport(s.GetRequiredService<TimeProvider>()).LogTo(s.GetRequiredService<ILogger<ApiTransport>>())));
         services.AddSingleton(s => new WorkQueue(
-            "replicatedvolume", new WorkQueueOptions { MaxDelay = TimeSpan.FromSeconds(10) }, s.GetRequiredService<TimeProvider>()));
+            VolumeController.Name, new WorkQueueOptions { MaxDelay = TimeSpan.FromSeconds(10) }, s.GetRequiredService<TimeProvider>()));
         services.AddSingleton<ClusterWatch>();
         services.AddSingleton<NodeInventory>();
         services.AddSingleton(s => new EventRecorder(
@@ -107,12 +107,12 @@ public static class OperatorHost
 
         if (options.KeeperDaemonSet.Length > 0)
         {
-            services.AddSingleton<ILeaderLoop, KeeperRollout>();
+            services.AddSingleton<IControllerSource, KeeperRollout>();
         }
 
         if (options.SignsCertificates)
         {
-            services.AddSingleton<AgentCertificateSigner>();
+            services.AddSingleton<IControllerSource, AgentCertificateSigner>();
         }
 
         services.AddSingleton(s => new AgentWatcher(
@@ -141,6 +141,7 @@ public static class OperatorHost
         services.AddSingleton<Adopter>();
         services.AddSingleton<WorkerLimit>();
         services.AddSingleton<VolumeWorker>();
+        services.AddSingleton<IControllerSource, VolumeController>();
     }
 
     private static void AddSnapshots(this IServiceCollection services)
@@ -148,7 +149,7 @@ public static class OperatorHost
         services.AddSingleton<SnapshotWatch>().AddSingleton<SnapshotQueues>().AddSingleton<SnapshotVolumes>();
         services.AddSingleton<SnapshotSources>().AddSingleton<SnapshotGuard>().AddSingleton<SnapshotMetrics>();
         services.AddSingleton<SnapshotCutter>().AddSingleton<SnapshotReverts>().AddSingleton<SnapshotPublisher>();
-        services.AddSingleton<SnapshotWorker>().AddSingleton<ILeaderLoop, SnapshotControllers>();
+        services.AddSingleton<SnapshotWorker>().AddSingleton<IControllerSource, SnapshotControllers>();
     }
 
     private static void AddDrains(this IServiceCollection services, OperatorOptions options)
@@ -156,15 +157,15 @@ public static class OperatorHost
         if (options.DrainGuard.Length > 0)
         {
             services.AddSingleton<DrainGuards>();
-            services.AddSingleton<ILeaderLoop, DrainController>();
+            services.AddSingleton<IControllerSource, DrainController>();
         }
     }
 
     private static void AddBackups(this IServiceCollection services, OperatorOptions options)
     {
         services.AddSingleton<BackupTargets>();
-        services.AddSingleton<ILeaderLoop, BackupMetrics>();
-        services.AddSingleton<ILeaderLoop, CatalogController>();
+        services.AddSingleton<IControllerSource, BackupMetrics>();
+        services.AddSingleton<IControllerSource, CatalogController>();
         if (options.BackupTargets.Count > 0)
         {
             services.AddSingleton<BackupTagger>().AddSingleton<BackupKeeping>();
@@ -181,8 +182,8 @@ public static class OperatorHost
             services.AddSingleton<VmWatch>();
             services.AddSingleton<DiskGroups>();
             services.AddSingleton<VmObjects>();
-            services.AddSingleton<ILeaderLoop, VmController>();
-            services.AddSingleton<ILeaderLoop, VmServiceController>();
+            services.AddSingleton<IControllerSource, VmController>();
+            services.AddSingleton<IControllerSource, VmServiceController>();
         }
 
         if (options.Vm.AccessListen is not null)
@@ -202,13 +203,13 @@ public static class OperatorHost
             services.AddSingleton<Provisioner>();
             services.AddSingleton<Resizer>();
             services.AddSingleton<ClassPublisher>();
-            services.AddSingleton<ILeaderLoop, FormerProvisioner>();
-            services.AddSingleton<ILeaderLoop, DriverLabels>();
-            services.AddSingleton<ILeaderLoop, StorageControllers>();
+            services.AddSingleton<IControllerSource, FormerProvisioner>();
+            services.AddSingleton<IControllerSource, DriverLabels>();
+            services.AddSingleton<IControllerSource, StorageControllers>();
         }
         else
         {
-            services.AddSingleton<ILeaderLoop, FormerClaims>();
+            services.AddSingleton<IControllerSource, FormerClaims>();
         }
 
         if (options.CsiSocket.Length > 0)
@@ -225,9 +226,9 @@ public static class OperatorHost
         {
             services.AddSingleton<ServedTypes>().AddSingleton<DriverSnapshots>();
             services.AddSingleton<SnapshotCalls>().AddSingleton<GroupControllerService>();
-            services.AddSingleton<CloneSnapshots>().AddSingleton<ILeaderLoop>(s => s.GetRequiredService<CloneSnapshots>());
-            services.AddSingleton<ILeaderLoop, ScheduleController>();
-            services.AddSingleton<ILeaderLoop, Snapshotter>();
+            services.AddSingleton<CloneSnapshots>().AddSingleton<IControllerSource>(s => s.GetRequiredService<CloneSnapshots>());
+            services.AddSingleton<IControllerSource, ScheduleController>();
+            services.AddSingleton<IControllerSource, Snapshotter>();
         }
     }
 

@@ -1,6 +1,5 @@
 using System.Net;
 using Colo.Kubernetes;
-using Colo.Operator.Hosting;
 using Colo.Operator.Options;
 using k8s;
 using k8s.Models;
@@ -12,7 +11,7 @@ namespace Colo.Operator.Keepers;
 /// order the updates of two DaemonSets. So a keeper goes only after the agent of its node is up to date and has agreed.
 /// </summary>
 internal sealed partial class KeeperRollout(IKubernetes api, OperatorOptions options, TimeProvider time, ILogger<KeeperRollout> log)
-    : ILeaderLoop
+    : IControllerSource, IReconciler, IDisposable
 {
     private const string RevisionLabel = "controller-revision-hash";
 
@@ -20,6 +19,7 @@ internal sealed partial class KeeperRollout(IKubernetes api, OperatorOptions opt
     private const int MaxAnswerBytes = 1024;
 
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>A keeper has no probe, so one that crashes is ready for a moment after each start.</summary>
@@ -29,35 +29,44 @@ internal sealed partial class KeeperRollout(IKubernetes api, OperatorOptions opt
     private readonly ResourceClient<V1ControllerRevision> revisions = new(api, Apps<V1ControllerRevision>("controllerrevisions"), time);
     private readonly ResourceClient<V1Pod> pods = new(api, ResourceTypes.Pods, time);
 
-    public async Task RunAsync(CancellationToken token)
+    private readonly HttpClient http = new(new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false })
     {
-        using SocketsHttpHandler direct = new() { UseProxy = false, AllowAutoRedirect = false };
-        using HttpClient http = new(direct) { Timeout = AnswerTimeout, MaxResponseContentBufferSize = MaxAnswerBytes };
-        string? logged = null;
-        while (!token.IsCancellationRequested)
+        Timeout = AnswerTimeout,
+        MaxResponseContentBufferSize = MaxAnswerBytes,
+    };
+
+    private string? logged;
+
+    public IEnumerable<ControllerDefinition> DefineControllers() => [ControllerDefinition.OfPasses("keeperrollout", this, RetryDelay)];
+
+    public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
+    {
+        try
         {
-            string? obstacle;
-            try
-            {
-                obstacle = await ReplaceNextAsync(http, token);
-            }
-            catch (ApiException e)
-            {
-                obstacle = e.Message;
-            }
-
-            if (obstacle is not null && obstacle != logged)
-            {
-                Waits(log, obstacle);
-            }
-
-            logged = obstacle;
-            await Task.Delay(Interval, time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            LogIfNew(await ReplaceNextAsync(token));
+            return ReconcileResult.After(Interval);
+        }
+        catch (ApiException e)
+        {
+            LogIfNew(e.Message);
+            throw;
         }
     }
 
+    public void Dispose() => http.Dispose();
+
+    private void LogIfNew(string? obstacle)
+    {
+        if (obstacle is not null && obstacle != logged)
+        {
+            Waits(log, obstacle);
+        }
+
+        logged = obstacle;
+    }
+
     /// <returns>The reason that no outdated keeper can be replaced now.</returns>
-    private async Task<string?> ReplaceNextAsync(HttpClient http, CancellationToken token)
+    private async Task<string?> ReplaceNextAsync(CancellationToken token)
     {
         V1DaemonSet set = (await sets.GetAsync(new(options.Namespace, options.KeeperDaemonSet), token)).Value;
         if ((set.Status.UpdatedNumberScheduled ?? 0) >= set.Status.DesiredNumberScheduled)
@@ -91,7 +100,7 @@ internal sealed partial class KeeperRollout(IKubernetes api, OperatorOptions opt
         string obstacle = "the agents of their nodes are not up to date and ready";
         foreach ((DaemonPod agent, DaemonPod keeper) in agents.SelectMany(a => byNode[a.Node].Where(k => !k.IsCurrent), (a, k) => (a, k)))
         {
-            if (await RefusalOfAsync(agent.Pod, http, token) is not { } refusal)
+            if (await RefusalOfAsync(agent.Pod, token) is not { } refusal)
             {
                 await DeleteAsync(keeper, token);
                 return null;
@@ -134,7 +143,7 @@ internal sealed partial class KeeperRollout(IKubernetes api, OperatorOptions opt
     }
 
     /// <summary>The pod's condition lags by seconds, and does not show whether the agent needs its keeper.</summary>
-    private static async Task<string?> RefusalOfAsync(V1Pod agent, HttpClient http, CancellationToken token)
+    private async Task<string?> RefusalOfAsync(V1Pod agent, CancellationToken token)
     {
         V1ContainerPort? port = agent.Spec.Containers.SelectMany(c => c.Ports ?? []).FirstOrDefault(p => p.Name == "metrics");
         if (port is null || !IPAddress.TryParse(agent.Status.PodIP, out IPAddress? address))

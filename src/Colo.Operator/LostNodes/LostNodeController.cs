@@ -11,7 +11,7 @@ namespace Colo.Operator.LostNodes;
 /// </summary>
 internal sealed class LostNodeController(
     IKubernetes api, ClusterWatch cluster, KubeletLeases kubelets, StrandedPods stranded, EventRecorder events, TimeProvider time,
-    ILogger<LostNodeController> log)
+    ILogger<LostNodeController> log) : IControllerSource, IReconciler
 {
     /// <summary>A pass makes no API call unless a node is lost or back.</summary>
     private static readonly TimeSpan PassInterval = TimeSpan.FromMilliseconds(500);
@@ -26,24 +26,16 @@ internal sealed class LostNodeController(
     private readonly ResourceClient<Pod> pods = new(api, Pods.Type, time);
     private Dictionary<string, Loss> losses = new(StringComparer.Ordinal);
 
-    /// <summary>Runs on standbys too, so that a new leader already knows how long each kubelet has been silent.</summary>
-    public Task WatchAsync(CancellationToken token) => kubelets.RunAsync(token);
+    /// <summary>The failure of one node must not slow the passes for the others.</summary>
+    public IEnumerable<ControllerDefinition> DefineControllers() =>
+        [ControllerDefinition.OfPasses("lostnode", this, longestRetryDelay: PassInterval)];
 
-    public async Task RunAsync(CancellationToken token)
+    public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
-        await cluster.Heard.WaitAsync(token);
-        using PeriodicTimer timer = new(PassInterval, time);
-        while (await timer.WaitForNextTickAsync(token))
-        {
-            await PassAsync(token);
-        }
-    }
-
-    private async Task PassAsync(CancellationToken token)
-    {
+        PassFailures failures = new(token);
         foreach (Resource<V1Node> node in cluster.Nodes.Where(n => LostNodeTaint.IsOn(n.Value) && Observe(n.Key.Name).HasAgent))
         {
-            await TryAsync(node.Key.Name, () => UntaintAsync(node, token));
+            await TryAsync(failures, node.Key.Name, () => UntaintAsync(node, token));
         }
 
         NodeHeartbeats[] observed =
@@ -53,12 +45,14 @@ internal sealed class LostNodeController(
         await Parallel.ForEachAsync(
             lost.Where(n => losses[n.Node].TryBegin(time)),
             new ParallelOptions { MaxDegreeOfParallelism = MaxConcurrentNodes, CancellationToken = token },
-            async (node, each) => await TryAsync(node.Node, () => FreeAsync(node, each)));
+            async (node, each) => await TryAsync(failures, node.Node, () => FreeAsync(node, failures, each)));
+        failures.ThrowIfAny();
+        return ReconcileResult.After(PassInterval);
     }
 
     private NodeHeartbeats Observe(string node) => new(node, cluster.Agents.Describe(node).SilentFor, kubelets.Of(node));
 
-    private async Task FreeAsync(NodeHeartbeats lost, CancellationToken token)
+    private async Task FreeAsync(NodeHeartbeats lost, PassFailures failures, CancellationToken token)
     {
         IReadOnlyList<StrandedWorkload> found = await stranded.OnAsync(lost.Node, token);
         bool isAlive = NodeLoss.KubeletRenews(lost);
@@ -87,7 +81,7 @@ internal sealed class LostNodeController(
         foreach (StrandedWorkload workload in movable)
         {
             // A webhook may protect one pod. That must not keep other workloads.
-            await TryAsync(lost.Node, () => DeleteAsync(workload, lost.Node, cause, token));
+            await TryAsync(failures, lost.Node, () => DeleteAsync(workload, lost.Node, cause, token));
         }
     }
 
@@ -113,15 +107,11 @@ internal sealed class LostNodeController(
         events.Record(Pods.Type.ReferenceTo(pod), EventType.Warning, reason, message);
 
     /// <summary>A later pass repeats what failed.</summary>
-    private async Task TryAsync(string node, Func<Task> step)
+    private async Task TryAsync(PassFailures failures, string node, Func<Task> step)
     {
-        try
+        if (await failures.TryAsync(step) is { } failure)
         {
-            await step();
-        }
-        catch (ApiException e)
-        {
-            log.LostNodeStepFailed(node, e.Message);
+            log.LostNodeStepFailed(node, failure.Message);
         }
     }
 

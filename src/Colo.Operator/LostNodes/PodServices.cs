@@ -1,5 +1,5 @@
+using Colo.Kubernetes;
 using Colo.Operator.DeadMounts;
-using Colo.Operator.Hosting;
 using Colo.Operator.Options;
 
 namespace Colo.Operator.LostNodes;
@@ -12,14 +12,14 @@ internal static class PodServices
         if (options.Csi)
         {
             services.AddSingleton<ClaimUsers>();
-            services.AddSingleton<ILeaderLoop, DeadMountController>();
+            services.AddSingleton<IControllerSource, DeadMountController>();
         }
 
         if (options.FreePodsOfLostNodes)
         {
             services.AddSingleton<KubeletLeases>();
             services.AddSingleton<StrandedPods>();
-            services.AddSingleton<LostNodeController>();
+            services.AddSingleton<IControllerSource, LostNodeController>();
         }
     }
 }

@@ -17,13 +17,12 @@ internal sealed class NodeDescriber(ClusterWatch cluster, CopyLists lists, Orpha
     public Task PrefetchAsync(IEnumerable<string> nodes, CancellationToken token) =>
         Task.WhenAll(nodes.Select(node => lists.GetAsync(node, token)));
 
-    /// <param name="owned">The UIDs of the cached volumes.</param>
-    public async Task<ColoNodeStatus> DescribeAsync(string node, ColoNodeStatus before, IReadOnlySet<string> owned, CancellationToken token)
+    public async Task<ColoNodeStatus> DescribeAsync(string node, ColoNodeStatus before, CancellationToken token)
     {
         CopyList list = await lists.GetAsync(node, token);
         Orphan[] found = list.Copies is null
-            ? [.. before.Orphans.Where(o => !owned.Contains(o.Uid))]
-            : await orphans.FindAsync(list.Copies, owned, token);
+            ? [.. before.Orphans.Where(o => !cluster.HasVolume(o.Uid))]
+            : await orphans.FindAsync(list.Copies, token);
         AgentNode agent = cluster.Agents.Describe(node);
         NodeFacts? facts = inventory.Facts()?.FirstOrDefault(f => f.Name == node);
         return before with

@@ -3,7 +3,6 @@ using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Hosting;
 using Colo.Operator.Options;
 using k8s;
 
@@ -17,8 +16,11 @@ internal sealed class NodePublisher(
     Orphans orphans,
     OperatorOptions options,
     TimeProvider time,
-    ILogger<NodePublisher> log) : ILeaderLoop
+    ILogger<NodePublisher> log) : IControllerSource, IReconciler
 {
+    /// <summary>A slow agent occupies a worker for seconds.</summary>
+    private const int Workers = 16;
+
     /// <summary>Limits the writes while many volumes change. A request is answered at once.</summary>
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(5);
 
@@ -31,64 +33,57 @@ internal sealed class NodePublisher(
     /// <summary>A request names this ID. So one that waited for an operator, or comes from a backup, is never carried out.</summary>
     private readonly string leader = Guid.NewGuid().ToString("N");
 
-    public async Task RunAsync(CancellationToken token)
-    {
-        using SemaphoreSlim requested = new(0);
-        published.Changed += change =>
+    public IEnumerable<ControllerDefinition> DefineControllers() =>
+    [
+        new("colonode", this)
         {
-            if (change.New?.Value.Request is not null && requested.CurrentCount == 0)
-            {
-                requested.Release();
-            }
-        };
-        await Together.RunAsync(token, published.RunAsync, async together =>
-        {
-            await published.Synced.WaitAsync(together);
-            while (true)
-            {
-                await PublishAllAsync(together);
-                await requested.WaitAsync(Interval, together);
-            }
-        });
-    }
+            Workers = Workers,
+            Watches =
+            [
+                KeySources.Changes(published, change => change.New?.Value.Request is not null),
+                KeySources.Every(Interval, time, AllKeys),
+            ],
+            Synced = published.Synced,
+            Retries = new() { MaxDelay = Interval },
+        },
+    ];
 
-    private async Task PublishAllAsync(CancellationToken token)
+    public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
-        HashSet<string> nodes = new(cluster.Agents.Nodes, StringComparer.Ordinal);
-        await describer.PrefetchAsync(nodes, token);
-        HashSet<string> owned = new(cluster.Volumes.Select(v => v.Value.DataUid), StringComparer.Ordinal);
-        foreach (string node in nodes.Union(published.List().Select(n => n.Key.Name), StringComparer.Ordinal))
+        try
         {
-            ObjectKey key = new(options.Namespace, node);
-            try
+            if (cluster.Agents.Nodes.Contains(key.Name, StringComparer.Ordinal))
             {
-                if (nodes.Contains(node))
-                {
-                    await PublishAsync(key, owned, token);
-                }
-                else
-                {
-                    await objects.DeleteAsync(key, uid: null, token);
-                    orphans.Forget(node);
-                }
+                await PublishAsync(key, token);
             }
-            catch (ApiException e) when (e.Kind is ApiErrorKind.Conflict or ApiErrorKind.AlreadyExists)
+            else
             {
-                // The cache lags. The next round has the newer object.
-            }
-            catch (ApiException e)
-            {
-                log.NodeNotPublished(node, e.Message);
+                await objects.DeleteAsync(key, uid: null, token);
+                orphans.Forget(key.Name);
             }
         }
+        catch (ApiException e) when (e.Kind is ApiErrorKind.Conflict or ApiErrorKind.AlreadyExists)
+        {
+            // The cache lags. The next round has the newer object.
+        }
+        catch (ApiException e)
+        {
+            log.NodeNotPublished(key.Name, e.Message);
+            throw;
+        }
+
+        return ReconcileResult.Done;
     }
 
-    private async Task PublishAsync(ObjectKey key, IReadOnlySet<string> owned, CancellationToken token)
+    private IEnumerable<ObjectKey> AllKeys() =>
+        cluster.Agents.Nodes.Select(node => new ObjectKey(options.Namespace, node)).Concat(published.List().Select(node => node.Key));
+
+    private async Task PublishAsync(ObjectKey key, CancellationToken token)
     {
         ColoNode? before = published.Get(key)?.Value;
         ColoNode node = before ?? new() { Metadata = new() { Name = key.Name, Namespace = key.Namespace } };
         NodeAnswer? answer = node.Request is { } request ? await AnswerAsync(key, request, token) : node.Status.Answer;
-        ColoNodeStatus status = await describer.DescribeAsync(key.Name, node.Status, owned, token);
+        ColoNodeStatus status = await describer.DescribeAsync(key.Name, node.Status, token);
         JsonNode document = ToJson(node with { Request = null, Status = status with { Leader = leader, Answer = answer } });
         if (before is null)
         {
@@ -102,6 +97,8 @@ internal sealed class NodePublisher(
 
     private async Task<NodeAnswer> AnswerAsync(ObjectKey key, NodeRequest request, CancellationToken token)
     {
+        // Another node may know the name that a damaged copy has lost.
+        await describer.PrefetchAsync(cluster.Agents.Nodes, token);
         List<OrphanRefusal> refusals = [];
         foreach (string uid in request.DeleteOrphans)
         {

@@ -1,5 +1,5 @@
+using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Hosting;
 
 namespace Colo.Operator.Nodes;
 
@@ -11,7 +11,7 @@ internal static class NodeServices
         services.AddSingleton<LiveVolumes>();
         services.AddSingleton<Orphans>();
         services.AddSingleton<NodeDescriber>();
-        services.AddSingleton<ILeaderLoop, NodePublisher>();
-        services.AddSingleton<ILeaderLoop, RemovedNodes>();
+        services.AddSingleton<IControllerSource, NodePublisher>();
+        services.AddSingleton<IControllerSource, RemovedNodes>();
     }
 }

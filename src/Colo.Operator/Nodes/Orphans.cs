@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
@@ -5,7 +6,7 @@ using Grpc.Core;
 
 namespace Colo.Operator.Nodes;
 
-/// <summary>Finds the copies without a volume, and deletes them on request. Not thread-safe.</summary>
+/// <summary>Finds the copies without a volume, and deletes them on request. Thread-safe.</summary>
 internal sealed class Orphans(
     ClusterWatch cluster, CopyLists lists, LiveVolumes live, VolumeEventSender events, TimeProvider time, ILogger<Orphans> log)
 {
@@ -16,26 +17,20 @@ internal sealed class Orphans(
     private static readonly TimeSpan MaxVerdictAge = TimeSpan.FromMinutes(5);
 
     /// <summary>The UIDs of the volumes that have had an Event about an orphan of their name.</summary>
-    private readonly HashSet<string> warned = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, bool> warned = new(StringComparer.Ordinal);
 
-    /// <summary>By UID, whether a copy without a cached volume is an orphan.</summary>
-    private Dictionary<string, bool> verdicts = [];
-    private long verdictsAt;
+    private volatile Verdicts? latest;
 
     /// <summary>Returns those of the copies that the API server confirms as orphans.</summary>
-    /// <param name="owned">The UIDs of the cached volumes.</param>
-    public async Task<Orphan[]> FindAsync(IEnumerable<PoolCopy> copies, IReadOnlySet<string> owned, CancellationToken token)
+    public async Task<Orphan[]> FindAsync(IEnumerable<PoolCopy> copies, CancellationToken token)
     {
-        PoolCopy[] unowned = [.. copies.Where(c => !owned.Contains(c.Uid))];
-        if (unowned.Any(c => !verdicts.ContainsKey(c.Uid) || time.GetElapsedTime(verdictsAt) > MaxVerdictAge))
+        PoolCopy[] unowned = [.. copies.Where(c => !cluster.HasVolume(c.Uid))];
+        if (unowned.Length == 0)
         {
-            // The copies were listed before the volumes, so the copy of a new volume is never taken for an orphan.
-            LiveVolumeList volumes = await live.ListAsync(token);
-            verdicts = unowned.Concat(lists.OfAllNodes.Where(c => !owned.Contains(c.Uid))).DistinctBy(c => c.Uid, StringComparer.Ordinal)
-                .ToDictionary(c => c.Uid, c => volumes.WhyNoOrphan(c) is null, StringComparer.Ordinal);
-            verdictsAt = time.GetTimestamp();
+            return [];
         }
 
+        IReadOnlyDictionary<string, bool> verdicts = await JudgeAsync(unowned, token);
         foreach (PoolCopy orphan in unowned.Where(c => verdicts[c.Uid] && c.State != CopyState.SetAside))
         {
             WarnNamesake(orphan);
@@ -52,7 +47,7 @@ internal sealed class Orphans(
     public void Forget(string node)
     {
         lists.Forget(node);
-        verdicts.Clear();
+        latest = null;
     }
 
     /// <returns>Null if the node has no such copy any more. Otherwise the reason why it stays.</returns>
@@ -86,11 +81,27 @@ internal sealed class Orphans(
         }
     }
 
+    private async Task<IReadOnlyDictionary<string, bool>> JudgeAsync(PoolCopy[] unowned, CancellationToken token)
+    {
+        if (latest is { } known && time.GetElapsedTime(known.At) <= MaxVerdictAge && unowned.All(c => known.IsOrphan.ContainsKey(c.Uid)))
+        {
+            return known.IsOrphan;
+        }
+
+        // The copies are listed before the volumes, so the copy of a new volume is never taken for an orphan.
+        PoolCopy[] all =
+            [.. unowned.Concat(lists.OfAllNodes.Where(c => !cluster.HasVolume(c.Uid))).DistinctBy(c => c.Uid, StringComparer.Ordinal)];
+        LiveVolumeList volumes = await live.ListAsync(token);
+        Dictionary<string, bool> verdicts = all.ToDictionary(c => c.Uid, c => volumes.WhyNoOrphan(c) is null, StringComparer.Ordinal);
+        latest = new(verdicts, time.GetTimestamp());
+        return verdicts;
+    }
+
     /// <summary>The Event omits the orphan's UID, which would let the tenant adopt it.</summary>
     private void WarnNamesake(PoolCopy orphan)
     {
         if (cluster.Volume(new(orphan.Namespace, orphan.Name)) is { Value.Status.RecordRevision: not null } volume
-            && volume.Value.DataUid != orphan.Uid && warned.Add(volume.Uid))
+            && volume.Value.DataUid != orphan.Uid && warned.TryAdd(volume.Uid, true))
         {
             events.Send(volume, new(
                 EventReason.StaleReplicaRefused,
@@ -131,4 +142,7 @@ internal sealed class Orphans(
             await agent.Inventory.DeleteSetAsideAsync(new() { Uid = uid }, call);
         }
     }
+
+    /// <param name="IsOrphan">By UID, for each copy without a cached volume.</param>
+    private sealed record Verdicts(IReadOnlyDictionary<string, bool> IsOrphan, long At);
 }

@@ -1,8 +1,8 @@
+using System.Collections.Concurrent;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Hosting;
 using Colo.Operator.Options;
 using k8s;
 using k8s.Models;
@@ -15,10 +15,11 @@ namespace Colo.Operator.Nodes;
 /// </summary>
 internal sealed class RemovedNodes(
     IKubernetes api, ClusterWatch cluster, LiveVolumes live, OperatorOptions options, TimeProvider time, ILogger<RemovedNodes> log)
-    : ILeaderLoop
+    : IControllerSource, IReconciler
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(2);
 
+    private readonly ConcurrentDictionary<string, long> waitsSince = new(StringComparer.Ordinal);
     private readonly ResourceClient<V1Node> nodes = new(api, ResourceTypes.Nodes, time);
     private readonly ResourceClient<V1Lease> leases = new(api, ResourceTypes.Leases, time);
     private readonly ResourceClient<ReplicatedVolume> volumes = new(api, ResourceVolumes.Type, time);
@@ -26,31 +27,38 @@ internal sealed class RemovedNodes(
     /// <summary>A cluster without kubelets has no Nodes at all.</summary>
     public static bool IsUnregistered(ClusterWatch cluster, string node) => cluster.Node(node) is null && cluster.Nodes.Count > 0;
 
-    public async Task RunAsync(CancellationToken token)
-    {
-        Dictionary<string, long> waitsSince = [];
-        using PeriodicTimer timer = new(Interval, time);
-        while (await timer.WaitForNextTickAsync(token))
-        {
-            waitsSince = cluster.KnownNodes.Union(cluster.Volumes.SelectMany(HoldersOf), StringComparer.Ordinal)
-                .Where(node => IsUnregistered(cluster, node))
-                .ToDictionary(node => node, node => waitsSince.GetValueOrDefault(node, time.GetTimestamp()), StringComparer.Ordinal);
-            foreach (string node in waitsSince.Where(p => IsDue(p.Key, p.Value)).Select(p => p.Key).ToList())
-            {
-                try
-                {
-                    await CleanUpAsync(node, token);
-                }
-                catch (ApiException e)
-                {
-                    log.NodeNotCleanedUp(node, e.Message);
-                }
+    public IEnumerable<ControllerDefinition> DefineControllers() =>
+        [new("removednode", this) { Watches = [KeySources.Every(Interval, time, Suspects)] }];
 
-                // Whatever is still needed is checked again after another grace period.
-                waitsSince.Remove(node);
+    public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
+    {
+        string node = key.Name;
+        if (IsUnregistered(cluster, node))
+        {
+            if (!IsDue(node, waitsSince.GetOrAdd(node, time.GetTimestamp())))
+            {
+                return ReconcileResult.Done;
+            }
+
+            try
+            {
+                await CleanUpAsync(node, token);
+            }
+            catch (ApiException e)
+            {
+                log.NodeNotCleanedUp(node, e.Message);
+                throw;
             }
         }
+
+        // Whatever is still needed is checked again after another grace period.
+        waitsSince.TryRemove(node, out _);
+        return ReconcileResult.Done;
     }
+
+    private IEnumerable<ObjectKey> Suspects() =>
+        cluster.KnownNodes.Union(cluster.Volumes.SelectMany(HoldersOf), StringComparer.Ordinal)
+            .Where(node => IsUnregistered(cluster, node)).Concat(waitsSince.Keys).Select(node => new ObjectKey("", node));
 
     /// <summary>Finds a node whose Lease a user has already deleted.</summary>
     private static IEnumerable<string> HoldersOf(Resource<ReplicatedVolume> volume) =>

@@ -4,7 +4,6 @@ using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Csi.Snapshots;
 using Colo.Operator.Csi.Volumes;
-using Colo.Operator.Hosting;
 using k8s;
 
 namespace Colo.Operator.Schedules;
@@ -15,7 +14,7 @@ namespace Colo.Operator.Schedules;
 /// </summary>
 internal sealed class ScheduleController(
     IKubernetes api, ServedTypes served, StorageWatch storage, ScheduleMetrics metrics, TimeProvider time, ILogger<ScheduleController> log)
-    : ILeaderLoop, IReconciler
+    : IControllerSource, IReconciler
 {
     // Snapshots and claims are not watched. A run is polled, less often the longer it takes.
     private static readonly TimeSpan ShortestPoll = TimeSpan.FromSeconds(1);
@@ -36,15 +35,8 @@ internal sealed class ScheduleController(
     /// <summary>When each schedule last created snapshots. For a missed run, that is long after it was due.</summary>
     private readonly ConcurrentDictionary<ObjectKey, DateTimeOffset> started = [];
 
-    public async Task RunAsync(CancellationToken token)
-    {
-        await served.WaitForAsync([Type], token);
-        await storage.Synced.WaitAsync(token);
-        using WorkQueue queue = new("snapshotschedule", new WorkQueueOptions { MaxDelay = LongestPoll }, time);
-        schedules.Changed += change => queue.Add(change.Key);
-        Controller controller = new(queue, this, new ControllerOptions { Name = queue.Name }, time, log);
-        await Together.RunAsync(token, schedules.RunAsync, end => controller.RunAsync(CancellationToken.None, end));
-    }
+    public IEnumerable<ControllerDefinition> DefineControllers() =>
+        [new("snapshotschedule", this) { Watches = [WatchAsync], Synced = storage.Synced, Retries = new() { MaxDelay = LongestPoll } }];
 
     public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
@@ -65,6 +57,12 @@ internal sealed class ScheduleController(
         return ReconcileResult.After(status.NextScheduleTime is { } next ? Clamp(next - time.GetUtcNow(), poll) : poll);
 
         static TimeSpan Clamp(TimeSpan delay, TimeSpan longest) => new(Math.Clamp(delay.Ticks, ShortestPoll.Ticks, longest.Ticks));
+    }
+
+    private async Task WatchAsync(WorkQueue queue, CancellationToken token)
+    {
+        await served.WaitForAsync([Type], token);
+        await KeySources.Changes(schedules)(queue, token);
     }
 
     private async Task<(ScheduleStatus Status, TimeSpan Overdue)> RunOnceAsync(

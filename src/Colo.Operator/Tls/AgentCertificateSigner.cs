@@ -15,8 +15,10 @@ namespace Colo.Operator.Tls;
 /// </summary>
 /// <remarks>Requests are paged and not cached, because a compromised agent can create any number of them.</remarks>
 internal sealed class AgentCertificateSigner(
-    IKubernetes api, OperatorOptions options, TimeProvider time, ILogger<AgentCertificateSigner> log)
+    IKubernetes api, OperatorOptions options, TimeProvider time, ILogger<AgentCertificateSigner> log) : IControllerSource, IReconciler
 {
+    public const string Name = "agentcertificate";
+
     private const string Approved = "Approved";
     private const string Denied = "Denied";
     private const string Failed = "Failed";
@@ -30,33 +32,33 @@ internal sealed class AgentCertificateSigner(
     /// <summary>Delay between passes. An agent waits for it only for its node's first certificate.</summary>
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(2);
+
     private static readonly ListOptions AgentRequests = new() { FieldSelector = $"spec.signerName={AgentCertificates.Signer}" };
 
     private readonly ResourceClient<V1CertificateSigningRequest> requests = new(api, ResourceTypes.CertificateSigningRequests, time);
     private readonly ResourceClient<V1Pod> pods = new(api, ResourceTypes.Pods, time);
     private readonly AgentAuthority authority = new(options.SigningCertificateFile, options.SigningKeyFile, time);
     private string lastError = "";
+    private (long EndedAt, TimeSpan Took) lastPass;
 
     private string Account => $"system:serviceaccount:{options.Namespace}:{options.AgentServiceAccount}";
 
-    public async Task RunAsync(CancellationToken token)
-    {
-        try
-        {
-            while (true)
-            {
-                long start = time.GetTimestamp();
-                await AnswerAllAsync(token);
+    public IEnumerable<ControllerDefinition> DefineControllers() => [ControllerDefinition.OfPasses(Name, this, RetryDelay)];
 
-                // Spend at most half of the time on passes, because listing many requests loads the API server.
-                TimeSpan took = time.GetElapsedTime(start);
-                await Task.Delay(took > Interval ? took : Interval, time, token);
-            }
-        }
-        catch (OperationCanceledException) when (token.IsCancellationRequested)
+    public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
+    {
+        // Spend at most half of the time on passes, also on failing ones, because listing many requests loads the API server.
+        long start = time.GetTimestamp();
+        TimeSpan rest = lastPass.Took - time.GetElapsedTime(lastPass.EndedAt, start);
+        if (rest > TimeSpan.Zero)
         {
-            // The next leader answers the pending requests.
+            return ReconcileResult.After(rest);
         }
+
+        await AnswerAllAsync(token);
+        lastPass = (time.GetTimestamp(), time.GetElapsedTime(start));
+        return lastError.Length == 0 ? ReconcileResult.After(Interval) : throw new IOException(Printable.Of(lastError, maxLength: 1000));
     }
 
     private async Task AnswerAllAsync(CancellationToken token)

@@ -2,14 +2,13 @@ using System.Collections.Concurrent;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
-using Colo.Operator.Hosting;
 
 namespace Colo.Operator.Vms;
 
 /// <summary>Runs the ProtectedVirtualMachines. Only the leader runs it.</summary>
 internal sealed class VmController(
     VmWatch watch, VmObjects objects, VmMetrics metrics, EventRecorder events, TimeProvider time, ILogger<VmController> log)
-    : IReconciler, ILeaderLoop
+    : IControllerSource, IReconciler, IAsyncDisposable
 {
     /// <summary>A reconcile waits only for the API server, never for a node. All VMs of a lost node fail over at the same time.</summary>
     private const int Workers = 16;
@@ -24,7 +23,8 @@ internal sealed class VmController(
     private readonly Lock guard = new();
     private readonly List<ObjectKey> busy = [];
 
-    public Task RunAsync(CancellationToken token) => Together.RunAsync(token, watch.RunAsync, ControlAsync);
+    public IEnumerable<ControllerDefinition> DefineControllers() =>
+        [new(watch.Queue, this) { Workers = Workers, Watches = [KeySources.Running(watch.RunAsync)], Synced = watch.Synced }];
 
     public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
@@ -51,6 +51,8 @@ internal sealed class VmController(
         }
     }
 
+    public async ValueTask DisposeAsync() => await Task.WhenAll(sessions.Keys.Select(ForgetAsync));
+
     private async Task<ReconcileResult> ReconcileVmAsync(ObjectKey key, CancellationToken token)
     {
         Resource<ProtectedVirtualMachine>? vm = watch.Vm(key);
@@ -72,20 +74,6 @@ internal sealed class VmController(
         }
 
         return hasOrphans ? ReconcileResult.After(OrphanRecheck) : ReconcileResult.Done;
-    }
-
-    private async Task ControlAsync(CancellationToken token)
-    {
-        await watch.Synced.WaitAsync(token);
-        try
-        {
-            await new Controller(watch.Queue, this, new ControllerOptions { Name = watch.Queue.Name, Workers = Workers }, time, log)
-                .RunAsync(CancellationToken.None, token);
-        }
-        finally
-        {
-            await Task.WhenAll(sessions.Keys.Select(ForgetAsync));
-        }
     }
 
     /// <summary>Kills the pods whose VM is gone. The cache is no proof of that, because it lacks unreadable and unwatched VMs.</summary>

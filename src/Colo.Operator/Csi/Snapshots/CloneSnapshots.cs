@@ -3,7 +3,6 @@ using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Csi.Volumes;
-using Colo.Operator.Hosting;
 using Grpc.Core;
 
 namespace Colo.Operator.Csi.Snapshots;
@@ -14,8 +13,8 @@ namespace Colo.Operator.Csi.Snapshots;
 /// its source once that is idle. The clone exists before its snapshot, so a snapshot without an unfilled clone can always be deleted.
 /// </remarks>
 internal sealed class CloneSnapshots(
-    ClusterWatch cluster, SnapshotWatch watch, DriverVolumes volumes, DriverSnapshots snapshots, TimeProvider time,
-    ILogger<CloneSnapshots> log) : ILeaderLoop, IReconciler
+    ClusterWatch cluster, SnapshotWatch watch, DriverVolumes volumes, DriverSnapshots snapshots, TimeProvider time)
+    : IControllerSource, IReconciler
 {
     /// <summary>Label on a snapshot. The name of the clone that reads from this temporary snapshot. It is deleted after the copy.</summary>
     public const string CloneLabel = "colo.dev/for-clone";
@@ -28,42 +27,7 @@ internal sealed class CloneSnapshots(
 
     public static string NameOf(string clone) => VolumeOrder.ToObjectName("clone-" + clone);
 
-    public async Task RunAsync(CancellationToken token)
-    {
-        await watch.Listed.WaitAsync(token);
-        using WorkQueue queue = new("clone", new WorkQueueOptions(), time);
-        cluster.VolumeChanged += OnVolume;
-        watch.Changed += OnSnapshot;
-        try
-        {
-            cluster.Volumes.ToList().ForEach(volume => OnVolume(new(null, volume)));
-            watch.All.ToList().ForEach(snapshot => OnSnapshot(new(null, snapshot)));
-            await new Controller(queue, this, new ControllerOptions { Name = queue.Name }, time, log)
-                .RunAsync(CancellationToken.None, token);
-        }
-        finally
-        {
-            cluster.VolumeChanged -= OnVolume;
-            watch.Changed -= OnSnapshot;
-        }
-
-        void OnVolume(ResourceChange<ReplicatedVolume> change)
-        {
-            if (change.Key.Namespace == volumes.Namespace && (change.Old ?? change.New) is { Value.Spec.Source.IsEmpty: false } before
-                && !DataSources.HasContent(before))
-            {
-                queue.Add(change.Key);
-            }
-        }
-
-        void OnSnapshot(ResourceChange<ReplicatedVolumeSnapshot> change)
-        {
-            if (change.Key.Namespace == volumes.Namespace && change.New?.Value.Metadata.Labels?.GetValueOrDefault(CloneLabel) is { } clone)
-            {
-                queue.Add(volumes.KeyOf(clone));
-            }
-        }
-    }
+    public IEnumerable<ControllerDefinition> DefineControllers() => [new("clone", this) { Watches = [WatchAsync], Synced = watch.Listed }];
 
     /// <summary>Returns an Event that replaces the fill's advice to stop the source's pod, or null.</summary>
     public (EventType Type, string Message)? Explain(Resource<ReplicatedVolume> clone)
@@ -116,6 +80,41 @@ internal sealed class CloneSnapshots(
         }
 
         return ReconcileResult.After(Recheck);
+    }
+
+    private async Task WatchAsync(WorkQueue queue, CancellationToken token)
+    {
+        await watch.Listed.WaitAsync(token);
+        cluster.VolumeChanged += OnVolume;
+        watch.Changed += OnSnapshot;
+        try
+        {
+            cluster.Volumes.ToList().ForEach(volume => OnVolume(new(null, volume)));
+            watch.All.ToList().ForEach(snapshot => OnSnapshot(new(null, snapshot)));
+            await Task.Delay(Timeout.Infinite, token);
+        }
+        finally
+        {
+            cluster.VolumeChanged -= OnVolume;
+            watch.Changed -= OnSnapshot;
+        }
+
+        void OnVolume(ResourceChange<ReplicatedVolume> change)
+        {
+            if (change.Key.Namespace == volumes.Namespace && (change.Old ?? change.New) is { Value.Spec.Source.IsEmpty: false } before
+                && !DataSources.HasContent(before))
+            {
+                queue.Add(change.Key);
+            }
+        }
+
+        void OnSnapshot(ResourceChange<ReplicatedVolumeSnapshot> change)
+        {
+            if (change.Key.Namespace == volumes.Namespace && change.New?.Value.Metadata.Labels?.GetValueOrDefault(CloneLabel) is { } clone)
+            {
+                queue.Add(volumes.KeyOf(clone));
+            }
+        }
     }
 
     private static bool IsCopying(Resource<ReplicatedVolume> clone) =>

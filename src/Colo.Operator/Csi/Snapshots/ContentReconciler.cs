@@ -11,7 +11,7 @@ namespace Colo.Operator.Csi.Snapshots;
 
 /// <summary>Does for the contents of one kind what the csi-snapshotter sidecar does, with the same annotations and finalizer.</summary>
 internal sealed class ContentReconciler(
-    ContentKind kind, IKubernetes api, DriverSnapshots snapshots, EventRecorder events, TimeProvider time) : IReconciler
+    ContentKind kind, IKubernetes api, DriverSnapshots snapshots, EventRecorder events, TimeProvider time, ILogger log) : IReconciler
 {
     /// <summary>A corrected class causes no notification.</summary>
     private static readonly TimeSpan Recheck = TimeSpan.FromSeconds(5);
@@ -26,18 +26,14 @@ internal sealed class ContentReconciler(
     /// <summary>For the name of a snapshot, the content that waits for its next change.</summary>
     private readonly ConcurrentDictionary<string, ObjectKey> waiting = new(StringComparer.Ordinal);
 
-    private Informer<Content> informer = null!;
+    private readonly Informer<Content> informer = new(api, kind.Contents, new InformerOptions(), time, log);
 
-    public async Task RunAsync(SnapshotWatch watch, ILogger log, CancellationToken token)
+    public async Task WatchAsync(SnapshotWatch watch, WorkQueue queue, CancellationToken token)
     {
-        using WorkQueue queue = new(kind.Contents.Kind!.ToLowerInvariant(), new WorkQueueOptions(), time);
-        informer = new(api, kind.Contents, new InformerOptions(), time, log);
-        informer.Changed += change => queue.Add(change.Key);
         watch.Changed += Wake;
         try
         {
-            Kubernetes.Controller controller = new(queue, this, new ControllerOptions { Name = queue.Name }, time, log);
-            await Together.RunAsync(token, informer.RunAsync, end => controller.RunAsync(CancellationToken.None, end));
+            await KeySources.Changes(informer)(queue, token);
         }
         finally
         {

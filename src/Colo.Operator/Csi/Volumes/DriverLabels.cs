@@ -2,7 +2,6 @@ using System.Text.Json.Nodes;
 using Colo.Csi;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Hosting;
 using k8s;
 using k8s.Models;
 
@@ -13,7 +12,7 @@ namespace Colo.Operator.Csi.Volumes;
 /// registers. When the driver stops, it removes only the annotation, so the scheduler would still send pods there.
 /// </summary>
 internal sealed partial class DriverLabels(IKubernetes api, ClusterWatch cluster, TimeProvider time, ILogger<DriverLabels> log)
-    : ILeaderLoop
+    : IControllerSource, IReconciler
 {
     /// <summary>A JSON object whose keys are the registered drivers.</summary>
     private const string DriversAnnotation = "csi.volume.kubernetes.io/nodeid";
@@ -23,18 +22,23 @@ internal sealed partial class DriverLabels(IKubernetes api, ClusterWatch cluster
 
     private readonly ResourceClient<V1Node> nodes = new(api, ResourceTypes.Nodes, time);
 
-    public async Task RunAsync(CancellationToken token)
-    {
-        while (true)
+    public IEnumerable<ControllerDefinition> DefineControllers() =>
+    [
+        new("driverlabels", this)
         {
-            bool hasFailed = false;
-            foreach (Resource<V1Node> node in cluster.Nodes.Where(HasStaleLabels))
-            {
-                hasFailed |= !await TryRemoveAsync(node, token);
-            }
+            Watches = [KeySources.Every(CachePollInterval, time, () => cluster.Nodes.Where(HasStaleLabels).Select(node => node.Key))],
+            Retries = new() { MaxDelay = RetryInterval },
+        },
+    ];
 
-            await Task.Delay(hasFailed ? RetryInterval : CachePollInterval, time, token);
+    public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
+    {
+        if (cluster.Node(key.Name) is { } node && HasStaleLabels(node))
+        {
+            await RemoveAsync(node, token);
         }
+
+        return ReconcileResult.Done;
     }
 
     /// <summary>Ignores a node with only <see cref="CsiDriver.PresenceKey"/>. An autoscaler sets that before the agent starts.</summary>
@@ -42,7 +46,7 @@ internal sealed partial class DriverLabels(IKubernetes api, ClusterWatch cluster
         node.Metadata.Labels?.ContainsKey(CsiDriver.TopologyKey) == true
         && node.Metadata.Annotation(DriversAnnotation)?.Contains($"\"{CsiDriver.Name}\"", StringComparison.Ordinal) != true;
 
-    private async Task<bool> TryRemoveAsync(Resource<V1Node> node, CancellationToken token)
+    private async Task RemoveAsync(Resource<V1Node> node, CancellationToken token)
     {
         // The version protects the labels of a driver that has registered again.
         JsonObject metadata = new()
@@ -63,10 +67,8 @@ internal sealed partial class DriverLabels(IKubernetes api, ClusterWatch cluster
         catch (ApiException e)
         {
             NotRemoved(log, node.Key.Name, e.Message);
-            return false;
+            throw;
         }
-
-        return true;
     }
 
     [LoggerMessage(2140, LogLevel.Information, "the driver has stopped on {Node}. No pod with a claim is scheduled there until it returns")]

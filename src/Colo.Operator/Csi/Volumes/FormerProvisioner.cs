@@ -2,7 +2,6 @@ using System.Text.Json.Nodes;
 using Colo.Csi;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Hosting;
 using Colo.Operator.Options;
 using k8s;
 using k8s.Models;
@@ -14,7 +13,8 @@ namespace Colo.Operator.Csi.Volumes;
 /// during the rollout.
 /// </summary>
 internal sealed partial class FormerProvisioner(
-    IKubernetes api, StorageWatch watch, OperatorOptions options, TimeProvider time, ILogger<FormerProvisioner> log) : ILeaderLoop
+    IKubernetes api, StorageWatch watch, OperatorOptions options, TimeProvider time, ILogger<FormerProvisioner> log)
+    : IControllerSource, IReconciler
 {
     /// <summary>The sidecar puts it on the source of a clone, and removes it only when that claim is deleted.</summary>
     private const string CloneFinalizer = "provisioner.storage.kubernetes.io/cloning-protection";
@@ -24,30 +24,31 @@ internal sealed partial class FormerProvisioner(
     private readonly ResourceClient<V1CSIStorageCapacity> capacities = new(api, StorageResources.Capacities, time);
     private readonly ResourceClient<Claim> claims = new(api, StorageResources.Claims, time);
 
-    public async Task RunAsync(CancellationToken token)
-    {
-        await watch.Synced.WaitAsync(token);
-        while (true)
-        {
-            await TryAsync(DeleteCapacitiesAsync(token));
-            foreach (Resource<Claim> source in watch.Claims.Where(IsHeldInVain))
-            {
-                await TryAsync(ReleaseAsync(source, token));
-            }
+    public IEnumerable<ControllerDefinition> DefineControllers() =>
+        [ControllerDefinition.OfPasses("formerprovisioner", this, Interval) with { Synced = watch.Synced }];
 
-            await Task.Delay(Interval, time, token);
+    public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
+    {
+        PassFailures failures = new(token);
+        await TryAsync(failures, () => DeleteCapacitiesAsync(failures, token));
+        foreach (Resource<Claim> source in watch.Claims.Where(IsHeldInVain))
+        {
+            await TryAsync(failures, () => ReleaseAsync(source, token));
         }
+
+        failures.ThrowIfAny();
+        return ReconcileResult.After(Interval);
     }
 
     /// <summary>The scheduler accepts a node if any object reports room, also one that is no longer updated.</summary>
-    private async Task DeleteCapacitiesAsync(CancellationToken token)
+    private async Task DeleteCapacitiesAsync(PassFailures failures, CancellationToken token)
     {
         string manager = options.RunsProvisioner ? "external-provisioner" : ClassPublisher.Manager;
         string selector = $"{ClassPublisher.DriverLabel}={CsiDriver.Name},{ClassPublisher.ManagerLabel}={manager}";
         ListOptions former = new() { Namespace = options.Namespace, LabelSelector = selector };
         foreach (Resource<V1CSIStorageCapacity> capacity in (await capacities.ListAsync(former, token)).Items)
         {
-            await capacities.DeleteAsync(capacity.Key, capacity.Uid, token);
+            await TryAsync(failures, () => capacities.DeleteAsync(capacity.Key, capacity.Uid, token));
         }
     }
 
@@ -68,15 +69,11 @@ internal sealed partial class FormerProvisioner(
         return claims.MergePatchAsync(source.Key, new JsonObject { ["metadata"] = metadata }, "status", token);
     }
 
-    private async Task TryAsync(Task step)
+    private async Task TryAsync(PassFailures failures, Func<Task> step)
     {
-        try
+        if (await failures.TryAsync(step) is { } failure)
         {
-            await step;
-        }
-        catch (ApiException e)
-        {
-            NotRemoved(log, e.Message);
+            NotRemoved(log, failure.Message);
         }
     }
 

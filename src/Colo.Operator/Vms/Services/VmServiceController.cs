@@ -2,14 +2,13 @@ using System.Text.Json;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
-using Colo.Operator.Hosting;
 using Colo.Operator.Options;
 using k8s;
 
 namespace Colo.Operator.Vms.Services;
 
 /// <summary>Points the Service of each VM with ports at its primary. It has its own queue, so that no failover waits for it.</summary>
-internal sealed class VmServiceController : IReconciler, ILeaderLoop, IDisposable
+internal sealed class VmServiceController : IControllerSource, IReconciler, IDisposable
 {
     private const int Workers = 8;
 
@@ -22,7 +21,6 @@ internal sealed class VmServiceController : IReconciler, ILeaderLoop, IDisposabl
     private readonly VmWatch watch;
     private readonly EventRecorder events;
     private readonly WorkQueue queue;
-    private readonly Controller controller;
     private readonly LabelledObjects services;
     private readonly LabelledObjects slices;
 
@@ -31,14 +29,13 @@ internal sealed class VmServiceController : IReconciler, ILeaderLoop, IDisposabl
     {
         (this.watch, this.events) = (watch, events);
         queue = new("vmservice", new WorkQueueOptions { MaxDelay = ObstacleRecheck }, time);
-        controller = new(queue, this, new ControllerOptions { Name = queue.Name, Workers = Workers }, time, log);
         services = new(api, TypeOf("", "services", "Service"), options.WatchNamespaces, time, log);
         slices = new(api, TypeOf("discovery.k8s.io", "endpointslices", "EndpointSlice"), options.WatchNamespaces, time, log);
         watch.Changed += queue.Add;
     }
 
-    public Task RunAsync(CancellationToken token) =>
-        Together.RunAsync(token, stop => services.WatchAsync(queue, stop), stop => slices.WatchAsync(queue, stop), ControlAsync);
+    public IEnumerable<ControllerDefinition> DefineControllers() =>
+        [new(queue, this) { Workers = Workers, Watches = [services.WatchAsync, slices.WatchAsync], Synced = watch.Synced }];
 
     public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
@@ -77,12 +74,6 @@ internal sealed class VmServiceController : IReconciler, ILeaderLoop, IDisposabl
     {
         watch.Changed -= queue.Add;
         queue.Dispose();
-    }
-
-    private async Task ControlAsync(CancellationToken token)
-    {
-        await watch.Synced.WaitAsync(token);
-        await controller.RunAsync(CancellationToken.None, token);
     }
 
     private Task DeleteSliceAsync(ObjectKey vm, CancellationToken token) =>
