@@ -53,6 +53,9 @@ internal static partial class OperatorLog
     [LoggerMessage(2207, LogLevel.Information, "volume {Volume} waits: too many others are waiting for {Party}")]
     public static partial void Postponed(this ILogger log, string volume, string party);
 
+    [LoggerMessage(2208, LogLevel.Error, "{Controller}: reconcile of {Key} continues without a feature that failed")]
+    public static partial void FeatureFailed(this ILogger log, Exception cause, string controller, ObjectKey key);
+
     [LoggerMessage(2300, LogLevel.Information, "volume {Volume}: {Verb} {Outcome}: {Message}")]
     public static partial void RequestSettled(this ILogger log, string volume, string verb, string outcome, string message);
 

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Options;
+using Colo.Operator.Volumes;
 using Prometheus;
 
 namespace Colo.Operator.DeadMounts;
@@ -10,7 +11,7 @@ namespace Colo.Operator.DeadMounts;
 internal sealed record DeadMountFinding(string Reason, string Message);
 
 /// <summary>Shows the dead mounts as a condition of their volumes and as a metric.</summary>
-internal sealed class DeadMountStatus(WorkQueue queue, CollectorRegistry registry, OperatorOptions options)
+internal sealed class DeadMountStatus(WorkQueue queue, CollectorRegistry registry, OperatorOptions options) : IVolumeCondition
 {
     private static readonly VolumeCondition None =
         new() { Type = ConditionType.MountDead, Status = "False", Reason = MountDeadReason.NoneReported };
@@ -24,13 +25,10 @@ internal sealed class DeadMountStatus(WorkQueue queue, CollectorRegistry registr
     /// <summary>The volumes whose condition is True.</summary>
     public IEnumerable<ObjectKey> Volumes => conditions?.Keys ?? [];
 
-    public ReplicatedVolumeStatus WithCondition(ObjectKey volume, ReplicatedVolumeStatus before, ReplicatedVolumeStatus now)
-    {
-        VolumeCondition? condition = conditions is { } known
-            ? known.GetValueOrDefault(volume)
-            : before.Conditions.FirstOrDefault(c => c.Type == ConditionType.MountDead);
-        return now with { Conditions = [.. now.Conditions.Where(c => c.Type != ConditionType.MountDead), condition ?? None] };
-    }
+    public string Type => ConditionType.MountDead;
+
+    public VolumeCondition Of(ObjectKey volume, VolumeCondition? before, ReplicatedVolumeStatus status) =>
+        (conditions is { } known ? known.GetValueOrDefault(volume) : before) ?? None;
 
     /// <summary>A new leader keeps each condition of its predecessor until it has examined that volume.</summary>
     public void Inherit(IEnumerable<Resource<ReplicatedVolume>> volumes) => conditions ??= new(

@@ -54,12 +54,12 @@ public static class OperatorHost
         builder.Services.AddCluster(options);
         builder.Services.AddAgents(options);
         builder.Services.AddVolumes();
+        builder.Services.AddPodRecovery(options);
         builder.Services.AddSnapshots();
         builder.Services.AddDrains(options);
         builder.Services.AddBackups(options);
         builder.Services.AddNodes();
         builder.Services.AddVms(options);
-        builder.Services.AddPodRecovery(options);
         builder.Services.AddLeadership(options);
         builder.Services.AddProvisioning(options);
         builder.Services.AddSnapshotting(options);
@@ -135,11 +135,13 @@ public static class OperatorHost
         services.AddSingleton<EventReporter>();
         services.AddSingleton<UnreachableAgents>();
         services.AddSingleton<PodChecker>();
-        services.AddSingleton<DataSources>();
+        services.AddSingleton<DataSources>().AddSingleton<IVolumeInput>(s => s.GetRequiredService<DataSources>());
         services.AddSingleton<UnreadPools>();
         services.AddSingleton<FormerCopies>();
         services.AddSingleton<Adopter>();
         services.AddSingleton<WorkerLimit>();
+        services.AddSingleton<FeatureReports>();
+        services.AddSingleton<VolumeInputs>().AddSingleton<VolumeAdmission>().AddSingleton<VolumeReports>();
         services.AddSingleton<VolumeWorker>();
         services.AddSingleton<IControllerSource, VolumeController>();
     }
@@ -148,6 +150,9 @@ public static class OperatorHost
     {
         services.AddSingleton<SnapshotWatch>().AddSingleton<SnapshotQueues>().AddSingleton<SnapshotVolumes>();
         services.AddSingleton<SnapshotSources>().AddSingleton<SnapshotGuard>().AddSingleton<SnapshotMetrics>();
+        services.AddSingleton<IVolumeInput>(s => s.GetRequiredService<SnapshotSources>());
+        services.AddSingleton<IVolumeInput>(s => s.GetRequiredService<SnapshotGuard>());
+        services.AddSingleton<IVolumeCondition>(s => s.GetRequiredService<SnapshotGuard>());
         services.AddSingleton<SnapshotCutter>().AddSingleton<SnapshotReverts>().AddSingleton<SnapshotPublisher>();
         services.AddSingleton<SnapshotWorker>().AddSingleton<IControllerSource, SnapshotControllers>();
     }
@@ -180,7 +185,7 @@ public static class OperatorHost
         if (options.Vm.IsEnabled)
         {
             services.AddSingleton<VmWatch>();
-            services.AddSingleton<DiskGroups>();
+            services.AddSingleton<IVolumeInput, DiskGroups>();
             services.AddSingleton<VmObjects>();
             services.AddSingleton<IControllerSource, VmController>();
             services.AddSingleton<IControllerSource, VmServiceController>();

@@ -1,6 +1,7 @@
 using Colo.Kubernetes;
 using Colo.Operator.DeadMounts;
 using Colo.Operator.Options;
+using Colo.Operator.Volumes;
 
 namespace Colo.Operator.LostNodes;
 
@@ -8,7 +9,7 @@ internal static class PodServices
 {
     public static void AddPodRecovery(this IServiceCollection services, OperatorOptions options)
     {
-        services.AddSingleton<DeadMountStatus>();
+        services.AddSingleton<DeadMountStatus>().AddSingleton<IVolumeCondition>(s => s.GetRequiredService<DeadMountStatus>());
         if (options.Csi)
         {
             services.AddSingleton<ClaimUsers>();

@@ -2,11 +2,12 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
+using Colo.Operator.Volumes;
 
 namespace Colo.Operator.Snapshots;
 
 /// <summary>Answers the questions of a volume's own reconcile about its snapshots.</summary>
-internal sealed class SnapshotGuard
+internal sealed class SnapshotGuard : IVolumeInput, IVolumeCondition
 {
     private readonly SnapshotWatch watch;
 
@@ -22,8 +23,32 @@ internal sealed class SnapshotGuard
         };
     }
 
+    public string Type => ConditionType.SnapshotsProtected;
+
+    public ReconcileRequest AddObserved(ReconcileRequest request, VolumeSession session, VolumeObservation seen) =>
+        request with { DeletionAwaits = AwaitedByDeletion(session.Volume, seen) };
+
+    /// <summary>A volume that never had a snapshot gets no condition.</summary>
+    public VolumeCondition? Of(ObjectKey volume, VolumeCondition? before, ReplicatedVolumeStatus status)
+    {
+        IReadOnlyList<Resource<ReplicatedVolumeSnapshot>> snapshots = watch.OfVolume(volume);
+        if (!watch.IsInstalled || (before is null && snapshots.Count == 0))
+        {
+            return before;
+        }
+
+        string[] lacking = [.. snapshots.Where(snapshot => snapshot.Value.Status.LacksCopy()).Select(snapshot => snapshot.Key.Name)];
+        return new()
+        {
+            Type = Type,
+            Status = lacking.Length == 0 ? "True" : "False",
+            Reason = lacking.Length == 0 ? SnapshotReason.Complete : SnapshotReason.CopyMissing,
+            Message = lacking.Length == 0 ? "no snapshot lacks a copy" : $"snapshots lack a copy: {SnapshotObjects.Listed(lacking)}",
+        };
+    }
+
     /// <summary>Completes the sentence "The deletion waits until", or returns null if no snapshot needs the volume's copies.</summary>
-    public string? AwaitedByDeletion(Resource<ReplicatedVolume> volume, VolumeObservation seen)
+    private string? AwaitedByDeletion(Resource<ReplicatedVolume> volume, VolumeObservation seen)
     {
         if (!volume.IsBeingDeleted || volume.Value.Status is { Phase: VolumePhase.Deleting })
         {
@@ -39,28 +64,6 @@ internal sealed class SnapshotGuard
 
         string[] names = [.. watch.OfVolume(volume.Key).Where(NeedsVolume).Select(snapshot => snapshot.Key.Name)];
         return names.Length == 0 ? null : $"its snapshots are deleted: {SnapshotObjects.Listed(names)}";
-    }
-
-    /// <summary>A volume that never had a snapshot gets no condition.</summary>
-    public ReplicatedVolumeStatus WithCondition(ObjectKey volume, ReplicatedVolumeStatus before, ReplicatedVolumeStatus now)
-    {
-        VolumeCondition? condition = before.Conditions.FirstOrDefault(c => c.Type == ConditionType.SnapshotsProtected);
-        IReadOnlyList<Resource<ReplicatedVolumeSnapshot>> snapshots = watch.OfVolume(volume);
-        if (watch.IsInstalled && (condition is not null || snapshots.Count > 0))
-        {
-            string[] lacking = [.. snapshots.Where(snapshot => snapshot.Value.Status.LacksCopy()).Select(snapshot => snapshot.Key.Name)];
-            condition = new()
-            {
-                Type = ConditionType.SnapshotsProtected,
-                Status = lacking.Length == 0 ? "True" : "False",
-                Reason = lacking.Length == 0 ? SnapshotReason.Complete : SnapshotReason.CopyMissing,
-                Message = lacking.Length == 0 ? "no snapshot lacks a copy" : $"snapshots lack a copy: {SnapshotObjects.Listed(lacking)}",
-            };
-        }
-
-        return condition is null
-            ? now
-            : now with { Conditions = [.. now.Conditions.Where(c => c.Type != ConditionType.SnapshotsProtected), condition] };
     }
 
     /// <summary>A snapshot needs its volume until it is known to be on none of its nodes, also if it is not taken yet.</summary>

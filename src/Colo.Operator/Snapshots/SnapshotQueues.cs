@@ -3,6 +3,7 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
+using Colo.Operator.Volumes.Status;
 
 namespace Colo.Operator.Snapshots;
 
@@ -21,13 +22,17 @@ internal sealed class SnapshotQueues : IDisposable
     /// <summary>The agents' last reports about the volumes that have layers or snapshot objects.</summary>
     private readonly ConcurrentDictionary<ObjectKey, string> reported = new();
 
-    public SnapshotQueues(SnapshotWatch watch, ClusterWatch cluster, SnapshotVolumes volumes, TimeProvider time)
+    public SnapshotQueues(SnapshotWatch watch, ClusterWatch cluster, SnapshotVolumes volumes, FeatureReports reports, TimeProvider time)
     {
         (this.watch, this.volumes) = (watch, volumes);
         Volumes = new("replicatedvolumesnapshot", Options, time);
         Cuts = new("snapshotcut", Options, time);
         watch.Changed += OnSnapshot;
         cluster.VolumeChanged += OnVolume;
+        reports.Observed += Notice;
+
+        // A released copy is not reported, and refuses its deletion while it has snapshots.
+        reports.DeletionFailed += Volumes.Add;
     }
 
     /// <summary>A key stands for all snapshots of one volume, or for one imported backup.</summary>
@@ -52,8 +57,14 @@ internal sealed class SnapshotQueues : IDisposable
     public void Add(Resource<ReplicatedVolumeSnapshot> snapshot) =>
         Volumes.Add(snapshot.KeyOfVolume() ?? new(snapshot.Key.Namespace, ImportPrefix + snapshot.Key.Name));
 
+    public void Dispose()
+    {
+        Volumes.Dispose();
+        Cuts.Dispose();
+    }
+
     /// <summary>The volume's own reconcile follows each change of its agents, and passes on what it has seen.</summary>
-    public void Notice(ObjectKey volume, VolumeObservation seen)
+    private void Notice(ObjectKey volume, VolumeObservation seen)
     {
         bool hasAny = seen.Agents.Values.Any(agent => agent.Volume?.SnapshotsVersion.Length > 0) || watch.OfVolume(volume).Count > 0;
         if (!hasAny && !reported.ContainsKey(volume))
@@ -77,12 +88,6 @@ internal sealed class SnapshotQueues : IDisposable
         {
             reported.TryRemove(volume, out _);
         }
-    }
-
-    public void Dispose()
-    {
-        Volumes.Dispose();
-        Cuts.Dispose();
     }
 
     private static ObjectKey? Without(string prefix, ObjectKey key) =>

@@ -7,7 +7,7 @@ using Colo.Operator.Volumes;
 namespace Colo.Operator.Snapshots;
 
 /// <summary>Looks up spec.source.snapshot. It only ever looks in the namespace of the volume that names it.</summary>
-internal sealed class SnapshotSources
+internal sealed class SnapshotSources : IVolumeInput
 {
     private readonly SnapshotWatch watch;
     private readonly SnapshotVolumes volumes;
@@ -24,8 +24,11 @@ internal sealed class SnapshotSources
     public string? ReaderOf(Resource<ReplicatedVolumeSnapshot> snapshot) => readers.ReferrersOf(snapshot.Key)
         .Where(volume => !volume.IsBeingDeleted && Fits(snapshot, volume)).Select(volume => volume.Key.Name).Min(StringComparer.Ordinal);
 
+    public async ValueTask<ReconcileRequest> AddAsync(ReconcileRequest request, VolumeSession session, CancellationToken token) =>
+        request with { SourceSnapshot = await LocateAsync(session, token) };
+
     /// <summary>Null if the volume needs no snapshot. It asks the agents each time, because an export ends with its agent.</summary>
-    public async Task<SourceSnapshot?> LocateAsync(VolumeSession session, CancellationToken token)
+    private async Task<SourceSnapshot?> LocateAsync(VolumeSession session, CancellationToken token)
     {
         if (SourceOf(session.Volume) is not { } key)
         {

@@ -9,8 +9,6 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
 {
     public void Forget(ObjectKey key) => metrics.Forget(key);
 
-    public void ReportPostponed(VolumeSession session, string busy) => log.Postponed(session.Volume.Key.ToString(), busy);
-
     public void ReportPlan(VolumeSession session, VolumePlan plan, VolumeObservation seen)
     {
         metrics.Observe(session, plan, seen);

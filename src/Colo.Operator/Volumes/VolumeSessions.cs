@@ -25,8 +25,22 @@ internal sealed class VolumeSessions(
 
     public int Count => sessions.Count;
 
+    /// <summary>Begins a reconcile with the cached volume. Null: the volume is gone, and its session is forgotten.</summary>
+    public VolumeSession? Begin(ObjectKey key)
+    {
+        if (cluster.Volume(key) is not { } informed)
+        {
+            sessions.TryRemove(key, out _);
+            return null;
+        }
+
+        VolumeSession session = Of(informed, cluster.RecordBeforeRestore(informed.Uid));
+        session.Begin(informed);
+        return session;
+    }
+
     /// <param name="beforeRestore">A newer record than the stored one. Only a new session needs it.</param>
-    public VolumeSession Of(Resource<ReplicatedVolume> volume, VolumeRecord? beforeRestore = null)
+    private VolumeSession Of(Resource<ReplicatedVolume> volume, VolumeRecord? beforeRestore)
     {
         string uid = volume.Value.DataUid;
         if (sessions.TryGetValue(volume.Key, out VolumeSession? known))
@@ -51,6 +65,4 @@ internal sealed class VolumeSessions(
         sessions[volume.Key] = session;
         return session;
     }
-
-    public void Forget(ObjectKey key) => sessions.TryRemove(key, out _);
 }

@@ -4,6 +4,7 @@ using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Csi.Snapshots;
 using Colo.Operator.Options;
+using Colo.Operator.Volumes;
 using Grpc.Core;
 using k8s;
 using k8s.Models;
@@ -12,7 +13,7 @@ namespace Colo.Operator.Csi.Volumes;
 
 /// <summary>Looks up what a claim or a volume names as its source. It only ever looks in the namespace of that claim or volume.</summary>
 internal sealed class DataSources(
-    IKubernetes api, ClusterWatch cluster, RestoreSources restores, OperatorOptions options, TimeProvider time)
+    IKubernetes api, ClusterWatch cluster, RestoreSources restores, OperatorOptions options, TimeProvider time) : IVolumeInput
 {
     /// <summary>The volume's failover waits for a look-up.</summary>
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(3);
@@ -25,6 +26,14 @@ internal sealed class DataSources(
 
     public static bool IsImage(ClaimSource? source) =>
         source is { ApiGroup: ReplicatedVolume.Group } && source.Kind == StorageResources.ImageSources.Kind;
+
+    public async ValueTask<ReconcileRequest> AddAsync(ReconcileRequest request, VolumeSession session, CancellationToken token) =>
+        request with
+        {
+            SourceVolume = await OfVolumeAsync(session.Volume, token),
+            SourceSecret = await SecretOfAsync(session.Volume, token),
+            UnfinishedCopy = session.Volume.IsBeingDeleted ? UnfinishedCopyOf(session.Volume) : null,
+        };
 
     /// <summary>Returns the volume that spec.source names, or null if none is needed.</summary>
     public async Task<SourceVolume?> OfVolumeAsync(Resource<ReplicatedVolume> volume, CancellationToken token)

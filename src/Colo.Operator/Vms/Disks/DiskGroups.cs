@@ -1,11 +1,12 @@
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
+using Colo.Operator.Volumes;
 
 namespace Colo.Operator.Vms.Disks;
 
 /// <summary>Finds the other disks of a volume's VM, and queues them when one of them moves.</summary>
-internal sealed class DiskGroups
+internal sealed class DiskGroups : IVolumeInput
 {
     private readonly VmWatch watch;
     private readonly WorkQueue volumes;
@@ -17,8 +18,11 @@ internal sealed class DiskGroups
         watch.Cluster.VolumeChanged += OnVolume;
     }
 
+    public ValueTask<ReconcileRequest> AddAsync(ReconcileRequest request, VolumeSession session, CancellationToken token) =>
+        new(request with { Group = Of(session.Volume.Key), Vm = OwnerOf(session.Volume.Key)?.Metadata.Name });
+
     /// <summary>Null unless the volume is one of several disks of a VM.</summary>
-    public DiskGroup? Of(ObjectKey volume)
+    private DiskGroup? Of(ObjectKey volume)
     {
         if (OwnerOf(volume) is not { } vm)
         {
@@ -32,7 +36,7 @@ internal sealed class DiskGroups
     }
 
     /// <summary>A volume is in one group at most. Otherwise two VMs could move it back and forth.</summary>
-    public ProtectedVirtualMachine? OwnerOf(ObjectKey volume) => VmWatch.OwnerAmong(watch.UsersOf(volume), volume.Name);
+    private ProtectedVirtualMachine? OwnerOf(ObjectKey volume) => VmWatch.OwnerAmong(watch.UsersOf(volume), volume.Name);
 
     private GroupDisk? Describe(ProtectedVirtualMachine vm, VmDiskSpec disk)
     {

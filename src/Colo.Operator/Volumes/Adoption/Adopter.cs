@@ -59,12 +59,6 @@ internal sealed class Adopter(
         }
     }
 
-    /// <summary>The rebuild of the record must wait for these nodes, even if they have not joined the new cluster yet.</summary>
-    public IEnumerable<string> AwaitedNodesOf(Resource<ReplicatedVolume> volume) =>
-        volume.Value.Status is { AdoptedUid: { } uid, RecordRevision: null }
-            ? former.Named(volume.Key).Where(c => c.Status.Uid == uid).SelectMany(c => c.Pair)
-            : [];
-
     /// <summary>The finalizers come first, because a volume that has them is never created empty.</summary>
     private async Task AdoptAsync(VolumeSession session, string uid, FormerCopy[] copies, CancellationToken token)
     {
