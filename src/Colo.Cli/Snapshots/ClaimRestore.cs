@@ -74,6 +74,7 @@ internal sealed class ClaimRestore(ClusterConnection cluster, SnapshotRow row, s
     /// </summary>
     private async Task<ObjectKey> BindAsync(JsonObject spec, JsonObject storageClass, ReplicatedVolumeSpec? origin, CancellationToken token)
     {
+        ReplicatedVolumeSpec volumeSpec = RestoreCommand.SpecFor(row, origin ?? SpecOf(storageClass));
         spec["volumeName"] = $"{VolumePrefix}{Guid.NewGuid()}";
         Resource<JsonObject> claim = await claims.EnsureAsync(key, new() { ["spec"] = spec }, token);
         string volume = IsUnfinished(claim) ? (string)claim.Value["spec"]!["volumeName"]! : throw NameIsUsed();
@@ -86,8 +87,7 @@ internal sealed class ClaimRestore(ClusterConnection cluster, SnapshotRow row, s
                 Labels = new Dictionary<string, string>(StringComparer.Ordinal) { [ProvisionedVolumes.Label] = Claims.Driver },
                 Annotations = SnapshotClient.OriginAnnotations(new(key.Namespace, name), volumeMode: null, filesystem: null),
             };
-            await volumes.CreateAsync(
-                new() { Metadata = metadata, Spec = RestoreCommand.SpecFor(row, origin ?? SpecOf(storageClass)) }, token);
+            await volumes.CreateAsync(new() { Metadata = metadata, Spec = volumeSpec }, token);
         }
         else if (created.Volume?.Spec.Source.Snapshot != row.Key.Name
             || created.Annotation(SnapshotClient.ClaimAnnotation) != key.ToString())
@@ -131,13 +131,15 @@ internal sealed class ClaimRestore(ClusterConnection cluster, SnapshotRow row, s
 
     private ReplicatedVolumeSpec SpecOf(JsonObject storageClass)
     {
-        ReplicatedVolumeSpec spec = new() { Size = row.Status.Size!.Value };
-        JsonNode? parameters = storageClass["parameters"];
-        return spec with
+        JsonObject parameters = storageClass["parameters"]?.AsObject() ?? [];
+        try
         {
-            StoragePool = (string?)parameters?["storagePool"] ?? spec.StoragePool,
-            Replicas = (string?)parameters?["replicas"] == "1" ? 1 : spec.Replicas,
-        };
+            return ClassParameters.ToSpec(parameters.Select(p => KeyValuePair.Create(p.Key, (string)p.Value!)), row.Status.Size!.Value);
+        }
+        catch (ClassParameterException e)
+        {
+            throw new CommandException(ExitCode.Usage, e.Message);
+        }
     }
 
     private async Task<Resource<JsonObject>> ClassAsync(string? wanted, string? former, CancellationToken token)

@@ -54,7 +54,10 @@ public sealed class SnapshotTests(ColoCluster kube)
         await kube.Admin.ApplyAsync(
             $$"""
             {apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: {{app.Namespace}} }, provisioner: csi.colo.dev,
-             volumeBindingMode: WaitForFirstConsumer, reclaimPolicy: Retain}
+             volumeBindingMode: WaitForFirstConsumer, reclaimPolicy: Retain, parameters: {resync.maxBytesPerSecond: 77Mi} }
+            ---
+            {apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: {{other.Namespace}} }, provisioner: csi.colo.dev,
+             parameters: {colour: red} }
             """);
         await Eventually.TrueAsync(
             async () => (await kube.Admin.OutputAsync("get", "colonodes", "-n", cluster.Namespace)).Length > 0, "the nodes are published");
@@ -69,6 +72,7 @@ public sealed class SnapshotTests(ColoCluster kube)
         table.ShouldMatch(@"\ngood +pvc/data-postgres-0 +Ready.*\nbefore-revert-");
         table.Split('\n').ShouldAllBe(line => line.TrimEnd().Length <= 80);
         await ShouldRefuseAsync(other, "no snapshot", "restore", $"{app.Namespace}.good", "stolen");
+        await ShouldRefuseAsync(app, "'colour' of the StorageClass", "restore", "good", "copy", "--storage-class", other.Namespace);
 
         (await app.RunAsync(["snapshot", "restore", "good", "copy", .. inClass])).EnsureSuccess().ShouldBe("pvc/copy is restored\n");
         JsonNode claim = await kube.Admin.JsonAsync("get", "pvc", "-n", app.Namespace, "copy");
@@ -77,6 +81,7 @@ public sealed class SnapshotTests(ColoCluster kube)
         JsonNode persistent = (await kube.Admin.JsonAsync("get", "pv", restored))["spec"]!;
         ((string?)persistent["claimRef"]!["uid"]).ShouldBe((string?)claim["metadata"]!["uid"]);
         ((string?)persistent["persistentVolumeReclaimPolicy"], (string?)persistent["csi"]!["fsType"]).ShouldBe(("Retain", "ext4"));
+        ((string?)(await cluster.VolumeAsync(restored))["spec"]!["resync"]!["maxBytesPerSecond"]).ShouldBe("77Mi");
         await GuestAsync(cluster, (string)persistent["csi"]!["volumeHandle"]!, "read -P 1");
 
         await using IAsyncDisposable api = await StandardApi.InstallAsync(kube.Admin);

@@ -118,7 +118,7 @@ internal sealed class ClassPublisher(IKubernetes api, StorageWatch watch, Driver
     {
         try
         {
-            return volumes.Capacity(ClassParameters.ToSpec(storageClass.ParametersOrEmpty(), new(VolumeOrder.MinBytes)));
+            return volumes.Capacity(VolumeOrder.ParseSpec(storageClass.ParametersOrEmpty(), new(VolumeOrder.MinBytes)));
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.InvalidArgument)
         {

@@ -110,7 +110,7 @@ internal sealed class ControllerService(DriverVolumes volumes, SnapshotCalls sna
     /// <summary>Ignores the capabilities, because the stock provisioner sends one without an access mode.</summary>
     public override Task<GetCapacityResponse> GetCapacity(GetCapacityRequest request, ServerCallContext context)
     {
-        PlacementCapacity capacity = volumes.Capacity(ClassParameters.ToSpec(request.Parameters, new(VolumeOrder.MinBytes)));
+        PlacementCapacity capacity = volumes.Capacity(VolumeOrder.ParseSpec(request.Parameters, new(VolumeOrder.MinBytes)));
         return Task.FromResult(
             new GetCapacityResponse { AvailableCapacity = capacity.TotalBytes, MaximumVolumeSize = capacity.LargestBytes });
     }

@@ -58,7 +58,7 @@ internal sealed record VolumeOrder(string Name, ReplicatedVolumeSpec Spec, long 
             && request.Parameters.TryGetValue(ClassParameters.ClaimName, out string? claimName)
             ? new ObjectKey(claimNamespace, claimName)
             : null;
-        ReplicatedVolumeSpec spec = ClassParameters.ToSpec(request.Parameters, size) with
+        ReplicatedVolumeSpec spec = ParseSpec(request.Parameters, size) with
         {
             Source = new()
             {
@@ -71,6 +71,19 @@ internal sealed record VolumeOrder(string Name, ReplicatedVolumeSpec Spec, long 
             RequiredBytes = range.RequiredBytes,
             Filesystem = request.VolumeCapabilities[0].Mount is { } mount ? StorageResources.FilesystemOrDefault(mount.FsType) : null,
         };
+    }
+
+    /// <exception cref="RpcException">A parameter or the size is not allowed.</exception>
+    public static ReplicatedVolumeSpec ParseSpec(IEnumerable<KeyValuePair<string, string>> parameters, ByteQuantity size)
+    {
+        try
+        {
+            return ClassParameters.ToSpec(parameters, size);
+        }
+        catch (ClassParameterException e)
+        {
+            throw CsiError.Of(e.IsSize ? StatusCode.OutOfRange : StatusCode.InvalidArgument, e.Message);
+        }
     }
 
     /// <summary>The size to which a volume must grow.</summary>

@@ -1,15 +1,13 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using Colo.Contracts;
-using Grpc.Core;
 
-namespace Colo.Operator.Csi.Volumes;
+namespace Colo.Contracts;
 
 /// <summary>
 /// Turns the parameters of a StorageClass into the spec of a volume. A parameter is the path of a field, such as
 /// <c>resync.maxBytesPerSecond</c>, so a new field needs no code here.
 /// </summary>
-internal static class ClassParameters
+public static class ClassParameters
 {
     public const string FilesystemType = "csi.storage.k8s.io/fstype";
 
@@ -34,7 +32,7 @@ internal static class ClassParameters
 
     private static readonly SpecField[] Allowed = [.. SpecField.All.Where(f => !f.IsSection && WhyReserved(f.Path) is null)];
 
-    /// <exception cref="RpcException">A parameter or the size is not allowed.</exception>
+    /// <exception cref="ClassParameterException">A parameter or the size is not allowed.</exception>
     public static ReplicatedVolumeSpec ToSpec(IEnumerable<KeyValuePair<string, string>> parameters, ByteQuantity size)
     {
         JsonObject document = new() { ["size"] = size.ToString() };
@@ -52,7 +50,7 @@ internal static class ClassParameters
         return VolumeRules.All.FirstOrDefault(r => !r.Holds(spec)) switch
         {
             null => spec,
-            { Path: "size" } rule => throw CsiError.Of(StatusCode.OutOfRange, $"The size {rule.Message}. Request less storage."),
+            { Path: "size" } rule => throw new ClassParameterException($"The size {rule.Message}. Request less storage.", isSize: true),
             { } rule => throw Invalid(rule.Path, rule.Message),
         };
     }
@@ -94,6 +92,13 @@ internal static class ClassParameters
     private static JsonNode? ToJson(SpecField field, ReplicatedVolumeSpec spec) =>
         JsonSerializer.SerializeToNode(field.ValueIn(spec), VolumeDocument.JsonOptions);
 
-    private static RpcException Invalid(string name, string fault) => CsiError.Invalid(
+    private static ClassParameterException Invalid(string name, string fault) => new(
         $"The parameter '{name}' of the StorageClass {fault}. Delete the StorageClass and create it again with correct parameters.");
+}
+
+/// <summary>The message says what the user must do.</summary>
+public sealed class ClassParameterException(string message, bool isSize = false) : Exception(message)
+{
+    /// <summary>The class is valid, but not with the requested size.</summary>
+    public bool IsSize => isSize;
 }
