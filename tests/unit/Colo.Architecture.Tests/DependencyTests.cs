@@ -1,4 +1,5 @@
 using System.Reflection;
+using System.Text.RegularExpressions;
 using NetArchTest.Rules;
 
 namespace Colo.Architecture.Tests;
@@ -35,6 +36,21 @@ public sealed class DependencyTests
         ["Colo.Blocks", "Colo.Linux", "Colo.Nbd", "Colo.Fuse", "Colo.Qcow2", "Colo.Replication", "Colo.Contracts", "Colo.Control",
             "Colo.Kubernetes", "Colo.Csi", "Colo.Fronts"];
 
+    /// <summary>The layers of src/Colo.Operator/README.md, from the top. A folder includes its subfolders.</summary>
+    private static readonly string[][] OperatorLayers =
+    [
+        ["Hosting", "Crd"],
+        ["Schedules", "Backups", "Drains", "LostNodes", "DeadMounts", "Nodes", "Keepers", "Tls", "VmAccess"],
+        ["Csi"],
+        ["Snapshots", "Vms"],
+        ["Volumes"],
+        ["Cluster"],
+        ["Options"],
+    ];
+
+    /// <summary>For each top folder of the operator, the other top folders that its code references.</summary>
+    private static readonly Lazy<Dictionary<string, string[]>> OperatorReferences = new(ReadOperatorReferences);
+
     public static TheoryData<string> AllProjects => [.. Repository.Projects.Keys.Order(StringComparer.Ordinal)];
 
     public static TheoryData<string> LibraryProjects => [.. Libraries];
@@ -55,6 +71,29 @@ public sealed class DependencyTests
             .ShouldNot().HaveDependencyOnAny(forbidden)
             .GetResult();
         result.IsSuccessful.ShouldBeTrue($"{string.Join(", ", result.FailingTypeNames ?? [])} -> one of {string.Join(", ", forbidden)}");
+    }
+
+    [Fact]
+    public void No_folder_of_the_operator_references_a_layer_above_it()
+    {
+        static int LayerOf(string folder) => Array.FindIndex(OperatorLayers, layer => layer.Contains(folder));
+        OperatorReferences.Value.Keys.ShouldBe(OperatorLayers.SelectMany(layer => layer), ignoreOrder: true);
+        OperatorReferences.Value["Volumes"].ShouldContain("Cluster", "the search finds references");
+        OperatorReferences.Value
+            .SelectMany(from => from.Value.Where(to => LayerOf(to) < LayerOf(from.Key)), (from, to) => $"{from.Key} -> {to}")
+            .ShouldBeEmpty();
+    }
+
+    [Fact]
+    public void The_folders_of_the_operator_form_no_cycle()
+    {
+        Dictionary<string, string[]> left = new(OperatorReferences.Value, StringComparer.Ordinal);
+        while (left.Keys.FirstOrDefault(folder => !left[folder].Any(left.ContainsKey)) is { } lowest)
+        {
+            left.Remove(lowest);
+        }
+
+        left.Select(from => $"{from.Key} -> {string.Join(", ", from.Value.Where(left.ContainsKey))}").ShouldBeEmpty();
     }
 
     [Fact]
@@ -98,6 +137,17 @@ public sealed class DependencyTests
                 "System.Diagnostics.Stopwatch", "System.TimeProvider", "System.Threading.Thread", "System.Threading.Timer")
             .GetResult();
         result.IsSuccessful.ShouldBeTrue(string.Join(", ", result.FailingTypeNames ?? []));
+    }
+
+    /// <summary>Reads the sources, because the compiler leaves no trace of a constant's type.</summary>
+    private static Dictionary<string, string[]> ReadOperatorReferences()
+    {
+        Dictionary<string, string> code = Directory.EnumerateDirectories(Repository.Projects["Colo.Operator"])
+            .Where(folder => Repository.SourceFiles(folder).Any())
+            .ToDictionary(folder => Path.GetFileName(folder), f => string.Join('\n', Repository.CodeLines(f).Select(line => line.Code)));
+        return code.ToDictionary(
+            from => from.Key,
+            from => code.Keys.Where(to => to != from.Key && Regex.IsMatch(from.Value, $@"\bOperator\.{to}\b")).ToArray());
     }
 
     private static IEnumerable<string> References(string project) =>
