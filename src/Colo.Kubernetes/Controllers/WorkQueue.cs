@@ -8,18 +8,25 @@ namespace Colo.Kubernetes;
 /// </summary>
 public sealed class WorkQueue : IDisposable
 {
+    /// <summary>After this many urgent keys an ordinary one follows, so that none starves.</summary>
+    private const int MaxUrgentInARow = 9;
+
     private readonly WorkQueueOptions options;
     private readonly TimeProvider time;
     private readonly Lock guard = new();
 
     /// <summary>Pending keys that no worker holds.</summary>
-    private readonly Channel<ObjectKey> ready = Channel.CreateUnbounded<ObjectKey>();
+    private readonly LinkedList<ObjectKey> urgent = [], ordinary = [];
 
-    private readonly Dictionary<ObjectKey, long> pending = [];
+    /// <summary>Has one item for each key of those two lists.</summary>
+    private readonly Channel<bool> ready = Channel.CreateUnbounded<bool>();
+
+    private readonly Dictionary<ObjectKey, (long Since, LinkedListNode<ObjectKey> Place, bool IsUrgent)> pending = [];
 
     private readonly Dictionary<ObjectKey, long> taken = [];
     private readonly Dictionary<ObjectKey, int> failures = [];
     private readonly DelayedKeys delayed;
+    private int urgentInARow;
 
     public WorkQueue(string name, WorkQueueOptions options, TimeProvider time)
     {
@@ -31,18 +38,28 @@ public sealed class WorkQueue : IDisposable
 
     public string Name { get; }
 
+    /// <summary>Selects the keys that go first. It runs each time a key is added or retried, so it must be fast.</summary>
+    public Func<ObjectKey, bool>? IsUrgent { get; set; }
+
     /// <summary>Lets tests count the keys that are ready, without taking one.</summary>
     internal int Depth => ready.Reader.Count;
 
     public void Add(ObjectKey key)
     {
+        bool isUrgent = IsUrgent?.Invoke(key) == true;
         lock (guard)
         {
-            if (!pending.TryAdd(key, time.GetTimestamp()))
+            if (pending.ContainsKey(key))
             {
+                if (isUrgent)
+                {
+                    Promote(key);
+                }
+
                 return;
             }
 
+            pending[key] = (time.GetTimestamp(), new(key), isUrgent);
             KubernetesMetrics.QueueAdds.WithLabels(Name).Inc();
             if (!taken.ContainsKey(key))
             {
@@ -97,17 +114,17 @@ public sealed class WorkQueue : IDisposable
     /// <summary>Waits for the next key. The caller must call <see cref="Done"/>, even after a failure.</summary>
     public async ValueTask<ObjectKey> GetAsync(CancellationToken token)
     {
-        ObjectKey key = await ready.Reader.ReadAsync(token);
+        await ready.Reader.ReadAsync(token);
         lock (guard)
         {
-            long now = time.GetTimestamp();
-            pending.Remove(key, out long since);
+            ObjectKey key = TakeNext();
+            long now = time.GetTimestamp(), since = pending[key].Since;
+            pending.Remove(key);
             taken.Add(key, now);
             KubernetesMetrics.QueueDepth.WithLabels(Name).Dec();
             KubernetesMetrics.QueueDuration.WithLabels(Name).Observe(time.GetElapsedTime(since, now).TotalSeconds);
+            return key;
         }
-
-        return key;
     }
 
     public void Done(ObjectKey key)
@@ -132,6 +149,28 @@ public sealed class WorkQueue : IDisposable
     private void HandOut(ObjectKey key)
     {
         KubernetesMetrics.QueueDepth.WithLabels(Name).Inc();
-        ready.Writer.TryWrite(key);
+        (pending[key].IsUrgent ? urgent : ordinary).AddLast(pending[key].Place);
+        ready.Writer.TryWrite(true);
+    }
+
+    private void Promote(ObjectKey key)
+    {
+        LinkedListNode<ObjectKey> place = pending[key].Place;
+        pending[key] = pending[key] with { IsUrgent = true };
+        if (place.List == ordinary)
+        {
+            ordinary.Remove(place);
+            urgent.AddLast(place);
+        }
+    }
+
+    private ObjectKey TakeNext()
+    {
+        bool takesUrgent = urgent.Count > 0 && (ordinary.Count == 0 || urgentInARow < MaxUrgentInARow);
+        urgentInARow = takesUrgent && ordinary.Count > 0 ? urgentInARow + 1 : 0;
+        LinkedList<ObjectKey> level = takesUrgent ? urgent : ordinary;
+        ObjectKey key = level.First!.Value;
+        level.RemoveFirst();
+        return key;
     }
 }

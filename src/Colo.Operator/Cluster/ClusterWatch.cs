@@ -29,6 +29,10 @@ public sealed class ClusterWatch : IDisposable
     private readonly VolumeIndex index = new();
     private readonly ConcurrentDictionary<string, RestoreSign> restoreSigns = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, VolumeRecord> recordsBeforeRestore = new(StringComparer.Ordinal);
+
+    /// <summary>A copy, because an agent notifies under its lock. Its handlers must not take the lock of another agent.</summary>
+    private readonly ConcurrentDictionary<string, bool> unreachable = new(StringComparer.Ordinal);
+
     private readonly UnbrokenHeartbeats renewals;
     private readonly WorkQueue queue;
     private readonly TimeProvider time;
@@ -60,6 +64,8 @@ public sealed class ClusterWatch : IDisposable
         leases.Changed += OnLease;
         nodes.Changed += OnNode;
         watcher.Changed += OnAgent;
+        queue.IsUrgent = key =>
+            Volume(key)?.Value.Status is { } status && (IsUnreachable(status.CurrentPrimary) || IsUnreachable(status.CurrentSecondary));
     }
 
     /// <summary>Why a volume may hold data, although its status says that it has never served.</summary>
@@ -107,6 +113,9 @@ public sealed class ClusterWatch : IDisposable
     /// <summary>The names of all nodes that ever had a Lease here, for finalizers that carry a shortened name.</summary>
     public IEnumerable<string> KnownNodes => leases.List().Select(l => AgentLease.Read(l.Metadata, l.Value.Spec)?.Node)
         .Concat(nodes.List().Select(n => n.Metadata.Name)).OfType<string>();
+
+    /// <summary>Only for the order of work. It may lag behind <see cref="Agents"/>.</summary>
+    public bool IsUnreachable(string? node) => node is not null && unreachable.GetValueOrDefault(node);
 
     /// <inheritdoc cref="VolumeInput.UnheardNodes"/>
     public IReadOnlyCollection<string> UnheardNodesFor(string uid) => restoreSigns.GetValueOrDefault(uid) switch
@@ -254,6 +263,7 @@ public sealed class ClusterWatch : IDisposable
     {
         if (change.Uid is null)
         {
+            unreachable[change.Node] = !watcher.Describe(change.Node).Answers;
             AddAll(index.OfNode(change.Node));
         }
         else if (index.OfUid(change.Uid) is { } key)

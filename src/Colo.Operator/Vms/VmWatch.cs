@@ -44,6 +44,8 @@ internal sealed class VmWatch : IDisposable
         pods.Changed += podsByVm.Apply;
         pods.Changed += OnPod;
         cluster.VolumeChanged += OnVolume;
+        Queue.IsUrgent = key => Vm(key)?.Value.Status?.Record is { } record
+            && (cluster.IsUnreachable(record.Primary?.Node) || cluster.IsUnreachable(record.Secondary?.Node));
     }
 
     public event Action<ResourceChange<ProtectedVirtualMachine>>? VmChanged;

@@ -28,6 +28,43 @@ public sealed class WorkQueueTests : IDisposable
     }
 
     [Fact]
+    public void A_waiting_key_goes_first_when_it_is_added_again_as_an_urgent_one()
+    {
+        queue.Add(A);
+        queue.Add(B);
+        queue.IsUrgent = key => key == B;
+        queue.Add(B);
+        (Take(), Take(), queue.Depth).ShouldBe((B, A, 0));
+    }
+
+    [Fact]
+    public void The_retry_of_an_urgent_key_is_urgent()
+    {
+        queue.IsUrgent = key => key == B;
+        queue.Add(B);
+        queue.Add(A);
+        queue.AddRateLimited(Take());
+        queue.Done(B);
+        time.Advance(TimeSpan.FromMinutes(1));
+        Take().ShouldBe(B);
+    }
+
+    [Fact]
+    public void Every_tenth_key_is_an_ordinary_one()
+    {
+        queue.IsUrgent = key => key.Namespace == "urgent";
+        queue.Add(A);
+        queue.Add(B);
+        for (int i = 0; i < 30; i++)
+        {
+            queue.Add(new("urgent", $"{i}"));
+        }
+
+        List<ObjectKey> order = [.. Enumerable.Range(0, 32).Select(_ => Take())];
+        (order.IndexOf(A), order.IndexOf(B)).ShouldBe((9, 19));
+    }
+
+    [Fact]
     public async Task A_key_added_while_it_is_worked_on_is_handed_out_once_more_and_not_before()
     {
         queue.Add(A);
@@ -97,6 +134,8 @@ public sealed class WorkQueueTests : IDisposable
     {
         FakeTimeProvider clock = new();
         using WorkQueue tested = new("model", new WorkQueueOptions { Jitter = 0 }, clock);
+        int adds = 0;
+        tested.IsUrgent = _ => ++adds % 3 == 0;
         HashSet<ObjectKey> asked = [];
         HashSet<ObjectKey> taken = [];
         foreach ((int step, int number) in history)
