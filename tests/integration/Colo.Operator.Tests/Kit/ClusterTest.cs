@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Colo.Nbd.Client;
 using Colo.Testing;
 using Colo.Testing.Kube;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace Colo.Operator.Tests.Kit;
 
@@ -37,9 +38,12 @@ public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
     }
 
     /// <summary>Runs an operator in the test's process, which costs far less. Disposing it is like a crash.</summary>
-    private protected async Task<MortalOperator> HostOperatorAsync(params IReadOnlyList<string> more)
+    private protected Task<MortalOperator> HostOperatorAsync(params IReadOnlyList<string> more) => HostOperatorAsync(_ => { }, more);
+
+    private protected async Task<MortalOperator> HostOperatorAsync(Action<IServiceCollection> replace, params IReadOnlyList<string> more)
     {
-        MortalOperator started = await MortalOperator.HostAsync(Cluster, hostedLog.Enqueue, more);
+        MortalOperator started =
+            await MortalOperator.StartAsync(Cluster, steps: 1, isStep: _ => false, log: hostedLog.Enqueue, replace: replace, more: more);
         hostedOperators.Add(started);
         return started;
     }
@@ -86,6 +90,7 @@ public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
     public virtual async ValueTask DisposeAsync()
     {
         GC.SuppressFinalize(this);
+        string logs = string.Join('\n', [.. operators.Select(one => one.Log), .. hostedLog]);
         foreach (OperatorProcess one in operators)
         {
             Say($"---- operator\n{one.Log}");
@@ -104,5 +109,6 @@ public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
         }
 
         await Cluster.DisposeAsync();
+        logs.ShouldShowNoBug();
     }
 }

@@ -30,7 +30,7 @@ internal sealed class MortalOperator : IAsyncDisposable
     /// <remarks><paramref name="hangs"/> sees every request to the API server, and selects those that get no answer.</remarks>
     public static async Task<MortalOperator> StartAsync(
         ColoCluster cluster, int steps, Func<string, bool>? isStep = null, string finishTimeout = "0s", Action<string>? log = null,
-        Func<HttpRequestMessage, bool>? hangs = null, params IReadOnlyList<string> more)
+        Func<HttpRequestMessage, bool>? hangs = null, Action<IServiceCollection>? replace = null, params IReadOnlyList<string> more)
     {
         Mortality mortality = new(steps);
         string[] arguments = cluster.OperatorArguments(
@@ -48,6 +48,8 @@ internal sealed class MortalOperator : IAsyncDisposable
             {
                 services.AddSingleton<IAgents>(s => new MortalAgents(s.GetRequiredService<AgentWatcher>(), mortality));
             }
+
+            replace?.Invoke(services);
         });
         await app.StartAsync();
         return new(app, mortality);

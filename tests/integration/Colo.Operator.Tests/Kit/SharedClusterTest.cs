@@ -36,6 +36,7 @@ public abstract class SharedClusterTest : ClusterTest
         try
         {
             await ResetAsync();
+            Operator.Log.ShouldShowNoBug();
         }
         catch
         {

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
+using Colo.Operator.Tests.Kit;
 using Colo.Testing;
 using Colo.Testing.Kube;
 using Colo.Testing.Local;
@@ -92,7 +93,9 @@ public sealed class VmCluster(KubeApiServerFixture kube) : IAsyncLifetime
 
     public async ValueTask DisposeAsync()
     {
+        string log = Operator?.Log ?? "";
         await (Operator?.DisposeAsync() ?? ValueTask.CompletedTask);
         await (cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
+        log.ShouldShowNoBug();
     }
 }
