@@ -103,6 +103,21 @@ spec:
           for: 5m
           labels:
             severity: warning
+        - alert: ColoReconcileFailing
+          annotations:
+            description: It makes no progress with at least one object. Other objects and
+              other controllers are not affected.
+            runbook: Search the operator's log for "{{ $labels.controller }}:", which names
+              the object and the error.
+            runbook_url: http://localhost:4173/runbooks/ColoReconcileFailing.html
+            summary: The operator's controller {{ $labels.controller }} keeps failing
+          expr: |-
+            sum by (controller) (increase(controller_runtime_reconcile_errors_total{job="colo-operator"}[10m])) > 5
+            or (sum by (controller) (increase(controller_runtime_reconcile_errors_total{job="colo-operator"}[10m])) > 0
+              and sum by (controller) (avg_over_time(controller_runtime_active_workers{job="colo-operator"}[10m])) > 0.7)
+          for: 15m
+          labels:
+            severity: warning
         - expr: colo:replica:placed and on (node) ALERTS{alertname="ColoAgentDown", alertstate="firing"}
           record: colo:replica:agent_down
         - expr: |-

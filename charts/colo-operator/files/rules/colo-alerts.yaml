@@ -89,6 +89,20 @@ groups:
           description: After that, new connections are rejected. Without the operator's certificate, no volume fails over.
           runbook: Renew the certificate, which `helm upgrade` does for the operator with tls.mode selfSigned.
           runbook_url: http://localhost:4173/runbooks/ColoCertificateExpiresSoon.html
+      # A failing object is retried at least once a minute, while a few conflicts are normal. A hanging one fails only every five
+      # minutes, but keeps a worker busy.
+      - alert: ColoReconcileFailing
+        expr: |-
+          sum by (controller) (increase(controller_runtime_reconcile_errors_total{job="colo-operator"}[10m])) > 5
+          or (sum by (controller) (increase(controller_runtime_reconcile_errors_total{job="colo-operator"}[10m])) > 0
+            and sum by (controller) (avg_over_time(controller_runtime_active_workers{job="colo-operator"}[10m])) > 0.7)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The operator's controller {{ $labels.controller }} keeps failing
+          description: It makes no progress with at least one object. Other objects and other controllers are not affected.
+          runbook: Search the operator's log for "{{ $labels.controller }}:", which names the object and the error.
+          runbook_url: http://localhost:4173/runbooks/ColoReconcileFailing.html
 
       - record: colo:replica:agent_down
         expr: colo:replica:placed and on (node) ALERTS{alertname="ColoAgentDown", alertstate="firing"}

@@ -388,6 +388,49 @@ tests:
         eval_time: 15m
         exp_samples: []
 
+  - name: ColoReconcileFailing fires for a controller that fails at its longest backoff, and for one that hangs
+    interval: 1m
+    input_series:
+      - *operator
+      - series: 'controller_runtime_reconcile_errors_total{job="colo-operator",controller="provisioner"}'
+        values: '0+0.9x40'
+      - series: 'controller_runtime_active_workers{job="colo-operator",controller="provisioner"}'
+        values: '0x40'
+      - series: 'controller_runtime_reconcile_errors_total{job="colo-operator",controller="drain"}'
+        values: '0x4 1x4 2x4 3x4 4x4 5x4 6x4 7x4 8x4'
+      - series: 'controller_runtime_active_workers{job="colo-operator",controller="drain"}'
+        values: '1x40'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoReconcileFailing",alertstate="firing"}
+        eval_time: 30m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoReconcileFailing",alertstate="firing",controller="provisioner",severity="warning"}'
+            value: 1
+          - labels: 'ALERTS{alertname="ColoReconcileFailing",alertstate="firing",controller="drain",severity="warning"}'
+            value: 1
+  - name: ColoReconcileFailing does not fire for rare conflicts, a short outage, a busy controller or another operator
+    interval: 1m
+    input_series:
+      - *operator
+      - series: 'controller_runtime_reconcile_errors_total{job="colo-operator",controller="provisioner"}'
+        values: '0x4 1x4 2x4 3x4 4x4 5x4 6x4 7x4 8x4'
+      - series: 'controller_runtime_active_workers{job="colo-operator",controller="provisioner"}'
+        values: '0x40'
+      - series: 'controller_runtime_reconcile_errors_total{job="colo-operator",controller="colonode"}'
+        values: '0x4 100 200 300x33'
+      - series: 'controller_runtime_active_workers{job="colo-operator",controller="colonode"}'
+        values: '0x40'
+      - series: 'controller_runtime_reconcile_errors_total{job="colo-operator",controller="replicatedvolume"}'
+        values: '3x40'
+      - series: 'controller_runtime_active_workers{job="colo-operator",controller="replicatedvolume"}'
+        values: '8x40'
+      - series: 'controller_runtime_reconcile_errors_total{job="other-operator",controller="other"}'
+        values: '0+10x40'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoReconcileFailing",alertstate="firing"}[40m])
+        eval_time: 40m
+        exp_samples: []
+
   - name: ColoVmDown fires alone for a VM that does not run
     interval: 1m
     input_series:
