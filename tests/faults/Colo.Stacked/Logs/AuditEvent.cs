@@ -11,6 +11,8 @@ internal sealed record AuditEvent(int Server, JsonNode Json)
 
     public string? Resource => (string?)Json["objectRef"]?["resource"];
 
+    public int? Code => (int?)Json["responseStatus"]?["code"];
+
     public DateTime Received => (DateTime)Json["requestReceivedTimestamp"]!;
 
     public DateTime Answered => (DateTime)Json["stageTimestamp"]!;
@@ -31,6 +33,6 @@ internal sealed record AuditEvent(int Server, JsonNode Json)
     {
         JsonNode? target = Json["objectRef"];
         string path = string.Join('/', new[] { Resource, (string?)target?["name"], (string?)target?["subresource"] }.OfType<string>());
-        return $"{Pod}: {Verb} {path} {Json["responseStatus"]?["code"]} after {(Answered - Received).TotalSeconds:F2} s";
+        return $"{Pod}: {Verb} {path} {Code} after {(Answered - Received).TotalSeconds:F2} s";
     }
 }

@@ -22,7 +22,7 @@ internal sealed class LossyRun(StackedCluster cluster)
         VolumeStatus[] before = await Task.WhenAll(volumes.Select(volume => volume.Volume.ReadAsync()));
         await DegradeAsync(lossPercent, longestDelay);
 
-        cluster.Log.Print("| minute | new API connections | lists | new watches | requests | changes of leader | longest pause, s |");
+        cluster.Log.Print("| minute | new API connections | lists | new watches | all requests | changes of leader | longest pause, s |");
         cluster.Log.Print("|---|---|---|---|---|---|---|");
         int leaderChanges = 0;
         for (int minute = 1; minute <= minutes; minute++)
@@ -86,10 +86,10 @@ internal sealed class LossyRun(StackedCluster cluster)
         await Task.WhenAll(volumes.Select(volume => volume.WaitForWritesAsync()));
         int changes = (await OperatorLease.ReadAsync(cluster.Api)).Transitions - before.Transitions;
         int connections = logs.NewConnections().Count();
-        List<string> verbs = [.. logs.AuditEvents().Select(request => request.Verb)];
-        int lists = verbs.Count(verb => verb == "list"), watches = verbs.Count(verb => verb == "watch");
+        List<AuditEvent> requests = [.. logs.AuditEvents()];
+        int lists = requests.Count(r => r.Verb == "list" && !IsPoll(r)), watches = requests.Count(r => r.Verb == "watch");
         cluster.Log.Print(
-            $"| {minute} | {connections} | {lists} | {watches} | {verbs.Count} | {changes} "
+            $"| {minute} | {connections} | {lists} | {watches} | {requests.Count} | {changes} "
             + $"| {volumes.Max(volume => volume.LongestPause).TotalSeconds:F1} |");
         if (connections > MaxConnectionsPerMinute || lists + watches > MaxListsPerMinute)
         {
@@ -98,4 +98,7 @@ internal sealed class LossyRun(StackedCluster cluster)
 
         return changes;
     }
+
+    /// <summary>A leader always polls for certificate requests and for CRDs that are not installed. No fault causes these lists.</summary>
+    private static bool IsPoll(AuditEvent list) => list is { Resource: "certificatesigningrequests" } or { Code: 404 };
 }
