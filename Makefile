@@ -12,7 +12,7 @@
 #   ROUNDS=20 SEED=7          chaos
 #   STACKED='--cases 0 2'     pauses, deaths, lossy: arguments
 #   FROM=COMMIT               upgrade, e2e: the older version (upgrade: default is each release)
-#   SCENARIO='*drained*'      e2e: only these scenarios
+#   SCENARIO='*drained*'      e2e, e2e-stacked: only these scenarios
 #   KUBEVIRT=FOLDER           e2e-kubevirt: KubeVirt's manifest and image archives (docs/kubevirt.md)
 #   BENCH='--rounds 3'        bench: arguments
 #   SCALE='--volumes 200'     scale: arguments
@@ -37,8 +37,9 @@ SEED_FIRST ?= 1
 ROUNDS ?= 20
 SEED ?=
 # Each takes less than an hour on two cores.
-PARTS ?= rare faults seeds upgrade kubevirt e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms vm memory stages powercut fuzz chaos \
-	pauses deaths lossy simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable
+PARTS ?= rare faults seeds upgrade kubevirt e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-stacked vm memory stages powercut \
+	fuzz chaos pauses deaths lossy \
+	simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable
 
 SIMULATOR = tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation
 STACKED_CLUSTER = eng/precompile.sh && tests/faults/Colo.Stacked/bin/$(CONFIGURATION)/net10.0/colo-stacked
@@ -105,6 +106,14 @@ e2e-ipv6: ## Three scenarios of e2e on nodes whose primary family is IPv6
 
 e2e-vms: ## The scenarios of e2e with protected VMs
 	@SCENARIO='*.Scenarios.Vm* -*Alert*' eng/e2e.sh
+
+# A second dead node would cost etcd its quorum.
+ONE_NODE_LOST = *.NodeLossTests.* *Network_of_the_primary_cut *drained_and_then_switched_off *Deleted_while_its_secondary_is_dead \
+	*_whose_node_is_killed* *Claim_whose_primary_is_killed* *_loses_its_network *_loses_only_the_cluster_network *_loses_its_node
+
+.PHONY: e2e-stacked
+e2e-stacked: ## The scenarios of e2e that lose one node, which also runs etcd and an API server
+	@COLO_STACKED=1 SCENARIO='$(or $(SCENARIO),$(ONE_NODE_LOST))' eng/e2e.sh
 
 e2e-kubevirt: ## Run real KubeVirt on that cluster (root; needs KUBEVIRT=FOLDER)
 	@eng/e2e-kubevirt.sh

@@ -107,6 +107,7 @@ containerd                   containerd
 runc                         runc
 containernetworking-plugins  /usr/lib/cni/bridge
 ethtool                      ethtool
+haproxy                      haproxy
 catatonit                    catatonit
 buildah                      buildah
 LIST

@@ -16,6 +16,7 @@
 #   FROM=COMMIT           starts with the images of that commit, so that an upgrade scenario changes between two builds
 #   RELEASE=FOLDER        uses the chart, images and kubectl-colo of `make release`. With FROM, it starts with that commit's chart too
 #   INSTALL=manifest      with RELEASE, applies install.yaml instead. Scenarios that need Helm or other values then fail
+#   COLO_STACKED=1        each node runs an etcd member and an API server, so only one node may be down at a time
 #   KEEP=1                leaves the cluster as it is at the end (tests/cluster/down.sh removes it)
 #   PRECOMPILED=1         fills the images with the output of eng/build.sh and eng/precompile.sh, which saves minutes after `make test`
 #   CONFIGURATION         Release (default) or Debug

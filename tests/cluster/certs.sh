@@ -22,12 +22,12 @@ make_certificate() {
       "${3:+subjectAltName=$3}") -out "$file.crt" 2>/dev/null
 }
 
-# make_kubeconfig FILE CERTIFICATE: embeds the certificates, so that the file is self-contained.
+# make_kubeconfig FILE CERTIFICATE [ADDRESS]: embeds the certificates, so that the file is self-contained.
 make_kubeconfig() {
   cat >"$1" <<YAML
 apiVersion: v1
 kind: Config
-clusters: [{name: e2e, cluster: {server: "https://$switch_ip:6443", certificate-authority-data: $(base64 -w0 "$certs/ca.crt")}}]
+clusters: [{name: e2e, cluster: {server: "https://${3:-$switch_ip}:6443", certificate-authority-data: $(base64 -w0 "$certs/ca.crt")}}]
 users: [{name: $2, user: {client-certificate-data: $(base64 -w0 "$certs/$2.crt"), client-key-data: $(base64 -w0 "$certs/$2.key")}}]
 contexts: [{name: e2e, context: {cluster: e2e, user: $2}}]
 current-context: e2e

@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# control.sh start|stop etcd|kube-apiserver|kube-controller-manager|kube-scheduler
+# control.sh start|stop etcd|kube-apiserver|kube-controller-manager|kube-scheduler|balancer
 # One program of the control plane, in the namespace of the switch. A stop is SIGKILL; etcd's data stay.
+# A stacked cluster has the balancer here, instead of etcd and the API server.
 . "$(dirname "$0")/lib.sh"
+. "$here/stacked.sh"
 
 # With setsid the program outlives this shell and gets no signals from its terminal.
 launch() {
@@ -24,25 +26,16 @@ start_etcd() {
 }
 
 start_kube-apiserver() {
-  local c=$state/certs arguments
-  arguments=(
-    --etcd-servers=http://127.0.0.1:2379 --bind-address=0.0.0.0 --secure-port=6443 --advertise-address="$switch_ip"
-    --tls-cert-file="$c/apiserver.crt" --tls-private-key-file="$c/apiserver.key" --client-ca-file="$c/ca.crt"
-    --authorization-mode=Node,RBAC --enable-admission-plugins=NodeRestriction   # as kubeadm sets it up
-    --allow-privileged=true --service-cluster-ip-range="$services"
-    --service-account-issuer=https://kubernetes.default.svc.cluster.local
-    --service-account-signing-key-file="$c/accounts.key" --service-account-key-file="$c/accounts.pub"
-    --kubelet-client-certificate="$c/apiserver-kubelet.crt" --kubelet-client-key="$c/apiserver-kubelet.key"
-    --kubelet-certificate-authority="$c/ca.crt" --kubelet-preferred-address-types=InternalIP
-    --proxy-client-cert-file="$c/front-proxy.crt" --proxy-client-key-file="$c/front-proxy.key"
-    --requestheader-client-ca-file="$c/front-proxy-ca.crt" --requestheader-allowed-names=front-proxy-client
-    --requestheader-username-headers=X-Remote-User --requestheader-group-headers=X-Remote-Group
-    --requestheader-extra-headers-prefix=X-Remote-Extra-
-    --enable-aggregator-routing=true   # calls webhooks and aggregated APIs at their pods, so they need no kube-proxy
-    --default-not-ready-toleration-seconds="$eviction_seconds" --default-unreachable-toleration-seconds="$eviction_seconds"
-  )
+  local arguments
+  mapfile -t arguments < <(api_server_flags "$state/certs" "$switch_ip")
   launch kube-apiserver "$programs/kube-apiserver" "${arguments[@]}"
   poll 60 "the API server's readiness" api get --raw /readyz
+}
+
+start_balancer() {
+  balancer_configuration >"$state/haproxy.cfg"
+  launch balancer haproxy -db -f "$state/haproxy.cfg"
+  poll 120 "an API server's readiness" api get --raw /readyz
 }
 
 start_kube-controller-manager() {
@@ -66,6 +59,7 @@ start_kube-scheduler() {
     --leader-elect=false
 }
 
+[[ -z $stacked || $2 != @(etcd|kube-apiserver) ]] || die "in a stacked cluster, $2 runs on the nodes"
 case $1 in
   start) ended "$2" || die "$2 is running"; "start_$2" ;;
   stop) end_process "$2" ;;

@@ -4,6 +4,7 @@
 #                  link's name has 15 characters
 #   COLO_STATE     where the cluster keeps its state (default artifacts/e2e/cluster)
 #   COLO_IPV6      1: nodes and pods have both families, and IPv6 is their primary one. Services stay IPv4
+#   COLO_STACKED   1: up.sh puts an etcd member and an API server on each of the first three nodes
 #   COLO_PROGRAMS  folder with kube-apiserver, kubelet ... (default: what `eng/kube.sh cluster` prints)
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
@@ -12,12 +13,14 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 repo=$(cd "$here/../.." && pwd)
 cluster=${COLO_CLUSTER:-colo-e2e}
 state=${COLO_STATE:-$repo/artifacts/e2e/cluster}
+stacked=${COLO_STACKED:-}
+[[ ! -e $state/stacked ]] || stacked=1
 programs=${COLO_PROGRAMS:-}
 [[ -n $programs ]] || programs=$("$repo/eng/kube.sh" cluster)
 
 # Addresses exist only inside the namespaces made here, so they cannot collide with the machine's own.
 readonly network=10.88.0                    # the node NAME with number I is .1I (node1: 10.88.0.11)
-readonly switch_ip=$network.1               # the bridge, and the API server
+readonly switch_ip=$network.1               # the bridge, and the API server or the balancer in front of several
 readonly pods=10.244                        # node I gives its pods 10.244.I.0/24
 readonly services=10.96.0.0/16 api_service_ip=10.96.0.1
 readonly ipv6=${COLO_IPV6:-} network6=fd88: pods6=fd44   # node I is fd88::1I, and gives its pods fd44:I::/64
@@ -47,6 +50,28 @@ poll() {
 
 in_switch() { nsenter --net="/run/netns/$switch_ns" -- "$@"; }
 api() { in_switch "$programs/kubectl" --kubeconfig "$kubeconfig" "$@"; }
+
+# api_server_flags CERTIFICATE-FOLDER ADDRESS: prints one flag a line.
+api_server_flags() {
+  local c=$1 arguments
+  arguments=(
+    --etcd-servers=http://127.0.0.1:2379 --bind-address=0.0.0.0 --secure-port=6443 --advertise-address="$2"
+    --tls-cert-file="$c/apiserver.crt" --tls-private-key-file="$c/apiserver.key" --client-ca-file="$c/ca.crt"
+    --authorization-mode=Node,RBAC --enable-admission-plugins=NodeRestriction   # as kubeadm sets it up
+    --allow-privileged=true --service-cluster-ip-range="$services"
+    --service-account-issuer=https://kubernetes.default.svc.cluster.local
+    --service-account-signing-key-file="$c/accounts.key" --service-account-key-file="$c/accounts.pub"
+    --kubelet-client-certificate="$c/apiserver-kubelet.crt" --kubelet-client-key="$c/apiserver-kubelet.key"
+    --kubelet-certificate-authority="$c/ca.crt" --kubelet-preferred-address-types=InternalIP
+    --proxy-client-cert-file="$c/front-proxy.crt" --proxy-client-key-file="$c/front-proxy.key"
+    --requestheader-client-ca-file="$c/front-proxy-ca.crt" --requestheader-allowed-names=front-proxy-client
+    --requestheader-username-headers=X-Remote-User --requestheader-group-headers=X-Remote-Group
+    --requestheader-extra-headers-prefix=X-Remote-Extra-
+    --enable-aggregator-routing=true   # calls webhooks and aggregated APIs at their pods, so they need no kube-proxy
+    --default-not-ready-toleration-seconds="$eviction_seconds" --default-unreachable-toleration-seconds="$eviction_seconds"
+  )
+  printf '%s\n' "${arguments[@]}"
+}
 
 # ---- processes: each PID is recorded with its start time, so that a reused PID is never signalled ----
 

@@ -92,7 +92,10 @@ services() {
   export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root
   mkdir -p /var/log/node
   keep_running containerd containerd --config /etc/containerd/config.toml --log-level warn &
-  local tries archive
+  local service tries archive
+  for service in /etc/colo-services/*; do
+    [[ ! -e $service ]] || keep_running "${service##*/}" bash "$service" &
+  done
   for ((tries = 0; tries < 200; tries++)); do ctr version >/dev/null 2>&1 && break; sleep 0.1; done
   for archive in /var/lib/colo-images/*.tar; do import "$archive"; done
   keep_running kubelet /colo/programs/kubelet --config=/etc/kubernetes/kubelet.yaml --kubeconfig=/etc/kubernetes/kubelet.kubeconfig \

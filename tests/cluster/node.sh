@@ -10,8 +10,11 @@
 #   heal         undoes a cut and a freeze
 #   sh COMMAND   runs a command on the node
 #   pids WORD    prints the host PIDs of its processes whose command line contains WORD
+#   await-api    in a stacked cluster, waits until its API server is ready
+#   lead-etcd    in a stacked cluster, makes its etcd member the leader
 . "$(dirname "$0")/lib.sh"
 . "$here/certs.sh"
+. "$here/stacked.sh"
 verb=$1 node=$2 ip=$(node_ip "$2")
 shift 2
 readonly cable=$cluster-${node#node} lan_cable=$cluster-l${node#node} ns=$cluster-$node folder=$state/nodes/$node
@@ -60,9 +63,10 @@ make_cable() {
   "${inside[@]}" ip link set eth0 up
   "${inside[@]}" ip route add default via "$switch_ip"
   "${inside[@]}" sysctl -qw net.ipv4.ip_forward=1
-  # Replaces kube-proxy for the only service that is needed, the API server.
+  # Replaces kube-proxy for the only service that is needed, the API server. A stacked node runs the real kube-proxy.
   local chain
   for chain in PREROUTING OUTPUT; do
+    ! is_member "$node" || break
     "${inside[@]}" iptables -w -t nat -A $chain -d "$api_service_ip" -p tcp --dport 443 -j DNAT --to-destination "$switch_ip:6443"
   done
   [[ -n $ipv6 ]] || return 0
@@ -101,6 +105,7 @@ make_disk() {
   make_certificate "$node" "/O=system:nodes/CN=system:node:$node" "IP:$ip,IP:$ip6,DNS:$node"
   cp "$certs"/{ca.crt,"$node.crt","$node.key"} "$disk/etc/kubernetes/"
   make_kubeconfig "$disk/etc/kubernetes/kubelet.kubeconfig" "$node"
+  if is_member "$node"; then install_control_plane; fi
   containerd_configuration >"$disk/etc/containerd/config.toml"
   kubelet_configuration >"$disk/etc/kubernetes/kubelet.yaml"
   # Without a network plugin no node becomes Ready, though most pods here use the node's own network.
@@ -195,5 +200,7 @@ case $verb in
   kill | cut) "${verb}_"; log "$node: $verb" ;;
   sh) in_node "$node" "$@" ;;
   pids) pids "$1" ;;
+  await-api) ! is_member "$node" || poll 90 "the API server of $node" is_api_server_ready "$node" ;;
+  lead-etcd) ! is_member "$node" || poll 30 "the etcd of $node leads" take_etcd_lead "$node" ;;
   *) die "no verb '$verb'" ;;
 esac

@@ -12,7 +12,9 @@ for program in etcd containerd runc iptables conntrack socat openssl ip nsenter 
   command -v "$program" >/dev/null || die "$program is missing: eng/deps.sh cluster"
 done
 [[ ! -e $state/pids && ! -e /run/netns/$switch_ns ]] || die "a cluster '$cluster' is there: down.sh first"
+[[ -z $stacked ]] || ((nodes >= 3)) || die "a stacked cluster needs three nodes"
 mkdir -p "$state"/{pids,logs,nodes,images,certs}
+[[ -z $stacked ]] || touch "$state/stacked"
 
 make_switch() {
   ip netns add "$switch_ns"
@@ -42,20 +44,35 @@ make_identities() {
   make_certificate admin /O=system:masters/CN=e2e-admin
   make_certificate controller-manager /CN=system:kube-controller-manager
   make_certificate scheduler /CN=system:kube-scheduler
+  [[ -z $stacked ]] || make_certificate kube-proxy /CN=system:kube-proxy
   make_kubeconfig "$kubeconfig" admin
   make_kubeconfig "$state/controller-manager.kubeconfig" controller-manager
   make_kubeconfig "$state/scheduler.kubeconfig" scheduler
 }
 
+# start_control_plane NAME...: what provides the API at the switch's address.
+start_control_plane() {
+  local name
+  for name in "$@" kube-controller-manager kube-scheduler; do "$here/control.sh" start "$name"; done
+  poll 30 "the default service account" api -n default get serviceaccount default
+}
+
+boot_nodes() {
+  local i boot boots=()
+  "$here/images.sh" pause "$state/images"
+  for ((i = 1; i <= nodes; i++)); do "$here/node.sh" boot "node$i" & boots+=($!); done
+  for boot in "${boots[@]}"; do wait "$boot"; done
+}
+
 make_switch
 make_identities
 cgroup_make cp
-for name in etcd kube-apiserver kube-controller-manager kube-scheduler; do "$here/control.sh" start "$name"; done
-poll 30 "the default service account" api -n default get serviceaccount default
-
-"$here/images.sh" pause "$state/images"
-boots=()
-for ((i = 1; i <= nodes; i++)); do "$here/node.sh" boot "node$i" & boots+=($!); done
-for boot in "${boots[@]}"; do wait "$boot"; done
+if [[ -n $stacked ]]; then
+  boot_nodes
+  start_control_plane balancer
+else
+  start_control_plane etcd kube-apiserver
+  boot_nodes
+fi
 for ((i = 1; i <= nodes; i++)); do poll 120 "node$i Ready" api wait --for=condition=Ready "node/node$i" --timeout=1s; done
 log "$nodes nodes Ready; kubeconfig (inside the namespace $switch_ns): $kubeconfig"

@@ -13,6 +13,9 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
 
     public string Resources { get; init; } = "{requests: {storage: 256Mi}}";
 
+    /// <summary>The pod runs on this node while that is available.</summary>
+    public Node? PreferredNode { get; init; }
+
     public string Pod => name + "-0";
 
     /// <summary>The name of the PersistentVolume and of the ReplicatedVolume.</summary>
@@ -44,6 +47,9 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
     /// <summary>Like <see cref="ApplyAsync"/>, for a claim that exists.</summary>
     public async Task RunAsync(string script, bool isBlock = false)
     {
+        string preference = PreferredNode is null ? "" : $$"""
+            {weight: 100, preference: {matchFields: [{key: metadata.name, operator: In, values: [{{PreferredNode.Name}}]}]} }
+            """;
         await cluster.Kubectl.ApplyAsync(
             $$"""
             apiVersion: apps/v1
@@ -55,6 +61,7 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
                 metadata: {labels: {app: {{name}} } }
                 spec:
                   hostNetwork: true
+                  affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{{preference}}]} }
                   terminationGracePeriodSeconds: 2
                   securityContext: {runAsUser: {{(isBlock ? 0 : User)}}, fsGroup: {{User}}}
                   containers:

@@ -11,6 +11,9 @@ internal static class ClusterSettings
 
     public static string Kubeconfig => Path.Combine(State, "admin.kubeconfig");
 
+    /// <summary>True if each node runs an etcd member and an API server.</summary>
+    public static bool IsStacked { get; } = File.Exists(Path.Combine(State, "stacked"));
+
     /// <summary>Directory for measurements and for the diagnostics of failed scenarios.</summary>
     public static string Results { get; } = Environment.GetEnvironmentVariable("COLO_RESULTS") ?? Path.GetDirectoryName(State)!;
 

@@ -40,6 +40,8 @@ public sealed class KubeCluster : IDisposable
             await node.HealAsync();
         }
 
+        // A node that was dead only briefly still counts as Ready.
+        await Task.WhenAll(Nodes.Select(node => node.WaitForApiServerAsync()));
         await Poll.UntilAsync("all nodes Ready", UnreadyNodesAsync);
         await Poll.UntilAsync("all agents and operators Ready", UnreadyPodsAsync);
         await Poll.UntilAsync("an operator leads", async () => await LeaderAsync() is null ? "none" : null);
@@ -59,6 +61,17 @@ public sealed class KubeCluster : IDisposable
 
         return (await PodsAsync("operator")).FirstOrDefault(pod => holder?.Split('@')[0] == pod.Name && pod.IsReady) is { } leader
             ? NodeOf(leader.Node) : null;
+    }
+
+    /// <summary>Kills the node of the leading operator. In a stacked cluster, that node first gets etcd's leader too.</summary>
+    internal async Task KillWithLeadersAsync(Node node)
+    {
+        await Poll.UntilAsync(
+            "a standby runs on another node",
+            async () => (await PodsAsync("operator")).Any(pod => pod.IsReady && pod.Node != node.Name) ? null : "none");
+        await node.LeadEtcdAsync();
+        (await LeaderAsync()).ShouldBe(node, "the leading operator has moved");
+        await node.KillAsync();
     }
 
     /// <summary>Upgrades the release to the other one of the two image tags, and waits for the agents and keepers.</summary>

@@ -26,6 +26,12 @@ internal sealed record Node(string Name)
 
     public Task HealAsync() => ClusterSettings.ScriptAsync("node.sh", "heal", Name);
 
+    /// <summary>Does nothing unless the cluster is stacked.</summary>
+    public Task WaitForApiServerAsync() => IfStackedAsync("await-api");
+
+    /// <summary>Does nothing unless the cluster is stacked.</summary>
+    public Task LeadEtcdAsync() => IfStackedAsync("lead-etcd");
+
     /// <summary>Drops all packets between the two nodes, in both directions.</summary>
     public Task CutFromAsync(Node other) => FilterAsync("-A", other);
 
@@ -70,6 +76,9 @@ internal sealed record Node(string Name)
 
     /// <summary>A file on the node's disk, whether it is on or not.</summary>
     public string OnDisk(string path) => Path.Combine(ClusterSettings.State, "nodes", Name, "disk") + path;
+
+    private Task IfStackedAsync(string verb) =>
+        ClusterSettings.IsStacked ? ClusterSettings.ScriptAsync("node.sh", verb, Name) : Task.CompletedTask;
 
     /// <summary>Drops the answers before they are routed, so that the node's pods get none either.</summary>
     private Task<string> FilterApiServerAsync(string verb) => ClusterSettings.ScriptAsync(

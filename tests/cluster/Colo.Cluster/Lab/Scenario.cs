@@ -87,20 +87,20 @@ public abstract class Scenario(KubeCluster cluster) : IAsyncLifetime
         return volume;
     }
 
-    internal async Task<Claim> ClaimAsync(string script, string volumeMode = "Filesystem", string storageClass = "colo")
+    internal async Task<Claim> ClaimAsync(string script, string volumeMode = "Filesystem", string storageClass = "colo", Node? node = null)
     {
-        Claim claim = new(cluster, Measurements.ObjectName);
+        Claim claim = new(cluster, Measurements.ObjectName) { PreferredNode = node };
         volumes.Add(claim);
         await claim.ApplyAsync(script, volumeMode, storageClass);
         return claim;
     }
 
-    /// <summary>Applies nothing yet. The leading operator runs on the VM's third node.</summary>
-    internal async Task<Vm> VmAsync()
+    /// <summary>Applies nothing yet. The leading operator runs on the VM's third node, or on its first if requested.</summary>
+    internal async Task<Vm> VmAsync(bool withLeader = false)
     {
         Node leader = await cluster.LeaderAsync() ?? throw new InvalidOperationException("no operator leads");
         Node[] others = [.. cluster.Nodes.Where(node => node != leader)];
-        Vm vm = new(cluster, others[0], others[1]);
+        Vm vm = new(cluster, withLeader ? leader : others[0], others[1]);
         volumes.Add(vm);
         return vm;
     }

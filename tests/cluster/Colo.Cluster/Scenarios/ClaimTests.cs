@@ -10,6 +10,16 @@ public sealed class ClaimTests(KubeCluster cluster) : Scenario(cluster)
     public Task Claim_whose_node_is_killed() => WithDatabaseAsync((_, client, node) => LoseAsync(node, client));
 
     [Fact]
+    public async Task Claim_whose_node_is_killed_together_with_the_leaders() => await WithDatabaseAsync(
+        async (claim, client, node) =>
+        {
+            (await claim.FieldAsync("status.currentPrimary")).ShouldBe(node.Name);
+            await Cluster.KillWithLeadersAsync(node);
+            await client.WaitForCommitsAsync(except: node);
+        },
+        on: await Cluster.LeaderAsync());
+
+    [Fact]
     public Task Claim_whose_primary_is_killed_while_its_copy_moves() => WithDatabaseAsync(async (claim, client, node) =>
     {
         const string Since = "status.conditions[?(@.type==\"Protected\")].lastTransitionTime";
@@ -277,11 +287,11 @@ public sealed class ClaimTests(KubeCluster cluster) : Scenario(cluster)
     }
 
     /// <param name="fault">Gets the node that runs the database.</param>
-    private async Task WithDatabaseAsync(Func<Claim, DatabaseClient, Node, Task> fault, string storageClass = "colo")
+    private async Task WithDatabaseAsync(Func<Claim, DatabaseClient, Node, Task> fault, string storageClass = "colo", Node? on = null)
     {
         long start = Stopwatch.GetTimestamp();
         await using DatabaseClient client = new(Cluster.Nodes);
-        Claim claim = await ClaimAsync(DatabaseClient.Server, storageClass: storageClass);
+        Claim claim = await ClaimAsync(DatabaseClient.Server, storageClass: storageClass, node: on);
         await client.WaitForCommitsAsync();
         Measurements.Add("apply to commits", Stopwatch.GetElapsedTime(start));
 

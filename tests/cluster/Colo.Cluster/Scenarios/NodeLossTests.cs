@@ -12,7 +12,11 @@ public sealed class NodeLossTests(KubeCluster cluster) : Scenario(cluster)
     public async Task Primary_killed() => await KillPrimaryAsync(await VolumeAsync());
 
     [Fact]
-    public async Task Primary_killed_together_with_the_leading_operator() => await KillPrimaryAsync(await VolumeAsync(withLeader: true));
+    public async Task Primary_killed_together_with_the_leading_operator()
+    {
+        Volume volume = await VolumeAsync(withLeader: true);
+        await KillPrimaryAsync(volume, () => Cluster.KillWithLeadersAsync(volume.Primary));
+    }
 
     [Fact]
     public async Task Secondary_killed()
@@ -49,11 +53,11 @@ public sealed class NodeLossTests(KubeCluster cluster) : Scenario(cluster)
         await KillPrimaryAsync(volume);
     }
 
-    private static async Task KillPrimaryAsync(Volume volume)
+    private static async Task KillPrimaryAsync(Volume volume, Func<Task>? kill = null)
     {
         await using GuestWriter old = volume.WriterOn(volume.Primary);
         await using GuestWriter successor = volume.WriterOn(volume.Secondary);
-        TimeSpan silent = await TakeoverAsync(old, successor, volume.Primary.KillAsync);
+        TimeSpan silent = await TakeoverAsync(old, successor, kill ?? volume.Primary.KillAsync);
         Measurements.Add("kill to first answer on the other node", silent);
 
         long start = Stopwatch.GetTimestamp();

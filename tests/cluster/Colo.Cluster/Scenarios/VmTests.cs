@@ -38,6 +38,18 @@ public sealed class VmTests(KubeCluster cluster) : Scenario(cluster)
     }
 
     [Fact]
+    public async Task Vm_in_lockstep_whose_node_is_killed_together_with_the_leaders()
+    {
+        Vm vm = await ProtectedAsync(ProtectionMode.Lockstep, withLeader: true);
+        await using RecordClient client = new();
+
+        Measurements.Add("kill: the connection paused for", await client.LongestPauseAsync(() => Cluster.KillWithLeadersAsync(vm.First)));
+
+        await vm.WaitRunsOnAsync(vm.Second);
+        await vm.VerifyAsync(client);
+    }
+
+    [Fact]
     public async Task Vm_in_lockstep_whose_node_loses_its_network()
     {
         Vm vm = await ProtectedAsync(ProtectionMode.Lockstep);
@@ -300,9 +312,9 @@ public sealed class VmTests(KubeCluster cluster) : Scenario(cluster)
         await vm.VerifyAsync(client);
     }
 
-    private async Task<Vm> ProtectedAsync(ProtectionMode mode)
+    private async Task<Vm> ProtectedAsync(ProtectionMode mode, bool withLeader = false)
     {
-        Vm vm = await VmAsync();
+        Vm vm = await VmAsync(withLeader);
         await vm.ApplyVolumesAsync();
         long start = Stopwatch.GetTimestamp();
         await vm.ApplyAsync(mode);
