@@ -10,13 +10,15 @@ namespace Colo.Cli.Cluster;
 internal sealed class ClusterVolume
 {
     private readonly Resource<JsonObject> resource;
+    private readonly JsonObject document;
 
     public ClusterVolume(Resource<JsonObject> resource)
     {
         this.resource = resource;
+        document = RecordedStatus.Of(resource.Value);
         try
         {
-            Volume = resource.Value.Deserialize<ReplicatedVolume>(VolumeDocument.JsonOptions);
+            Volume = document.Deserialize<ReplicatedVolume>(VolumeDocument.JsonOptions);
         }
         catch (JsonException e)
         {
@@ -54,10 +56,10 @@ internal sealed class ClusterVolume
     public string? Annotation(string key) =>
         resource.Metadata.Annotations is { } all && all.TryGetValue(key, out string? value) ? value : null;
 
-    /// <summary>The raw object for machine-readable output. Like kubectl, it omits managedFields.</summary>
+    /// <summary>The whole object for machine-readable output. Like kubectl, it omits managedFields.</summary>
     public JsonObject Document()
     {
-        JsonObject copy = (JsonObject)resource.Value.DeepClone();
+        JsonObject copy = (JsonObject)document.DeepClone();
         (copy["metadata"] as JsonObject)?.Remove("managedFields");
         return copy;
     }

@@ -130,6 +130,33 @@ public sealed class StatusTests(ColoCluster cluster)
         (await cluster.Admin.RunWithInputAsync(all, ["apply", "--dry-run=server", "-f", "-"])).EnsureSuccess().ShouldContain("db");
     }
 
+    [Theory]
+    [InlineData("Protected", "Stale", "Degraded")]
+    [InlineData("Protected", "Syncing", "Syncing")]
+    [InlineData("FailingOver", "Stale", "FailingOver")]
+    public async Task No_format_shows_protection_that_the_record_denies(string stored, string record, string shown)
+    {
+        Coloctl coloctl = await cluster.AsAdminAsync();
+        JsonObject status = ColoCluster.Protected();
+        (status["phase"], status["secondaryState"]) = (stored, record);
+        status["conditions"] = new JsonArray(Condition("Protected", "True", "InSync"), Condition("Degraded", "False", "AsExpected"));
+        await cluster.CreateVolumeAsync(coloctl.Namespace, "db", status);
+
+        foreach (string format in (string[])["text", "wide", "json", "yaml"])
+        {
+            foreach (string[] selection in (string[][])[[], ["db"]])
+            {
+                string output = (await coloctl.RunAsync(["status", .. selection, "-o", format])).EnsureSuccess();
+                output.ShouldMatch($"(db|[Pp]hase\"?:) +\"?{shown}");
+                output.ShouldNotMatch("(db|[Pp]hase\"?:) +\"?Protected|Protected +True|InSync|node-b +Secondary +Running +yes +yes");
+            }
+        }
+
+        JsonNode json = JsonNode.Parse((await coloctl.RunAsync("status", "db", "-o", "json")).EnsureSuccess())!["status"]!;
+        json["conditions"]!.AsArray().Select(c => (string?)c!["status"]).ShouldBe(["False", shown == "Degraded" ? "True" : "False"]);
+        json["replicas"]!.AsArray().Select(r => (bool)r!["inSync"]!).ShouldBe([true, false]);
+    }
+
     [Fact]
     public async Task Yaml_is_a_manifest_that_can_be_applied()
     {
@@ -178,4 +205,7 @@ public sealed class StatusTests(ColoCluster cluster)
         (await Tool.RunAsync("kill", "-INT", $"{watching.Pid}")).EnsureSuccess();
         (await watching.WaitAsync()).ExitCode.ShouldBe(0);
     }
+
+    private static JsonObject Condition(string type, string status, string reason) =>
+        new() { ["type"] = type, ["status"] = status, ["reason"] = reason, ["message"] = "a message" };
 }
