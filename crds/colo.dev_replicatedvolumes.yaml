@@ -769,7 +769,7 @@ spec:
                       type: string
                 x-kubernetes-list-type: atomic
               conditions:
-                description: The conditions Ready, Protected, Degraded, Resyncing, FailoverInProgress, SpecApplied, BufferFull and MountDead.
+                description: The conditions Ready, Protected, Degraded, Resyncing, FailoverInProgress, SpecApplied, BufferFull, MountDead, SnapshotsProtected and ControlPlaneSurvives.
                 type: array
                 items:
                   type: object

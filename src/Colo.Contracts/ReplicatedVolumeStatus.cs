@@ -113,7 +113,10 @@ public sealed record ReplicatedVolumeStatus
     /// <summary>Replication errors that are not cleared yet.</summary>
     public IReadOnlyList<VolumeError> Errors { get; init; } = [];
 
-    /// <summary>The conditions Ready, Protected, Degraded, Resyncing, FailoverInProgress, SpecApplied, BufferFull and MountDead.</summary>
+    /// <summary>
+    /// The conditions Ready, Protected, Degraded, Resyncing, FailoverInProgress, SpecApplied, BufferFull, MountDead, SnapshotsProtected and
+    /// ControlPlaneSurvives.
+    /// </summary>
     public IReadOnlyList<VolumeCondition> Conditions { get; init; } = [];
 
     /// <summary>
@@ -383,6 +386,12 @@ public static class ConditionType
 
     /// <summary>False if a copy lacks a snapshot that has no backup. Absent until the volume has a snapshot. Only in Kubernetes.</summary>
     public const string SnapshotsProtected = "SnapshotsProtected";
+
+    /// <summary>
+    /// False if the failure of one node of the volume also stops the control plane, so that the volume can neither fail over nor accept
+    /// writes. Absent if no Node has a role in the control plane, as in a managed cluster. Only in Kubernetes.
+    /// </summary>
+    public const string ControlPlaneSurvives = "ControlPlaneSurvives";
 
     /// <summary>False if the operator cannot apply a part of the spec, such as an invalid value or a new size.</summary>
     public const string SpecApplied = "SpecApplied";

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using System.Text.Json.Nodes;
 using Colo.Cli.Doctor;
 using Colo.Contracts;
 using Colo.Testing;
@@ -17,14 +18,8 @@ public sealed class DoctorTests(KubeApiServerFixture kube) : IClassFixture<KubeA
     public async Task Real_agents_pass_until_one_dies_and_missing_rights_never_give_OK()
     {
         await using ChartInstallation chart = await ChartInstallation.StartAsync(kube, "a", "b");
-        await using OperatorProcess leader = OperatorProcess.Start(
-            [.. chart.Cluster.OperatorArguments().Except(["--leader-elect=false"]), "--leader-elect=true", "--leader-lease=60s"]);
-        await chart.AddNodeAsync("a", "agent", "keeper", "operator");
-        await chart.AddNodeAsync("b", "agent", "keeper", "operator");
-        chart.Kubelet.Exec = (pod, command) =>
-            Tool.RunAsync(AgentCommandLine.Program, [command[2], $"{chart.Cluster[pod[^1..]].Pid}", .. command[4..]]);
-        await Eventually.TrueAsync(
-            async () => (await chart.Admin.RunAsync("nodes")).Output.Split(" Ready ").Length == 3, "both nodes are published");
+        await using OperatorProcess leader = StartLeader(chart);
+        await AddTwoHealthyNodesAsync(chart);
 
         (await TextAsync(chart.Admin, exitCode: 0)).ShouldMatch("OK +ports +the agents reach each other");
 
@@ -43,6 +38,45 @@ public sealed class DoctorTests(KubeApiServerFixture kube) : IClassFixture<KubeA
         Has(found, Problem, "ports", "b", "The operator has no connection");
         Has(found, Problem, "nodes", null, "needs 2 nodes");
         Has(found, NotChecked, "pools", "b", "no report");
+    }
+
+    [Fact]
+    public async Task A_node_that_the_control_plane_needs_is_a_warning_until_etcd_has_a_third_vote()
+    {
+        await using ChartInstallation chart = await ChartInstallation.StartAsync(kube, "a", "b");
+        await using OperatorProcess leader = StartLeader(chart);
+        await AddTwoHealthyNodesAsync(chart);
+        (string a, string b) = (chart.Cluster.Node("a"), chart.Cluster.Node("b"));
+        (await TextAsync(chart.Admin, exitCode: 0)).ShouldNotContain("control-plane");
+
+        await kube.Admin.OutputAsync("label", "node", a, "node-role.kubernetes.io/control-plane=");
+        (await TextAsync(chart.Admin, exitCode: 0)).ShouldMatch($@"(?s)WARNING: control-plane on {a}\n.*one API\s+server.*small\s+device");
+
+        await kube.Admin.OutputAsync("label", "node", b, "node-role.kubernetes.io/control-plane=");
+        (await TextAsync(chart.Admin, exitCode: 0)).ShouldNotContain("control-plane");
+
+        await kube.Admin.OutputAsync("create", "serviceaccount", "etcd", "-n", "kube-system");
+        await AddEtcdPodAsync(a);
+        await AddEtcdPodAsync(b);
+        (await TextAsync(chart.Admin, exitCode: 0)).ShouldMatch($@"(?s)WARNING: control-plane on {a}, {b}\n.*third\s+vote");
+
+        await chart.Cluster.Server.CreateAsync("/api/v1/nodes", "small", new JsonObject { ["node-role.kubernetes.io/etcd"] = "true" });
+        (await TextAsync(chart.Admin, exitCode: 0)).ShouldMatch("OK +control-plane +survives");
+
+        await kube.Admin.OutputAsync("delete", "node", "small");
+        await kube.Admin.OutputAsync("label", "node", a, "colo.dev/excluded=true");
+        await Eventually.TrueAsync(
+            async () => (await chart.DiagnoseAsync()).Findings.Where(f => f.Check == "control-plane").ToArray() is [var only]
+                && only.Node == b,
+            "an evacuated node has no warning");
+
+        Task AddEtcdPodAsync(string node) => kube.Admin.ApplyAsync(
+            $$"""
+            apiVersion: v1
+            kind: Pod
+            metadata: {name: etcd-{{node}}, namespace: kube-system, labels: {component: etcd, tier: control-plane} }
+            spec: {nodeName: {{node}}, serviceAccountName: etcd, containers: [{name: etcd, image: etcd}]}
+            """);
     }
 
     [Fact]
@@ -163,6 +197,20 @@ public sealed class DoctorTests(KubeApiServerFixture kube) : IClassFixture<KubeA
         files["missing.txt"].ShouldContain("pods/agent-dead/agent.log: The node is not Ready");
         files["missing.txt"].ShouldNotContain(".yaml");
         string.Concat(files.Values).ShouldNotMatch("hunter2|aHVudGVyMg");
+    }
+
+    private static OperatorProcess StartLeader(ChartInstallation chart) => OperatorProcess.Start(
+        [.. chart.Cluster.OperatorArguments().Except(["--leader-elect=false"]), "--leader-elect=true", "--leader-lease=60s"]);
+
+    private static async Task AddTwoHealthyNodesAsync(ChartInstallation chart)
+    {
+        await chart.AddNodeAsync("a", "agent", "keeper", "operator");
+        await chart.AddNodeAsync("b", "agent", "keeper", "operator");
+        chart.Kubelet.Exec = (pod, command) =>
+            Tool.RunAsync(AgentCommandLine.Program, [command[2], $"{chart.Cluster[pod[^1..]].Pid}", .. command[4..]]);
+        string[] nodes = ["nodes", "--operator-namespace", chart.Admin.Namespace];
+        await Eventually.TrueAsync(
+            async () => (await chart.Admin.RunAsync(nodes)).Output.Split(" Ready ").Length == 3, "both nodes are published");
     }
 
     private static void Has(Diagnosis found, CheckResult result, string check, string? node, string text) =>

@@ -25,7 +25,8 @@ internal static class StatusPages
 
     public static Page Conditions() => new Page("Phases and conditions", """
         `status.phase` sums up an object, and `status.message` explains it. Scripts should wait for a condition:
-        `kubectl wait --for=condition=Protected rvol/NAME`. The status is not updated while no operator runs.
+        `kubectl wait --for=condition=Protected rvol/NAME`. The status is not updated while no operator runs. The primary still
+        writes `status.secondaryState`, so `kubectl get` can then show Protected beside Stale. `kubectl colo status` shows Degraded instead.
         """)
         .Add("## Phases of a volume").List("phase", "VolumePhase")
         .Add("## Conditions of a volume").List("condition", "ConditionType")
@@ -34,6 +35,8 @@ internal static class StatusPages
         .List("reason", "VolumeState")
         .Add("### Reasons of SpecApplied", "The condition is False with these reasons.").List("reason", "UnappliedSpec")
         .Add("### Reasons of MountDead").List("reason", "MountDeadReason")
+        .Add("### Reasons of ControlPlaneSurvives", "[The doctor](../doctor.md#the-control-plane) names the remedy.")
+        .List("reason", "ControlPlaneRisk")
         .Add("## Phases of a VM").List("phase", "VmPhase")
         .Add("## Conditions of a VM", """
             `Ready` is True if the VM runs and its keeper answers. `Protected` is True in the phase Protected.
