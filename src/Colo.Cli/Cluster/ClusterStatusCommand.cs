@@ -75,6 +75,9 @@ internal static class ClusterStatusCommand
         {
             string? warning = await OperatorLease.WarningAsync(query.Client.Cluster, volumes, token);
             query.Render(Terminal.Output, volumes, await query.EventsAsync(volumes, token), warning);
+
+            // These warnings can be permanent, so they stay out of the table that scripts read.
+            Console.Error.Write(query.WarningsOfList(volumes));
         }
 
         return ExitCode.Ok;
@@ -134,7 +137,11 @@ internal static class ClusterStatusCommand
                 else if (screen is not null && (isNew || drawAges))
                 {
                     string? warning = SilenceOf(informer) ?? operatorWarning;
-                    screen.Show(console => query.Render(console, volumes, events, warning));
+                    screen.Show(console =>
+                    {
+                        query.Render(console, volumes, events, warning);
+                        console.Write(new Text(query.WarningsOfList(volumes), new Style(Color.Yellow)));
+                    });
                 }
 
                 await changed.WaitAsync(drawAges || !informer.Synced.IsCompleted ? Redraw : ReadClaimsEvery, token);

@@ -79,6 +79,10 @@ internal sealed record StatusQuery(VolumeClient Client, string? Name, bool AllNa
         return Output == ClusterOutput.Json ? VolumeDocument.ToJson(document) + "\n" : VolumeDocument.ToYaml(document);
     }
 
+    /// <summary>The details of one volume contain their own warning.</summary>
+    public string WarningsOfList(IReadOnlyList<ClusterVolume> volumes) => ControlPlaneWarning.Of(
+        Name is null ? volumes : [], v => (Claims.NamespaceOf(v) == Scope ? "" : $"{Claims.NamespaceOf(v)}/") + Claims.NameOf(v));
+
     public void Render(
         IAnsiConsole console, IReadOnlyList<ClusterVolume> volumes, IReadOnlyList<ClusterEvent>? events, string? warning = null)
     {

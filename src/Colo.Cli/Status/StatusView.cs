@@ -87,6 +87,10 @@ public static class StatusView
         }
     }
 
+    /// <summary>Null unless the control plane is known to stop with a node of the volume.</summary>
+    public static string? ControlPlaneWarning(ReplicatedVolumeStatus status) =>
+        status.Conditions.FirstOrDefault(c => c is { Type: ConditionType.ControlPlaneSurvives, Status: "False" })?.Message;
+
     private static void Section(IAnsiConsole console, string title, IRenderable content, bool wrap = true)
     {
         console.MarkupLine($"[bold green]{title}[/]");
@@ -110,6 +114,11 @@ public static class StatusView
         Pair(grid, "UID", volume.DataUid);
         grid.AddRow(SafeText.Of("Phase:"), SafeText.Of(status.Phase.ToString(), PhaseStyle(status.Phase)));
         Pair(grid, "Reason", status.Message);
+        if (ControlPlaneWarning(status) is { } warning)
+        {
+            grid.AddRow(SafeText.Of("Warning:"), SafeText.Of(warning, new Style(Color.Yellow)));
+        }
+
         if (status.FailoverHold is { } hold)
         {
             Pair(grid, "Hold", hold.Limit is { } limit ? $"{hold.Name}, for at most {limit}" : $"{hold.Name}, no time limit");

@@ -158,6 +158,24 @@ public sealed class StatusTests(ColoCluster cluster)
     }
 
     [Fact]
+    public async Task Volumes_that_share_a_node_with_the_control_plane_get_one_warning_that_stays_out_of_the_table()
+    {
+        Coloctl coloctl = await cluster.AsAdminAsync();
+        foreach (string name in (string[])["a", "b", "c", "d", "e", "f", "g"])
+        {
+            string survives = name switch { "a" => "True", "b" => "Unknown", _ => "False" };
+            JsonObject status = ColoCluster.Protected();
+            status["conditions"] = new JsonArray(Condition("ControlPlaneSurvives", survives, "OnlyApiServer"));
+            await cluster.CreateVolumeAsync(coloctl.Namespace, name, status);
+        }
+
+        ToolResult list = await coloctl.RunAsync("status");
+
+        list.Error.ShouldBe("Warning for c, d, e and 2 more: a message\n");
+        list.EnsureSuccess().Split('\n', StringSplitOptions.RemoveEmptyEntries).Length.ShouldBe(8);
+    }
+
+    [Fact]
     public async Task Yaml_is_a_manifest_that_can_be_applied()
     {
         Coloctl coloctl = await cluster.AsAdminAsync();
