@@ -4,6 +4,7 @@ using Colo.Hosting;
 using Colo.Kubernetes;
 using Colo.Operator.Backups;
 using Colo.Operator.Cluster;
+using Colo.Operator.ControlPlane;
 using Colo.Operator.Csi;
 using Colo.Operator.Csi.Snapshots;
 using Colo.Operator.Csi.Volumes;
@@ -141,6 +142,7 @@ public static class OperatorHost
         services.AddSingleton<Adopter>();
         services.AddSingleton<WorkerLimit>();
         services.AddSingleton<FeatureReports>();
+        services.AddSingleton<IVolumeCondition, ControlPlaneCondition>();
         services.AddSingleton<VolumeInputs>().AddSingleton<VolumeAdmission>().AddSingleton<VolumeReports>();
         services.AddSingleton<VolumeWorker>();
         services.AddSingleton<IControllerSource, VolumeController>();
