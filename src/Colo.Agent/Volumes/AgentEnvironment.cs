@@ -25,13 +25,8 @@ public sealed class AgentEnvironment(
     ILoggerFactory logs,
     TimeProvider time) : IReplicaEnvironment
 {
-    /// <summary>
-    /// All secondaries of a dead node start to poll at once. Each concurrent request needs its own TLS connection to the API server, and
-    /// those handshakes would delay the failovers.
-    /// </summary>
-    private const int MaxConcurrentPolls = 2;
-
-    private readonly SemaphoreSlim polls = new(MaxConcurrentPolls);
+    /// <summary>After a node's death, each of its volumes polls a record. Those reads must leave the API server to the failovers.</summary>
+    private readonly Pace polls = new(TimeSpan.FromMilliseconds(100), time);
 
     public string NodeName => options.NodeName;
 
@@ -54,18 +49,7 @@ public sealed class AgentEnvironment(
     public IReplicaFiles FilesOf(string pool, string uid) =>
         new ReplicaFiles(options, memory, pool, uid) { OnPoolDisk = change => pools.RequireDisk(options.Pools[pool], change) };
 
-    public async ValueTask<bool> PollInTurnAsync(Func<CancellationToken, ValueTask<bool>> poll, CancellationToken token)
-    {
-        await polls.WaitAsync(token);
-        try
-        {
-            return await poll(token);
-        }
-        finally
-        {
-            polls.Release();
-        }
-    }
+    public Task WaitForPollTurnAsync(CancellationToken token) => polls.WaitAsync(token);
 
     public IVolumeRecordStore RecordsOf(ReplicaSpec spec) => records.Of(spec);
 

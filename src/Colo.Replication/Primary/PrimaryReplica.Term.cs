@@ -9,7 +9,7 @@ namespace Colo.Replication;
 /// </summary>
 public sealed partial class PrimaryReplica
 {
-    /// <summary>How often a degraded primary reads the record. A forced failover fences it within about this time.</summary>
+    /// <summary>How often a degraded primary reads the record, if its node has few of them. A forced failover fences it by then.</summary>
     private static readonly TimeSpan DegradedPollInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>
@@ -131,6 +131,7 @@ public sealed partial class PrimaryReplica
                     break;
                 }
 
+                await (PollInterval == DegradedPollInterval ? options.WaitForPollTurnAsync(token) : Task.CompletedTask);
                 await PollRecordAsync();
                 await StopTrackingIfSingleAsync();
                 wait = PollInterval;

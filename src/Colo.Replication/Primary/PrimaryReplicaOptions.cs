@@ -52,6 +52,9 @@ public sealed record PrimaryReplicaOptions
 
     public TimeSpan ArbiterRetryLast { get; init; } = TimeSpan.FromSeconds(5);
 
+    /// <inheritdoc cref="IReplicaEnvironment.WaitForPollTurnAsync"/>
+    public Func<CancellationToken, Task> WaitForPollTurnAsync { get; init; } = _ => Task.CompletedTask;
+
     /// <summary>The first value of <see cref="PrimaryReplica.ResyncSettings"/>.</summary>
     public ResyncSpec ResyncSettings { get; init; } = new();
 

@@ -25,8 +25,8 @@ public interface IReplicaEnvironment
 
     IVolumeRecordStore RecordsOf(ReplicaSpec spec);
 
-    /// <summary>Runs a poll of a record that no guest waits for. The node may delay it while others are running.</summary>
-    ValueTask<bool> PollInTurnAsync(Func<CancellationToken, ValueTask<bool>> poll, CancellationToken token) => poll(token);
+    /// <summary>Precedes a poll of a record that no guest waits for. The node limits the rate of all such polls.</summary>
+    Task WaitForPollTurnAsync(CancellationToken token) => Task.CompletedTask;
 
     Task<ISecondaryConnection> ConnectAsync(PeerSpec peer, string uid, long term, CancellationToken token);
 

@@ -47,7 +47,8 @@ internal sealed class StaleCheck(IReplicaEnvironment environment, ReplicaMetadat
             TimeSpan pause = environment.Limits.RetryInterval;
             do
             {
-                if (await environment.PollInTurnAsync(isStale, token))
+                await environment.WaitForPollTurnAsync(token);
+                if (await isStale(token))
                 {
                     return true;
                 }

@@ -100,6 +100,7 @@ public sealed partial class PrimaryRole
                 ForgetLossAsync = () => metadata.TryUpdateAsync(known => known with { HasUnreportedLoss = false }),
                 Reopens = start.Reopens,
                 ArbiterRetryLast = limits.RetryInterval,
+                WaitForPollTurnAsync = environment.WaitForPollTurnAsync,
                 ResyncSettings = spec.Settings.Resync,
                 ResyncChunkBytes = limits.ResyncChunkBytes,
                 ResyncSettleBytes = limits.ResyncSettleBytes,
