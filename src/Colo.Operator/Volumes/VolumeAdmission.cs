@@ -1,3 +1,4 @@
+using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
@@ -14,6 +15,12 @@ internal sealed class VolumeAdmission(
 
     /// <summary>The status of a volume with a new primary waits at most this long for the failovers of other volumes.</summary>
     private static readonly TimeSpan LongestStatusDelay = TimeSpan.FromSeconds(30);
+
+    /// <summary>A status that only reports a silent copy waits from this long before the heartbeat timeout to this long after it.</summary>
+    private static readonly TimeSpan TimeoutMargin = TimeSpan.FromSeconds(1);
+
+    /// <summary>An agent that only the operator cannot reach is never silent for this long, because it renews its Lease.</summary>
+    private static readonly TimeSpan MissedRenewal = TimeSpan.FromSeconds(2);
 
     public WorkerLimit.Slot Open(ObjectKey volume) => limit.Open(volume);
 
@@ -44,8 +51,13 @@ internal sealed class VolumeAdmission(
     /// Guests wait for updates of the record, so these go first. A write of the status would make the API server repeat the new primary's
     /// update, and would take its time from other failovers.
     /// </summary>
-    public TimeSpan? DelayOfStatus(VolumeSession session, VolumePlan plan)
+    public TimeSpan? DelayOfStatus(VolumeSession session, VolumePlan plan, VolumeInput input)
     {
+        if (AwaitsRecordChange(plan, input))
+        {
+            return plan.RecheckAfter;
+        }
+
         if (plan.Actions.Count > 0 || session.OpenedAt is not { } opened)
         {
             return null;
@@ -56,7 +68,7 @@ internal sealed class VolumeAdmission(
         {
             { State: VolumeState.PrimaryWaiting } when age < RecordUpdateTime => RecordUpdateTime - age,
             { State: VolumeState.PrimaryWaiting or VolumeState.SecondaryLost, Consumers.Change: null, Reminder: null }
-                when age < LongestStatusDelay && limit.HasWaitingFailover => VolumeWorker.RetryDelay,
+                when age < LongestStatusDelay && limit.HasFailover => VolumeWorker.RetryDelay,
             _ => null,
         };
     }
@@ -70,4 +82,11 @@ internal sealed class VolumeAdmission(
 
     public Task<bool> EnsureFinalizersAsync(VolumeSession session, ReconcileDecision decision, CancellationToken token) =>
         finalizers.EnsureAsync(session, decision.Nodes, token);
+
+    /// <summary>A copy is about to count as lost. The operator then fails over, or the primary records it as Stale.</summary>
+    private static bool AwaitsRecordChange(VolumePlan plan, VolumeInput input) =>
+        plan is { State: VolumeState.PrimarySuspect or VolumeState.SecondaryLost, Actions.Count: 0, Consumers.Change: null, Reminder: null }
+        && input.Record is { SecondaryState: SecondaryState.InSync } record
+        && input.Replica(plan.State == VolumeState.PrimarySuspect ? record.Primary : record.Secondary) is { Answers: false } silent
+        && silent.SilentFor > MissedRenewal && (silent.SilentFor - input.Spec.Failover.HeartbeatTimeout.Value).Duration() < TimeoutMargin;
 }

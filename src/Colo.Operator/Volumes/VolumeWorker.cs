@@ -67,7 +67,7 @@ internal sealed class VolumeWorker(
         }
 
         inputs.StartPodChecks(session, plan);
-        if (admission.DelayOfStatus(session, plan) is { } delay)
+        if (admission.DelayOfStatus(session, plan, decision.Input) is { } delay)
         {
             return delay;
         }

@@ -11,17 +11,21 @@ namespace Colo.Operator.Volumes;
 /// <remarks>A volume that got no slot is queued again when one becomes free. Failovers come first, then the longest wait.</remarks>
 internal sealed class WorkerLimit(OperatorOptions options, WorkQueue queue)
 {
+    private const string FailoversTo = "failovers to ";
+
     private readonly Lock gate = new();
     private readonly Dictionary<string, int> taken = new(StringComparer.Ordinal);
     private readonly Dictionary<ObjectKey, Waiter> waiters = [];
 
-    public bool HasWaitingFailover
+    /// <summary>A failover is running, or waits for a slot.</summary>
+    public bool HasFailover
     {
         get
         {
             lock (gate)
             {
-                return waiters.Values.Any(waiter => waiter.IsFailover);
+                return waiters.Values.Any(waiter => waiter.IsFailover)
+                    || taken.Keys.Any(party => party.StartsWith(FailoversTo, StringComparison.Ordinal));
             }
         }
     }
@@ -46,7 +50,7 @@ internal sealed class WorkerLimit(OperatorOptions options, WorkQueue queue)
         int ofNode = Math.Max(2, options.Workers / 4);
         foreach (string node in nodes)
         {
-            string party = isFailover ? $"failovers to {node}" : node;
+            string party = isFailover ? FailoversTo + node : node;
             yield return (party, ofNode);
             yield return ($"{party}, for volumes of namespace {volumeNamespace}", ThreeQuartersOf(ofNode));
         }

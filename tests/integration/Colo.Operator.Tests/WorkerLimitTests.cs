@@ -106,9 +106,21 @@ public sealed class WorkerLimitTests : IDisposable
         limit.Open(new("one", "deleted")).Dispose();
 
         (await QueuedAsync()).ShouldBe(["next"]);
-        limit.HasWaitingFailover.ShouldBeTrue();
         limit.Open(new("one", "next")).TryTake(Plan("node-a", VolumeState.TakingOver), 2).ShouldBeNull();
-        limit.HasWaitingFailover.ShouldBeFalse();
+    }
+
+    [Fact]
+    public void A_failover_counts_while_it_waits_and_while_it_runs()
+    {
+        WorkerLimit.Slot[] running = StartFailovers();
+        limit.HasFailover.ShouldBeTrue();
+        Wait("last", since: 1);
+        Array.ForEach(running, slot => slot.Dispose());
+        limit.HasFailover.ShouldBeTrue();
+
+        limit.Open(new("one", "last")).Dispose();
+
+        limit.HasFailover.ShouldBeFalse();
     }
 
     [Fact]
