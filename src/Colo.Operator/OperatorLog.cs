@@ -56,6 +56,9 @@ internal static partial class OperatorLog
     [LoggerMessage(2208, LogLevel.Error, "{Controller}: reconcile of {Key} continues without a feature that failed")]
     public static partial void FeatureFailed(this ILogger log, Exception cause, string controller, ObjectKey key);
 
+    [LoggerMessage(2209, LogLevel.Warning, "volume {Volume}: planning it in advance failed")]
+    public static partial void RehearsalFailed(this ILogger log, Exception cause, ObjectKey volume);
+
     [LoggerMessage(2300, LogLevel.Information, "volume {Volume}: {Verb} {Outcome}: {Message}")]
     public static partial void RequestSettled(this ILogger log, string volume, string verb, string outcome, string message);
 

@@ -3,6 +3,7 @@ using Colo.Operator.Cluster;
 using Colo.Operator.LostNodes;
 using Colo.Operator.Options;
 using Colo.Operator.Tls;
+using Colo.Operator.Volumes;
 using k8s.Models;
 
 namespace Colo.Operator.Hosting;
@@ -19,7 +20,8 @@ internal sealed class LeadingService(
     TimeProvider time,
     ILogger<LeadingService> log,
     IEnumerable<IControllerSource> features,
-    KubeletLeases? kubelets = null) : BackgroundService
+    KubeletLeases? kubelets = null,
+    Rehearsal? rehearsal = null) : BackgroundService
 {
     private volatile bool isReconciling;
 
@@ -54,9 +56,9 @@ internal sealed class LeadingService(
     }
 
     /// <summary>A new leader then already knows how long each agent and each kubelet has been silent.</summary>
-    private Task WatchAsync(CancellationToken token) => kubelets is null
-        ? Together.RunAsync(token, cluster.RunAsync, snapshots.RunAsync)
-        : Together.RunAsync(token, cluster.RunAsync, snapshots.RunAsync, kubelets.RunAsync);
+    private Task WatchAsync(CancellationToken token) => Together.RunAsync(
+        token, cluster.RunAsync, snapshots.RunAsync, end => kubelets?.RunAsync(end) ?? Task.Delay(Timeout.Infinite, end),
+        end => rehearsal?.RunAsync(end) ?? Task.Delay(Timeout.Infinite, end));
 
     /// <summary>Signing starts at once, because an agent without a certificate is unreachable.</summary>
     private Task LeadAsync(CancellationToken stop, CancellationToken token)

@@ -241,6 +241,11 @@ public static class OperatorHost
 
     private static void AddLeadership(this IServiceCollection services, OperatorOptions options)
     {
+        if (options.LeaderElect)
+        {
+            services.AddSingleton<Rehearsal>();
+        }
+
         services.AddSingleton<LeaderElection>();
         services.AddHostedService<LeadingService>();
         services.AddHealthChecks().AddCheck<OperatorHealth>("ready");
