@@ -14,9 +14,10 @@ internal static class IdleCommand
         Option<int> volumes = Positive("--volumes", DefaultVolumes, "volumes of 32 GiB", most: 250);
         Option<int> rest = Positive("--rest", 30, "seconds to watch the idle agents", most: 86_400);
         Option<bool> guests = new("--guests") { Description = "keep an NBD client connected to each volume, after one write" };
+        Option<bool> writers = new("--writers") { Description = "a client of each volume on the surviving node writes during the failover" };
         Command command = new("idle", "What idle volumes cost two real agents with TLS, and how fast they fail over. Needs root.")
         {
-            volumes, rest, guests,
+            volumes, rest, guests, writers,
         };
         command.SetAction(async (arguments, token) =>
         {
@@ -26,7 +27,10 @@ internal static class IdleCommand
                 return 1;
             }
 
-            IdlePlan plan = new(arguments.GetValue(volumes), TimeSpan.FromSeconds(arguments.GetValue(rest)), arguments.GetValue(guests));
+            IdlePlan plan = new(arguments.GetValue(volumes), TimeSpan.FromSeconds(arguments.GetValue(rest)), arguments.GetValue(guests))
+            {
+                HasWriters = arguments.GetValue(writers),
+            };
             Print(plan, await new IdleRun(plan, line => Console.WriteLine($"{DateTime.UtcNow:HH:mm:ss} {line}")).RunAsync(token));
             return 0;
         });

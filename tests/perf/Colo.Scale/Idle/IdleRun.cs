@@ -8,7 +8,10 @@ using Colo.Testing.Tls;
 
 namespace Colo.Scale.Idle;
 
-internal sealed record IdlePlan(int Volumes, TimeSpan Rest, bool HasGuests);
+internal sealed record IdlePlan(int Volumes, TimeSpan Rest, bool HasGuests)
+{
+    public bool HasWriters { get; init; }
+}
 
 /// <param name="CpuPercent">Includes what an agent without volumes takes.</param>
 /// <param name="MebibytesPerVolume">The growth of the resident memory since the agent had one volume.</param>
@@ -101,13 +104,21 @@ internal sealed class IdleRun(IdlePlan plan, Action<string> say)
         }
 
         // Like a dead node, a frozen agent closes no connection. A new primary records Stale just before it serves.
+        int idleGuests = guests.Count;
+        foreach (WatchedVolume volume in plan.HasWriters ? watch.Volumes : [])
+        {
+            await ConnectGuestAsync(secondary.GuestUri(volume.Uid), token);
+        }
+
         ApiRequestCounts before = await ApiRequestCounts.ReadAsync(cluster);
         say($"freezing the agent of {primary.Node}");
         start = Stopwatch.GetTimestamp();
         await primary.SignalAsync("STOP");
+        Task writes = Task.WhenAll(guests.Skip(idleGuests).Select(WriteAsync));
         await Task.Delay(PeerTimeout, token);
         await primary.KillAsync();
         await watch.WaitAsync(Total, volume => volume.Primary == secondary.Node && volume.SecondaryState == "Stale", token);
+        await writes;
         TimeSpan failover = Stopwatch.GetElapsedTime(start);
         say($"all failed over after {failover.TotalSeconds:0.0} s; repeating only the writes of the records");
         await @operator.KillAsync();
@@ -139,9 +150,14 @@ internal sealed class IdleRun(IdlePlan plan, Action<string> say)
     {
         NbdClientDevice guest = await NbdClient.ConnectAsync(uri, token);
         guests.Add(guest);
+        await WriteAsync(guest);
+    }
+
+    private static async Task WriteAsync(NbdClientDevice guest)
+    {
         if (await guest.WriteAsync(0, new byte[4096]) != BlockStatus.Ok || await guest.FlushAsync() != BlockStatus.Ok)
         {
-            throw new IOException($"{uri} cannot be written");
+            throw new IOException("a guest cannot write");
         }
     }
 
