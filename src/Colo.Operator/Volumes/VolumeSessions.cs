@@ -40,7 +40,7 @@ internal sealed class VolumeSessions(
     }
 
     /// <param name="beforeRestore">A newer record than the stored one. Only a new session needs it.</param>
-    private VolumeSession Of(Resource<ReplicatedVolume> volume, VolumeRecord? beforeRestore)
+    public VolumeSession Of(Resource<ReplicatedVolume> volume, VolumeRecord? beforeRestore = null)
     {
         string uid = volume.Value.DataUid;
         if (sessions.TryGetValue(volume.Key, out VolumeSession? known))
@@ -54,7 +54,7 @@ internal sealed class VolumeSessions(
         }
 
         ReconcileRecordStore record =
-            new(new VolumeRecordObject(api, volume.Key.Namespace, volume.Key.Name, uid) { DamagedCountsAsLost = true });
+            new(new VolumeRecordObject(api, volume.Key.Namespace, volume.Key.Name, uid) { DamagedCountsAsLost = true }, time);
         VolumeReconciler reconciler = new(uid, agents, record, reconcilerOptions, time);
         if (beforeRestore?.Uid == uid)
         {
