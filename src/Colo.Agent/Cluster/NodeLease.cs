@@ -1,5 +1,6 @@
 using Colo.Agent.Options;
 using Colo.Agent.Service;
+using Colo.Contracts;
 using k8s;
 using k8s.Autorest;
 using k8s.Models;
@@ -155,10 +156,11 @@ public sealed class NodeLease(
                 Written(null), cluster.Namespace, cancellationToken: token);
         }
 
-        return MayWrite(found)
-            ? await cluster.Client.CoordinationV1.ReplaceNamespacedLeaseAsync(
-                Written(found), Name, cluster.Namespace, cancellationToken: token)
+        using HttpOperationResponse<V1Lease>? written = MayWrite(found)
+            ? await cluster.Client.CoordinationV1.ReplaceNamespacedLeaseWithHttpMessagesAsync(
+                Written(found), Name, cluster.Namespace, customHeaders: ApiTransport.Repeatable, cancellationToken: token)
             : null;
+        return written?.Body;
     }
 
     private async Task<V1Lease?> FindAsync(CancellationToken token)

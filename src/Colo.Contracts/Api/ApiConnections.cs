@@ -4,7 +4,8 @@ namespace Colo.Contracts;
 
 /// <summary>
 /// Keeps one HTTP/2 connection for new requests, and replaces it if it stops answering. A Service or a proxy then picks an API server
-/// again. The former connection keeps its requests and watches, so a needless replacement breaks nothing. Thread-safe.
+/// again. The former connection keeps its requests. Its watches end when the new one answers, because its server may be cut off from
+/// etcd. Thread-safe.
 /// </summary>
 internal sealed class ApiConnections(TimeProvider time) : IDisposable
 {
@@ -30,13 +31,21 @@ internal sealed class ApiConnections(TimeProvider time) : IDisposable
     private static readonly TimeSpan PingTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(5);
 
+    /// <summary>Limits the repeats, so that an overloaded API server does not get each request several times.</summary>
+    private const int RepeatBurst = 50;
+    private static readonly TimeSpan RepeatInterval = TimeSpan.FromMilliseconds(500);
+
     private readonly Lock guard = new();
+    private readonly TokenBucket replacements = new(ReplacementBurst, ReplacementInterval, time);
+    private readonly TokenBucket repeats = new(RepeatBurst, RepeatInterval, time);
+
+    /// <summary>A watch that has ended is collected.</summary>
+    private readonly List<(HttpMessageInvoker Connection, WeakReference<HttpResponseMessage> Response)> watches = [];
     private HttpMessageInvoker? current;
 
     /// <summary>The start of the first repeatable request since the last answer on <see cref="current"/>.</summary>
     private long? waitingSince;
     private TimeSpan latency;
-    private (double Left, long At) replacements = (ReplacementBurst, time.GetTimestamp());
 
     public event Action<TimeSpan>? Reconnecting;
 
@@ -52,19 +61,28 @@ internal sealed class ApiConnections(TimeProvider time) : IDisposable
         }
     }
 
-    public HttpMessageInvoker Choose(SocketsHttpHandler settings)
+    public bool TryTakeRepeat()
     {
         lock (guard)
         {
-            if (waitingSince is { } since && time.GetElapsedTime(since) >= Patience * OverdueShare && TryTakeReplacement())
-            {
-                // Disposing the former connection would stop its pings. It closes by itself when it is idle.
-                Reconnecting?.Invoke(time.GetElapsedTime(since));
-                (current, waitingSince) = (null, null);
-            }
-
-            return current ??= Open(settings);
+            return repeats.TryTake();
         }
+    }
+
+    public async Task<HttpResponseMessage> SendOnceAsync(SocketsHttpHandler settings, HttpRequestMessage request, CancellationToken token)
+    {
+        HttpMessageInvoker used = Choose(settings);
+        HttpResponseMessage response = await used.SendAsync(request, token);
+        if (request.RequestUri!.Query.Contains("watch=true", StringComparison.Ordinal))
+        {
+            lock (guard)
+            {
+                watches.RemoveAll(watch => !watch.Response.TryGetTarget(out _));
+                watches.Add((used, new(response)));
+            }
+        }
+
+        return response;
     }
 
     /// <summary>Sends a request whose answer is expected within <see cref="Patience"/>.</summary>
@@ -83,11 +101,7 @@ internal sealed class ApiConnections(TimeProvider time) : IDisposable
         // An API server that is cut off from etcd still answers, but with errors.
         if (response.StatusCode < HttpStatusCode.InternalServerError)
         {
-            lock (guard)
-            {
-                latency += (time.GetElapsedTime(start) - latency) * LatencyWeight;
-                waitingSince = used == current ? null : waitingSince;
-            }
+            Array.ForEach(NoteAnswer(used, time.GetElapsedTime(start)), watch => watch.Dispose());
         }
 
         return response;
@@ -101,11 +115,42 @@ internal sealed class ApiConnections(TimeProvider time) : IDisposable
         }
     }
 
-    private bool TryTakeReplacement()
+    private HttpMessageInvoker Choose(SocketsHttpHandler settings)
     {
-        double left = Math.Min(ReplacementBurst, replacements.Left + (time.GetElapsedTime(replacements.At) / ReplacementInterval));
-        replacements = (left >= 1 ? left - 1 : left, time.GetTimestamp());
-        return left >= 1;
+        lock (guard)
+        {
+            if (waitingSince is { } since && time.GetElapsedTime(since) >= Patience * OverdueShare && replacements.TryTake())
+            {
+                // Disposing the former connection would stop its pings. It closes by itself when it is idle.
+                Reconnecting?.Invoke(time.GetElapsedTime(since));
+                (current, waitingSince) = (null, null);
+            }
+
+            return current ??= Open(settings);
+        }
+    }
+
+    /// <returns>The watches that must move to the current connection.</returns>
+    private HttpResponseMessage[] NoteAnswer(HttpMessageInvoker used, TimeSpan took)
+    {
+        lock (guard)
+        {
+            latency += (took - latency) * LatencyWeight;
+            if (used != current)
+            {
+                return [];
+            }
+
+            waitingSince = null;
+            HttpResponseMessage[] left =
+            [
+                .. watches.Where(watch => watch.Connection != used)
+                    .Select(watch => watch.Response.TryGetTarget(out HttpResponseMessage? open) ? open : null)
+                    .OfType<HttpResponseMessage>(),
+            ];
+            watches.RemoveAll(watch => watch.Connection != used);
+            return left;
+        }
     }
 
     private static HttpMessageInvoker Open(SocketsHttpHandler settings) => new(new SocketsHttpHandler

@@ -8,13 +8,17 @@ namespace Colo.Contracts;
 /// so a slow API server still succeeds. Pass it as the client's last handler.
 /// </summary>
 /// <remarks>
-/// A read of one object is repeatable, and so is a write that changes only the version that it names: a PUT, or a PATCH with
-/// <see cref="RepeatableHeader"/>. Lists and watches are sent once, because they are costly.
+/// A read of one object is repeatable, and so is a write with <see cref="RepeatableHeader"/>. Such a write must change only
+/// the version that it names. Lists and watches are sent once, because they are costly.
 /// </remarks>
 public sealed class ApiTransport(TimeProvider time) : DelegatingHandler
 {
     /// <summary>Go's HTTP client uses the same header to mark a request as repeatable. The API server ignores it.</summary>
     public const string RepeatableHeader = "Idempotency-Key";
+
+    /// <summary><see cref="RepeatableHeader"/> as the custom headers of a generated client.</summary>
+    public static readonly IReadOnlyDictionary<string, IReadOnlyList<string>> Repeatable =
+        new Dictionary<string, IReadOnlyList<string>>(StringComparer.Ordinal) { [RepeatableHeader] = ["version"] };
 
     /// <summary>A further attempt replaces the second one.</summary>
     private const int MaxPendingAttempts = 4;
@@ -39,7 +43,7 @@ public sealed class ApiTransport(TimeProvider time) : DelegatingHandler
     {
         if (!IsRepeatable(request))
         {
-            return await connections.Choose(Settings).SendAsync(request, cancellationToken);
+            return await connections.SendOnceAsync(Settings, request, cancellationToken);
         }
 
         byte[]? body = request.Content is null ? null : await request.Content.ReadAsByteArrayAsync(cancellationToken);
@@ -66,8 +70,7 @@ public sealed class ApiTransport(TimeProvider time) : DelegatingHandler
 
     private static bool IsRepeatable(HttpRequestMessage request) => request.Method == HttpMethod.Get
         ? request.RequestUri!.Query.Length == 0
-        : request.Method == HttpMethod.Put || request.Headers.Contains(RepeatableHeader)
-            || request.Content?.Headers.Contains(RepeatableHeader) == true;
+        : request.Headers.Contains(RepeatableHeader) || request.Content?.Headers.Contains(RepeatableHeader) == true;
 
     /// <summary>
     /// An attempt may conflict with the result of another one. So a conflict counts only if every attempt was answered with one. Otherwise
@@ -81,8 +84,12 @@ public sealed class ApiTransport(TimeProvider time) : DelegatingHandler
         {
             if (await NextEndedAsync(pending, token) is not { } ended)
             {
-                mayBeApplied |= MakeRoom(pending);
-                pending.Add(hasConflict ? throw Unanswered() : start());
+                if (hasConflict ? throw Unanswered() : connections.TryTakeRepeat())
+                {
+                    mayBeApplied |= MakeRoom(pending);
+                    pending.Add(start());
+                }
+
                 continue;
             }
 
@@ -149,8 +156,9 @@ public sealed class ApiTransport(TimeProvider time) : DelegatingHandler
         {
             Version = original.Version,
             VersionPolicy = original.VersionPolicy,
-            Content = body is null ? null : new ByteArrayContent(body) { Headers = { ContentType = original.Content!.Headers.ContentType } },
+            Content = body is null ? null : new ByteArrayContent(body),
         };
+        copy.Content?.Headers.ContentType = original.Content!.Headers.ContentType;
         foreach ((string name, IEnumerable<string> values) in original.Headers)
         {
             copy.Headers.TryAddWithoutValidation(name, values);

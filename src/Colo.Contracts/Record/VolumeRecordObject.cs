@@ -22,9 +22,6 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
     /// <summary>Attempts of one change while others keep changing other fields of the object.</summary>
     private const int MaxAttempts = 8;
 
-    /// <summary>Each patch tests the revision or the resource version, and changes it.</summary>
-    private static readonly Dictionary<string, IReadOnlyList<string>> Repeatable = new() { [ApiTransport.RepeatableHeader] = [Revision] };
-
     private readonly IKubernetes client;
     private readonly string @namespace;
     private readonly string name;
@@ -143,7 +140,7 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
         {
             using HttpOperationResponse<JsonElement> answer = await client.CustomObjects
                 .PatchNamespacedCustomObjectStatusWithHttpMessagesAsync<JsonElement>(
-                    patch, Group, Version, @namespace, Plural, name, customHeaders: Repeatable, cancellationToken: limit);
+                    patch, Group, Version, @namespace, Plural, name, customHeaders: ApiTransport.Repeatable, cancellationToken: limit);
             return answer.Body;
         },
         hasTests: patch.Type == V1Patch.PatchType.JsonPatch,

@@ -107,12 +107,13 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
 
     /// <summary>A metadata.resourceVersion in the document makes the write conditional.</summary>
     public Task<Resource<T>> ReplaceAsync(ObjectKey key, JsonNode document, string? subresource, CancellationToken token) =>
-        SendAsync(HttpMethod.Put, Type.ObjectPath(key, subresource), Json(document, "application/json"), token);
+        SendAsync(HttpMethod.Put, Type.ObjectPath(key, subresource),
+            Json(document, "application/json", isConditional: HasVersion(document)), token);
 
     /// <summary>RFC 7396. A metadata.resourceVersion in it makes it conditional.</summary>
     public Task<Resource<T>> MergePatchAsync(ObjectKey key, JsonNode patch, string? subresource, CancellationToken token) =>
         SendAsync(HttpMethod.Patch, Type.ObjectPath(key, subresource),
-            Json(patch, "application/merge-patch+json", isConditional: patch["metadata"]?["resourceVersion"] is not null), token);
+            Json(patch, "application/merge-patch+json", isConditional: HasVersion(patch)), token);
 
     /// <summary>RFC 6902. A failed test is <see cref="ApiErrorKind.Invalid"/>.</summary>
     public Task<Resource<T>> JsonPatchAsync(ObjectKey key, JsonArray patch, string? subresource, CancellationToken token) =>
@@ -157,6 +158,8 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
             }
         }
     }
+
+    private static bool HasVersion(JsonNode document) => document["metadata"]?["resourceVersion"] is not null;
 
     private static bool NamesVersion(JsonNode? step) => (string?)step?["path"] == "/metadata/resourceVersion";
 

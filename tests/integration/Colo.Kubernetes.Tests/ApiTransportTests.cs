@@ -48,6 +48,53 @@ public sealed class ApiTransportTests(KubeApiServerFixture kube) : IAsyncLifetim
     }
 
     [Fact]
+    public async Task A_watch_moves_to_the_new_connection_although_its_server_answers_pings()
+    {
+        await using Following<V1ConfigMap> following = new(client, Cluster.ConfigMapType, new() { Namespace = map.Key.Namespace });
+        await following.Informer.Synced;
+        await maps.CreateAsync(map.Key.Namespace, Cluster.ConfigMap("before"), default);
+        await Eventually.TrueAsync(() => following.Changes.Contains("+before"), "the watch works");
+
+        proxy.Silence();
+        Task read = maps.GetAsync(map.Key, default);
+        await PassSecondsUntilAsync(() => proxy.Connections > 1);
+        proxy.Heal();
+        await read;
+        await maps.GetAsync(map.Key, default);
+
+        await Eventually.TrueAsync(() => following.Informer.Requests.Watches > 1, "the watch is opened again");
+        await maps.CreateAsync(map.Key.Namespace, Cluster.ConfigMap("after"), default);
+        await Eventually.TrueAsync(() => following.Changes.Contains("+after"), "it delivers changes");
+        following.Informer.Requests.Lists.ShouldBe(1);
+    }
+
+    [Fact]
+    public async Task An_overloaded_server_gets_few_second_attempts()
+    {
+        const int Reads = 200;
+        int attempts = 0;
+        TaskCompletionSource answer = new();
+        await using ApiProxy overloaded = new(direct)
+        {
+            Delay = () =>
+            {
+                Interlocked.Increment(ref attempts);
+                return answer.Task;
+            },
+        };
+        using k8s.Kubernetes through = Cluster.Connect(kube.Server, overloaded.Address, new ApiTransport(time));
+        ResourceClient<V1ConfigMap> slow = new(through, Cluster.ConfigMapType) { RequestTimeout = Eventually.Bound };
+        Task reads = Task.WhenAll(Enumerable.Range(0, Reads).Select(_ => slow.GetAsync(map.Key, default)));
+
+        time.Advance(Second);
+        await Eventually.TrueAsync(() => attempts >= Reads + 50, "some reads are repeated");
+        answer.SetResult();
+
+        await reads;
+        attempts.ShouldBeLessThan(Reads + 60);
+    }
+
+    [Fact]
     public async Task A_conditional_write_leaves_a_server_that_hangs()
     {
         proxy.Strand();
@@ -80,12 +127,16 @@ public sealed class ApiTransportTests(KubeApiServerFixture kube) : IAsyncLifetim
         refusal.Kind.ShouldBe(ApiErrorKind.Conflict);
     }
 
-    [Fact]
-    public async Task A_write_without_a_condition_is_sent_once()
+    [Theory]
+    [InlineData("PATCH")]
+    [InlineData("PUT")]
+    public async Task A_write_without_a_condition_is_sent_once(string method)
     {
         proxy.Strand();
 
-        Task write = maps.MergePatchAsync(map.Key, Cluster.ValuePatch("2"), null, default);
+        Task write = method == "PUT"
+            ? maps.ReplaceAsync(map.Key, Cluster.ConfigMap("map", "2"), null, default)
+            : maps.MergePatchAsync(map.Key, Cluster.ValuePatch("2"), null, default);
         time.Advance(Second);
         proxy.Break();
 

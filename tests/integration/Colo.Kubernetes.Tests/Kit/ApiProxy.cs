@@ -26,6 +26,9 @@ internal sealed class ApiProxy : IAsyncDisposable
     /// <summary>Given path and query; null passes the request on.</summary>
     public Func<string, ProxyAnswer?> Interfere { get; set; } = _ => null;
 
+    /// <summary>Awaited before each answer.</summary>
+    public Func<Task> Delay { get; init; } = () => Task.CompletedTask;
+
     public async ValueTask DisposeAsync()
     {
         await stop.CancelAsync();
@@ -56,6 +59,7 @@ internal sealed class ApiProxy : IAsyncDisposable
     {
         try
         {
+            await Delay().WaitAsync(stop.Token);
             if (Interfere(context.Request.RawUrl!) is { } answer)
             {
                 context.Response.StatusCode = answer.Status;
