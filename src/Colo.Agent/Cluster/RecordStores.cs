@@ -6,8 +6,7 @@ namespace Colo.Agent.Cluster;
 
 public sealed class RecordStores(ClusterAccess cluster, NodeLease lease, TimeProvider time)
 {
-    /// <summary>Each front that waits reads its record twice a second. A hundred of them would delay their own failovers.</summary>
-    private readonly Pace frontReads = new(TimeSpan.FromMilliseconds(20), time);
+    private readonly FrontReads frontReads = new(time);
 
     /// <summary>Without a Kubernetes client, the store of an object always fails. Guest I/O is then held, not lost.</summary>
     public IVolumeRecordStore Of(ReplicaSpec spec) =>
@@ -34,18 +33,19 @@ public sealed class RecordStores(ClusterAccess cluster, NodeLease lease, TimePro
         }
 
         VolumeRecordObject volume = new(cluster.Client, named.Namespace, named.Name, named.Uid) { RequestTimeout = cluster.RequestTimeout };
-        return new(new LeasedStore(volume, lease, frontReads), volume.IsDeletedAsync);
+        return new(new LeasedStore(volume, lease, frontReads.NewReader()), volume.IsDeletedAsync);
     }
 
     /// <summary>The record names a node, not a process. Without the Lease, a clone of the node would serve as a second primary.</summary>
-    private sealed class LeasedStore(IVolumeRecordStore store, NodeLease lease, Pace? reads = null) : IVolumeRecordStore
+    private sealed class LeasedStore(IVolumeRecordStore store, NodeLease lease, Func<CancellationToken, Task>? beforeRead = null)
+        : IVolumeRecordStore
     {
         public string Location => store.Location;
 
         public async Task<VolumeRecord?> ReadAsync(CancellationToken token)
         {
             await lease.RequireOwnNameAsync(token);
-            await (reads?.WaitAsync(token) ?? Task.CompletedTask);
+            await (beforeRead?.Invoke(token) ?? Task.CompletedTask);
             return await store.ReadAsync(token);
         }
 
