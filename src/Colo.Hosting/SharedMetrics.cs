@@ -14,9 +14,12 @@ public sealed class SharedMetrics(CollectorRegistry registry, TimeProvider time)
     private long collectedAt;
     private TimeSpan took;
 
+    /// <summary>Changes the text of each response.</summary>
+    public Func<byte[], byte[]> Filter { get; init; } = all => all;
+
     public async Task WriteAsync(HttpContext context)
     {
-        byte[] latest = await ReadAsync(context.RequestAborted);
+        byte[] latest = Filter(await ReadAsync(context.RequestAborted));
         context.Response.ContentType = "text/plain; version=0.0.4; charset=utf-8";
         context.Response.ContentLength = latest.Length;
         await context.Response.Body.WriteAsync(latest, context.RequestAborted);

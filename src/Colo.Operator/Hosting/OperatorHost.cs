@@ -67,7 +67,11 @@ public static class OperatorHost
         replace?.Invoke(builder.Services);
 
         WebApplication app = builder.Build();
-        app.MapGet("/metrics", new SharedMetrics(Prometheus.Metrics.DefaultRegistry, TimeProvider.System).WriteAsync);
+        SharedMetrics metrics = new(Prometheus.Metrics.DefaultRegistry, TimeProvider.System)
+        {
+            Filter = all => app.Services.GetRequiredService<LeaderElection>().IsLeader ? all : PausedMetrics.WithoutObjects(all),
+        };
+        app.MapGet("/metrics", metrics.WriteAsync);
         app.MapHealthChecks("/readyz");
         app.MapHealthChecks("/healthz", new HealthCheckOptions { Predicate = _ => false });
         return app;

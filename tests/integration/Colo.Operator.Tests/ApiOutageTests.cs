@@ -26,6 +26,7 @@ public sealed class ApiOutageTests(KubeApiServerFixture own) : ClusterTest(own)
 
         await Cluster.Server.StopAsync();
         await Eventually.TrueAsync(() => op.Log.Contains("cannot renew it and pauses", StringComparison.Ordinal), "the leader pauses");
+        (await op.GetAsync("/metrics")).ShouldNotContain("colo_volume_phase{");
         await guest.WaitForWritesAsync(500, "the guest writes without an API server");
 
         await Cluster.Agents[secondary].KillAsync();
@@ -40,6 +41,7 @@ public sealed class ApiOutageTests(KubeApiServerFixture own) : ClusterTest(own)
                 await Cluster.StatusAsync("v", "secondaryState") == "InSync" && await Cluster.StatusAsync("v", "phase") == "Protected",
             "the replica is rebuilt");
         await guest.VerifyAsync();
+        (await op.GetAsync("/metrics")).ShouldContain("colo_volume_phase{");
         op.HasLostLeadership.ShouldBeFalse();
     }
 
