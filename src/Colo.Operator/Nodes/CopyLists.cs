@@ -19,9 +19,18 @@ internal sealed class CopyLists(AgentWatcher agents, TimeProvider time)
     private static readonly TimeSpan MaxAge = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan ListTimeout = TimeSpan.FromSeconds(5);
 
-    private readonly ConcurrentDictionary<string, (int Report, long At, CopyList List)> lists = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, (int? Report, long At, CopyList List)> lists = new(StringComparer.Ordinal);
 
     public IEnumerable<PoolCopy> OfAllNodes => lists.Values.SelectMany(known => known.List.Copies ?? []);
+
+    /// <summary>The list stays in <see cref="OfAllNodes"/> until it is read again, because another deletion may need it.</summary>
+    public void Expire(string node)
+    {
+        if (lists.TryGetValue(node, out (int? Report, long At, CopyList List) known))
+        {
+            lists.TryUpdate(node, known with { Report = null }, known);
+        }
+    }
 
     public void Forget(string node) => lists.TryRemove(node, out _);
 
@@ -34,7 +43,7 @@ internal sealed class CopyLists(AgentWatcher agents, TimeProvider time)
         }
 
         int report = agent.Volumes.Aggregate(HashCode.Combine(agent.Status?.Instance), (sum, v) => sum ^ HashCode.Combine(v.Uid, v.State));
-        if (lists.TryGetValue(node, out (int Report, long At, CopyList List) known)
+        if (lists.TryGetValue(node, out (int? Report, long At, CopyList List) known)
             && known.Report == report && time.GetElapsedTime(known.At) < MaxAge)
         {
             return known.List;

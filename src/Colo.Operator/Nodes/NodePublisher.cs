@@ -111,7 +111,7 @@ internal sealed class NodePublisher(
             }
         }
 
-        orphans.Forget(key.Name);
+        orphans.Expire(key.Name);
         return new(request.Id, refusals);
     }
 

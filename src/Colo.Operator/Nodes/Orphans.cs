@@ -44,18 +44,20 @@ internal sealed class Orphans(
     }
 
     /// <summary>Makes the next search read the node's copies and the volumes again.</summary>
-    public void Forget(string node)
+    public void Expire(string node)
     {
-        lists.Forget(node);
+        lists.Expire(node);
         latest = null;
     }
+
+    public void Forget(string node) => lists.Forget(node);
 
     /// <returns>Null if the node has no such copy any more. Otherwise the reason why it stays.</returns>
     public async Task<string?> DeleteAsync(string node, string uid, CancellationToken token)
     {
         try
         {
-            lists.Forget(node);
+            lists.Expire(node);
             CopyList list = await lists.GetAsync(node, token);
             PoolCopy[] copies = [.. (list.Copies ?? []).Where(c => c.Uid == uid)];
             if (copies.Length == 0)
