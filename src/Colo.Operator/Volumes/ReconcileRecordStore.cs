@@ -6,19 +6,27 @@ namespace Colo.Operator.Volumes;
 /// Answers the first read of each reconcile from the informer's cache, and later reads from the API server. So an idle reconcile makes no
 /// API call, and a reconcile that changes a replica has read the current record. Writes always go to the API server.
 /// </summary>
-internal sealed class ReconcileRecordStore(IVolumeRecordStore record) : IVolumeRecordStore
+internal sealed class ReconcileRecordStore(IVolumeRecordStore record, TimeProvider time) : IVolumeRecordStore
 {
+    /// <summary>The longest pause before a failed action is retried.</summary>
+    private static readonly TimeSpan RetryTime = TimeSpan.FromSeconds(5);
+
+    /// <summary>Outlasts an election of etcd. After that, the status must report the failure.</summary>
+    private static readonly TimeSpan ShortOutage = TimeSpan.FromSeconds(15);
+
+    private (long First, long Last)? failures;
+    private bool hasLastFailed;
     private bool mayAnswerFromCopy;
     private VolumeRecord? copy;
 
     public string Location => record.Location;
 
-    /// <summary>A request of this reconcile found the API server unavailable.</summary>
-    public bool IsUnreachable { get; private set; }
+    /// <summary>The last request found the API server unavailable, its retry is still to come, and the outage has been short.</summary>
+    public bool AwaitsRetry =>
+        hasLastFailed && failures is var (first, last) && time.GetElapsedTime(last) < RetryTime && time.GetElapsedTime(first) < ShortOutage;
 
     public void Begin(VolumeRecord? cached)
     {
-        IsUnreachable = false;
         copy = cached;
         mayAnswerFromCopy = true;
     }
@@ -44,13 +52,16 @@ internal sealed class ReconcileRecordStore(IVolumeRecordStore record) : IVolumeR
 
     private async Task<T> NoteAsync<T>(Task<T> request)
     {
+        hasLastFailed = false;
         try
         {
             return await request;
         }
         catch (RecordUnreachableException)
         {
-            IsUnreachable = true;
+            long now = time.GetTimestamp();
+            failures = (failures is var (first, last) && time.GetElapsedTime(last) < ShortOutage ? first : now, now);
+            hasLastFailed = true;
             throw;
         }
     }

@@ -84,7 +84,7 @@ internal sealed class VolumeAdmission(
         finalizers.EnsureAsync(session, decision.Nodes, token);
 
     /// <summary>A copy is about to count as lost. The operator then fails over, or the primary records it as Stale.</summary>
-    private static bool AwaitsRecordChange(VolumePlan plan, VolumeInput input) =>
+    internal static bool AwaitsRecordChange(VolumePlan plan, VolumeInput input) =>
         plan is { State: VolumeState.PrimarySuspect or VolumeState.SecondaryLost, Actions.Count: 0, Consumers.Change: null, Reminder: null }
         && input.Record is { SecondaryState: SecondaryState.InSync } record
         && input.Replica(plan.State == VolumeState.PrimarySuspect ? record.Primary : record.Secondary) is { Answers: false } silent

@@ -46,7 +46,7 @@ internal sealed class VolumeReports(
 
         IReadOnlyList<SettledRequest> answers = requestHandler.Answer(session, requests, outcome.Settled);
         RequestHandler.KeepUnwritten(session, requests, answers);
-        if (session.Record.IsUnreachable && answers.Count == 0)
+        if (session.Record.AwaitsRetry && answers.Count == 0)
         {
             // The status would wait for the same API server, and delay the next attempt.
             return outcome.RequeueAfter;

@@ -98,6 +98,8 @@ public sealed class AgentWatcherTests
             () => watcher.Describe("node-a") is { Fault: not null } node && node.SilentFor > TimeSpan.FromSeconds(5),
             "silence grows from when it was first told of");
 
+        watcher.HeardFrom("node-a", delay: TimeSpan.FromMinutes(1));
+        watcher.Describe("node-a").SilentFor.ShouldBeGreaterThan(TimeSpan.FromSeconds(5), "that heartbeat is older than the silence");
         watcher.HeardFrom("node-a");
 
         ObservedAgent agent = (await watcher.LookAsync(Uid, ["node-a"], CancellationToken.None)).Single();
