@@ -47,12 +47,11 @@ internal static class RecordedStatus
 
         return copy;
 
+        // The record does not say when it changed. The last write of the status is the earliest possible time.
         void Set(JsonObject condition, string value, string reason)
         {
             (condition["status"], condition["reason"], condition["message"]) = (value, reason, message);
-
-            // The record does not say when it changed.
-            condition.Remove("lastTransitionTime");
+            condition["lastTransitionTime"] = Text(status, "lastUpdateTime") ?? Text(condition, "lastTransitionTime");
         }
     }
 
