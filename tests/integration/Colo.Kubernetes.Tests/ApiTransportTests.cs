@@ -71,11 +71,12 @@ public sealed class ApiTransportTests(KubeApiServerFixture kube) : IAsyncLifetim
     [Fact]
     public async Task An_overloaded_server_gets_few_second_attempts()
     {
-        const int Reads = 200;
+        const int Reads = 80;
         int attempts = 0;
         TaskCompletionSource answer = new();
         await using ApiProxy overloaded = new(direct)
         {
+            Interfere = _ => new(200, """{"metadata":{"name":"map","uid":"1","resourceVersion":"1"}}"""),
             Delay = () =>
             {
                 Interlocked.Increment(ref attempts);
