@@ -2,7 +2,7 @@ namespace Colo.Agent.Cluster;
 
 /// <summary>
 /// Limits how often the fronts of a node read their records. Each front that waits reads twice a second, so a hundred of them would delay
-/// their own failovers. Fronts that have waited for long queue separately, so that they delay no other volume's failover.
+/// their own failovers. Fronts that have waited for long join the queue one at a time, so that they delay no other volume's failover.
 /// </summary>
 internal sealed class FrontReads(TimeProvider time)
 {
@@ -12,8 +12,8 @@ internal sealed class FrontReads(TimeProvider time)
     /// <summary>A front that has not read for this long no longer waits.</summary>
     private static readonly TimeSpan Rest = TimeSpan.FromSeconds(5);
 
-    private readonly Pace recent = new(TimeSpan.FromMilliseconds(20), time);
-    private readonly Pace old = new(TimeSpan.FromMilliseconds(100), time);
+    private readonly Pace pace = new(TimeSpan.FromMilliseconds(20), time);
+    private readonly SemaphoreSlim longWaiters = new(1);
 
     /// <summary>Returns what one front awaits before each read.</summary>
     public Func<CancellationToken, Task> NewReader()
@@ -22,8 +22,21 @@ internal sealed class FrontReads(TimeProvider time)
         return async token =>
         {
             waitsSince = time.GetElapsedTime(readAt) < Rest ? waitsSince : time.GetTimestamp();
-            await (time.GetElapsedTime(waitsSince) < LongWait ? recent : old).WaitAsync(token);
+            await (time.GetElapsedTime(waitsSince) < LongWait ? pace.WaitAsync(token) : WaitAloneAsync(token));
             readAt = time.GetTimestamp();
         };
+    }
+
+    private async Task WaitAloneAsync(CancellationToken token)
+    {
+        await longWaiters.WaitAsync(token);
+        try
+        {
+            await pace.WaitAsync(token);
+        }
+        finally
+        {
+            longWaiters.Release();
+        }
     }
 }

@@ -42,8 +42,16 @@ public sealed class PaceTests
 
         await waiting(default);
 
-        waiting(default).IsCompleted.ShouldBeFalse();
-        reads.NewReader()(default).IsCompletedSuccessfully.ShouldBeTrue();
+        Task[] old = [.. Enumerable.Range(0, 100).Select(_ => waiting(default))];
+        Task recent = reads.NewReader()(default);
+        await Eventually.TrueAsync(
+            () =>
+            {
+                time.Advance(Interval);
+                return recent.IsCompleted;
+            },
+            "the new front reads");
+        old[^1].IsCompleted.ShouldBeFalse();
     }
 
     [Fact]
