@@ -14,6 +14,9 @@ internal sealed class ReconcileRecordStore(IVolumeRecordStore record, TimeProvid
     /// <summary>Outlasts an election of etcd. After that, the status must report the failure.</summary>
     private static readonly TimeSpan ShortOutage = TimeSpan.FromSeconds(15);
 
+    /// <summary>Failures with less time between them are one outage. Among many failovers, a volume may get few attempts.</summary>
+    private static readonly TimeSpan OutageGap = TimeSpan.FromMinutes(5);
+
     private (long First, long Last)? failures;
     private bool hasLastFailed;
     private bool mayAnswerFromCopy;
@@ -60,7 +63,7 @@ internal sealed class ReconcileRecordStore(IVolumeRecordStore record, TimeProvid
         catch (RecordUnreachableException)
         {
             long now = time.GetTimestamp();
-            failures = (failures is var (first, last) && time.GetElapsedTime(last) < ShortOutage ? first : now, now);
+            failures = (failures is var (first, last) && time.GetElapsedTime(last) < OutageGap ? first : now, now);
             hasLastFailed = true;
             throw;
         }

@@ -2,6 +2,7 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Operator.Hosting;
 using Colo.Operator.Volumes;
+using Colo.Testing;
 
 namespace Colo.Operator.Tests;
 
@@ -28,6 +29,26 @@ public sealed class FailoverDelayTests
             .ShouldBe(waits);
     }
 
+    [Theory]
+    [InlineData(3)]
+    [InlineData(60)]
+    public async Task The_status_stops_waiting_for_a_record_that_stays_unreachable(int secondsBetweenAttempts)
+    {
+        using k8s.Kubernetes nowhere = new(new() { Host = $"http://127.0.0.1:{LoopbackPort.FindFree()}" });
+        ManualClock time = new();
+        ReconcileRecordStore record = new(new VolumeRecordObject(nowhere, "ns", "v", "uid"), time);
+        await Should.ThrowAsync<RecordUnreachableException>(record.ReadAsync(default));
+        record.AwaitsRetry.ShouldBeTrue();
+
+        while (time.Seconds < 15)
+        {
+            time.Seconds += secondsBetweenAttempts;
+            await Should.ThrowAsync<RecordUnreachableException>(record.ReadAsync(default));
+        }
+
+        record.AwaitsRetry.ShouldBeFalse();
+    }
+
     /// <param name="secondsAnswering">For each agent. Zero: it is silent.</param>
     [Theory]
     [InlineData(new[] { 60, 60, 0 }, false)]
@@ -39,4 +60,11 @@ public sealed class FailoverDelayTests
         LeaderElection.IsReconnecting(
             [.. secondsAnswering.Select(s => new AgentNode("n", null, s > 0, default, null, null, []) { AnswersFor = new(0, 0, s) })])
             .ShouldBe(waits);
+
+    private sealed class ManualClock : TimeProvider
+    {
+        public long Seconds { get; set; }
+
+        public override long GetTimestamp() => Seconds * TimestampFrequency;
+    }
 }
