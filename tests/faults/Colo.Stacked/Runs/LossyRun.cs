@@ -91,9 +91,12 @@ internal sealed class LossyRun(StackedCluster cluster)
         cluster.Log.Print(
             $"| {minute} | {connections} | {lists} | {watches} | {requests.Count} | {changes} "
             + $"| {volumes.Max(volume => volume.LongestPause).TotalSeconds:F1} |");
-        if (connections > MaxConnectionsPerMinute || lists + watches > MaxListsPerMinute)
+
+        // In the first minute, each program replaces connections until it has learned the latency.
+        int share = minute == 1 ? 2 : 1, maxConnections = share * MaxConnectionsPerMinute, maxLists = share * MaxListsPerMinute;
+        if (connections > maxConnections || lists + watches > maxLists)
         {
-            cluster.Log.Fail($"a storm: more than {MaxConnectionsPerMinute} connections, or {MaxListsPerMinute} lists and watches");
+            cluster.Log.Fail($"a storm: more than {maxConnections} connections, or {maxLists} lists and watches");
         }
 
         return changes;
