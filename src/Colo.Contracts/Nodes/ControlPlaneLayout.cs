@@ -2,7 +2,7 @@ using k8s.Models;
 
 namespace Colo.Contracts;
 
-/// <summary>What the control plane loses with one node. These are the reasons of the condition ControlPlaneSurvives.</summary>
+/// <summary>The effect of a failed node on the control plane. These are the reasons of the condition ControlPlaneSurvives.</summary>
 /// <remarks>Ordered from best to worst.</remarks>
 public enum ControlPlaneRisk
 {

@@ -3,7 +3,7 @@ namespace Colo.Kubernetes;
 /// <summary>Adds keys to a controller's queue until it is cancelled. If it fails or returns earlier, the host runs it again.</summary>
 public delegate Task KeySource(WorkQueue queue, CancellationToken token);
 
-/// <summary>What a <see cref="ControllerHost"/> needs to run one controller.</summary>
+/// <summary>The parts of one controller, for a <see cref="ControllerHost"/>.</summary>
 /// <param name="Name">The label of its metrics.</param>
 public sealed record ControllerDefinition(string Name, IReconciler Reconciler)
 {

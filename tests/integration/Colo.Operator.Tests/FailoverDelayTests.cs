@@ -6,7 +6,7 @@ using Colo.Testing;
 
 namespace Colo.Operator.Tests;
 
-/// <summary>What waits for a failover, and what a failover waits for.</summary>
+/// <summary>The waits around a failover.</summary>
 public sealed class FailoverDelayTests
 {
     [Theory]

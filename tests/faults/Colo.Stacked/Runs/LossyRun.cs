@@ -7,7 +7,7 @@ namespace Colo.Stacked.Runs;
 /// <summary>No node dies, but all links lose packets and all API servers answer late. The product must stay calm.</summary>
 internal sealed class LossyRun(StackedCluster cluster)
 {
-    /// <summary>Of all five programs together. A client that reconnects for each renewal of its Lease exceeds this alone.</summary>
+    /// <summary>The limit for all five programs together. One that reconnects for each renewal of its Lease exceeds it.</summary>
     private const int MaxConnectionsPerMinute = 30;
 
     /// <summary>Lists and new watches together. Each operator may lose all its watches about once.</summary>
