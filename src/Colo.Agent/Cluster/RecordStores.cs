@@ -18,14 +18,14 @@ public sealed class RecordStores(ClusterAccess cluster, NodeLease lease, TimePro
         : new UnavailableStore(spec);
 
     internal FrontRecord OfGuests(ReplicaSpec spec) => spec.ArbiterKubernetes && cluster.IsEnabled
-        ? Of(new GuestVolume(spec.Namespace, spec.Name, spec.Uid), spec.ArbiterDirectory)
+        ? Of(new VolumeId(spec.Namespace, spec.Name, spec.Uid), spec.ArbiterDirectory)
         : new(Of(spec), _ => Task.FromResult(false));
 
     internal FrontRecord Of(FrontSpec spec, string arbiterDirectory) =>
-        Of(new GuestVolume(spec.Namespace, spec.Name, spec.Uid), arbiterDirectory);
+        Of(new VolumeId(spec.Namespace, spec.Name, spec.Uid), arbiterDirectory);
 
     /// <summary>Without Kubernetes, a deleted volume looks like one whose record is lost. Its front then waits.</summary>
-    internal FrontRecord Of(GuestVolume named, string arbiterDirectory)
+    internal FrontRecord Of(VolumeId named, string arbiterDirectory)
     {
         if (!cluster.IsEnabled)
         {

@@ -151,6 +151,7 @@ public static class AgentHost
         {
             grpc.MaxReceiveMessageSize = ListenerLimits.MaxMessageBytes;
             grpc.Interceptors.Add<CallerCheck>();
+            grpc.Interceptors.Add<OwnerCheck>();
         });
         builder.Services.AddGrpcReflection();
         builder.Services.AddSingleton<PrepareParser>();

@@ -160,6 +160,17 @@ public sealed class ReplicaRegistry(
         }
     }
 
+    /// <summary>Includes released replicas. Null if there is no replica, or if its state cannot be read. Does no I/O.</summary>
+    public VolumeId? OwnerOf(string uid)
+    {
+        lock (guard)
+        {
+            return entries.GetValueOrDefault(uid)?.Replica.Spec is { } spec ? new(spec.Namespace, spec.Name, uid)
+                : released.TryGetValue(uid, out PoolCopy? copy) ? new(copy.Namespace, copy.Name, uid)
+                : null;
+        }
+    }
+
     public VolumeCounters? Counters(string uid) => Find(uid)?.Counters();
 
     public int Count => Replicas().Count;

@@ -57,11 +57,11 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         }
     }
 
-    public bool Holds(string uid)
+    public VolumeStatus? ReportOf(string uid)
     {
         lock (guard)
         {
-            return volumes.ContainsKey(uid);
+            return volumes.GetValueOrDefault(uid);
         }
     }
 

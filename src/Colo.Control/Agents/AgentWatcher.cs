@@ -67,7 +67,10 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
 
     public bool NodesAreClaims => true;
 
-    public IReadOnlyCollection<string> NodesOf(string uid) => [.. states.Where(m => m.Value.Holds(uid)).Select(m => m.Key)];
+    public IReadOnlyCollection<string> NodesOf(string uid) =>
+        [.. states.Where(m => m.Value.ReportOf(uid) is not null).Select(m => m.Key)];
+
+    public VolumeStatus? LastReport(string node, string uid) => states.GetValueOrDefault(node)?.ReportOf(uid);
 
     public IReadOnlyCollection<string> NodesWithFrontOf(string uid) => [.. states.Where(m => m.Value.HasFrontOf(uid)).Select(m => m.Key)];
 

@@ -41,6 +41,9 @@ public interface IAgents
     /// <summary>The nodes whose last report has a front of this volume.</summary>
     IReadOnlyCollection<string> NodesWithFrontOf(string uid) => [];
 
+    /// <summary>The node's last report about this UID, even if it is unreachable now. Null if there is none, or no cache.</summary>
+    VolumeStatus? LastReport(string node, string uid) => null;
+
     /// <summary>Returns cached reports, or polls if there is no cache. Does not throw for unreachable nodes.</summary>
     Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token);
 

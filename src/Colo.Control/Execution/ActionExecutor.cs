@@ -357,7 +357,16 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             Unreported = seen.StatusOf(action.Node) is null or { State: ReplicaState.Absent },
         };
         TimeSpan timeout = action.Record?.Names(action.Node) == false ? options.CleanupTimeout : options.CallTimeout;
-        await Client(action.Node).DeleteAsync(request, Options(token).WithDeadline(DateTime.UtcNow + timeout));
+        try
+        {
+            await Client(action.Node).DeleteAsync(request, Options(token).WithDeadline(DateTime.UtcNow + timeout));
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.NotFound)
+        {
+            // Its replica with this UID belongs to another volume.
+            return ActionOutcome.Success($"{action.Node} has no replica");
+        }
+
         return ActionOutcome.Success(action.MayHaveOwnWrites
             ? $"{action.Node}'s replica may have acknowledged writes that the volume lacks. It is set aside in its pool"
             : $"{action.Node}'s replica is deleted");

@@ -30,6 +30,9 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
     private long? cutOffSince;
     private (long First, long Latest) reconciles = (time.GetTimestamp(), time.GetTimestamp());
 
+    /// <summary>The namespace of the VM and its disks. Null for `coloctl local`, whose disks may have any.</summary>
+    public string? Namespace { get; init; }
+
     /// <returns>The status to publish. Its record is already stored.</returns>
     /// <exception cref="IOException">The record could not be stored.</exception>
     public async Task<VmOutcome> ReconcileAsync(ProtectedVirtualMachine vm, VmRequest? request, IVmHost host, CancellationToken token)
@@ -156,7 +159,10 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             }
             else
             {
-                links[instance.Token] = new(agents, instance.Node, order, time, changed);
+                IAgents ofDisks = Namespace is null
+                    ? agents
+                    : new VolumeAgents(agents, [.. record.Machine.Disks.Select(disk => new VolumeId(Namespace, disk.Volume, disk.Uid))]);
+                links[instance.Token] = new(ofDisks, instance.Node, order, time, changed);
             }
         }
     }

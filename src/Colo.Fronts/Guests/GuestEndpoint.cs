@@ -28,7 +28,7 @@ public sealed class GuestEndpoint
 
     /// <param name="follows">False: guests are served only while this node is the primary.</param>
     /// <param name="disconnected">Called after each connection. Must not throw.</param>
-    public GuestEndpoint(GuestVolume volume, FrontRecord records, GuestNode node, bool follows, Action? disconnected = null)
+    public GuestEndpoint(VolumeId volume, FrontRecord records, GuestNode node, bool follows, Action? disconnected = null)
     {
         (Volume, this.records, Node, Follows, group) = (volume, records, node, follows, node.NewId());
         Export = new(volume.Uid, shape)
@@ -42,7 +42,7 @@ public sealed class GuestEndpoint
         drop = new($"{volume.Uid}/drop", new DiskShape());
     }
 
-    public GuestVolume Volume { get; }
+    public VolumeId Volume { get; }
 
     public GuestNode Node { get; }
 

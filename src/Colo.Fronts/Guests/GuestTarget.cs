@@ -1,28 +1,8 @@
 using System.Globalization;
+using Colo.Contracts;
 using Colo.Replication;
 
 namespace Colo.Fronts;
-
-/// <summary>A volume as a guest names it. Any agent can find the record with it.</summary>
-public sealed record GuestVolume(string Namespace, string Name, string Uid)
-{
-    private const int MaxNameLength = 253;
-    private const int MaxUidLength = 63;
-
-    /// <summary>The subject in the certificate of the volume's guests.</summary>
-    public string Subject => $"{Name}.{Namespace}";
-
-    /// <summary>Parses NAMESPACE/NAME/UID. A namespace has no dot, so that two volumes never have the same subject.</summary>
-    public static GuestVolume? Parse(string export) =>
-        export.Split('/') is [var space, var name, var uid]
-        && IsLabel(space, MaxNameLength) && name.Length <= MaxNameLength && name.Split('.').All(part => IsLabel(part, MaxNameLength))
-        && IsLabel(uid, MaxUidLength)
-            ? new(space, name, uid)
-            : null;
-
-    private static bool IsLabel(string text, int maxLength) =>
-        text.Length > 0 && text.Length <= maxLength && !text.AsSpan().ContainsAnyExcept("abcdefghijklmnopqrstuvwxyz0123456789-");
-}
 
 /// <summary>The export name that a guest asks for. It may end with @TOKEN.</summary>
 /// <param name="Token">The guest's fencing token, or 0.</param>
@@ -86,7 +66,7 @@ public enum GuestPurpose
 /// <param name="Node">The node to which the guest is connected.</param>
 /// <param name="Connection">A random ID. A link replaces the former link of the same connection.</param>
 /// <param name="Group">See <see cref="GuestEndpoint.Group"/>.</param>
-public sealed record GuestTarget(GuestVolume Volume, PrimaryTerm Primary, string Node, long Connection, long Group, GuestPurpose Purpose)
+public sealed record GuestTarget(VolumeId Volume, PrimaryTerm Primary, string Node, long Connection, long Group, GuestPurpose Purpose)
 {
     private const string Prefix = "guest";
 

@@ -93,12 +93,25 @@ public sealed class ClusterWatch : IDisposable
     /// </summary>
     public Task Heard => heard.Task;
 
-    public IEnumerable<Resource<ReplicatedVolume>> Volumes => volumes.SelectMany(v => v.List());
+    /// <summary>Without <see cref="IsImpostor">impostors</see>.</summary>
+    public IEnumerable<Resource<ReplicatedVolume>> Volumes => volumes.SelectMany(v => v.List()).Where(volume => !IsImpostor(volume));
 
-    public Resource<ReplicatedVolume>? Volume(ObjectKey key) => volumes.Select(v => v.Get(key)).FirstOrDefault(v => v is not null);
+    public Resource<ReplicatedVolume>? Volume(ObjectKey key) => VolumeOrImpostor(key) is { } volume && !IsImpostor(volume) ? volume : null;
+
+    public Resource<ReplicatedVolume>? VolumeOrImpostor(ObjectKey key) =>
+        volumes.Select(v => v.Get(key)).FirstOrDefault(v => v is not null);
+
+    /// <summary>Its status claims the data of the living volume that was created with that UID.</summary>
+    public bool IsImpostor(Resource<ReplicatedVolume> volume) =>
+        volume.Value.Status?.AdoptedUid is { } uid && index.OfUid(uid).Any(key => key != volume.Key && VolumeOrImpostor(key)?.Uid == uid);
+
+    /// <summary>Another volume has this UID, or a node reports it under other names.</summary>
+    public bool IsDisputed(VolumeId id) =>
+        index.OfUid(id.Uid).Any(key => id.IsForeign(key.Namespace, key.Name))
+        || watcher.NodesOf(id.Uid).Any(node => watcher.LastReport(node, id.Uid) is { } copy && id.IsForeign(copy.Namespace, copy.Name));
 
     /// <param name="uid">A <see cref="ReplicatedVolume.DataUid"/>.</param>
-    public bool HasVolume(string uid) => index.OfUid(uid) is not null;
+    public bool HasVolume(string uid) => index.OfUid(uid).Count > 0;
 
     public IReadOnlyList<Resource<V1Node>> Nodes => nodes.List();
 
@@ -266,9 +279,9 @@ public sealed class ClusterWatch : IDisposable
             unreachable[change.Node] = !watcher.Describe(change.Node).Answers;
             AddAll(index.OfNode(change.Node));
         }
-        else if (index.OfUid(change.Uid) is { } key)
+        else
         {
-            queue.Add(key);
+            AddAll(index.OfUid(change.Uid));
         }
     }
 

@@ -11,4 +11,6 @@ public static class ResourceVolumes
     public static ResourceType<ReplicatedVolume> Type { get; } =
         new(ReplicatedVolume.Group, ReplicatedVolume.Version, "replicatedvolumes",
             VolumeDocument.JsonOptions) { Kind = ReplicatedVolume.KindName, MaxObjectBytes = MaxObjectBytes };
+
+    public static VolumeId Id(this Resource<ReplicatedVolume> volume) => new(volume.Key.Namespace, volume.Key.Name, volume.Value.DataUid);
 }

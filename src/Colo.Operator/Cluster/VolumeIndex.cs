@@ -7,7 +7,7 @@ namespace Colo.Operator.Cluster;
 public sealed class VolumeIndex
 {
     private readonly Lock guard = new();
-    private readonly Dictionary<string, ObjectKey> byUid = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, ObjectKey[]> byUid = new(StringComparer.Ordinal);
     private readonly Dictionary<string, HashSet<ObjectKey>> byNode = new(StringComparer.Ordinal);
     private readonly HashSet<ObjectKey> unplaced = [];
 
@@ -27,11 +27,12 @@ public sealed class VolumeIndex
         }
     }
 
-    public ObjectKey? OfUid(string uid)
+    /// <summary>More than one only if a status was forged.</summary>
+    public IReadOnlyList<ObjectKey> OfUid(string uid)
     {
         lock (guard)
         {
-            return byUid.TryGetValue(uid, out ObjectKey key) ? key : null;
+            return byUid.GetValueOrDefault(uid, []);
         }
     }
 
@@ -46,7 +47,7 @@ public sealed class VolumeIndex
 
     private void Add(Resource<ReplicatedVolume> volume)
     {
-        byUid[volume.Value.DataUid] = volume.Key;
+        byUid[volume.Value.DataUid] = [.. OfUid(volume.Value.DataUid), volume.Key];
         foreach (string node in Nodes(volume.Value))
         {
             if (!byNode.TryGetValue(node, out HashSet<ObjectKey>? keys))
@@ -65,7 +66,7 @@ public sealed class VolumeIndex
 
     private void Remove(Resource<ReplicatedVolume> volume)
     {
-        if (byUid.TryGetValue(volume.Value.DataUid, out ObjectKey key) && key == volume.Key)
+        if ((byUid[volume.Value.DataUid] = [.. OfUid(volume.Value.DataUid).Where(key => key != volume.Key)]).Length == 0)
         {
             byUid.Remove(volume.Value.DataUid);
         }

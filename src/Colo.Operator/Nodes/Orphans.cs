@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Grpc.Core;
@@ -72,7 +73,7 @@ internal sealed class Orphans(
                 return reason;
             }
 
-            await DeleteOnAgentAsync(node, uid, copies.Any(c => c.State == CopyState.SetAside), token);
+            await DeleteOnAgentAsync(node, named, copies.Any(c => c.State == CopyState.SetAside), token);
             log.OrphanDeleted(uid, node);
             return null;
         }
@@ -132,9 +133,11 @@ internal sealed class Orphans(
             : null;
     }
 
-    private async Task DeleteOnAgentAsync(string node, string uid, bool hasSetAside, CancellationToken token)
+    private async Task DeleteOnAgentAsync(string node, PoolCopy copy, bool hasSetAside, CancellationToken token)
     {
-        Contracts.Agent.AgentClient agent = cluster.Agents.Client(node);
+        string uid = copy.Uid;
+        VolumeId[] judged = VolumeId.Parse($"{copy.Namespace}/{copy.Name}/{uid}") is { } named ? [named] : [];
+        Contracts.Agent.AgentClient agent = new VolumeAgents(cluster.Agents, judged).Client(node);
         CallOptions call = new(deadline: (time.GetUtcNow() + DeleteTimeout).UtcDateTime, cancellationToken: token);
 
         // An orphan has no record that could name a term. The agent checks again that the volume is gone.

@@ -35,6 +35,6 @@ internal sealed class SnapshotVolumes(IKubernetes api, IAgents agents, ClusterWa
     private (SnapshotReconciler Reconciler, IVolumeRecordStore Record) Open(ObjectKey key, string uid)
     {
         VolumeRecordObject record = new(api, key.Namespace, key.Name, uid) { DamagedCountsAsLost = true };
-        return (new(uid, agents, record, time), record);
+        return (new(uid, new VolumeAgents(agents, new VolumeId(key.Namespace, key.Name, uid)), record, time), record);
     }
 }

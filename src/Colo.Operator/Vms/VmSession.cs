@@ -34,7 +34,8 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     private readonly NewestVersion<ProtectedVirtualMachine> newest = new();
     private readonly StatusBudget budget = new(time);
     private readonly DiskProvisioner disks = objects.NewDiskProvisioner();
-    private readonly VmReconciler reconciler = new(watch.Cluster.Agents, time, () => watch.Queue.Add(first.Key));
+    private readonly VmReconciler reconciler =
+        new(watch.Cluster.Agents, time, () => watch.Queue.Add(first.Key)) { Namespace = first.Key.Namespace };
     private readonly long? adoptedAt = first.Value.Status?.Record.Primary is null ? null : time.GetTimestamp();
 
     /// <summary>Their kubelets have rejected a pod of this VM for its CPU request. A slow VM is better than none.</summary>

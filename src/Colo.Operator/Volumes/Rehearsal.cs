@@ -39,7 +39,8 @@ internal sealed class Rehearsal(IKubernetes api, ClusterWatch cluster, NodeInven
     {
         string uid = volume.Value.DataUid;
         VolumeRecordObject record = new(api, volume.Key.Namespace, volume.Key.Name, uid);
-        VolumeReconciler reconciler = new(uid, cluster.Agents, record, new() { Arbiter = ArbiterLocation.Kubernetes }, time);
+        VolumeReconciler reconciler =
+            new(uid, new VolumeAgents(cluster.Agents, volume.Id()), record, new() { Arbiter = ArbiterLocation.Kubernetes }, time);
         ReconcileRequest request = new(volume.Value, new()) { Candidates = nodes.Facts() };
         await reconciler.PlanAsync(request, await reconciler.ObserveAsync(request, token), token);
     }

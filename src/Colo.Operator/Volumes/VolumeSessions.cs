@@ -28,7 +28,7 @@ internal sealed class VolumeSessions(
     /// <summary>Begins a reconcile with the cached volume. Null: the volume is gone, and its session is forgotten.</summary>
     public VolumeSession? Begin(ObjectKey key)
     {
-        if (cluster.Volume(key) is not { } informed)
+        if (cluster.VolumeOrImpostor(key) is not { } informed)
         {
             sessions.TryRemove(key, out _);
             return null;
@@ -55,7 +55,7 @@ internal sealed class VolumeSessions(
 
         ReconcileRecordStore record =
             new(new VolumeRecordObject(api, volume.Key.Namespace, volume.Key.Name, uid) { DamagedCountsAsLost = true }, time);
-        VolumeReconciler reconciler = new(uid, agents, record, reconcilerOptions, time);
+        VolumeReconciler reconciler = new(uid, new VolumeAgents(agents, volume.Id()), record, reconcilerOptions, time);
         if (beforeRestore?.Uid == uid)
         {
             reconciler.Remember(beforeRestore);

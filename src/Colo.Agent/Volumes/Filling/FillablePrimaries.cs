@@ -8,8 +8,9 @@ using Colo.Replication;
 namespace Colo.Agent.Volumes;
 
 /// <summary>
-/// The open primaries of this node. The agent of a new volume reads its source as the export "copy/SOURCE-UID/NODE/NAMESPACE/NAME/UID".
-/// The new volume's record must name that node as primary, and that source.
+/// The open primaries of this node. The agent of a new volume reads its source as the export "copy/SOURCE/NODE/COPY". Both volumes
+/// are given as NAMESPACE/NAME/UID, but an older agent gives only the source's UID. The new volume's record must name that node as primary,
+/// and that source.
 /// </summary>
 public sealed class FillablePrimaries(RecordStores records, PeerNames peers, TimeProvider time)
 {
@@ -21,8 +22,8 @@ public sealed class FillablePrimaries(RecordStores records, PeerNames peers, Tim
     private readonly ConcurrentDictionary<string, FillablePrimary> primaries = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, SemaphoreSlim> turns = new(StringComparer.Ordinal);
 
-    internal static string ExportNameOf(string sourceUid, string node, ReplicaSpec copy) =>
-        $"{Prefix}/{sourceUid}/{node}/{copy.Namespace}/{copy.Name}/{copy.Uid}";
+    internal static string ExportNameOf(string source, string node, ReplicaSpec copy) =>
+        $"{Prefix}/{source}/{node}/{copy.Namespace}/{copy.Name}/{copy.Uid}";
 
     internal FillablePrimary Add(ServedPrimary served, ConsumerGate gate, string directory)
     {
@@ -43,7 +44,7 @@ public sealed class FillablePrimaries(RecordStores records, PeerNames peers, Tim
     private void Remove(FillablePrimary primary) => primaries.TryRemove(KeyValuePair.Create(primary.Served.Spec.Uid, primary));
 
     private async ValueTask<NbdExportAnswer> FindAsync(
-        string sourceUid, string node, Func<ReplicaSpec, ReplicaSpec> copyOf, NbdPeer peer, CancellationToken token)
+        VolumeId? named, string sourceUid, string node, VolumeId wanting, NbdPeer peer, CancellationToken token)
     {
         if (peers.RefusalOfAgent(peer, node) is { } refusal)
         {
@@ -55,7 +56,14 @@ public sealed class FillablePrimaries(RecordStores records, PeerNames peers, Tim
         try
         {
             FillablePrimary source = Find(sourceUid) ?? throw new IOException("its primary does not serve it now");
-            VolumeRecord? copy = await records.Of(copyOf(source.Served.Spec)).ReadAsync(token);
+            ReplicaSpec spec = source.Served.Spec;
+            if (named?.IsForeign(spec.Namespace, spec.Name) == true)
+            {
+                throw new IOException("another volume has its UID");
+            }
+
+            VolumeRecord? copy =
+                await records.Of(spec with { Namespace = wanting.Namespace, Name = wanting.Name, Uid = wanting.Uid }).ReadAsync(token);
             return copy is { Fill: { State: FillState.Pending } fill } && copy.Primary == node && fill.SourceUid == sourceUid
                 ? NbdExportAnswer.Serve(await source.ExportUnchangedAsync(token))
                 : throw new IOException($"no volume on {node} is being filled from it");
@@ -77,9 +85,11 @@ public sealed class FillablePrimaries(RecordStores records, PeerNames peers, Tim
             others.ListAsync(peer, cancellationToken);
 
         public ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken) =>
-            name.Split('/') is [Prefix, var source, { Length: > 0 } node, var space, var volume, var uid]
-            && VolumeRules.IsName(space) && VolumeRules.IsName(volume) && VolumeRules.IsName(uid)
-                ? primaries.FindAsync(source, node, s => s with { Namespace = space, Name = volume, Uid = uid }, peer, cancellationToken)
+            name.Split('/') is [Prefix, .. var source, { Length: > 0 } node, var space, var volume, var uid]
+            && source.Length is 1 or 3 && VolumeRules.IsName(space) && VolumeRules.IsName(volume) && VolumeRules.IsName(uid)
+                ? primaries.FindAsync(
+                    source is [var sourceSpace, var sourceName, var sourceUid] ? new(sourceSpace, sourceName, sourceUid) : null,
+                    source[^1], node, new(space, volume, uid), peer, cancellationToken)
                 : others.FindAsync(name, peer, cancellationToken);
     }
 }

@@ -3,6 +3,7 @@ using Colo.Agent.Cluster;
 using Colo.Agent.Options;
 using Colo.Contracts;
 using Colo.Nbd.Client;
+using Colo.Nbd.Wire;
 using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
@@ -175,8 +176,18 @@ public sealed class VolumeFiller(
         {
             ReplicaSpec source = own with { Namespace = request.SourceNamespace, Name = request.SourceName, Uid = request.SourceUid };
             VolumeRecord record = await records.Of(source).ReadAsync(token) ?? throw new IOException("it has no disk yet");
-            string export = FillablePrimaries.ExportNameOf(source.Uid, options.NodeName, own);
-            return await links.OpenExportAsync(record.Primary, export, options.Source.Timeout, token);
+            try
+            {
+                return await OpenAsync($"{new VolumeId(source.Namespace, source.Name, source.Uid)}");
+            }
+            catch (IOException e) when (e.InnerException is NbdClientException { Refusal: NbdOptionReply.ErrorUnknown })
+            {
+                // Only an older agent does not know that export.
+                return await OpenAsync(source.Uid);
+            }
+
+            Task<NbdClientDevice> OpenAsync(string name) => links.OpenExportAsync(
+                record.Primary, FillablePrimaries.ExportNameOf(name, options.NodeName, own), options.Source.Timeout, token);
         }
         catch (Exception e) when (e is IOException or InvalidDataException)
         {

@@ -141,7 +141,7 @@ internal sealed partial class ConsumerGate
             ?? (target.Primary.Term != spec.Term ? $"the replica on {node} has term {spec.Term}, not {target.Primary.Term}"
 
                 // The guest's node has checked the guest's certificate against this name.
-                : target.Volume != new GuestVolume(spec.Namespace, spec.Name, spec.Uid) ? "the volume with this UID has another name"
+                : target.Volume != new VolumeId(spec.Namespace, spec.Name, spec.Uid) ? "the volume with this UID has another name"
                 : target.Purpose == GuestPurpose.OpenOverTcp && !spec.GuestTcp ? "the volume is not served over TCP"
                 : await RefusalOfGuestAsync(token));
         if (refusal is not null)

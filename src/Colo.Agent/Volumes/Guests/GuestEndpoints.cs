@@ -31,7 +31,7 @@ public sealed partial class GuestEndpoints(
     private readonly Dictionary<string, VolumeSocket> sockets = new(StringComparer.Ordinal);
 
     /// <summary>The endpoints of volumes without a replica here. Unused ones are dropped when another is added.</summary>
-    private readonly Dictionary<GuestVolume, OtherVolume> others = [];
+    private readonly Dictionary<VolumeId, OtherVolume> others = [];
     private readonly LookupTurns turns = new(TimeProvider.System);
     private readonly SocketNotes notes = new(AgentDirectories.Memory(options), log);
 
@@ -46,7 +46,7 @@ public sealed partial class GuestEndpoints(
     {
         public ReplicaSpec Spec { get; set; } = spec;
 
-        public GuestVolume Volume => new(Spec.Namespace, Spec.Name, Spec.Uid);
+        public VolumeId Volume => new(Spec.Namespace, Spec.Name, Spec.Uid);
 
         public (GuestEndpoint Default, GuestEndpoint Local) Endpoints { get; set; }
 
@@ -238,7 +238,7 @@ public sealed partial class GuestEndpoints(
                 socket.Endpoints = NewEndpoints(socket);
             }
 
-            foreach (GuestVolume volume in others.Keys.Where(volume => volume.Uid == uid).ToList())
+            foreach (VolumeId volume in others.Keys.Where(volume => volume.Uid == uid).ToList())
             {
                 others.Remove(volume, out OtherVolume? other);
                 abandoned.Add(other!.Endpoint.Export);
@@ -324,7 +324,7 @@ public sealed partial class GuestEndpoints(
         GuestExportName parsed = GuestExportName.Parse(asked);
         string name = parsed.Disk;
         GuestEndpoint? endpoint = Find(own, name);
-        GuestVolume? volume = endpoint?.Volume ?? (own is null && options.ServesAllVolumes ? GuestVolume.Parse(name) : null);
+        VolumeId? volume = endpoint?.Volume ?? (own is null && options.ServesAllVolumes ? VolumeId.Parse(name) : null);
         NbdExportAnswer unknown =
             NbdExportAnswer.Unknown(own is not null ? $"no export named '{name}'" : $"no disk '{name}' is served on this node");
         if (volume is null || (endpoint is null && !MayAdd(volume)) || (own is null && parsed.Kind != GuestKind.Ordinary))
@@ -355,7 +355,7 @@ public sealed partial class GuestEndpoints(
         return await endpoint.FindAsync(parsed, isTcp, token);
     }
 
-    private bool MayAdd(GuestVolume volume)
+    private bool MayAdd(VolumeId volume)
     {
         lock (guard)
         {
@@ -365,7 +365,7 @@ public sealed partial class GuestEndpoints(
 
     /// <summary>Runs in the volume's turn, so all its guests get the same endpoint and share its limits.</summary>
     /// <exception cref="IOException">The record cannot be read, or admits no guest.</exception>
-    private async Task<GuestEndpoint> AddAsync(GuestVolume volume, CancellationToken token)
+    private async Task<GuestEndpoint> AddAsync(VolumeId volume, CancellationToken token)
     {
         GuestEndpoint endpoint = new(volume, records.Of(volume, options.ArbiterDirectory), links.GuestNode, follows: true);
         await endpoint.FindPrimaryAsync(token);
@@ -381,7 +381,7 @@ public sealed partial class GuestEndpoints(
     /// <summary>The name is UID, UID/local or NAMESPACE/NAME/UID. A volume's own socket also accepts the empty name.</summary>
     private GuestEndpoint? Find(VolumeSocket? own, string name)
     {
-        GuestVolume? named = GuestVolume.Parse(name);
+        VolumeId? named = VolumeId.Parse(name);
         bool isLocal = named is null && name.EndsWith(LocalSuffix, StringComparison.Ordinal);
         string uid = named?.Uid ?? (isLocal ? name[..^LocalSuffix.Length] : name);
         lock (guard)

@@ -46,7 +46,7 @@ internal sealed class DataSources(
         // The claim of such a source is already gone.
         if (cluster.Volumes.FirstOrDefault(v => v.IsBeingDeleted && IsNeededBy(v, volume)) is { } kept)
         {
-            return new(kept.Key.Namespace, kept.Key.Name, kept.Value.DataUid);
+            return AsSource(kept);
         }
 
         try
@@ -189,7 +189,9 @@ internal sealed class DataSources(
             throw CsiError.Of(StatusCode.NotFound, $"The ImageSource {key} does not exist. Create it in the namespace of the claim.");
         }
 
-        SourceSpec source = image with { Volume = null, Pvc = null };
+        // Any other field would name an object in the operator's namespace.
+        SourceSpec source =
+            new() { Url = image.Url, Nbd = image.Nbd, Checksum = image.Checksum, Format = image.Format, SecretName = image.SecretName };
         return (source.IsEmpty ? "spec needs url or nbd" : VolumeRules.Broken(source)) is { } fault
             ? throw CsiError.Of(StatusCode.FailedPrecondition, $"The ImageSource {key} is invalid: {fault}. Correct it.")
             : source;
@@ -228,6 +230,12 @@ internal sealed class DataSources(
     }
 
     private SourceVolume Find(ObjectKey key) => cluster.Volume(key) is { IsBeingDeleted: false } found
-        ? new(key.Namespace, key.Name, found.Value.DataUid)
+        ? AsSource(found)
         : SourceVolume.Missing($"The source volume {key} does not exist. Create it, or name another source of the same namespace.");
+
+    /// <summary>An older agent serves a source by its UID alone.</summary>
+    private SourceVolume AsSource(Resource<ReplicatedVolume> volume) =>
+        volume.Value.Status?.AdoptedUid is not null && cluster.IsDisputed(volume.Id())
+            ? SourceVolume.Missing($"Another volume or a node gives the data of the source {volume.Key} other names.")
+            : new(volume.Key.Namespace, volume.Key.Name, volume.Value.DataUid);
 }

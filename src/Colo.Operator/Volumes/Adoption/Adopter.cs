@@ -9,13 +9,19 @@ namespace Colo.Operator.Volumes.Adoption;
 
 /// <summary>Carries out the plans of <see cref="AdoptionPlanner"/>, before the volume's own reconcile can create an empty disk.</summary>
 internal sealed class Adopter(
-    IKubernetes api, FormerCopies former, StatusPublisher publisher, VolumeEventSender events, TimeProvider time)
+    IKubernetes api, ClusterWatch cluster, FormerCopies former, StatusPublisher publisher, VolumeEventSender events, TimeProvider time)
 {
     private readonly ResourceClient<ReplicatedVolume> volumes = new(api, ResourceVolumes.Type, time);
 
     /// <returns>False if the volume must not be reconciled yet.</returns>
     public async Task<bool> SettleAsync(VolumeSession session, CancellationToken token)
     {
+        if (cluster.IsImpostor(session.Volume))
+        {
+            await RejectAsync(session, token);
+            return false;
+        }
+
         if (AdoptionPlanner.IsSettled(session.Volume.Value))
         {
             return true;
@@ -84,6 +90,15 @@ internal sealed class Adopter(
             await PatchAsync(session, new() { ["status"] = new JsonObject { [VolumeIdentity.AdoptedUidField] = uid } }, token);
             events.Send(session.Volume, new(EventReason.Adopted, $"adopted the copies on {string.Join(", ", copies.Select(c => c.Node))}"));
         }
+    }
+
+    /// <summary>No agent is called for an impostor, not even for its deletion.</summary>
+    private Task RejectAsync(VolumeSession session, CancellationToken token)
+    {
+        JsonObject released = new() { ["finalizers"] = ArrayOf(FinalizersOf(session).Where(f => !VolumeFinalizers.IsOurs(f))) };
+        return session.Volume.IsBeingDeleted
+            ? PatchAsync(session, new() { ["metadata"] = released }, token)
+            : WaitAsync(session, "status.adoptedUid names the data of another volume. Delete this volume", token);
     }
 
     private async Task WaitAsync(VolumeSession session, string message, CancellationToken token)

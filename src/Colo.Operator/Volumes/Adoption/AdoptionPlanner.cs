@@ -12,6 +12,9 @@ internal sealed record AdoptionInput(ReplicatedVolume Volume, IReadOnlyCollectio
     /// <summary>The annotation names the data of a living volume with another name, whose manifest was used as a template.</summary>
     public bool IsFromTemplate { get; init; }
 
+    /// <summary>Those of <see cref="ReportedUids"/> that another volume has, or that a node reports under other names.</summary>
+    public IReadOnlyCollection<string> DisputedUids { get; init; } = [];
+
     /// <summary>See <see cref="UnreadPools"/>.</summary>
     public IReadOnlyList<string> UnreadNodes { get; init; } = [];
 }
@@ -45,7 +48,15 @@ internal static class AdoptionPlanner
 
     public static bool HasRecord(ReplicatedVolume volume) => volume.Status?.RecordRevision is not null;
 
-    public static AdoptionPlan Plan(AdoptionInput input)
+    public static AdoptionPlan Plan(AdoptionInput input) => Choose(input) switch
+    {
+        AdoptionPlan.Adopt adopt when input.DisputedUids.Contains(adopt.Uid) => new AdoptionPlan.Wait(
+            "a node reports copies under this namespace and name, but another volume or node gives them other names. "
+            + $"An administrator must find the node that is wrong. Otherwise {WayOut(input)}"),
+        var plan => plan,
+    };
+
+    private static AdoptionPlan Choose(AdoptionInput input)
     {
         ReplicatedVolume volume = input.Volume;
         if (volume.Status?.AdoptedUid is { } adopted)
@@ -92,8 +103,10 @@ internal static class AdoptionPlanner
 
     private static AdoptionPlan.Wait Missing(AdoptionInput input) => new(
         "this object was restored, but no agent reports its copies under this namespace and name. Start their nodes and mount their "
-        + "pools. If the data is gone, "
-        + (input.Volume.Status?.AdoptedUid is null ? $"`{CommandFor(input)} --empty` starts with an empty disk" : "delete the volume"));
+        + $"pools. If the data is gone, {WayOut(input)}");
+
+    private static string WayOut(AdoptionInput input) =>
+        input.Volume.Status?.AdoptedUid is null ? $"`{CommandFor(input)} --empty` starts with an empty disk" : "delete the volume";
 
     private static string CommandFor(AdoptionInput input) =>
         $"kubectl colo adopt -n {input.Volume.Metadata.Namespace} {input.Volume.Metadata.Name}";

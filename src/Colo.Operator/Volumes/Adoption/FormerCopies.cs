@@ -30,8 +30,10 @@ internal sealed class FormerCopies(IKubernetes api, ClusterWatch cluster, Unread
     {
         string? requested = AdoptionPlanner.RequestedUid(volume.Value);
         bool isOfDriver = options.Csi && volume.Key.Namespace == options.Namespace && DriverMarks.IsCreatedByDriver(volume.Value);
-        return new(volume.Value, copies.Select(c => c.Status.Uid).ToHashSet(StringComparer.Ordinal))
+        HashSet<string> reported = copies.Select(c => c.Status.Uid).ToHashSet(StringComparer.Ordinal);
+        return new(volume.Value, reported)
         {
+            DisputedUids = [.. reported.Where(uid => cluster.IsDisputed(volume.Id() with { Uid = uid }))],
             IsOfFormerClaim = isOfDriver && requested is null && await IsOfFormerClaimAsync(volume, token),
             IsFromTemplate = requested is not null
                 && cluster.Volumes.Any(v => v.Value.DataUid == requested && v.Key.Name != volume.Key.Name),

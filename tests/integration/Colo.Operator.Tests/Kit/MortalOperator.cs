@@ -158,6 +158,8 @@ internal sealed class MortalAgents(AgentWatcher watcher, Mortality mortality) : 
 
     public IReadOnlyCollection<string> NodesWithFrontOf(string uid) => watcher.NodesWithFrontOf(uid);
 
+    public VolumeStatus? LastReport(string node, string uid) => watcher.LastReport(node, uid);
+
     public Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
         watcher.LookAsync(uid, nodes, token);
 
@@ -169,6 +171,8 @@ internal sealed class MortalAgents(AgentWatcher watcher, Mortality mortality) : 
 
 internal sealed class MortalClient(Colo.Contracts.Agent.AgentClient inner, Mortality mortality) : Colo.Contracts.Agent.AgentClient
 {
+    public override Colo.Contracts.Agent.AgentClient For(IEnumerable<VolumeId> volumes) => new MortalClient(inner.For(volumes), mortality);
+
     public override AsyncUnaryCall<StatusReply> StatusAsync(StatusRequest request, CallOptions options) =>
         inner.StatusAsync(request, options);
 

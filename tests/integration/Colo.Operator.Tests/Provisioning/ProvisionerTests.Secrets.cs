@@ -5,7 +5,7 @@ namespace Colo.Operator.Tests.Provisioning;
 
 public sealed partial class ProvisionerTests
 {
-    [Fact, Trait("Run", "rare")]
+    [Fact]
     public async Task A_claim_uses_only_a_Secret_of_its_own_namespace_that_names_the_server()
     {
         const string secrets = "/api/v1/namespaces/default/secrets";

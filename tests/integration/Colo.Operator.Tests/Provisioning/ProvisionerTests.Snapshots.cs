@@ -171,7 +171,7 @@ public sealed partial class ProvisionerTests
         await Task.WhenAll(members.Select(member => cluster.GoneAsync($"{OwnSnapshots}/{member!["snapshotHandle"]}")));
     }
 
-    [Fact, Trait("Run", "rare")]
+    [Fact]
     public async Task The_operator_may_not_touch_the_snapshots_of_other_drivers_or_of_users()
     {
         await using SnapshotController controller = await PrepareSnapshotsAsync();
