@@ -37,6 +37,8 @@ main() {
   render keeper-daemonset.yaml agent/keeper.yaml
   render admission-policy.yaml admission/policy.yaml
   render csi-policy.yaml admission/csi-policy.yaml
+  render status-policy.yaml admission/status-policy.yaml
+  render rights-policy.yaml admission/rights-policy.yaml
   render vm-policy.yaml admission/vm-policy.yaml
   render deletion-policy.yaml admission/deletion-policy.yaml
   render drain-policy.yaml admission/drain-policy.yaml

@@ -2,6 +2,8 @@
 resources:
   - policy.yaml
   - csi-policy.yaml
+  - status-policy.yaml
+  - rights-policy.yaml
   - vm-policy.yaml
   - deletion-policy.yaml
   - drain-policy.yaml

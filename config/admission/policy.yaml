@@ -157,7 +157,7 @@ spec:
       message: an agent's certificate request has no labels, annotations, finalizers or owners, one manager, and at most 8 usages
 ---
 # The finalizers keep a volume until its nodes have deleted their replicas, which would otherwise stay forever. Removing them needs the
-# right to update replicatedvolumes/finalizers, which the operator and cluster administrators have.
+# right to update replicatedvolumes/finalizers in all namespaces, which cluster administrators have. A Role with a wildcard is not enough.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -184,8 +184,8 @@ spec:
   validations:
     - expression: >-
         variables.before == variables.after
-        || authorizer.group('colo.dev').resource('replicatedvolumes').subresource('finalizers')
-        .namespace(object.metadata.namespace).name(object.metadata.name).check('update').allowed()
+        || request.userInfo.username == 'system:serviceaccount:colo-system:colo-operator'
+        || authorizer.group('colo.dev').resource('replicatedvolumes').subresource('finalizers').check('update').allowed()
       reason: Forbidden
       message: >-
         only the operator changes the finalizers colo.dev/...: they keep the volume until both nodes have deleted their copies. Delete the volume and wait.

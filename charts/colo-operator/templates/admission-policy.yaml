@@ -170,7 +170,7 @@ spec:
   validationActions: [Deny]
 ---
 # The finalizers keep a volume until its nodes have deleted their replicas, which would otherwise stay forever. Removing them needs the
-# right to update replicatedvolumes/finalizers, which the operator and cluster administrators have.
+# right to update replicatedvolumes/finalizers in all namespaces, which cluster administrators have. A Role with a wildcard is not enough.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -192,8 +192,8 @@ spec:
   validations:
     - expression: >-
         variables.before == variables.after
-        || authorizer.group('colo.dev').resource('replicatedvolumes').subresource('finalizers')
-        .namespace(object.metadata.namespace).name(object.metadata.name).check('update').allowed()
+        || request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:{{ include "colo-operator.operatorServiceAccount" . }}'
+        || authorizer.group('colo.dev').resource('replicatedvolumes').subresource('finalizers').check('update').allowed()
       reason: Forbidden
       message: >-
         only the operator changes the finalizers colo.dev/...: they keep the volume until both nodes have deleted their copies. Delete the volume and wait.

@@ -48,6 +48,12 @@ public sealed class AdmissionPolicies : IAsyncLifetime
         await crd.InitializeAsync();
         await crd.EnsureNamespaceAsync("colo-system");
         await crd.Admin.ApplyAsync(Roles);
+        await crd.Admin.OutputAsync("apply", "--server-side", "--force-conflicts", "-k", Path.Combine(Built.Repository, "crds"));
+        await crd.Admin.OutputAsync("wait", "--for=condition=Established", "crd", "--all");
+        ToolResult ofTenants = await Tool.RunAsync(
+            await KubePrograms.PathOfAsync("helm"), "template", "colo-operator", Path.Combine(Built.Repository, "charts", "colo-operator"),
+            "--namespace=colo-system", "--set=kubevirt.freeze=true", "-s=templates/status-policy.yaml", "-s=templates/rights-policy.yaml");
+        await crd.Admin.ApplyAsync(ofTenants.EnsureSuccess());
         await crd.Admin.OutputAsync("apply", "-f", Path.Combine(Built.Repository, "config", "admission", "policy.yaml"));
 
         // The server loads policies in the background. The one for finalizers is the last in the file.
@@ -64,3 +70,6 @@ public sealed class AdmissionPolicies : IAsyncLifetime
 
     public ValueTask DisposeAsync() => crd.DisposeAsync();
 }
+
+[CollectionDefinition]
+public sealed class WithAdmissionPolicies : ICollectionFixture<AdmissionPolicies>;

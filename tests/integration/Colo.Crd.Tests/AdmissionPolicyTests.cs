@@ -10,7 +10,8 @@ using k8s;
 namespace Colo.Crd.Tests;
 
 /// <summary>With config/admission, a stolen agent token cannot change a volume's primary or hide the failure of a node.</summary>
-public sealed class AdmissionPolicyTests(AdmissionPolicies policies) : IClassFixture<AdmissionPolicies>
+[Collection<WithAdmissionPolicies>]
+public sealed class AdmissionPolicyTests(AdmissionPolicies policies)
 {
     private static readonly CancellationToken None = CancellationToken.None;
 

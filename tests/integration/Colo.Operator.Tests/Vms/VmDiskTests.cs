@@ -24,7 +24,7 @@ public sealed class VmDiskTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await Cluster.Admin.OutputAsync(
             "apply", "--server-side", "--force-conflicts",
             "-f", Path.Combine(Built.Repository, "crds", "colo.dev_protectedvirtualmachines.yaml"));
-        await Cluster.InstallAsync(["rbac-operator.yaml", "rbac-vm.yaml", "vm-disk-policy.yaml"], "--set", "vm.enabled=true");
+        await Cluster.InstallAsync(["rbac-operator.yaml", "rbac-vm.yaml"], "--set", "vm.enabled=true");
         await Eventually.TrueAsync(async () => (await Cluster.Server.SendAsync(HttpMethod.Get, Vms)).IsSuccess, "the CRD is served");
     }
 
@@ -71,7 +71,7 @@ public sealed class VmDiskTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await GuestAsync("vm-root", "read -P 7 0 1M");
     }
 
-    [Fact, Trait("Run", "rare")]
+    [Fact]
     public async Task A_VM_gets_neither_a_foreign_volume_nor_an_empty_one_in_place_of_its_disk()
     {
         await StartAsync("a", "b");
@@ -155,7 +155,7 @@ public sealed class VmDiskTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Fact]
-    public async Task A_disk_is_admitted_only_if_it_is_valid_and_its_author_may_create_volumes()
+    public async Task A_disk_is_admitted_only_if_it_is_valid_and_keeps_its_volume()
     {
         foreach ((string fields, string reason) in new[]
         {
@@ -172,31 +172,10 @@ public sealed class VmDiskTests(KubeApiServerFixture kube) : ClusterTest(kube)
             Should.Throw<ManifestException>(() => VolumeManifest.ParseWithVms(invalid.ToJsonString())).Message.ShouldContain(reason);
         }
 
-        await Cluster.Admin.ApplyAsync($$"""
-            apiVersion: rbac.authorization.k8s.io/v1
-            kind: Role
-            metadata: {name: tenant, namespace: {{Cluster.Namespace}}}
-            rules: [{apiGroups: [colo.dev], resources: [protectedvirtualmachines], verbs: [create, patch]}]
-            ---
-            apiVersion: rbac.authorization.k8s.io/v1
-            kind: RoleBinding
-            metadata: {name: tenant, namespace: {{Cluster.Namespace}}}
-            roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: tenant}
-            subjects: [{kind: ServiceAccount, name: tenant, namespace: {{Cluster.Namespace}}}]
-            """);
-        const string sized = "[{'name': 'root', 'size': '1Gi'}]";
-        await Eventually.TrueAsync(
-            async () => $"{(await AsTenantAsync("", Manifest(sized))).Body}".Contains("you need the rights", StringComparison.Ordinal),
-            "the policy refuses the disk");
-        (await AsTenantAsync("", Manifest("[{'name': 'root', 'volume': 'v'}]"))).IsSuccess.ShouldBeTrue();
-        await CreateAsync(sized);
-        (await AsTenantAsync("/vm", Json("{'spec': {'running': false}}"))).IsSuccess.ShouldBeTrue();
-        (await AsTenantAsync("/vm", Manifest("[{'name': 'root', 'size': '2Gi'}]"))).Code.ShouldBe(HttpStatusCode.Forbidden);
-        $"{(await AsTenantAsync("/vm", Manifest("[{'name': 'root', 'volume': 'v'}]"))).Body}".ShouldContain("there is no hot plug");
-
-        Task<KubeAnswer> AsTenantAsync(string name, JsonNode body) => Cluster.Server.SendAsync(
-            name.Length == 0 ? HttpMethod.Post : HttpMethod.Patch, $"{Vms}{name}?dryRun=All", body,
-            name.Length == 0 ? "application/json" : MergePatch, KubeUser.ServiceAccount(Cluster.Namespace, "tenant", node: null));
+        await CreateAsync("[{'name': 'root', 'size': '1Gi'}]");
+        KubeAnswer changed =
+            await Cluster.Server.SendAsync(HttpMethod.Patch, $"{Vms}/vm", Manifest("[{'name': 'root', 'volume': 'v'}]"), MergePatch);
+        $"{changed.Body}".ShouldContain("there is no hot plug");
     }
 
     private async Task StartAsync(params string[] letters)

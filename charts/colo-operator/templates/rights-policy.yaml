@@ -1,0 +1,83 @@
+{{- if .Values.admissionPolicy.enabled }}
+{{- $name := printf "%s-rights" (include "colo-operator.fullname" .) }}
+# The operator acts with its own rights. It must not lend them to the author of an object. Only what a request changes needs a right.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [colo.dev]
+        apiVersions: ["*"]
+        operations: [CREATE, UPDATE]
+        resources: ["*"]
+  matchConditions:
+    {{- include "colo-operator.writtenByOthers" . | nindent 4 }}
+  variables:
+    - {name: kind, expression: request.kind.kind}
+    - {name: spec, expression: "dyn(object.?spec.orValue({}))"}
+    - {name: old, expression: "dyn(oldObject == null ? {} : oldObject.?spec.orValue({}))"}
+    - {name: annotations, expression: "dyn(object.metadata.?annotations.orValue({}))"}
+    - {name: oldAnnotations, expression: "dyn(oldObject == null ? {} : oldObject.metadata.?annotations.orValue({}))"}
+    - name: newAnnotations
+      expression: variables.annotations.filter(key, variables.oldAnnotations[?key] != variables.annotations[?key])
+    - name: newDisks
+      expression: variables.spec.?disks.orValue([]).filter(disk, !(disk in variables.old.?disks.orValue([])))
+    - name: newSources
+      expression: >-
+        variables.kind == 'ImageSource' ? (variables.spec == variables.old ? [] : [variables.spec])
+        : has(variables.spec.source) && variables.spec.?source != variables.old.?source ? [variables.spec.source]
+        : variables.newDisks.filter(disk, has(disk.source)).map(disk, disk.source)
+    - name: reverts
+      expression: variables.kind == 'ReplicatedVolumeSnapshot' && 'colo.dev/revert' in variables.newAnnotations
+    - name: schedules
+      expression: variables.kind == 'SnapshotSchedule' && variables.spec != variables.old && !variables.spec.?suspend.orValue(false)
+  validations:
+    {{- $volumes := "replicatedvolumes.colo.dev" }}
+    {{- $snapshots := "replicatedvolumesnapshots.colo.dev" }}
+    {{- $any := "''" }}
+    {{- $rules := list
+      (list "revert a volume" "variables.reverts" "patch" $volumes "variables.spec.?volume.orValue('')")
+      (list "revert a volume" "variables.reverts" "create" $snapshots $any)
+      (list "create an object whose deletion removes an existing snapshot or backup"
+        "variables.kind == 'ReplicatedVolumeSnapshot' && (variables.spec.?backup != variables.old.?backup || 'colo.dev/snapshot-id' in variables.newAnnotations)"
+        "delete" $snapshots $any)
+      (list "add or change a disk" "size(variables.newDisks) > 0" "patch" $volumes $any)
+      (list "add or change a disk that has a size" "variables.newDisks.exists(disk, has(disk.size))" "create" $volumes $any)
+      (list "give a VM a Secret"
+        "variables.spec.?cloudInit.?secretName.hasValue() && variables.spec.?cloudInit.?secretName != variables.old.?cloudInit.?secretName"
+        "get" "secrets" "variables.spec.cloudInit.secretName")
+      (list "give a VM ports"
+        "variables.spec.?networks.orValue([]).exists(network, size(network.?ports.orValue([])) > 0) && ['networks', 'serviceType'].exists(field, variables.spec[?field] != variables.old[?field])"
+        "create" "services" $any) }}
+    {{- range $verb := list "create" "delete" }}
+      {{- $rules = concat $rules (list
+        (list "run a schedule" "variables.schedules && !variables.spec.?group.orValue(false)" $verb "volumesnapshots.snapshot.storage.k8s.io" $any)
+        (list "run a schedule" "variables.schedules && variables.spec.?group.orValue(false)" $verb "volumegroupsnapshots.groupsnapshot.storage.k8s.io" $any)) }}
+    {{- end }}
+    {{- /* An expression may make only two checks. So several sources need the right for every name. */}}
+    {{- range $field, $resource := dict "volume" $volumes "snapshot" $snapshots "pvc" "persistentvolumeclaims" "secretName" "secrets" }}
+      {{- $rules = append $rules (list (printf "name a source's %s" $field) (printf "variables.newSources.exists(source, has(source.%s))" $field)
+        "get" $resource (printf "size(variables.newSources) == 1 ? variables.newSources[0].%s : ''" $field)) }}
+    {{- end }}
+    {{- if .Values.kubevirt.freeze }}
+      {{- $rules = append $rules (list "freeze a guest"
+        "variables.spec.?checkpoint.?quiesce.orValue('') == 'GuestAgent' && (variables.old.?checkpoint.?quiesce.orValue('') != 'GuestAgent' || 'colo.dev/vmi' in variables.newAnnotations || object.metadata.?labels[?'colo.dev/vmi'] != oldObject.metadata.?labels[?'colo.dev/vmi'])"
+        "update" "virtualmachineinstances.subresources.kubevirt.io/freeze" $any) }}
+    {{- end }}
+    {{- range $rules }}
+    {{- include "colo-operator.needsRight" . | nindent 4 }}
+    {{- end }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  policyName: {{ $name }}
+  validationActions: [Deny]
+{{- end }}

@@ -1,0 +1,149 @@
+# Generated from charts/colo-operator/templates/rights-policy.yaml by `make manifests`. Do not edit.
+# The operator acts with its own rights. It must not lend them to the author of an object. Only what a request changes needs a right.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: colo-operator-rights
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/component: operator
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [colo.dev]
+        apiVersions: ["*"]
+        operations: [CREATE, UPDATE]
+        resources: ["*"]
+  matchConditions:
+    - name: written-by-others
+      expression: >-
+        !(request.userInfo.username in ['system:serviceaccount:colo-system:colo-operator', 'system:serviceaccount:colo-system:colo-operator-agent'])
+        && !authorizer.group('colo.dev').resource('replicatedvolumes').subresource('status').check('patch').allowed()
+  variables:
+    - {name: kind, expression: request.kind.kind}
+    - {name: spec, expression: "dyn(object.?spec.orValue({}))"}
+    - {name: old, expression: "dyn(oldObject == null ? {} : oldObject.?spec.orValue({}))"}
+    - {name: annotations, expression: "dyn(object.metadata.?annotations.orValue({}))"}
+    - {name: oldAnnotations, expression: "dyn(oldObject == null ? {} : oldObject.metadata.?annotations.orValue({}))"}
+    - name: newAnnotations
+      expression: variables.annotations.filter(key, variables.oldAnnotations[?key] != variables.annotations[?key])
+    - name: newDisks
+      expression: variables.spec.?disks.orValue([]).filter(disk, !(disk in variables.old.?disks.orValue([])))
+    - name: newSources
+      expression: >-
+        variables.kind == 'ImageSource' ? (variables.spec == variables.old ? [] : [variables.spec])
+        : has(variables.spec.source) && variables.spec.?source != variables.old.?source ? [variables.spec.source]
+        : variables.newDisks.filter(disk, has(disk.source)).map(disk, disk.source)
+    - name: reverts
+      expression: variables.kind == 'ReplicatedVolumeSnapshot' && 'colo.dev/revert' in variables.newAnnotations
+    - name: schedules
+      expression: variables.kind == 'SnapshotSchedule' && variables.spec != variables.old && !variables.spec.?suspend.orValue(false)
+  validations:
+    - expression: >-
+        !(variables.reverts)
+        || authorizer.group('colo.dev').resource('replicatedvolumes').namespace(request.namespace)
+        .name(variables.spec.?volume.orValue('')).check('patch').allowed()
+      reason: Forbidden
+      message: to revert a volume, you need the right to patch replicatedvolumes.colo.dev in this namespace
+    - expression: >-
+        !(variables.reverts)
+        || authorizer.group('colo.dev').resource('replicatedvolumesnapshots').namespace(request.namespace)
+        .name('').check('create').allowed()
+      reason: Forbidden
+      message: to revert a volume, you need the right to create replicatedvolumesnapshots.colo.dev in this namespace
+    - expression: >-
+        !(variables.kind == 'ReplicatedVolumeSnapshot' && (variables.spec.?backup != variables.old.?backup || 'colo.dev/snapshot-id' in variables.newAnnotations))
+        || authorizer.group('colo.dev').resource('replicatedvolumesnapshots').namespace(request.namespace)
+        .name('').check('delete').allowed()
+      reason: Forbidden
+      message: to create an object whose deletion removes an existing snapshot or backup, you need the right to delete replicatedvolumesnapshots.colo.dev in this namespace
+    - expression: >-
+        !(size(variables.newDisks) > 0)
+        || authorizer.group('colo.dev').resource('replicatedvolumes').namespace(request.namespace)
+        .name('').check('patch').allowed()
+      reason: Forbidden
+      message: to add or change a disk, you need the right to patch replicatedvolumes.colo.dev in this namespace
+    - expression: >-
+        !(variables.newDisks.exists(disk, has(disk.size)))
+        || authorizer.group('colo.dev').resource('replicatedvolumes').namespace(request.namespace)
+        .name('').check('create').allowed()
+      reason: Forbidden
+      message: to add or change a disk that has a size, you need the right to create replicatedvolumes.colo.dev in this namespace
+    - expression: >-
+        !(variables.spec.?cloudInit.?secretName.hasValue() && variables.spec.?cloudInit.?secretName != variables.old.?cloudInit.?secretName)
+        || authorizer.group('').resource('secrets').namespace(request.namespace)
+        .name(variables.spec.cloudInit.secretName).check('get').allowed()
+      reason: Forbidden
+      message: to give a VM a Secret, you need the right to get secrets in this namespace
+    - expression: >-
+        !(variables.spec.?networks.orValue([]).exists(network, size(network.?ports.orValue([])) > 0) && ['networks', 'serviceType'].exists(field, variables.spec[?field] != variables.old[?field]))
+        || authorizer.group('').resource('services').namespace(request.namespace)
+        .name('').check('create').allowed()
+      reason: Forbidden
+      message: to give a VM ports, you need the right to create services in this namespace
+    - expression: >-
+        !(variables.schedules && !variables.spec.?group.orValue(false))
+        || authorizer.group('snapshot.storage.k8s.io').resource('volumesnapshots').namespace(request.namespace)
+        .name('').check('create').allowed()
+      reason: Forbidden
+      message: to run a schedule, you need the right to create volumesnapshots.snapshot.storage.k8s.io in this namespace
+    - expression: >-
+        !(variables.schedules && variables.spec.?group.orValue(false))
+        || authorizer.group('groupsnapshot.storage.k8s.io').resource('volumegroupsnapshots').namespace(request.namespace)
+        .name('').check('create').allowed()
+      reason: Forbidden
+      message: to run a schedule, you need the right to create volumegroupsnapshots.groupsnapshot.storage.k8s.io in this namespace
+    - expression: >-
+        !(variables.schedules && !variables.spec.?group.orValue(false))
+        || authorizer.group('snapshot.storage.k8s.io').resource('volumesnapshots').namespace(request.namespace)
+        .name('').check('delete').allowed()
+      reason: Forbidden
+      message: to run a schedule, you need the right to delete volumesnapshots.snapshot.storage.k8s.io in this namespace
+    - expression: >-
+        !(variables.schedules && variables.spec.?group.orValue(false))
+        || authorizer.group('groupsnapshot.storage.k8s.io').resource('volumegroupsnapshots').namespace(request.namespace)
+        .name('').check('delete').allowed()
+      reason: Forbidden
+      message: to run a schedule, you need the right to delete volumegroupsnapshots.groupsnapshot.storage.k8s.io in this namespace
+    - expression: >-
+        !(variables.newSources.exists(source, has(source.pvc)))
+        || authorizer.group('').resource('persistentvolumeclaims').namespace(request.namespace)
+        .name(size(variables.newSources) == 1 ? variables.newSources[0].pvc : '').check('get').allowed()
+      reason: Forbidden
+      message: to name a source's pvc, you need the right to get persistentvolumeclaims in this namespace
+    - expression: >-
+        !(variables.newSources.exists(source, has(source.secretName)))
+        || authorizer.group('').resource('secrets').namespace(request.namespace)
+        .name(size(variables.newSources) == 1 ? variables.newSources[0].secretName : '').check('get').allowed()
+      reason: Forbidden
+      message: to name a source's secretName, you need the right to get secrets in this namespace
+    - expression: >-
+        !(variables.newSources.exists(source, has(source.snapshot)))
+        || authorizer.group('colo.dev').resource('replicatedvolumesnapshots').namespace(request.namespace)
+        .name(size(variables.newSources) == 1 ? variables.newSources[0].snapshot : '').check('get').allowed()
+      reason: Forbidden
+      message: to name a source's snapshot, you need the right to get replicatedvolumesnapshots.colo.dev in this namespace
+    - expression: >-
+        !(variables.newSources.exists(source, has(source.volume)))
+        || authorizer.group('colo.dev').resource('replicatedvolumes').namespace(request.namespace)
+        .name(size(variables.newSources) == 1 ? variables.newSources[0].volume : '').check('get').allowed()
+      reason: Forbidden
+      message: to name a source's volume, you need the right to get replicatedvolumes.colo.dev in this namespace
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: colo-operator-rights
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/component: operator
+spec:
+  policyName: colo-operator-rights
+  validationActions: [Deny]
