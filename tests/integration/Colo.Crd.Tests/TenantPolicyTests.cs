@@ -2,6 +2,7 @@ using System.Net;
 using System.Text.Json.Nodes;
 using Colo.Testing;
 using Colo.Testing.Kube;
+using Colo.Testing.Local;
 
 namespace Colo.Crd.Tests;
 
@@ -130,6 +131,23 @@ public sealed class TenantPolicyTests(AdmissionPolicies policies) : IAsyncLifeti
 
         await NeedsAsync(
             () => Server.SendAsync(HttpMethod.Post, $"{PathOf(kind)}?dryRun=All", Manifest(kind, fields), user: Tenant), rights);
+    }
+
+    [Fact]
+    public async Task The_role_of_the_manual_lets_a_tenant_create_both_kinds_of_schedule()
+    {
+        string page = await File.ReadAllTextAsync(
+            Path.Combine(Built.Repository, "docs", "tasks", "schedule-snapshots.md"), TestContext.Current.CancellationToken);
+        await Server.Admin.ApplyAsync(page.Split("EOF\n")[1]);
+        await Server.Admin.OutputAsync(
+            "create", "rolebinding", "manual", "-n", space, "--clusterrole=edit-volume-snapshots", $"--user={Tenant.Name}");
+        await GrantAsync("create snapshotschedules.colo.dev");
+
+        foreach (string group in (string[])["true", "false"])
+        {
+            JsonNode schedule = Manifest(Schedule, $"'spec': {{'cron': '@daily', 'keep': {{'last': 3}}, 'group': {group}}}");
+            await NeedsAsync(() => Server.SendAsync(HttpMethod.Post, $"{PathOf(Schedule)}?dryRun=All", schedule, user: Tenant), []);
+        }
     }
 
     /// <summary>Follows the advice of each refusal.</summary>
