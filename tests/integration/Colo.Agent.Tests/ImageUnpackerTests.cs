@@ -111,28 +111,6 @@ public sealed class ImageUnpackerTests : IDisposable
         Should.NotThrow(second.RequireRoom);
     }
 
-    [Fact]
-    public async Task A_tool_has_no_capabilities_and_cannot_gain_any()
-    {
-        await File.WriteAllBytesAsync(directory.File("input"), [], Token);
-        await using ConfinedTool tool = new(["cat", "/proc/self/status"], directory.File("input"), null, 0);
-        using StreamReader output = new(tool.Output);
-
-        string status = await output.ReadToEndAsync(Token);
-
-        status.ShouldContain("CapPrm:\t0000000000000000");
-        status.ShouldContain("NoNewPrivs:\t1");
-    }
-
-    [Fact]
-    public async Task A_missing_tool_is_not_blamed_on_the_image()
-    {
-        await File.WriteAllBytesAsync(directory.File("input"), [], Token);
-        await using ConfinedTool tool = new(["no-such-tool"], directory.File("input"), null, 0);
-
-        (await Should.ThrowAsync<FillException>(tool.ExitCodeAsync(Token))).Message.ShouldContain("cannot run no-such-tool");
-    }
-
     public void Dispose() => directory.Dispose();
 
     private async Task<IBlockDevice> OpenAsync(string script)

@@ -1,5 +1,5 @@
+using System.Collections.Concurrent;
 using System.Diagnostics;
-using System.Globalization;
 
 namespace Colo.Agent.Volumes;
 
@@ -18,38 +18,20 @@ internal sealed class ConfinedTool : IAsyncDisposable
     private const int BaseCpuSeconds = 60;
 
     private const string Redirect = """exec <"$1" 3<>"$2"; shift 2; exec "$@" """;
-    private const ulong CapKillSetGidSetUid = 0b111 << 5;
-    private const ulong CapSysAdmin = 1 << 21;
+    private const string NoFile = "/dev/null";
 
-    private static readonly string[] Confinement = ConfinementOf(ulong.Parse(
-        File.ReadLines("/proc/self/status").First(line => line.StartsWith("CapEff:", StringComparison.Ordinal)).Split(':')[1],
-        NumberStyles.HexNumber,
-        CultureInfo.InvariantCulture));
+    /// <summary>The programs that have run in an empty root. A failure is not remembered, because its cause may pass.</summary>
+    private static readonly ConcurrentDictionary<(Confinement, string Program), bool> RunsInEmptyRoot = new();
 
     private readonly Process process;
     private readonly Task<string> errors;
     private readonly string name;
 
-    /// <param name="output">An existing file in a private directory, or null.</param>
-    /// <param name="maxBytes">Limits the size of that file, and the CPU time.</param>
-    public ConfinedTool(string[] command, string input, string? output, long maxBytes)
+    private ConfinedTool(string[] confinement, string[] command, string input, string output, long maxBytes)
     {
-        if (!OperatingSystem.IsLinux())
-        {
-            throw new PlatformNotSupportedException();
-        }
-
-        // Opening a descriptor by its name checks the mode of the file, but not that of its directory.
-        const UnixFileMode Readable = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.OtherRead;
-        File.SetUnixFileMode(input, Readable);
-        if (output is not null)
-        {
-            File.SetUnixFileMode(output, Readable | UnixFileMode.OtherWrite);
-        }
-
         string[] limits = FormattableString.Invariant(
             $"prlimit --core=0 --data={MaxMemoryBytes} --fsize={maxBytes} --cpu={BaseCpuSeconds + (maxBytes >> 20)}").Split(' ');
-        ProcessStartInfo start = new("/bin/sh", ["-c", Redirect, "sh", input, output ?? "/dev/null", .. Confinement, .. limits, .. command])
+        ProcessStartInfo start = new("/bin/sh", ["-c", Redirect, "sh", input, output, .. confinement, .. limits, .. command])
         {
             UseShellExecute = false,
             RedirectStandardOutput = true,
@@ -64,6 +46,30 @@ internal sealed class ConfinedTool : IAsyncDisposable
 
     public Stream Output => process.StandardOutput.BaseStream;
 
+    /// <param name="output">An existing file in a private directory, or null.</param>
+    /// <param name="maxBytes">Limits the size of that file, and the CPU time.</param>
+    public static Task<ConfinedTool> StartAsync(string[] command, string input, string? output, long maxBytes, CancellationToken token) =>
+        StartAsync(Confinement.OfThisProcess, command, input, output, maxBytes, token);
+
+    public static async Task<ConfinedTool> StartAsync(
+        Confinement confinement, string[] command, string input, string? output, long maxBytes, CancellationToken token)
+    {
+        if (!OperatingSystem.IsLinux())
+        {
+            throw new PlatformNotSupportedException();
+        }
+
+        // Opening a descriptor by its name checks the mode of the file, but not that of its directory.
+        const UnixFileMode Readable = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.OtherRead;
+        File.SetUnixFileMode(input, Readable);
+        if (output is not null)
+        {
+            File.SetUnixFileMode(output, Readable | UnixFileMode.OtherWrite);
+        }
+
+        return new(await StrictestAsync(confinement, command[0], token), command, input, output ?? NoFile, maxBytes);
+    }
+
     /// <exception cref="FillException">The program could not be started.</exception>
     public async Task<int> ExitCodeAsync(CancellationToken token)
     {
@@ -71,7 +77,7 @@ internal sealed class ConfinedTool : IAsyncDisposable
         string error = await errors.WaitAsync(token);
 
         // The program's own messages can quote the file.
-        return process.ExitCode != 0 && error.Split(':')[0] is "sh" or "unshare" or "setpriv" or "prlimit"
+        return process.ExitCode != 0 && error.Split(':')[0] is "sh" or "mount" or "cp" or "unshare" or "setpriv" or "prlimit"
             ? throw new FillException($"The agent cannot run {name}, which this image needs ({error}). Report this to your administrator.")
             : process.ExitCode;
     }
@@ -85,13 +91,28 @@ internal sealed class ConfinedTool : IAsyncDisposable
         process.Dispose();
     }
 
-    private static string[] ConfinementOf(ulong capabilities)
+    /// <summary>Tries the empty root without the tenant's file. It fails if the machine forbids it, or the program is outside it.</summary>
+    private static async Task<string[]> StrictestAsync(Confinement confinement, string program, CancellationToken token)
     {
-        string[] network = (capabilities & CapSysAdmin) != 0 ? ["unshare", "--net", "--ipc"] : [];
-        string[] user = (capabilities & CapKillSetGidSetUid) == CapKillSetGidSetUid
-            ? ["--reuid=65534", "--regid=65534", "--clear-groups"]
-            : [];
-        return [.. network, "setpriv", "--no-new-privs", "--inh-caps=-all", .. user];
+        if (confinement.InEmptyRoot() is not { } emptyRoot)
+        {
+            return confinement.InSharedRoot();
+        }
+
+        if (!RunsInEmptyRoot.ContainsKey((confinement, program)))
+        {
+            await using ConfinedTool trial = new(emptyRoot, [program, "--help"], NoFile, NoFile, 0);
+            await trial.Output.CopyToAsync(Stream.Null, token);
+            await trial.process.WaitForExitAsync(token);
+            if (trial.process.ExitCode != 0)
+            {
+                return confinement.InSharedRoot();
+            }
+
+            RunsInEmptyRoot[(confinement, program)] = true;
+        }
+
+        return emptyRoot;
     }
 
     private async Task<string> ReadErrorsAsync()

@@ -75,7 +75,7 @@ internal sealed class ImageUnpacker(string download, long volumeBytes, TimeProvi
     {
         string[] command = format.Decompressor ?? TarListing.Extraction(await OutputOfAsync(format, TarListing.Command, input, token));
         using ScratchFile file = new(output, volumeBytes, time) { LengthBytes = 0 };
-        await using ConfinedTool tool = new(command, input, null, maxLayerBytes);
+        await using ConfinedTool tool = await ConfinedTool.StartAsync(command, input, null, maxLayerBytes, token);
         RawCheck? raw = null;
         long length = 0;
         while (await tool.Output.ReadAtLeastAsync(buffer, buffer.Length, throwOnEndOfStream: false, token) is > 0 and var count)
@@ -121,7 +121,8 @@ internal sealed class ImageUnpacker(string download, long volumeBytes, TimeProvi
         long diskBytes = (long?)JsonNode.Parse(info)?["virtual-size"] is > 0 and var size ? PaddedDiskBytes(size) : throw format.Damaged();
 
         // A conversion reads clusters behind the end of the file as zeroes. 3 means leaked clusters, and 63 a format without a check.
-        await using (ConfinedTool check = new(["qemu-img", "check", "-q", image], input, null, volumeBytes))
+        string[] command = ["qemu-img", "check", "-q", image];
+        await using (ConfinedTool check = await ConfinedTool.StartAsync(command, input, null, volumeBytes, token))
         {
             if (await check.ExitCodeAsync(token) is not (0 or 3 or 63))
             {
@@ -136,8 +137,8 @@ internal sealed class ImageUnpacker(string download, long volumeBytes, TimeProvi
 
         using ScratchFile file = new(output, volumeBytes, time) { LengthBytes = 0 };
         file.LengthBytes = diskBytes;
-        await using ConfinedTool tool = new(
-            ["qemu-img", "convert", "-n", "--target-is-zero", "-O", "raw", image, ConfinedTool.OutputPath], input, output, volumeBytes);
+        string[] convert = ["qemu-img", "convert", "-n", "--target-is-zero", "-O", "raw", image, ConfinedTool.OutputPath];
+        await using ConfinedTool tool = await ConfinedTool.StartAsync(convert, input, output, volumeBytes, token);
         Task<int> exit = tool.ExitCodeAsync(token);
         for (bool hasEnded = false; !hasEnded;)
         {
@@ -157,7 +158,8 @@ internal sealed class ImageUnpacker(string download, long volumeBytes, TimeProvi
     private async Task RequireLastClusterAsync(ImageFormat format, string image, string input, CancellationToken token)
     {
         long fileBytes = new FileInfo(input).Length;
-        await using ConfinedTool map = new(["qemu-img", "map", "--output=json", image], input, null, volumeBytes);
+        await using ConfinedTool map =
+            await ConfinedTool.StartAsync(["qemu-img", "map", "--output=json", image], input, null, volumeBytes, token);
         try
         {
             await foreach (JsonNode? extent in JsonSerializer.DeserializeAsyncEnumerable<JsonNode>(map.Output, cancellationToken: token))
@@ -176,7 +178,7 @@ internal sealed class ImageUnpacker(string download, long volumeBytes, TimeProvi
 
     private async Task<string> OutputOfAsync(ImageFormat format, string[] command, string input, CancellationToken token)
     {
-        await using ConfinedTool tool = new(command, input, null, volumeBytes);
+        await using ConfinedTool tool = await ConfinedTool.StartAsync(command, input, null, volumeBytes, token);
         int count = await tool.Output.ReadAtLeastAsync(buffer, buffer.Length, throwOnEndOfStream: false, token);
         return count == buffer.Length ? throw FillException.Rejected($"The {format.Name} file has too many entries. Serve only the disk.")
             : await tool.ExitCodeAsync(token) != 0 ? throw format.Damaged()
