@@ -148,10 +148,12 @@ spec:
           hostPath: {path: /sys/fs/cgroup, type: Directory}
         - name: service-account
           projected:
+            # The programs that read tenants' images run as other users. The kubelet gives only the token to runAsUser.
+            defaultMode: 256    # 0400
             sources:
               - serviceAccountToken: {path: token, expirationSeconds: 3607}
-              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
-              - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
+              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt, mode: 292}]}    # 0444
+              - downwardAPI: {items: [{path: namespace, mode: 292, fieldRef: {fieldPath: metadata.namespace}}]}
         - name: tls
           secret:
             secretName: colo-operator-agent-tls

@@ -246,10 +246,12 @@ spec:
         {{- end }}
         - name: service-account
           projected:
+            # The programs that read tenants' images run as other users. The kubelet gives only the token to runAsUser.
+            defaultMode: 256    # 0400
             sources:
               - serviceAccountToken: {path: token, expirationSeconds: 3607}
-              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
-              - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
+              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt, mode: 292}]}    # 0444
+              - downwardAPI: {items: [{path: namespace, mode: 292, fieldRef: {fieldPath: metadata.namespace}}]}
         {{- if eq .Values.tls.mode "managed" }}
         # The kubelet starts the pod only after the operator has added this item.
         - name: authority

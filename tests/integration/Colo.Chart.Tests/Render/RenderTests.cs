@@ -230,6 +230,15 @@ public sealed class RenderTests
     }
 
     [Fact]
+    public async Task Only_the_agents_user_may_read_its_token()
+    {
+        Manifest daemonSet = (await ColoChart.TemplateAsync(ColoChart.Newest)).Single(m => m.IsAgent);
+
+        daemonSet.Spec["template"]!["spec"]!["volumes"]!.AsArray().Where(v => v!["projected"] is not null)
+            .Select(v => v!["projected"]!["defaultMode"]?.ToString()).ShouldBe(["256"]);
+    }
+
+    [Fact]
     public async Task A_guests_socket_belongs_to_the_group_of_KubeVirts_QEMU_without_a_capability()
     {
         Manifest daemonSet = (await ColoChart.TemplateAsync(ColoChart.Newest)).Single(m => m.IsAgent);
