@@ -18,7 +18,7 @@ internal static class VmAccessCall
         await using Stream keeper = await ConnectAsync(new(socketDirectory, target.VmUid, target.Token), target.Channel, token);
         await replies.WriteAsync(new(), token);
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(token);
-        Task[] copies = [ByteRelay.CopyAsync(requests, keeper, end.Token), ByteRelay.CopyAsync(keeper, replies, end.Token)];
+        Task[] copies = [ByteRelay.CopyAsync(requests, keeper, null, end.Token), ByteRelay.CopyAsync(keeper, replies, null, end.Token)];
         await Task.WhenAny(copies);
         await end.CancelAsync();
         await Task.WhenAll(copies);

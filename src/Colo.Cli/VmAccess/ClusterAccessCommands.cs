@@ -25,11 +25,16 @@ internal static class ClusterAccessCommands
         {
             using ClusterConnection cluster = parsed.Connect(parsed.TimeoutOfReading());
             RunningVm vm = RunningVm.Of(await new VmClient(cluster).GetAsync(parsed.GetValue(name)!, token));
-            bool hasLeft;
             try
             {
                 await using Stream guest = await ConnectAsync(cluster, vm, VmChannel.Console, token);
-                hasLeft = await SerialTerminal.RunAsync(guest, token);
+                if (!await SerialTerminal.RunAsync(guest, token))
+                {
+                    await Console.Error.WriteLineAsync(
+                        $"\nDisconnected. {SessionEnd.ReasonOf(guest) ?? "The VM may have stopped or moved, or has another console."}");
+                }
+
+                return ExitCode.Ok;
             }
             catch (CommandException e)
             {
@@ -41,13 +46,6 @@ internal static class ClusterAccessCommands
                 await Console.Error.WriteLineAsync(Printable.Of($"{CalledAs.Command}: {e.Message}\nTrying kubectl exec instead."));
                 return await ExecConsoleAsync(parsed, pod, token);
             }
-
-            if (!hasLeft)
-            {
-                await Console.Error.WriteLineAsync("\nDisconnected. The VM may have stopped or moved, or has another console.");
-            }
-
-            return ExitCode.Ok;
         });
         return command.OnCluster();
     }
@@ -89,6 +87,7 @@ internal static class ClusterAccessCommands
                 await Task.WhenAny(
                     ByteRelay.CopyAsync(Console.OpenStandardInput(), guest, token),
                     ByteRelay.CopyAsync(guest, Console.OpenStandardOutput(), token));
+                await SessionEnd.ReportAsync(guest);
                 return ExitCode.Ok;
             }
 

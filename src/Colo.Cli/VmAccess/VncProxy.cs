@@ -98,6 +98,7 @@ internal static class VncProxy
         {
             await using Stream screen = await connect();
             await ByteRelay.JoinAsync(viewer, screen, token);
+            await SessionEnd.ReportAsync(screen);
         }
         catch (Exception e) when (e is CommandException or IOException)
         {

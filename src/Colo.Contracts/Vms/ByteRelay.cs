@@ -17,27 +17,33 @@ public static class ByteRelay
     public static Task CopyAsync(Stream source, Stream target, CancellationToken token) =>
         UntilClosedAsync(() => source.CopyToAsync(target, ChunkBytes, token));
 
-    public static Task CopyAsync(Stream source, IAsyncStreamWriter<VmChunk> target, CancellationToken token) => UntilClosedAsync(async () =>
-    {
-        byte[] buffer = new byte[ChunkBytes];
-        while (await source.ReadAsync(buffer, token) is > 0 and var length)
+    /// <param name="received">Called for each chunk.</param>
+    public static Task CopyAsync(Stream source, IAsyncStreamWriter<VmChunk> target, Action? received, CancellationToken token) =>
+        UntilClosedAsync(async () =>
         {
-            await target.WriteAsync(new() { Data = ByteString.CopyFrom(buffer, 0, length) }, token);
-        }
+            byte[] buffer = new byte[ChunkBytes];
+            while (await source.ReadAsync(buffer, token) is > 0 and var length)
+            {
+                received?.Invoke();
+                await target.WriteAsync(new() { Data = ByteString.CopyFrom(buffer, 0, length) }, token);
+            }
 
-        if (target is IClientStreamWriter<VmChunk> request)
-        {
-            await request.CompleteAsync();
-        }
-    });
+            if (target is IClientStreamWriter<VmChunk> request)
+            {
+                await request.CompleteAsync();
+            }
+        });
 
-    public static Task CopyAsync(IAsyncStreamReader<VmChunk> source, Stream target, CancellationToken token) => UntilClosedAsync(async () =>
-    {
-        while (await source.MoveNext(token))
+    /// <param name="received">Called for each chunk.</param>
+    public static Task CopyAsync(IAsyncStreamReader<VmChunk> source, Stream target, Action? received, CancellationToken token) =>
+        UntilClosedAsync(async () =>
         {
-            await target.WriteAsync(source.Current.Data.Memory, token);
-        }
-    });
+            while (await source.MoveNext(token))
+            {
+                received?.Invoke();
+                await target.WriteAsync(source.Current.Data.Memory, token);
+            }
+        });
 
     private static async Task UntilClosedAsync(Func<Task> copy)
     {

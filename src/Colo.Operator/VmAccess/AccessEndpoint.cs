@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.WebSockets;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Options;
@@ -14,8 +13,7 @@ namespace Colo.Operator.VmAccess;
 internal sealed partial class AccessEndpoint(
     IKubernetes api, ApiRegistration registration, AgentTunnels tunnels, OperatorOptions options, ILogger<AccessEndpoint> log)
 {
-    private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(3);
-
+    private readonly SessionShares shares = new();
     private readonly ResourceClient<ProtectedVirtualMachine> vms = new(api, VmWatch.Type);
 
     public async Task ServeAsync(HttpContext context, ObjectKey vm, VmChannel channel)
@@ -29,14 +27,14 @@ internal sealed partial class AccessEndpoint(
                 throw new AccessRefusedException(HttpStatusCode.BadRequest, "this subresource needs a WebSocket");
             }
 
+            using IDisposable share = shares.Take(primary.Node, vm);
             await tunnels.RelayAsync(
                 primary.Node,
                 new() { VmUid = uid, Token = primary.Token, Channel = channel },
-                async () =>
+                () =>
                 {
                     Connected(log, vm, user, channel);
-                    WebSocket socket = await context.WebSockets.AcceptWebSocketAsync();
-                    return WebSocketStream.Create(socket, WebSocketMessageType.Binary, CloseTimeout);
+                    return context.WebSockets.AcceptWebSocketAsync();
                 },
                 context.RequestAborted);
         }
