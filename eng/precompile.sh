@@ -21,12 +21,13 @@ readonly core web installed=${core%/shared/*} runtime=artifacts/runtime bin=bin/
 list_assemblies() {
   # KubernetesClient takes minutes to compile, and the programs use little of it.
   printf '%s\n' src/Colo.{Agent,Operator}/"$bin"/!(KubernetesClient).dll src/Colo.Cli/"$bin"/!(KubernetesClient|Microsoft.*).dll \
-    "$core"/System.{Private.{CoreLib,Uri},Collections{,.Concurrent},ComponentModel,Console,Diagnostics.Process,Formats.Asn1}.dll \
+    "$core"/System.{Private.{CoreLib,Uri},Collections{,.Concurrent},ComponentModel,Console,Formats.Asn1}.dll \
+    "$core"/System.Diagnostics.{DiagnosticSource,Process}.dll \
     "$core"/System.{IO.Pipelines,Linq,Memory,Net.{Http,NameResolution,Primitives,Security,Sockets},Runtime{,.InteropServices}}.dll \
     "$core"/System.{Security.Cryptography,Text.{Encodings.Web,Json,RegularExpressions},Threading{,.Channels}}.dll \
     "$web"/Microsoft.AspNetCore{,.{Connections,Hosting,Routing}*,.Http{,.Abstractions,.Features},.Server.Kestrel{,.Core,*Sockets}}.dll \
     "$web"/Microsoft.Extensions.{Configuration,{DependencyInjection,Diagnostics,Hosting,Options}*}.dll \
-    "$web"/Microsoft.Extensions.{Features,Logging{,.Configuration,.Console},ObjectPool,Primitives}.dll |
+    "$web"/Microsoft.Extensions.{Features,Logging{,.Abstractions,.Configuration,.Console},ObjectPool,Primitives}.dll |
     awk -F / '!seen[$NF]++'
 }
 
