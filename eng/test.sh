@@ -10,6 +10,8 @@
 #   sample          Sample=ci: the part of rare and faults that CI runs
 #   sample-seeds    Sample=ci in the simulator
 #
+# Without TESTS, FOLDERS limits the run to these folders of tests/, and still leaves the long tests out.
+#
 # At the end each failed test is repeated once, alone. If it passes then, it counts as passed and is listed as "flaky: NAME".
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -19,7 +21,7 @@ configuration=${CONFIGURATION:-Release}
 jobs=${JOBS:-4}
 filter=${FILTER:-}
 results=artifacts/test
-selection=${TESTS:-integration simulation unit} trait=""
+selection=${TESTS:-${FOLDERS:-integration simulation unit}} trait=""
 case $selection in
   rare) selection="integration unit" trait=Run=rare ;;
   faults) selection="faults integration unit" trait=Run=faults ;;
