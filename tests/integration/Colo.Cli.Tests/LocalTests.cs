@@ -10,7 +10,7 @@ namespace Colo.Cli.Tests;
 /// <summary>Uses real agents, a real control loop and third-party clients.</summary>
 public sealed class LocalTests
 {
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_dead_primary_is_followed_within_the_heartbeat_timeout_and_taken_in_again_when_it_returns()
     {
         await using LocalInstallation local = new();
@@ -167,7 +167,7 @@ public sealed class LocalTests
         await local.ShouldReadAsync(0x3c, "0", "1M");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task With_a_manual_policy_nothing_is_promoted_until_a_user_requests_it()
     {
         await using LocalInstallation local = new();

@@ -259,7 +259,7 @@ public sealed partial class RestartTests(AgentCluster cluster) : IClassFixture<A
         await claim.StopPodAsync();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Ext4_that_grew_while_unstaged_fills_its_device_or_the_missing_capability_is_named()
     {
         const long Size = 128 << 20;

@@ -6,7 +6,7 @@ namespace Colo.KubectlTests;
 /// <summary>End to end: coloctl, the real API server, a real operator with the chart's rights, real agents.</summary>
 public sealed class RealOperatorTests(ColoCluster kube)
 {
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Requests_are_carried_out_refused_or_left_waiting_and_coloctl_reports_which()
     {
         await using Testing.Kube.ColoCluster cluster = await Testing.Kube.ColoCluster.StartAsync(

@@ -11,7 +11,7 @@ public sealed class DrainGuardTests(KubeApiServerFixture kube) : ClusterTest(kub
 {
     protected override IReadOnlyList<string> Letters => [];
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task The_last_copy_stays_guarded_until_a_guarded_node_serves_the_volume_or_the_owner_allows_the_drain()
     {
         await Cluster.InstallAsync(["drain-guard.yaml", "drain-policy.yaml"]);

@@ -10,7 +10,7 @@ public sealed class MoveTests(KubeApiServerFixture kube) : ClusterTest(kube)
 {
     protected override IReadOnlyList<string> Letters => [];
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_volume_stays_protected_while_its_secondary_moves()
     {
         await HostNodesAsync("a", "b", "c");

@@ -28,6 +28,10 @@ public sealed class SeedRangeTests
         (await Simulator.RunAsync("--first", $"{first}", "--seeds", "20", "--coverage")).EnsureSuccess().ShouldContain(exercised);
 
     [Fact, Trait("Run", "faults"), Trait("Sample", "ci")]
+    public async Task The_first_seeds_in_which_one_disk_loses_its_cache_lose_no_write() =>
+        (await Simulator.RunAsync("--first", $"{World.Profile.FirstSingleLossSeed}", "--seeds", "100")).EnsureSuccess();
+
+    [Fact, Trait("Run", "faults")]
     public async Task No_acknowledged_write_is_lost_if_only_one_disk_loses_its_cache()
     {
         string coverage =

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Colo.Testing;
 using Colo.Testing.Kube;
 using Colo.Testing.Local;
@@ -13,6 +14,9 @@ internal static class ColoChart
     /// <summary>Helm's default Kubernetes version.</summary>
     public const string Newest = "1.35";
 
+    /// <summary>Many tests render the same values, and each run of helm generates RSA keys.</summary>
+    private static readonly ConcurrentDictionary<string, Lazy<Task<ToolResult>>> Renderings = new(StringComparer.Ordinal);
+
     public static string Folder { get; } = Path.Combine(Built.Repository, "charts", "colo-operator");
 
     public static string RulesFile { get; } = Path.Combine(Folder, "files", "rules", "colo-alerts.yaml");
@@ -21,7 +25,10 @@ internal static class ColoChart
         await Tool.RunAsync(await KubePrograms.PathOfAsync("helm"), arguments);
 
     public static Task<ToolResult> TryTemplateAsync(string kubeVersion, params IReadOnlyList<string> arguments) =>
-        HelmAsync(["template", Release, Folder, "--namespace", Namespace, "--kube-version", kubeVersion, .. arguments]);
+        Renderings.GetOrAdd(
+            string.Join('\n', [kubeVersion, .. arguments]),
+            new Lazy<Task<ToolResult>>(() =>
+                HelmAsync(["template", Release, Folder, "--namespace", Namespace, "--kube-version", kubeVersion, .. arguments]))).Value;
 
     public static async Task<IReadOnlyList<Manifest>> TemplateAsync(string kubeVersion, params IReadOnlyList<string> arguments) =>
         Manifest.Parse((await TryTemplateAsync(kubeVersion, arguments)).EnsureSuccess());

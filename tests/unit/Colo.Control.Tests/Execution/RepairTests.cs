@@ -26,7 +26,7 @@ public sealed class RepairTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task The_copy_of_a_node_that_stays_away_is_rebuilt_on_a_third_node()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);

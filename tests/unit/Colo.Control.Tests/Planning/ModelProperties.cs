@@ -181,7 +181,7 @@ public abstract class ModelProperties(int histories)
     private static void Ask(ModelWorld world, FailoverRequest request) => world.Intent = world.Intent with { Failover = request };
 }
 
-public sealed class ShortModelProperties() : ModelProperties(histories: 1_000);
+public sealed class ShortModelProperties() : ModelProperties(histories: 200);
 
 [Trait("Run", "faults")]
 public sealed class LongModelProperties() : ModelProperties(histories: 10_000);
