@@ -213,14 +213,17 @@ stages: deps build ## Interrupt the mount of a claim at each of its requests (ro
 	@COLO_EVERY_REQUEST=1 tests/integration/Colo.CsiNode.Tests/bin/$(CONFIGURATION)/net10.0/Colo.CsiNode.Tests \
 		-noColor -noLogo -class '*FaultAtEachRequestTests'
 
-.PHONY: release release-check
+.PHONY: locks release release-check
+locks: ## Update the NuGet lock files after a change of packages, projects or the version
+	@dotnet restore ColoOperator.sln --force-evaluate -p:RestoreLockedMode=false -v quiet
+
 release: ## Build the images, chart and archives for amd64 and arm64 (root; RELEASING.md)
 	@eng/release.sh $(STAGES)
 
 release-check: ## Use the files of the release outside the checkout (root)
 	@eng/release/check.sh $(CHECKS)
 
-images: ## Build the images with Docker, from base images pinned by digest
+images: ## Build the same images with Docker
 	@eng/images.sh
 
 manifests: ## Generate config/ and the chart's copy of the CRD

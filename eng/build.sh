@@ -13,7 +13,7 @@ readonly stamps=artifacts/built/$configuration programs=(src/Colo.{Agent,VmKeepe
 # Prints a checksum of the names, sizes and times of the files that find selects.
 checksum() { find "$@" -type f -printf '%p %s %T@\n' | sort | sha1sum; }
 
-sources_in() { checksum "$@" ./*.{sln,props,json} .editorconfig \( -name bin -o -name obj -o -name '*.md' \) -prune -o; }
+sources_in() { checksum "$@" ./*.{sln,props,targets,json} .editorconfig \( -name bin -o -name obj -o -name '*.md' \) -prune -o; }
 
 # A stamp covers the output too, so that a deleted or overwritten program is built again.
 output_in() { checksum "$@" -path "*/bin/$configuration/*" -iname 'colo*'; }
