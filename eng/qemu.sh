@@ -13,12 +13,11 @@ is_new_enough() { [[ $("$1" --version 2>/dev/null) =~ version\ ([0-9]+) ]] && ((
 # Nothing counts as installed, so that apt selects every library that QEMU needs.
 fetch() {
   local work=$1 mirror suite apt deb
-  # shellcheck source=/dev/null
-  mirror=$(. /etc/os-release && apt-get indextargets --format '$(SITE)' "Codename: $VERSION_CODENAME" "Origin: Debian" | sort -u | head -n 1)
+  mirror=$("$(dirname "$0")/debian-mirror.sh")
   mkdir -p "$work"/apt/{lists,cache/archives}/partial "$work/qemu/root"
   touch "$work/apt/status"
   for suite in trixie trixie-backports; do
-    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] ${mirror:-http://deb.debian.org/debian} $suite main"
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $suite main"
   done >"$work/apt/sources.list"
   apt=(-o "Dir::Etc::sourcelist=$work/apt/sources.list" -o Dir::Etc::sourceparts=/dev/null -o Dir::Etc::preferencesparts=/dev/null
     -o "Dir::State::lists=$work/apt/lists" -o "Dir::State::status=$work/apt/status" -o "Dir::Cache=$work/apt/cache"

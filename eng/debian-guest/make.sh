@@ -20,12 +20,11 @@ unpack_packages() {
   local archive mirror
   archive=$cache/packages-$(digest <<<"$packages").tar
   if [[ ! -f $archive ]]; then
-    # shellcheck source=/dev/null disable=SC2016
-    mirror=$(. /etc/os-release && apt-get indextargets --format '$(SITE)' "Codename: $VERSION_CODENAME" "Origin: Debian" | sort -u | head -n 1)
+    mirror=$(../debian-mirror.sh)
     INITRD=No TMPDIR=$work mmdebstrap --variant=apt --include="$packages" \
       --dpkgopt='path-exclude=/usr/share/'{doc,locale}'/*' \
       --dpkgopt='path-exclude=/lib/modules/*/kernel/'{sound,drivers/{gpu/drm/{amd,i915,nouveau,radeon},infiniband,media,net/{ethernet,wireless}}}'/*' \
-      bookworm "$work/packages.tar" "${mirror:-http://deb.debian.org/debian}"
+      bookworm "$work/packages.tar" "deb $mirror bookworm main"
     rm -f "$cache"/packages-*.tar
     mv "$work/packages.tar" "$archive"
   fi

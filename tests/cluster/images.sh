@@ -3,7 +3,7 @@
 #
 #   pause     what a pod's sandbox runs
 #   project   the operator's and the agent's, from the Dockerfile at the root and what `dotnet publish` left in artifacts/publish
-#   vm        likewise the VMs' image, but with the QEMU of eng/qemu.sh instead of the Dockerfile's
+#   vm        likewise the VMs' image, but with the QEMU of eng/qemu.sh instead of the release's
 #
 # All use a cached base image (COLO_IMAGE_CACHE, default ~/.cache/colo-operator/images) with Debian's essential packages and this machine's
 # .NET runtime. It is rebuilt if the runtime or make_base changes. With PRECOMPILED=1 they get the runtime of eng/precompile.sh on top.
@@ -56,14 +56,16 @@ ensure_base() {
 }
 
 make_base() {
-  local store=$1/store version=$2 container root
+  local store=$1/store version=$2 container root main security
+  main=$("$repo/eng/debian-mirror.sh")
+  security=$("$repo/eng/debian-mirror.sh" security)
   mkdir -p "$store"
   # Libraries for .NET: libssl, libstdc++, zlib; no ICU, since the project is built without cultures.
   mmdebstrap --quiet --mode=root --variant=essential --include=ca-certificates,libssl3,libstdc++6,zlib1g,e2fsprogs,xfsprogs,mount,iproute2 \
     --include=nftables,qemu-utils,xz-utils,zstd,bzip2,restic \
     --dpkgopt='path-exclude=/usr/bin/qemu-io' --dpkgopt='path-exclude=/usr/bin/qemu-nbd' \
     --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
-    bookworm "$work/debian.tar" 9>&-
+    bookworm "$work/debian.tar" "deb $main bookworm main" "deb $security bookworm-security main" 9>&-
   root=$(dotnet_root)
   mkdir -p "$work/dotnet/shared"/{Microsoft.NETCore.App,Microsoft.AspNetCore.App}
   cp -a "$root"/{dotnet,host} "$work/dotnet/"
