@@ -4,64 +4,69 @@
 #   docker build --target agent    -t REPOSITORY-agent:TAG .
 #   docker build --target vm       -t REPOSITORY-vm:TAG .
 #
-# A tag can be moved to another image. `make images` resolves the base images to digests. With `--platform linux/amd64,linux/arm64`, the
-# programs are cross-compiled, and only the installation of packages needs an emulator.
+# The scripts of `make release` produce all files: eng/release/debian.sh unpacks Debian's packages, and eng/release/programs.sh adds .NET
+# and the programs. They run no code of the target's architecture, so `--platform linux/amd64,linux/arm64` needs no emulator.
 #
-# `make release` puts the last stage of each image on its own bases. These stages must not contain RUN.
-#
-# Without a registry, any image with the .NET 10 SDK, and any with its ASP.NET runtime, will do (made from Debian, say). The agent's
-# also needs e2fsprogs, xfsprogs, mount, util-linux, qemu-utils, xz-utils, zstd, bzip2 and restic, or apt-get must be able to install them:
-#
-#   buildah bud --build-arg SDK_IMAGE=localhost/dotnet-sdk:10 --build-arg AGENT_RUNTIME_IMAGE=localhost/aspnet:10 --target agent .
-#
-# and where the programs are already built, nothing is compiled: PUBLISHED_FROM=published takes artifacts/publish/{operator,agent,vm}
-# from the build context (`dotnet publish src/Colo.Agent -o artifacts/publish/agent` with the PUBLISH_OPTIONS below,
-# and src/Colo.Keeper and src/Colo.Backup into the same folder).
+# `make release` and tests/cluster use only the last stage of each image, on bases that they pass in. These stages must not contain RUN.
 
-ARG SDK_IMAGE=mcr.microsoft.com/dotnet/sdk:10.0
-# Without a shell and without a package manager; a debug container brings both.
-ARG RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet:10.0-noble-chiseled
-# With a package manager, because the keeper runs mkfs and mount from the agent's image.
-ARG AGENT_RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet:10.0-noble
-ARG VM_BASE_IMAGE=docker.io/library/debian:trixie-slim
-# backports, or an image that already has QEMU 11 or later, OVMF, iproute2, nftables, a shell and the .NET runtime
-ARG QEMU_FROM=backports
-# build | published
+# These two only build. Nothing of them goes into an image. They match the release's workflow and eng/release/sdk.json.
+ARG BUILD_IMAGE=docker.io/library/buildpack-deps:bookworm@sha256:c82cc01646f8d244ddc4f095488f261cef7634d445dc5829fc67215bbec98ab8
+ARG SDK_IMAGE=mcr.microsoft.com/dotnet/sdk:10.0.401@sha256:e70cdb7f80b0348f5cb85f19a8f670fca061f033d57eed12fa003d58b0e06317
+# With `published`, nothing is compiled, and the programs come from artifacts/publish/{operator,agent,vm} in the build context.
 ARG PUBLISHED_FROM=build
+ARG RUNTIME_IMAGE=operator-base
 ARG AGENT_BASE=agent-base
 ARG VM_BASE=vm-base
 
-FROM --platform=$BUILDPLATFORM ${SDK_IMAGE} AS build
-WORKDIR /source
+FROM --platform=$BUILDPLATFORM ${SDK_IMAGE} AS sdk
+
+FROM --platform=$BUILDPLATFORM ${BUILD_IMAGE} AS tools
+COPY --from=sdk /usr/share/dotnet/ /usr/share/dotnet/
 ENV DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1
+WORKDIR /source
+COPY eng/deps.sh eng/
+RUN ln -s /usr/share/dotnet/dotnet /usr/bin/dotnet && eng/deps.sh release
+COPY Directory.Build.props ./
+COPY charts/ charts/
+COPY eng/ eng/
+
+FROM tools AS build
+COPY . .
 ARG TARGETARCH
-RUN case $TARGETARCH in amd64) target=x86_64 ;; arm64) target=aarch64 ;; *) echo "$TARGETARCH is not supported"; exit 1 ;; esac && \
-    if [ "$target" = "$(uname -m)" ]; then package=gcc; else package=gcc-$(echo "$target" | tr _ -)-linux-gnu; fi && \
-    { command -v "$target-linux-gnu-gcc" || { apt-get update && apt-get install -y --no-install-recommends "$package"; }; } && \
-    ln -s "$(command -v "$target-linux-gnu-gcc")" /usr/bin/target-cc
-COPY global.json Directory.Build.props Directory.Packages.props ./
-COPY src/ src/
-# A failover runs code that the process has never run before. Without ReadyToRun, the guest would wait while all of it is compiled.
-ARG PUBLISH_OPTIONS="-c Release -p:PublishReadyToRun=true -p:RunAnalyzers=false -p:DebugType=none -p:UseAppHost=false"
-RUN dotnet publish src/Colo.Operator/Colo.Operator.csproj $PUBLISH_OPTIONS -a $TARGETARCH -o /publish/operator
-RUN dotnet publish src/Colo.Agent/Colo.Agent.csproj $PUBLISH_OPTIONS -a $TARGETARCH -o /publish/agent
-RUN dotnet publish src/Colo.Keeper/Colo.Keeper.csproj $PUBLISH_OPTIONS -a $TARGETARCH -o /publish/agent
-RUN dotnet publish src/Colo.Backup/Colo.Backup.csproj $PUBLISH_OPTIONS -a $TARGETARCH -o /publish/agent
-RUN dotnet publish src/Colo.VmKeeper/Colo.VmKeeper.csproj $PUBLISH_OPTIONS -a $TARGETARCH -p:PluginCompiler=/usr/bin/target-cc -o /publish/vm
+RUN ARCHITECTURES=$TARGETARCH eng/release/programs.sh && mv "artifacts/release-stages/$TARGETARCH/images" /publish
 
 FROM scratch AS published
 COPY artifacts/publish/ /publish/
 
 FROM ${PUBLISHED_FROM} AS programs
 
-FROM ${AGENT_RUNTIME_IMAGE} AS agent-base
-USER 0:0
-ARG CLAIM_TOOLS="mkfs.ext4 e2fsck resize2fs mkfs.xfs xfs_growfs blkid blockdev losetup mount findmnt fsfreeze"
-ARG FILL_TOOLS="unshare setpriv prlimit qemu-img tar gzip xz zstd bzip2"
-ARG BACKUP_TOOLS="restic"
-RUN has_tools() { for tool in $CLAIM_TOOLS $FILL_TOOLS $BACKUP_TOOLS; do command -v "$tool" || return 1; done; } && \
-    { has_tools || { apt-get update && apt-get install -y --no-install-recommends e2fsprogs xfsprogs mount util-linux \
-      qemu-utils xz-utils zstd bzip2 restic && rm -rf /var/lib/apt/lists/* && has_tools; }; }
+FROM tools AS operator-debian
+ARG TARGETARCH
+ARG DEBIAN_MIRROR=""
+RUN root=$(eng/release/debian.sh operator "$TARGETARCH") && mv "$root" /debian
+
+FROM scratch AS operator-base
+COPY --from=operator-debian /debian/ /
+COPY --from=build /publish/dotnet/ /
+
+FROM tools AS agent-debian
+ARG TARGETARCH
+ARG DEBIAN_MIRROR=""
+RUN root=$(eng/release/debian.sh agent "$TARGETARCH") && mv "$root" /debian
+
+FROM scratch AS agent-base
+COPY --from=agent-debian /debian/ /
+COPY --from=build /publish/dotnet/ /
+
+FROM tools AS vm-debian
+ARG TARGETARCH
+ARG DEBIAN_MIRROR=""
+ARG QEMU_VERSION=""
+RUN root=$(eng/release/debian.sh vm "$TARGETARCH") && mv "$root" /debian
+
+FROM scratch AS vm-base
+COPY --from=vm-debian /debian/ /
+COPY --from=build /publish/dotnet/ /
 
 # The agent runs as root: it owns the disks in its pools and the sockets of the guests. The image also contains colo-keeper,
 # and colo-backup, which runs as any user.
@@ -76,25 +81,6 @@ WORKDIR /
 COPY --from=programs /publish/agent/ /app/
 EXPOSE 9540 9541 9542 9543
 ENTRYPOINT ["dotnet", "/app/colo-agent.dll"]
-
-FROM ${AGENT_RUNTIME_IMAGE} AS dotnet
-
-# Lockstep needs QEMU 11, and the same build on both nodes. Backports keep only their newest version. If this one is gone, the build
-# fails and lists the version that you can pass instead.
-FROM ${VM_BASE_IMAGE} AS backports
-ARG QEMU_VERSION=1:11.1.4+ds-1~bpo13+2
-RUN echo 'deb http://deb.debian.org/debian trixie-backports main' >/etc/apt/sources.list.d/backports.list && \
-    apt-get update && \
-    apt-get install -y --no-install-recommends iproute2 nftables libssl3t64 libstdc++6 ovmf libtcmalloc-minimal4t64 && \
-    { apt-get install -y --no-install-recommends --target-release trixie-backports "qemu-system-x86=$QEMU_VERSION" || \
-      { apt-cache madison qemu-system-x86; exit 1; }; } && \
-    rm -rf /var/lib/apt/lists/*
-COPY eng/release/qemu-system-x86_64 /usr/local/bin/
-COPY --from=dotnet /usr/share/dotnet/ /usr/share/dotnet/
-RUN ln -s /usr/share/dotnet/dotnet /usr/bin/dotnet
-
-FROM ${QEMU_FROM} AS vm-base
-RUN qemu-system-x86_64 --version && ip -Version && nft --version && dotnet --list-runtimes
 
 # A guest is an x86 PC on every node, so QEMU emulates it on arm64.
 # Both containers of a VM's pod use it: QEMU and its keeper. They run as root, because they create a tap device and connect it to a bridge.

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Prints the path of a tool that Debian 12 lacks. If it is not on the PATH, micromamba installs it once into ~/.cache/colo-operator.
 set -euo pipefail
-declare -rA versions=([actionlint]=1.7.12 [helm]=4.2.0 [restic]=0.18.1 [ruff]=0.16.9 [syft]=1.44.0 [weed]=4.18)
-declare -rA packages=([helm]=kubernetes-helm [weed]=seaweedfs)
-readonly name=${1:?usage: eng/conda-tool.sh actionlint|helm|restic|ruff|syft|weed}
+declare -rA versions=([actionlint]=1.7.12 [restic]=0.18.1 [ruff]=0.16.9 [weed]=4.18)
+declare -rA packages=([weed]=seaweedfs)
+readonly name=${1:?usage: eng/conda-tool.sh actionlint|restic|ruff|weed}
 readonly prefix=${XDG_CACHE_HOME:-$HOME/.cache}/colo-operator/$name-${versions[$name]}
 
 PATH=$PATH:$prefix/bin

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Builds REPOSITORY-operator:TAG, REPOSITORY-agent:TAG and REPOSITORY-vm:TAG from base images that are pinned by digest.
-# Each tag of the Dockerfile is resolved once. The results become labels: pass them as SDK_IMAGE, RUNTIME_IMAGE, AGENT_RUNTIME_IMAGE
-# and VM_BASE_IMAGE to use them again. QEMU_VERSION replaces the Dockerfile's version of QEMU.
+# Builds REPOSITORY-operator:TAG, REPOSITORY-agent:TAG and REPOSITORY-vm:TAG with Docker. They have the same files as those of a release.
+# SDK_IMAGE and BUILD_IMAGE replace the images in which the Dockerfile compiles. A tag is resolved to its digest once.
+# RELEASING.md explains QEMU_VERSION and DEBIAN_MIRROR.
 # PLATFORMS=linux/amd64,linux/arm64 builds for both, which needs Docker's containerd image store.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -14,15 +14,14 @@ pinned() {
   echo "$image"
 }
 
-sdk=$(pinned SDK_IMAGE)
-runtime=$(pinned RUNTIME_IMAGE)
-agent_runtime=$(pinned AGENT_RUNTIME_IMAGE)
-vm_base=$(pinned VM_BASE_IMAGE)
-declare -A bases=([operator]=$runtime [agent]=$agent_runtime [vm]=$vm_base)
-for part in operator agent vm; do
-  docker build --target "$part" -t "$REPOSITORY-$part:$TAG" --build-arg "SDK_IMAGE=$sdk" --build-arg "RUNTIME_IMAGE=$runtime" \
-    --build-arg "AGENT_RUNTIME_IMAGE=$agent_runtime" --build-arg "VM_BASE_IMAGE=$vm_base" \
-    ${QEMU_VERSION:+--build-arg "QEMU_VERSION=$QEMU_VERSION"} ${PLATFORMS:+--platform "$PLATFORMS"} \
-    --label "dev.colo.sdk-image=$sdk" --label "org.opencontainers.image.base.name=${bases[$part]}" .
+for variable in RUNTIME_IMAGE AGENT_RUNTIME_IMAGE VM_BASE_IMAGE; do
+  [[ -z ${!variable:-} ]] || echo "warning: $variable has no effect, because the images are made from Debian's packages" >&2
 done
-echo "SDK_IMAGE=$sdk RUNTIME_IMAGE=$runtime AGENT_RUNTIME_IMAGE=$agent_runtime VM_BASE_IMAGE=$vm_base"
+sdk=$(pinned SDK_IMAGE)
+builder=$(pinned BUILD_IMAGE)
+for part in operator agent vm; do
+  docker build --target "$part" -t "$REPOSITORY-$part:$TAG" --build-arg "SDK_IMAGE=$sdk" --build-arg "BUILD_IMAGE=$builder" \
+    ${QEMU_VERSION:+--build-arg "QEMU_VERSION=$QEMU_VERSION"} ${DEBIAN_MIRROR:+--build-arg "DEBIAN_MIRROR=$DEBIAN_MIRROR"} \
+    ${PLATFORMS:+--platform "$PLATFORMS"} --label "dev.colo.sdk-image=$sdk" --label "dev.colo.build-image=$builder" .
+done
+echo "SDK_IMAGE=$sdk BUILD_IMAGE=$builder"

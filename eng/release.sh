@@ -9,7 +9,7 @@ readonly all=(programs archives tool images chart)
 for stage in "$@"; do [[ " ${all[*]} " == *" $stage "* ]] || die "there is no stage '$stage'. The stages are: ${all[*]}"; done
 eng/deps.sh release
 # A missing tool must not show only after minutes of compiling.
-for tool in helm syft; do eng/conda-tool.sh "$tool" >/dev/null; done
+for tool in helm syft; do eng/release/conda.sh "$tool" >/dev/null; done
 if (($# == 0)); then
   set -- "${all[@]}"
   rm -rf "${out:?}"/*

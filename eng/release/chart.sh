@@ -2,7 +2,7 @@
 # Packages the chart with REPOSITORY and DOCS_URL as its defaults, and renders install.yaml from that package.
 # shellcheck source=eng/release/lib.sh
 . "$(dirname "$0")/lib.sh"
-helm=$(eng/conda-tool.sh helm)
+helm=$(eng/release/conda.sh helm)
 readonly chart=$staged/colo-operator
 
 # set_default KEY VALUE edits the text, because `helm show values` must keep its comments.

@@ -1,21 +1,23 @@
 #!/usr/bin/env bash
 # debian.sh operator|agent|vm|emulator ARCHITECTURE - prints a cached folder with the Debian packages for that purpose.
+# It is the base of an image, in the Dockerfile and in `make release`.
 #
 # The packages are only unpacked, so no code of another architecture runs. `configure` replaces their installation scripts.
 # A folder is used for a week. Then it is made again, with the security updates of that day.
 # shellcheck source=eng/release/lib.sh
 . "$(dirname "$0")/lib.sh"
-readonly purpose=$1 architecture=$2 mirror=${DEBIAN_MIRROR:-http://deb.debian.org/debian}
+readonly purpose=$1 architecture=$2
+# Lockstep needs QEMU 11, and the same build on both nodes. Backports keep only their newest version.
+readonly qemu=${QEMU_VERSION:-1:11.1.4+ds-1~bpo13+2}
+readonly agent_tools=(mkfs.ext4 e2fsck resize2fs mkfs.xfs xfs_growfs blkid blockdev losetup mount findmnt fsfreeze
+  unshare setpriv prlimit qemu-img tar gzip xz zstd bzip2 restic)
 readonly for_dotnet=base-files,base-passwd,mawk,ca-certificates,libstdc++6 shell=bash,dash,coreutils,diffutils,findutils,grep,sed,util-linux
 
-# The agent has the same versions of mkfs, mount and qemu-img as in the tests. Lockstep needs QEMU 11.
+# The agent has the same versions of mkfs, mount and qemu-img as in the tests.
 case $purpose in
   operator) suite=bookworm packages=$for_dotnet ;;
   agent) suite=bookworm packages=$for_dotnet,$shell,e2fsprogs,xfsprogs,mount,qemu-utils,tar,gzip,xz-utils,zstd,bzip2,restic ;;
-  vm)
-    suite=trixie packages=$for_dotnet,$shell,iproute2,nftables,ovmf,libtcmalloc-minimal4t64
-    packages+=,qemu-system-x86=${QEMU_VERSION:-$(sed -n 's/^ARG QEMU_VERSION=//p' Dockerfile)}
-    ;;
+  vm) suite=trixie packages=$for_dotnet,$shell,iproute2,nftables,ovmf,libtcmalloc-minimal4t64,qemu-system-x86=$qemu ;;
   emulator) suite=trixie packages=qemu-user ;;
   *) die "usage: eng/release/debian.sh operator|agent|vm|emulator ARCHITECTURE" ;;
 esac
@@ -35,9 +37,11 @@ list_packages() {
 }
 
 unpack() {
-  local source="deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror" sources
-  sources=("$source $suite main" "$source-security $suite-security main")
-  [[ $suite != trixie ]] || sources+=("$source trixie-backports main")
+  local source="deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg]" main security sources
+  main=$(eng/debian-mirror.sh)
+  security=$(eng/debian-mirror.sh security)
+  sources=("$source $main $suite main" "$source $security $suite-security main")
+  [[ $suite != trixie ]] || sources+=("$source $main trixie-backports main")
   mmdebstrap --quiet --variant=extract --architectures="$architecture" --include="$packages" --skip=check/qemu \
     --setup-hook="$(declare -f prepare); prepare \"\$1\"" --extract-hook="$(declare -f list_packages); list_packages \"\$1\"" \
     "$suite" "$1" "${sources[@]}" ||
@@ -55,7 +59,16 @@ configure() (
   ln -s mawk usr/bin/awk
   find usr/share/doc -type f ! -name copyright -delete
   [[ $purpose != vm ]] || install -D "$OLDPWD/eng/release/qemu-system-x86_64" usr/local/bin/qemu-system-x86_64
+  chown -hR 0:0 .
+  chmod -R a-s .
 )
+
+require_agent_tools() {
+  local tool
+  for tool in "${agent_tools[@]}"; do
+    [[ -x $1/usr/bin/$tool || -x $1/usr/sbin/$tool ]] || die "the agent needs $tool. Add its package to eng/release/debian.sh"
+  done
+}
 
 readonly root=$cache/debian/$purpose-$architecture
 recipe="$suite $packages $(declare -f prepare list_packages unpack configure | cat - eng/release/qemu-system-x86_64 | digest)"
@@ -69,4 +82,5 @@ if [[ ! -d $root || $(find "$root.recipe" -mtime -7 -exec cat {} + 2>/dev/null) 
   [[ $purpose == emulator ]] || configure "$root"
   echo "$recipe" >"$root.recipe"
 fi
+[[ $purpose != agent ]] || require_agent_tools "$root"
 echo "$root"

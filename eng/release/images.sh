@@ -1,12 +1,11 @@
 #!/usr/bin/env bash
 # Writes each image as one OCI archive for all architectures, and its SBOMs. It needs no registry, daemon or emulator.
 #
-# buildah builds the Dockerfile on an empty base. Debian and .NET then go below the result as cached layers, because buildah would copy
-# and compress them in every run.
+# buildah builds the Dockerfile's last stage on an empty base. The two folders of its stage ROLE-base, Debian and .NET, then go below the
+# result as cached layers, because buildah would copy and compress them in every run.
 # shellcheck source=eng/release/lib.sh
 . "$(dirname "$0")/lib.sh"
 readonly media=application/vnd.oci.image
-declare -rA programs=([operator]=colo-operator [agent]="colo-agent colo-backup colo-keeper" [vm]=colo-vm-keeper)
 work=$(mktemp -d "$staged/images.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 readonly layout=$work/layout
@@ -45,27 +44,17 @@ take_blob() {
   rm "$file"
 }
 
-require_agent_tools() {
-  local tool tools
-  read -ra tools < <(sed -n 's/^ARG [A-Z]*_TOOLS="\(.*\)"/\1/p' Dockerfile | paste -s)
-  for tool in "${tools[@]}"; do
-    [[ -x $1/usr/bin/$tool || -x $1/usr/sbin/$tool ]] || die "the agent needs $tool. Add its package to eng/release/debian.sh"
-  done
-}
-
 # add_image ROLE ARCHITECTURE prints the descriptor of the manifest.
 add_image() {
-  local role=$1 architecture=$2 root=$work/$1-$2 app=$work/context/artifacts/publish/$1 debian program below manifest config
+  local role=$1 architecture=$2 root=$work/$1-$2 app=$work/context/artifacts/publish/$1 debian below manifest config
   local buildah=(buildah --root "$work/store" --runroot "$work/run" --storage-driver vfs)
   debian=$(eng/release/debian.sh "$role" "$architecture")
-  [[ $role != agent ]] || require_agent_tools "$debian"
-  mkdir -p "$root"/usr/{bin,share} "$app"
-  cp -al "$staged/$architecture/dotnet" "$root/usr/share"
-  ln -s ../share/dotnet/dotnet "$root/usr/bin/dotnet"
+  mkdir -p "${app%/*}"
+  cp -al "$staged/$architecture/images/dotnet" "$root"
+  cp -al "$staged/$architecture/images/$role" "$app"
   below=$(add_layer "$role-$architecture" "$(digest_of "$debian"{.recipe,/var/lib/dpkg})" "$debian")
   below+=$(add_layer "dotnet-$architecture" "$(cd "$root" && digest_of .)" "$root")
 
-  for program in ${programs[$role]}; do cp -alf "$staged/$architecture/$program/." "$app"; done
   "${buildah[@]}" build --quiet --isolation chroot --pull-never --file "$PWD/Dockerfile" --target "$role" --tag image \
     --build-arg PUBLISHED_FROM=published --build-arg={RUNTIME_IMAGE,AGENT_BASE,VM_BASE}=scratch \
     --build-arg "TARGETARCH=$architecture" --label "org.opencontainers.image.version=$version" "$work/context" >/dev/null

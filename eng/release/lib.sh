@@ -26,7 +26,7 @@ require_programs() { [[ -e $staged/$1/complete ]] || die "the programs for $1 ar
 # write_sbom FOLDER NAME
 write_sbom() {
   local syft
-  syft=$(eng/conda-tool.sh syft)
+  syft=$(eng/release/conda.sh syft)
   SYFT_CHECK_FOR_APP_UPDATE=false SYFT_FILE_METADATA_SELECTION=none "$syft" scan "dir:$1" --quiet --base-path "$1" \
     --override-default-catalogers dpkg-db-cataloger,dotnet-deps-binary-cataloger --select-catalogers=-file \
     --source-name "$2" --source-version "$version" --output "spdx-json=$out/$2.spdx.json"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Compiles the programs once into artifacts/release-stages/portable. Each architecture then gets a folder beside it, with the programs as
-# ReadyToRun code, the .NET runtime and the executables.
+# ReadyToRun code, the .NET runtime and the executables. Its folder images/ has what the Dockerfile copies.
 # shellcheck source=eng/release/lib.sh
 . "$(dirname "$0")/lib.sh"
 
@@ -39,8 +39,22 @@ add_program() {
   done
 }
 
+add_images() {
+  local images=$target/images
+  mkdir -p "$images"/{operator,agent,vm,dotnet/usr/{bin,share}}
+  cp -al "$target/dotnet" "$images/dotnet/usr/share"
+  ln -s ../share/dotnet/dotnet "$images/dotnet/usr/bin/dotnet"
+  cp -al "$target/colo-operator/." "$images/operator"
+  for program in colo-{agent,backup,keeper}; do cp -alf "$target/$program/." "$images/agent"; done
+  cp -al "$target/colo-vm-keeper/." "$images/vm"
+}
+
+# The SDK selects the compilers and the runtime that the programs get.
+sdk=$(dotnet --version) pinned_sdk=$(jq -r .sdk.version eng/release/sdk.json)
+[[ $sdk == "$pinned_sdk" ]] || say "warning: the SDK is $sdk, but published releases are built with $pinned_sdk"
 rm -rf "${staged:?}"/{portable,amd64,arm64}
-dotnet publish eng/release/programs.slnf -c Release -v quiet -nologo -p:RunAnalyzers=false -p:PublishRoot="$staged/portable"
+dotnet publish eng/release/programs.slnf -c Release -v quiet -nologo -p:RunAnalyzers=false -p:RestoreLockedMode=true \
+  -p:PublishRoot="$staged/portable"
 for file in "$staged"/portable/*/*.runtimeconfig.json; do mv "${file%/*}" "$staged/portable/$(basename "$file" .runtimeconfig.json)"; done
 # This removes the executables of this machine, the symbols and the translations.
 find "$staged/portable" ! -type d \( ! -name '*.*' -o -name '*.pdb' -o -name '*.resources.dll' \) -delete
@@ -63,6 +77,7 @@ for architecture in "${architectures[@]}"; do
   rm -f "$target/colo-vm-keeper/tcg-flush.so"
   dotnet msbuild src/Colo.VmKeeper -v:quiet -t:CompilePlugin -p:PluginCompiler="$(command -v "$cc")" \
     -p:Plugin="$target/colo-vm-keeper/tcg-flush.so"
+  add_images
   touch "$target/complete"
 done
 find "$cache/ready-to-run" -mindepth 1 -maxdepth 1 -mtime +30 -exec rm -r {} +
