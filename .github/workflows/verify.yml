@@ -11,7 +11,7 @@ jobs:
     outputs:
       parts: ${{ steps.list.outputs.parts }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
       - id: list
         run: |
           parts=$(make --silent --eval "parts: ; @echo \$(PARTS)" parts | jq -Rc 'split(" ")')
@@ -25,11 +25,11 @@ jobs:
     timeout-minutes: 120
     runs-on: ubuntu-24.04
     container:
-      image: buildpack-deps:bookworm
+      image: buildpack-deps:bookworm@sha256:c82cc01646f8d244ddc4f095488f261cef7634d445dc5829fc67215bbec98ab8
       options: --privileged --init --cgroupns=host
       volumes: ["/dev:/dev", "/lib/modules:/lib/modules", "/mnt:/var/tmp", /tmp]
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:
           fetch-depth: 0
           persist-credentials: false

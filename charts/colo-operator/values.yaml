@@ -126,11 +126,11 @@ csi:
   # With sidecars, claims cannot use an ImageSource. The tests do not run these images.
   controllers: builtin            # builtin | sidecars
   provisionerSidecar:             # only for sidecars
-    image: registry.k8s.io/sig-storage/csi-provisioner:v5.2.0  # the external-provisioner
+    image: registry.k8s.io/sig-storage/csi-provisioner:v5.2.0@sha256:d5e46da8aff7d73d6f00c761dae94472bcda6e78f4f17b3802dc89d44de0111b  # the external-provisioner
     resources:                    # requests and limits of its container
       requests: {cpu: 10m, memory: 64Mi}
   resizerSidecar:                 # only for sidecars
-    image: registry.k8s.io/sig-storage/csi-resizer:v1.13.2  # the external-resizer
+    image: registry.k8s.io/sig-storage/csi-resizer:v1.13.2@sha256:8ddd178ba5d08973f1607f9b84619b58320948de494b31c9d7cd5375b316d6d4  # the external-resizer
     resources:                    # requests and limits of its container
       requests: {cpu: 10m, memory: 64Mi}
   # Kubernetes does not allow changes to reclaimPolicy, volumeBindingMode and parameters.
