@@ -6,6 +6,7 @@
 #
 # The scripts of `make release` produce all files: eng/release/debian.sh unpacks Debian's packages, and eng/release/programs.sh adds .NET
 # and the programs. They run no code of the target's architecture, so `--platform linux/amd64,linux/arm64` needs no emulator.
+# buildah 1.28 skips a stage that only a default names. Pass it PUBLISHED_FROM and the image's base with --build-arg.
 #
 # `make release` and tests/cluster use only the last stage of each image, on bases that they pass in. These stages must not contain RUN.
 
