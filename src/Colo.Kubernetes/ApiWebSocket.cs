@@ -7,9 +7,6 @@ namespace Colo.Kubernetes;
 /// <summary>Opens a subresource that is a stream of binary WebSocket messages.</summary>
 public static class ApiWebSocket
 {
-    /// <summary>The body of an error is one Status object.</summary>
-    private const int MaxErrorBytes = 1 << 20;
-
     private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(3);
 
     /// <exception cref="ApiException">If the server has refused, the message is only its reason.</exception>
@@ -52,8 +49,8 @@ public static class ApiWebSocket
 
             using (response)
             {
-                using ResponseBody body = await ResponseBody.ReadAsync(response, MaxErrorBytes, cancellationToken);
-                (int code, ApiStatus status) = ((int)response.StatusCode, ApiStatus.Parse(body.Span));
+                int code = (int)response.StatusCode;
+                ApiStatus status = ApiStatus.Parse(await ApiRequests.ReadErrorAsync(response, cancellationToken));
                 throw new ApiException(
                     ApiException.KindOf(code, status.Reason), status.Message ?? $"{code} {response.ReasonPhrase}", code, status.Reason);
             }

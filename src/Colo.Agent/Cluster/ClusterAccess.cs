@@ -1,6 +1,7 @@
 using Colo.Agent.Options;
 using Colo.Contracts;
 using Colo.Hosting;
+using Colo.Kubernetes;
 using k8s;
 using k8s.Exceptions;
 
@@ -10,6 +11,9 @@ namespace Colo.Agent.Cluster;
 public sealed class ClusterAccess : IDisposable
 {
     private const string NamespaceFile = "/var/run/secrets/kubernetes.io/serviceaccount/namespace";
+
+    /// <summary>Above etcd's limit, because a volume that the operator ignores for its size must keep serving.</summary>
+    private const int MaxReplyBytes = 2 << 20;
 
     private readonly IKubernetes? client;
 
@@ -49,7 +53,8 @@ public sealed class ClusterAccess : IDisposable
                 : configuration.Namespace is { Length: > 0 } own ? own
                 : "default";
             ApiTransport transport = new(TimeProvider.System);
-            return new(new k8s.Kubernetes(configuration, transport), @namespace, timeout) { Transport = transport };
+            k8s.Kubernetes client = new(configuration, new ReplyLimit(MaxReplyBytes), transport);
+            return new(client, @namespace, timeout) { Transport = transport };
         }
         catch (Exception e) when (e is KubeConfigException or KubernetesClientException or InvalidOperationException or FormatException
             or System.Security.Cryptography.CryptographicException or YamlDotNet.Core.YamlException)

@@ -31,6 +31,7 @@ public enum ApiErrorKind
     /// <summary>Any other 4xx. A retry would fail too.</summary>
     Rejected,
 
+    /// <summary>The object or list exceeds a limit of its <see cref="ResourceType{T}"/>. A write has been applied.</summary>
     TooLong,
 
     Malformed,

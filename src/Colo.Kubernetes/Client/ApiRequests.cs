@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Net;
 using System.Net.Http.Headers;
 using System.Reflection;
@@ -10,7 +11,7 @@ namespace Colo.Kubernetes;
 internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
 {
     /// <summary>The body of an error is one Status object.</summary>
-    private const int MaxErrorBytes = 1 << 20;
+    private const int MaxErrorBytes = 64 << 10;
 
     /// <summary>STREAM_CLOSED of RFC 9113.</summary>
     private const long StreamClosed = 5;
@@ -27,15 +28,21 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
     /// <summary>A disposed client sets its property to null. This reference throws ObjectDisposedException instead.</summary>
     private readonly HttpClient http = ((k8s.Kubernetes)client).HttpClient;
 
-    public async Task<ResponseBody> ReadAsync(
-        HttpMethod method, string path, HttpContent? content, TimeSpan timeout, int maxBytes, CancellationToken token)
+    /// <summary>Reads a reply of one object into <paramref name="reply"/>.</summary>
+    public async Task ReadAsync(
+        HttpMethod method, string path, HttpContent? content, TimeSpan timeout, ObjectScanner reply, CancellationToken token)
     {
         using CancellationTokenSource limit = new(timeout, time);
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, token);
         try
         {
-            using HttpResponseMessage response = await SendAsync(method, path, content, either.Token);
-            return await ResponseBody.ReadAsync(response, maxBytes, either.Token);
+            using JsonBody body = new(await SendAsync(method, path, content, either.Token), Timeout.InfiniteTimeSpan, time);
+            await body.ReadAsync(reply, either.Token);
+            await body.SkipRestAsync(either.Token);
+        }
+        catch (Exception e) when (e is JsonException or EndOfStreamException)
+        {
+            throw new ApiException(ApiErrorKind.Malformed, $"{method} {path}: not readable: {e.Message}", inner: e);
         }
         catch (Exception e) when (IsTransportFailure(e, token))
         {
@@ -43,13 +50,13 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
         }
     }
 
-    public async Task<HttpResponseMessage> OpenAsync(string path, TimeSpan timeout, CancellationToken token)
+    public async Task<JsonBody> OpenAsync(string path, TimeSpan timeout, TimeSpan idle, CancellationToken token)
     {
         using CancellationTokenSource limit = new(timeout, time);
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, token);
         try
         {
-            return await SendAsync(HttpMethod.Get, path, null, either.Token);
+            return new(await SendAsync(HttpMethod.Get, path, null, either.Token), idle, time);
         }
         catch (Exception e) when (IsTransportFailure(e, token))
         {
@@ -57,11 +64,40 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
         }
     }
 
+    public async Task<byte[]> ReadBytesAsync(string path, TimeSpan timeout, int maxBytes, CancellationToken token)
+    {
+        using CancellationTokenSource limit = new(timeout, time);
+        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, token);
+        try
+        {
+            using HttpResponseMessage response = await SendAsync(HttpMethod.Get, path, null, either.Token);
+            byte[] body = await ReadStartAsync(response, maxBytes + 1, either.Token);
+            return body.Length > maxBytes
+                ? throw new ApiException(ApiErrorKind.TooLong, $"the answer is longer than {maxBytes} bytes")
+                : body;
+        }
+        catch (Exception e) when (IsTransportFailure(e, token))
+        {
+            throw Unreachable(HttpMethod.Get, path, e);
+        }
+    }
+
+    public static Task<byte[]> ReadErrorAsync(HttpResponseMessage response, CancellationToken token) =>
+        ReadStartAsync(response, MaxErrorBytes, token);
+
     /// <summary>Our own timeout counts too. It appears as a cancellation that the caller did not request.</summary>
     public static bool IsTransportFailure(Exception e, CancellationToken callers) =>
         e is not ApiException
         && (e is HttpRequestException or IOException or ObjectDisposedException
             || (e is OperationCanceledException && !callers.IsCancellationRequested));
+
+    private static async Task<byte[]> ReadStartAsync(HttpResponseMessage response, int maxBytes, CancellationToken token)
+    {
+        using IMemoryOwner<byte> buffer = MemoryPool<byte>.Shared.Rent(maxBytes);
+        await using Stream body = await response.Content.ReadAsStreamAsync(token);
+        int length = await body.ReadAtLeastAsync(buffer.Memory[..maxBytes], maxBytes, throwOnEndOfStream: false, token);
+        return buffer.Memory[..length].ToArray();
+    }
 
     private static ApiException Unreachable(HttpMethod method, string path, Exception cause) =>
         new(ApiErrorKind.Unreachable, $"no answer to {method} {path}: {Innermost(cause)}", inner: cause);
@@ -95,6 +131,7 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
             Version = HttpVersion.Version20,
             VersionPolicy = HttpVersionPolicy.RequestVersionOrLower,
         };
+        request.Options.Set(ReplyLimit.IsLimited, true);
         request.Headers.Accept.Add(new MediaTypeWithQualityHeaderValue("application/json"));
         request.Headers.UserAgent.Add(UserAgent);
         if (client.Credentials is { } credentials)
@@ -117,9 +154,8 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
     private static async Task<ApiException> RefusalAsync(
         HttpMethod method, string path, HttpResponseMessage response, CancellationToken token)
     {
-        using ResponseBody body = await ResponseBody.ReadAsync(response, MaxErrorBytes, token);
         int code = (int)response.StatusCode;
-        ApiStatus status = ApiStatus.Parse(body.Span);
+        ApiStatus status = ApiStatus.Parse(await ReadErrorAsync(response, token));
         string message = status.Message ?? response.ReasonPhrase ?? string.Empty;
         return new ApiException(ApiException.KindOf(code, status.Reason), $"{method} {path}: {code} {message}", code, status.Reason)
         {

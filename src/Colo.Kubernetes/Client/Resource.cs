@@ -18,7 +18,7 @@ public sealed class Resource<T>(V1ObjectMeta metadata, T value)
     public bool IsBeingDeleted => Metadata.DeletionTimestamp is not null;
 }
 
-public sealed record ResourceList<T>(IReadOnlyList<Resource<T>> Items, string ResourceVersion)
+public sealed record ResourceList<T>(IReadOnlyList<Resource<T>> Items, string ResourceVersion, UnknownObjects Unknown)
 {
-    public IReadOnlyList<UnreadableObject> Unreadable { get; init; } = [];
+    public IReadOnlyList<UnreadableObject> Unreadable => Unknown.Named;
 }

@@ -16,6 +16,13 @@ public sealed record ListOptions
     public string? LabelSelector { get; init; }
 
     public string? FieldSelector { get; init; }
+
+    /// <summary>
+    /// Set it only if no tenant can write these objects. They may then take half of the heap, like objects without a namespace.
+    /// </summary>
+    public bool IsTrusted { get; init; }
+
+    internal string TenantOf(ObjectKey key) => IsTrusted ? TenantShares.Nobody : key.Namespace;
 }
 
 /// <summary>
@@ -24,11 +31,6 @@ public sealed record ListOptions
 /// </summary>
 public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, TimeProvider? time = null)
 {
-    private const int PageSize = 500;
-
-    /// <summary>Well above etcd's limit for one object.</summary>
-    private const int MaxObjectBytes = 8 << 20;
-
     private static readonly JsonSerializerOptions WithoutEscapes = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     private readonly ApiRequests requests = new(client, time ?? TimeProvider.System);
@@ -53,52 +55,69 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
         }
     }
 
-    public Task<ResourceList<T>> ListAsync(ListOptions options, CancellationToken token) =>
-        new CollectionReader<T>(requests, Type, options).ListAsync(PageSize, RequestTimeout, token);
+    /// <summary>Returns all readable objects. Throws <see cref="ApiErrorKind.TooLong"/> if one tenant has too many.</summary>
+    public async Task<ResourceList<T>> ListAsync(ListOptions options, CancellationToken token) =>
+        await CollectAsync(options, _ => true, token) is (var list, IsCrowded: false)
+            ? list
+            : throw new ApiException(ApiErrorKind.TooLong, $"the list of {Type.Plural} needs too much memory");
+
+    /// <summary>Keeps the matching objects that have room. No tenant can make it fail, so check the result for unknown objects.</summary>
+    public async Task<ResourceList<T>> SelectAsync(ListOptions options, Predicate<Resource<T>> matches, CancellationToken token) =>
+        (await CollectAsync(options, matches, token)).List;
 
     /// <summary>
-    /// Yields the readable objects and keeps only one page in memory. Throws <see cref="ApiErrorKind.Expired"/> if the enumeration
-    /// outlasts the resource version of the first page (about five minutes).
+    /// Yields the readable objects as they arrive. To keep any, use <see cref="SelectAsync"/>. Throws <see cref="ApiErrorKind.Expired"/> if
+    /// the enumeration outlasts the resource version of the first page (about five minutes).
     /// </summary>
     public async IAsyncEnumerable<Resource<T>> EnumerateAsync(
         ListOptions options, int pageSize, [EnumeratorCancellation] CancellationToken token)
     {
-        await foreach (ListPage<T> page in new CollectionReader<T>(requests, Type, options).PagesAsync(pageSize, RequestTimeout, token))
+        CollectionReader<T> reader = new(requests, Type, options);
+        string? next = null;
+        do
         {
-            foreach (Resource<T> resource in page.Items)
+            using ListPage<T> page = await reader.OpenPageAsync(pageSize, next, RequestTimeout, token);
+            while (await page.NextAsync(token) is { } item)
             {
-                yield return resource;
+                if (item.Resource is { } resource)
+                {
+                    yield return resource;
+                }
             }
+
+            next = page.Continue;
         }
+        while (next is not null);
     }
 
-    /// <summary>Searches page by page, like <see cref="EnumerateAsync"/>. A page may be as long as one object.</summary>
-    /// <param name="pageSlots">Limits the pages that all searches keep in memory. A long search waits for a slot before each page, so it
+    /// <summary>Searches page by page. Throws <see cref="ApiErrorKind.Malformed"/> if only an unreadable object could match.</summary>
+    /// <param name="pageSlots">Limits the pages that all searches read at a time. A long search waits for a slot before each page, so it
     /// does not block the others.</param>
     public async Task<bool> AnyAsync(
         ListOptions options, int pageSize, SemaphoreSlim pageSlots, Predicate<Resource<T>> matches, CancellationToken token)
     {
-        CollectionReader<T> reader = new(requests, Type, options) { MaxPageBytes = MaxObjectBytes };
-        await using IAsyncEnumerator<ListPage<T>> pages = reader.PagesAsync(pageSize, RequestTimeout, token).GetAsyncEnumerator(token);
-        while (true)
+        CollectionReader<T> reader = new(requests, Type, options);
+        (bool isFound, string? next, string? doubt) = (false, null, null);
+        do
         {
             await pageSlots.WaitAsync(token);
             try
             {
-                await pages.MoveNextAsync();
-                bool isFound = pages.Current.Items.Exists(matches);
-                if (isFound || pages.Current.Continue is null)
-                {
-                    return isFound;
-                }
-
-                // The enumerator keeps its page until it has read the next one.
-                pages.Current.Items.Clear();
+                (_, next) = await reader.ReadPageAsync(pageSize, next, RequestTimeout, Examine, token);
             }
             finally
             {
                 pageSlots.Release();
             }
+        }
+        while (!isFound && next is not null);
+
+        return isFound || doubt is null ? isFound : throw new ApiException(ApiErrorKind.Malformed, doubt);
+
+        void Examine(ParsedObject<T> item)
+        {
+            isFound |= item.Resource is { } resource && matches(resource);
+            doubt ??= item.Resource is null ? $"{item.Key} is not readable: {item.Unreadable.Reason}" : null;
         }
     }
 
@@ -133,8 +152,8 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
         using HttpContent content = Json(options, "application/json");
         try
         {
-            using ResponseBody body =
-                await requests.ReadAsync(HttpMethod.Delete, Type.ObjectPath(key), content, RequestTimeout, MaxObjectBytes, token);
+            using ObjectScanner ignored = new(maxBytes: 0, []);
+            await requests.ReadAsync(HttpMethod.Delete, Type.ObjectPath(key), content, RequestTimeout, ignored, token);
             return true;
         }
         catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
@@ -147,14 +166,35 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
     {
         using (content)
         {
-            using ResponseBody body = await requests.ReadAsync(method, path, content, RequestTimeout, MaxObjectBytes, token);
-            try
+            using ObjectScanner reply = Type.NewScanner();
+            await requests.ReadAsync(method, path, content, RequestTimeout, reply, token);
+            ParsedObject<T> parsed = ObjectJson.Parse(reply, Type);
+            ApiErrorKind kind = reply.Excess is null ? ApiErrorKind.Malformed : ApiErrorKind.TooLong;
+            return parsed.Resource ?? throw new ApiException(kind, $"{method} {path}: not readable: {parsed.Unreadable.Reason}");
+        }
+    }
+
+    private async Task<(ResourceList<T> List, bool IsCrowded)> CollectAsync(
+        ListOptions options, Predicate<Resource<T>> matches, CancellationToken token)
+    {
+        ResourceCache<T> found = new(Type, MemoryBudget.OfLists, resource => options.TenantOf(resource.Key));
+        try
+        {
+            string version = await new CollectionReader<T>(requests, Type, options)
+                .ListAsync(InformerOptions.DefaultPageSize, RequestTimeout, found.BeginList, Take, token);
+            found.EndList();
+            return (new(found.List(), version, found.Unknown), found.IsCrowded);
+        }
+        finally
+        {
+            found.Close();
+        }
+
+        void Take(ParsedObject<T> item)
+        {
+            if (item.Resource is not { } resource || matches(resource))
             {
-                return ObjectJson.Read(body.Span, Type);
-            }
-            catch (Exception e) when (e is not (OutOfMemoryException or ApiException))
-            {
-                throw new ApiException(ApiErrorKind.Malformed, $"{method} {path}: not readable: {e.Message}", inner: e);
+                found.Apply(item);
             }
         }
     }

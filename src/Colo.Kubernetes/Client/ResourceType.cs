@@ -12,8 +12,20 @@ public sealed record ResourceType<T>(string Group, string Version, string Plural
     /// <summary>The singular name that Events and owner references use, e.g. ReplicatedVolume.</summary>
     public string? Kind { get; init; }
 
-    /// <summary>An informer reports larger objects as unreadable, because they could fill the memory.</summary>
-    public int MaxObjectBytes { get; init; } = int.MaxValue;
+    /// <summary>
+    /// A larger object is unreadable. Omitted members do not count. The default admits any Secret or ConfigMap, so lower it for a kind that
+    /// tenants write.
+    /// </summary>
+    public int MaxObjectBytes { get; init; } = 2 << 20;
+
+    /// <summary>The memory that one tenant's objects may take in one cache or list. Its further objects are unknown.</summary>
+    public long MaxTenantBytes { get; init; } = MemoryBudget.HeapBytes / 16;
+
+    /// <summary>Each object counts at least this much, which limits their number. Include what a reconciler keeps for it.</summary>
+    public int MinObjectBytes { get; init; } = 4 << 10;
+
+    /// <summary>Members of the first two levels that are never read, such as <c>spec</c> or <c>metadata.labels</c>.</summary>
+    public IReadOnlyList<string> Omitted { get; init; } = [];
 
     public string ApiVersion => Group.Length == 0 ? Version : $"{Group}/{Version}";
 
@@ -28,6 +40,8 @@ public sealed record ResourceType<T>(string Group, string Version, string Plural
         Uid = resource.Metadata.Uid,
         ResourceVersion = resource.Metadata.ResourceVersion,
     };
+
+    internal ObjectScanner NewScanner() => new(MaxObjectBytes, Omitted);
 
     internal string CollectionPath(string? inNamespace)
     {
@@ -45,6 +59,10 @@ public sealed record ResourceType<T>(string Group, string Version, string Plural
 
 public static class ResourceTypes
 {
+    /// <summary>The parts of the metadata that a user can inflate, for <see cref="ResourceType{T}.Omitted"/>.</summary>
+    public static IReadOnlyList<string> UserMetadata { get; } =
+        ["metadata.labels", "metadata.annotations", "metadata.finalizers", "metadata.ownerReferences"];
+
     public static ResourceType<V1Node> Nodes { get; } = Core<V1Node>("nodes", "Node");
 
     public static ResourceType<V1Pod> Pods { get; } = Core<V1Pod>("pods", "Pod");

@@ -20,13 +20,14 @@ public sealed class Informer<T>
     private readonly TimeProvider time;
     private readonly ILogger log;
     private readonly Backoff backoff;
-    private readonly ResourceCache<T> cache = new();
+    private readonly ResourceCache<T> cache;
     private readonly TaskCompletionSource synced = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>The resource version for the next watch. Null if a list is needed first.</summary>
     private string? version;
     private int refusals;
     private long lastActivity;
+    private long lastList;
     private int lists;
     private int watches;
 
@@ -37,7 +38,11 @@ public sealed class Informer<T>
             Namespace = options.Namespace,
             LabelSelector = options.LabelSelector,
             FieldSelector = options.FieldSelector,
+            IsTrusted = options.IsTrusted,
         };
+        cache = new(type, MemoryBudget.OfCaches, resource => TenantOf?.Invoke(resource) ?? which.TenantOf(resource.Key));
+        cache.Changed += Notify;
+        cache.Refused += Notify;
         reader = new CollectionReader<T>(new ApiRequests(client, time), type, which);
         this.type = type;
         this.options = options;
@@ -53,6 +58,11 @@ public sealed class Informer<T>
     public event Action<ResourceChange<T>>? Changed;
 
     public event Action<UnreadableObject>? Unreadable;
+
+    /// <summary>Names the tenant whose share an object takes, if that is not its namespace. No tenant must be able to choose it.</summary>
+    public Func<Resource<T>, string?>? TenantOf { get; init; }
+
+    public UnknownObjects Unknown => cache.Unknown;
 
     public Task Synced => synced.Task;
 
@@ -105,16 +115,11 @@ public sealed class Informer<T>
     private async Task ListAsync(CancellationToken token)
     {
         Interlocked.Increment(ref lists);
-        ResourceList<T> list = await reader.ListAsync(options.PageSize, options.RequestTimeout, token);
+        string listed = await reader.ListAsync(options.PageSize, options.RequestTimeout, cache.BeginList, cache.Apply, token);
         RecordActivity();
-        Notify(cache.Replace(list));
-        foreach (UnreadableObject unreadable in list.Unreadable)
-        {
-            Notify(unreadable);
-        }
-
-        version = list.ResourceVersion;
-        log.Listed(type.Plural, list.Items.Count, list.ResourceVersion);
+        cache.EndList();
+        (version, lastList) = (listed, time.GetTimestamp());
+        log.Listed(type.Plural, cache.List().Count, listed);
         synced.TrySetResult();
     }
 
@@ -123,8 +128,7 @@ public sealed class Informer<T>
     {
         Interlocked.Increment(ref watches);
         TimeSpan serverTimeout = options.WatchTimeout * (1 + Random.Shared.NextDouble());
-        await using WatchStream<T> stream =
-            await reader.WatchAsync(version!, serverTimeout, options.RequestTimeout, options.IdleTimeout, time, token);
+        using WatchStream<T> stream = await reader.WatchAsync(version!, serverTimeout, options.RequestTimeout, options.IdleTimeout, token);
         long opened = time.GetTimestamp();
         bool receivedAny = false;
         while (await NextAsync(stream, token) is { } watchEvent)
@@ -143,6 +147,10 @@ public sealed class Informer<T>
         {
             // A server that was restored from a backup may accept a watch from a version that it has not reached, and send nothing.
             log.Relisting(type.Plural, "the watch gets neither events nor bookmarks");
+            version = null;
+        }
+        else if (cache.MayHaveRoomAgain && time.GetElapsedTime(lastList) >= options.WatchTimeout)
+        {
             version = null;
         }
 
@@ -173,21 +181,13 @@ public sealed class Informer<T>
 
     private void Apply(WatchEvent<T> watchEvent)
     {
-        switch (watchEvent.Kind)
+        if (watchEvent.Applied is { } applied)
         {
-            case WatchEventKind.Applied:
-                Notify(cache.Apply(watchEvent.Resource!));
-                break;
-            case WatchEventKind.Deleted:
-                Notify(cache.Remove(watchEvent.Resource?.Key ?? watchEvent.Unreadable.Key));
-                break;
-            case WatchEventKind.Unreadable:
-                Notify(watchEvent.Unreadable);
-                break;
-            case WatchEventKind.Bookmark:
-                break;
-            default:
-                throw new InvalidOperationException($"no such event: {watchEvent.Kind}");
+            cache.Apply(applied);
+        }
+        else if (watchEvent.Deleted is { } deleted)
+        {
+            cache.Remove(deleted);
         }
     }
 
@@ -210,14 +210,6 @@ public sealed class Informer<T>
     }
 
     private void RecordActivity() => Volatile.Write(ref lastActivity, time.GetTimestamp());
-
-    private void Notify(IEnumerable<ResourceChange<T>> changes)
-    {
-        foreach (ResourceChange<T> change in changes)
-        {
-            Notify(change);
-        }
-    }
 
     private void Notify(ResourceChange<T> change)
     {

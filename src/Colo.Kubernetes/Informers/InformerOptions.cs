@@ -2,6 +2,9 @@ namespace Colo.Kubernetes;
 
 public sealed record InformerOptions
 {
+    /// <summary>The API server holds a whole page in memory, and must send it within a minute. Each object may have 1.5 MiB.</summary>
+    internal const int DefaultPageSize = 100;
+
     /// <summary>Null or empty: all namespaces.</summary>
     public string? Namespace { get; init; }
 
@@ -9,8 +12,10 @@ public sealed record InformerOptions
 
     public string? FieldSelector { get; init; }
 
-    /// <summary>Objects per page of a list. It limits the unparsed data in memory.</summary>
-    public int PageSize { get; init; } = 500;
+    /// <inheritdoc cref="ListOptions.IsTrusted"/>
+    public bool IsTrusted { get; init; }
+
+    public int PageSize { get; init; } = DefaultPageSize;
 
     /// <summary>The server ends a watch after a random time of once to twice this value, which spreads the reconnects.</summary>
     public TimeSpan WatchTimeout { get; init; } = TimeSpan.FromMinutes(5);

@@ -6,7 +6,10 @@ public readonly record struct ResourceChange<T>(Resource<T>? Old, Resource<T>? N
     public ObjectKey Key => (New ?? Old)!.Key;
 }
 
-/// <summary>An object that cannot be parsed. The cache keeps its last readable version, if there is one.</summary>
+/// <summary>
+/// An object that cannot be parsed, or has no room. In the first case, the cache keeps its last readable version. In the second, it reports
+/// a deletion.
+/// </summary>
 public readonly record struct UnreadableObject(k8s.Models.V1ObjectMeta Metadata, string Reason)
 {
     public ObjectKey Key => ObjectKey.Of(Metadata);

@@ -1,100 +1,40 @@
-using System.Buffers;
+using System.Text.Json;
 
 namespace Colo.Kubernetes;
 
-internal sealed class WatchStream<T> : IAsyncDisposable
+internal sealed class WatchStream<T>(JsonBody body, ResourceType<T> type) : IDisposable
 {
-    private const int FirstBytes = 16 * 1024;
+    private readonly ObjectScanner scanner = type.NewScanner();
 
-    /// <summary>etcd holds objects of 1.5 MiB. JSON can make each character of it six times as long.</summary>
-    private const int MaxLineBytes = 10 << 20;
-
-    private readonly HttpResponseMessage response;
-    private readonly Stream body;
-    private readonly ResourceType<T> type;
-    private readonly TimeSpan idle;
-    private readonly TimeProvider time;
-    private byte[] buffer = ArrayPool<byte>.Shared.Rent(FirstBytes);
-    private int start;
-    private int end;
-    private int searched;
-
-    private WatchStream(HttpResponseMessage response, Stream body, ResourceType<T> type, TimeSpan idle, TimeProvider time)
-    {
-        this.response = response;
-        this.body = body;
-        this.type = type;
-        this.idle = idle;
-        this.time = time;
-    }
-
-    public static async Task<WatchStream<T>> OpenAsync(
-        HttpResponseMessage response, ResourceType<T> type, TimeSpan idle, TimeProvider time, CancellationToken token)
-    {
-        try
-        {
-            return new WatchStream<T>(response, await response.Content.ReadAsStreamAsync(token), type, idle, time);
-        }
-        catch
-        {
-            response.Dispose();
-            throw;
-        }
-    }
-
+    /// <summary>Returns null at the end of the stream and after the idle timeout.</summary>
     public async ValueTask<WatchEvent<T>?> NextAsync(CancellationToken token)
     {
-        while (true)
-        {
-            int newline = buffer.AsSpan(searched, end - searched).IndexOf((byte)'\n');
-            if (newline >= 0)
-            {
-                ReadOnlyMemory<byte> line = buffer.AsMemory(start, searched + newline - start);
-                start = searched = searched + newline + 1;
-                if (line.Length > 0)
-                {
-                    return WatchEvent<T>.Parse(line.Span, type);
-                }
-
-                continue;
-            }
-
-            searched = end;
-            MakeRoom();
-            int read = await ReadAsync(token);
-            if (read == 0)
-            {
-                return null;
-            }
-
-            end += read;
-        }
-    }
-
-    public async ValueTask DisposeAsync()
-    {
-        byte[] rented = Interlocked.Exchange(ref buffer, []);
-        if (rented.Length > 0)
-        {
-            ArrayPool<byte>.Shared.Return(rented);
-        }
-
-        await body.DisposeAsync();
-        response.Dispose();
-    }
-
-    /// <summary>Returns 0 at the end of the stream and after the idle timeout.</summary>
-    private async ValueTask<int> ReadAsync(CancellationToken token)
-    {
-        using CancellationTokenSource silence = new(idle, time);
-        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(silence.Token, token);
         try
         {
-            return await body.ReadAsync(buffer.AsMemory(end), either.Token);
+            scanner.Reset();
+            string? kind = null;
+            await body.TakeAsync('{', token);
+            while (await body.NextMemberAsync(token) is { } member)
+            {
+                if (member == "type")
+                {
+                    kind = await body.ReadAsync<string>(token);
+                }
+                else
+                {
+                    await (member == "object" ? body.ReadAsync(scanner, token) : body.SkipAsync(token));
+                }
+            }
+
+            return ToEvent(kind);
         }
-        catch (OperationCanceledException) when (silence.IsCancellationRequested && !token.IsCancellationRequested)
+        catch (EndOfStreamException)
         {
-            return 0;
+            return null;
+        }
+        catch (JsonException e)
+        {
+            throw new ApiException(ApiErrorKind.Malformed, $"a watch of {type.Plural} sent a malformed event: {e.Message}", inner: e);
         }
         catch (Exception e) when (ApiRequests.IsTransportFailure(e, token))
         {
@@ -102,28 +42,30 @@ internal sealed class WatchStream<T> : IAsyncDisposable
         }
     }
 
-    private void MakeRoom()
+    public void Dispose()
     {
-        if (end < buffer.Length)
+        body.Dispose();
+        scanner.Dispose();
+    }
+
+    private WatchEvent<T> ToEvent(string? kind)
+    {
+        if (kind == "ERROR")
         {
-            return;
+            ApiStatus status = ApiStatus.Parse(scanner.Json);
+            int code = status.Code ?? 500;
+            throw new ApiException(
+                ApiException.KindOf(code, status.Reason), $"watch of {type.Plural}: {status.Message}", code, status.Reason);
         }
 
-        int length = end - start;
-        if (length >= MaxLineBytes)
+        string version = scanner.Identity.ResourceVersion;
+        return kind switch
         {
-            throw new ApiException(ApiErrorKind.Malformed, $"a watch of {type.Plural} sent a line above {MaxLineBytes} bytes");
-        }
-
-        byte[] target = length > buffer.Length / 2 ? ArrayPool<byte>.Shared.Rent(buffer.Length * 2) : buffer;
-        buffer.AsSpan(start, length).CopyTo(target);
-        if (target != buffer)
-        {
-            ArrayPool<byte>.Shared.Return(buffer);
-            buffer = target;
-        }
-
-        start = 0;
-        end = searched = length;
+            _ when version.Length == 0 => throw new JsonException("it has no resourceVersion"),
+            "BOOKMARK" => new(version),
+            "DELETED" => new(version, Deleted: ObjectKey.Of(scanner.Identity)),
+            "ADDED" or "MODIFIED" => new(version, Applied: ObjectJson.Parse(scanner, type)),
+            _ => throw new JsonException("unknown event type"),
+        };
     }
 }

@@ -4,7 +4,7 @@ using NetArchTest.Rules;
 
 namespace Colo.Architecture.Tests;
 
-/// <summary>Enforces the table of src/README.md. References point down, and the two planes meet only in Colo.Contracts.</summary>
+/// <summary>Enforces the table of src/README.md. References point down, and the two planes meet only in the shared projects.</summary>
 public sealed class DependencyTests
 {
     private static readonly Dictionary<string, string[]> Allowed = new(StringComparer.Ordinal)
@@ -22,7 +22,7 @@ public sealed class DependencyTests
         ["Colo.Hosting"] = ["Colo.Contracts"],
         ["Colo.Agent"] =
             ["Colo.Hosting", "Colo.Contracts", "Colo.Csi", "Colo.Blocks", "Colo.Linux", "Colo.Fuse", "Colo.Nbd", "Colo.Qcow2",
-                "Colo.Replication", "Colo.Fronts"],
+                "Colo.Replication", "Colo.Fronts", "Colo.Kubernetes"],
         ["Colo.VmKeeper"] = ["Colo.Hosting", "Colo.Contracts", "Colo.Blocks", "Colo.Linux", "Colo.Nbd"],
         ["Colo.Backup"] = ["Colo.Hosting", "Colo.Contracts", "Colo.Blocks", "Colo.Linux", "Colo.Nbd"],
         ["Colo.Control"] = ["Colo.Contracts"],

@@ -1,0 +1,120 @@
+using System.Net;
+using System.Text.Json;
+using Colo.Kubernetes.Tests.Kit;
+using Colo.Testing;
+using Colo.Testing.Kube;
+using k8s;
+using k8s.Autorest;
+using k8s.Models;
+
+namespace Colo.Kubernetes.Tests;
+
+public sealed class TenantLimitTests(KubeApiServerFixture kube) : IDisposable
+{
+    /// <summary>A namespace has room for four.</summary>
+    private static readonly ResourceType<V1ConfigMap> Type = Cluster.ConfigMapType with { MaxTenantBytes = 16 << 10 };
+
+    private readonly k8s.Kubernetes client = Cluster.Connect(kube.Server);
+
+    [Fact]
+    public async Task A_namespace_with_too_many_objects_displaces_none_and_gets_room_when_it_deletes_some()
+    {
+        (string greedy, string modest) = (await kube.NewNamespaceAsync(), await kube.NewNamespaceAsync());
+        ResourceClient<V1ConfigMap> maps = new(client, Type);
+        foreach (string name in new[] { "a", "b", "c", "d", "e" })
+        {
+            await maps.CreateAsync(greedy, Cluster.ConfigMap(name, label: greedy), default);
+        }
+
+        await maps.CreateAsync(modest, Cluster.ConfigMap("z", label: greedy), default);
+        ListOptions both = new() { LabelSelector = $"group={greedy}" };
+        ResourceList<V1ConfigMap> list = await maps.SelectAsync(both, _ => true, default);
+        list.Items.Select(map => map.Key.Name).ShouldBe(["a", "b", "c", "d", "z"], ignoreOrder: true);
+        (list.Unknown.MayInclude(new(greedy, "e")), list.Unknown.AnyIn(modest)).ShouldBe((true, false));
+        (await Should.ThrowAsync<ApiException>(() => maps.ListAsync(both, default))).Kind.ShouldBe(ApiErrorKind.TooLong);
+
+        await using Following<V1ConfigMap> following =
+            new(client, Type, new() { LabelSelector = both.LabelSelector, WatchTimeout = TimeSpan.FromSeconds(1) });
+        await following.Informer.Synced;
+        following.Names.ShouldBe(["a", "b", "c", "d", "z"]);
+        await maps.DeleteAsync(new(greedy, "a"), null, default);
+        await Eventually.TrueAsync(() => !following.Informer.Unknown.AnyIn(greedy), "the refused object is admitted");
+        following.Names.ShouldBe(["b", "c", "d", "e", "z"]);
+
+        await maps.MergePatchAsync(new(greedy, "b"), Cluster.ValuePatch(new('x', 10_000)), null, default);
+        await Eventually.TrueAsync(() => following.Changes.Contains("-b"), "the object has outgrown the share");
+        following.Names.ShouldBe(["c", "d", "e", "z"]);
+        following.Informer.Unknown.Named.ShouldHaveSingleItem().Key.Name.ShouldBe("b");
+    }
+
+    [Fact]
+    public void Many_tenants_together_stay_within_the_budget_and_leave_a_minimum_to_a_further_one()
+    {
+        TenantShares shares = new(shareBytes: 8 << 20, new MemoryBudget(16 << 20));
+        shares.Add("a", 8 << 20);
+        shares.Add("b", 8 << 20);
+
+        shares.HasRoom("c", 2 << 20, isChange: false).ShouldBeFalse();
+        shares.HasRoom("c", 1 << 20, isChange: false).ShouldBeTrue();
+        shares.HasRoom("a", 1 << 20, isChange: true).ShouldBeTrue();
+    }
+
+    [Fact]
+    public void Beyond_the_names_that_are_kept_every_object_of_that_namespace_is_unknown_until_a_list_shows_otherwise()
+    {
+        ResourceCache<V1ConfigMap> cache = new(Type, new MemoryBudget(0), map => map.Key.Namespace);
+        for (int i = 0; i <= UnknownObjects.MaxNamedInNamespace; i++)
+        {
+            cache.Apply(new(null, 0, new(new() { NamespaceProperty = "greedy", Name = $"{i}" }, "too large")));
+        }
+
+        cache.Unknown.Named.Count.ShouldBe(UnknownObjects.MaxNamedInNamespace);
+        (cache.Unknown.MayInclude(new("greedy", "any")), cache.Unknown.MayInclude(new("modest", "any"))).ShouldBe((true, false));
+        cache.BeginList();
+        cache.Unknown.MayInclude(new("greedy", "any")).ShouldBeTrue();
+        cache.EndList();
+        cache.Unknown.AnyIn("greedy").ShouldBeFalse();
+    }
+
+    [Fact]
+    public async Task An_object_that_is_too_large_is_refused_by_every_read_and_is_not_taken_for_absent()
+    {
+        ObjectKey key = new(await kube.NewNamespaceAsync(), "large");
+        ResourceClient<V1ConfigMap> maps = new(client, Type with { MaxObjectBytes = 4096 });
+        using k8s.Kubernetes limited = Cluster.Connect(kube.Server, null, new ReplyLimit(4096));
+        using SemaphoreSlim slots = new(1);
+
+        (await Should.ThrowAsync<ApiException>(() => maps.CreateAsync(key.Namespace, Cluster.ConfigMap("large", new('x', 5000)), default)))
+            .Kind.ShouldBe(ApiErrorKind.TooLong);
+        (await Should.ThrowAsync<ApiException>(() => maps.FindAsync(key, default))).Kind.ShouldBe(ApiErrorKind.TooLong);
+        (await Should.ThrowAsync<HttpOperationException>(() => limited.CoreV1.ReadNamespacedConfigMapAsync(key.Name, key.Namespace)))
+            .Response.StatusCode.ShouldBe(HttpStatusCode.RequestEntityTooLarge);
+        (await Should.ThrowAsync<ApiException>(() => maps.AnyAsync(new() { Namespace = key.Namespace }, 10, slots, _ => false, default)))
+            .Message.ShouldContain("large is not readable");
+        (await maps.DeleteAsync(key, null, default)).ShouldBeTrue();
+    }
+
+    [Fact]
+    public async Task Deeply_nested_managed_fields_make_no_object_unreadable()
+    {
+        Resource<Widget> widget = await Widgets.CreateAsync(kube, client);
+        string deep = string.Concat(Enumerable.Repeat("{\"f:a\":", 100)) + "{}" + new string('}', 100);
+        string patch = $$"""
+            {"metadata": {"managedFields": [
+              {"manager": "m", "operation": "Update", "apiVersion": "test.colo.dev/v1", "fieldsType": "FieldsV1", "fieldsV1": {{deep}} }]} }
+            """;
+        ResourceClient<Widget> widgets = new(client, Widgets.Type);
+        using StringContent content = new(patch, null, "application/merge-patch+json");
+        Uri address = new(client.BaseUri, Widgets.Type.ObjectPath(widget.Key));
+        using HttpResponseMessage stored = await client.HttpClient.PatchAsync(address, content);
+        (await stored.Content.ReadAsStringAsync()).ShouldContain(deep);
+        using k8s.Kubernetes limited = Cluster.Connect(kube.Server, null, new ReplyLimit(4096));
+
+        (await widgets.ListAsync(new() { Namespace = widget.Key.Namespace }, default)).Items.ShouldHaveSingleItem();
+        JsonElement read = await limited.CustomObjects
+            .GetNamespacedCustomObjectAsync<JsonElement>("test.colo.dev", "v1", widget.Key.Namespace, "widgets", widget.Key.Name);
+        read.GetProperty("spec").GetProperty("size").GetInt32().ShouldBe(1);
+    }
+
+    public void Dispose() => client.Dispose();
+}
