@@ -27,7 +27,8 @@ internal sealed class CatalogController : IControllerSource, IReconciler
     {
         (this.targets, this.time) = (targets, time);
         client = new(api, Type, time);
-        requests = new(api, Type, new() { Namespace = options.Namespace, LabelSelector = BackupCatalog.RequestLabel }, time, log);
+        requests = new(
+            api, Type, new() { Namespace = options.Namespace, LabelSelector = BackupCatalog.RequestLabel, IsTrusted = true }, time, log);
     }
 
     public IEnumerable<ControllerDefinition> DefineControllers() =>

@@ -50,9 +50,12 @@ public sealed class ClusterWatch : IDisposable
         IReadOnlyList<string> namespaces = options.WatchNamespaces.Count == 0 ? [""] : options.WatchNamespaces;
         volumes = [.. namespaces.Select(ns =>
             new Informer<ReplicatedVolume>(
-                api, ResourceVolumes.Type, new InformerOptions { Namespace = ns }, time, logs.CreateLogger<Informer<ReplicatedVolume>>()))];
+                api, ResourceVolumes.Type, new InformerOptions { Namespace = ns }, time, logs.CreateLogger<Informer<ReplicatedVolume>>())
+            {
+                TenantOf = volume => DriverMarks.ClaimNamespaceOf(volume, options.Namespace),
+            })];
         leases = new(
-            api, ResourceTypes.Leases, new InformerOptions { Namespace = options.Namespace, LabelSelector = AgentLease.Label }, time,
+            api, ResourceTypes.Leases, new() { Namespace = options.Namespace, LabelSelector = AgentLease.Label, IsTrusted = true }, time,
             logs.CreateLogger<Informer<V1Lease>>());
         nodes = new(api, ResourceTypes.Nodes, new InformerOptions(), time, logs.CreateLogger<Informer<V1Node>>());
         foreach (Informer<ReplicatedVolume> informer in volumes)
@@ -112,6 +115,9 @@ public sealed class ClusterWatch : IDisposable
 
     /// <param name="uid">A <see cref="ReplicatedVolume.DataUid"/>.</param>
     public bool HasVolume(string uid) => index.OfUid(uid).Count > 0;
+
+    /// <summary>True if the cache lacks the volume, although it may exist.</summary>
+    public bool IsUnknown(ObjectKey key) => volumes.Any(v => v.Unknown.MayInclude(key)) && Volume(key) is null;
 
     public IReadOnlyList<Resource<V1Node>> Nodes => nodes.List();
 

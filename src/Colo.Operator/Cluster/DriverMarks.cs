@@ -18,6 +18,12 @@ internal static class DriverMarks
 
     public static string VolumeNameOf(Resource<Claim> claim) => "pvc-" + claim.Uid;
 
+    /// <summary>The namespace of the claim of a volume or snapshot, or null. Elsewhere, a tenant could choose the annotation.</summary>
+    public static string? ClaimNamespaceOf<T>(Resource<T> resource, string operatorNamespace) =>
+        resource.Key.Namespace == operatorNamespace && resource.Metadata.Annotation(ClaimAnnotation)?.Split('/') is [[_, ..] space, _]
+            ? space
+            : null;
+
     public static bool IsCreatedByDriver(ReplicatedVolume volume) =>
         volume.Metadata.Labels?.GetValueOrDefault(CreatorLabel) == CsiDriver.Name;
 

@@ -27,7 +27,18 @@ internal static class Pods
     /// <summary>Kubernetes' limit for the name of a claim.</summary>
     public const int MaxClaimNameLength = 253;
 
-    public static ResourceType<Pod> Type { get; } = new("", "v1", "pods", JsonSerializerOptions.Web) { Kind = "Pod" };
+    public static ResourceType<Pod> Type { get; } = new("", "v1", "pods", JsonSerializerOptions.Web)
+    {
+        Kind = "Pod",
+
+        // Kubernetes allows 256 KiB of annotations.
+        MaxObjectBytes = 512 << 10,
+        Omitted =
+        [
+            "metadata.finalizers", "spec.affinity", "spec.containers", "spec.initContainers", "spec.ephemeralContainers",
+            "status.conditions", "status.containerStatuses", "status.initContainerStatuses",
+        ],
+    };
 
     /// <summary>The API server answers this from an index.</summary>
     /// <param name="inNamespace">Null: all namespaces.</param>

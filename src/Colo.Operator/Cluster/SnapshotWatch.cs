@@ -8,7 +8,7 @@ namespace Colo.Operator.Cluster;
 /// <summary>Caches all snapshot objects, also on a standby. Their CRD may be missing, if the chart does not install it.</summary>
 internal sealed class SnapshotWatch
 {
-    /// <summary>A snapshot with status and managed fields has about 4 KiB.</summary>
+    /// <summary>A snapshot with status has about 2 KiB.</summary>
     private const int MaxObjectBytes = 64 << 10;
 
     private static readonly TimeSpan InstallCheck = TimeSpan.FromSeconds(5);
@@ -25,7 +25,13 @@ internal sealed class SnapshotWatch
         this.time = time;
         Client = new(api, Type, time);
         namespaces = options.WatchNamespaces.Count == 0 ? [""] : options.WatchNamespaces;
-        informers = [.. namespaces.Select(ns => new Informer<ReplicatedVolumeSnapshot>(api, Type, new() { Namespace = ns }, time, log))];
+        informers =
+        [
+            .. namespaces.Select(ns => new Informer<ReplicatedVolumeSnapshot>(api, Type, new() { Namespace = ns }, time, log)
+            {
+                TenantOf = snapshot => DriverMarks.ClaimNamespaceOf(snapshot, options.Namespace),
+            }),
+        ];
         foreach (Informer<ReplicatedVolumeSnapshot> informer in informers)
         {
             informer.Changed += byVolume.Apply;
@@ -45,6 +51,7 @@ internal sealed class SnapshotWatch
         {
             Kind = ReplicatedVolumeSnapshot.KindName,
             MaxObjectBytes = MaxObjectBytes,
+            MaxTenantBytes = MemoryBudget.HeapBytes / 8,
         };
 
     public ResourceClient<ReplicatedVolumeSnapshot> Client { get; }
@@ -61,6 +68,9 @@ internal sealed class SnapshotWatch
 
     public Resource<ReplicatedVolumeSnapshot>? Get(ObjectKey key) =>
         informers.Select(informer => informer.Get(key)).FirstOrDefault(snapshot => snapshot is not null);
+
+    /// <summary>True if any volume of the namespace may have snapshots that the cache lacks.</summary>
+    public bool HasUnknownIn(string inNamespace) => informers.Any(informer => informer.Unknown.AnyIn(inNamespace));
 
     public IReadOnlyList<Resource<ReplicatedVolumeSnapshot>> OfVolume(ObjectKey volume) => byVolume.ReferrersOf(volume);
 

@@ -19,6 +19,9 @@ internal static class StorageResources
         MaxObjectBytes = MaxClaimBytes,
     };
 
+    /// <summary>Reads even a claim whose labels or annotations are too large for <see cref="Claims"/>.</summary>
+    public static ResourceType<Claim> BareClaims { get; } = Claims with { Omitted = ResourceTypes.UserMetadata };
+
     public static ResourceType<V1PersistentVolume> PersistentVolumes { get; } =
         new("", "v1", "persistentvolumes") { Kind = "PersistentVolume" };
 
@@ -28,7 +31,12 @@ internal static class StorageResources
         new("storage.k8s.io", "v1", "csistoragecapacities") { Kind = "CSIStorageCapacity" };
 
     public static ResourceType<ImageSource> ImageSources { get; } =
-        new(ReplicatedVolume.Group, ReplicatedVolume.Version, "imagesources", JsonSerializerOptions.Web) { Kind = "ImageSource" };
+        new(ReplicatedVolume.Group, ReplicatedVolume.Version, "imagesources", JsonSerializerOptions.Web)
+        {
+            Kind = "ImageSource",
+            MaxObjectBytes = 64 << 10,
+            Omitted = ResourceTypes.UserMetadata,
+        };
 
     public static ResourceType<JsonObject> StorageProfiles { get; } = new("cdi.kubevirt.io", "v1beta1", "storageprofiles");
 

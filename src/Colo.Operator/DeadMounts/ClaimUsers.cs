@@ -19,7 +19,7 @@ internal sealed record ClaimUser(string MountedBy, V1ObjectReference Pod, V1Obje
 internal sealed class ClaimUsers(IKubernetes api, PodChecker checker, TimeProvider time)
 {
     private readonly ResourceClient<Pod> pods = new(api, Pods.Type, time);
-    private readonly ResourceClient<Claim> claims = new(api, StorageResources.Claims, time);
+    private readonly ResourceClient<Claim> claims = new(api, StorageResources.BareClaims, time);
 
     public async Task<IReadOnlyList<ClaimUser>> FindAsync(Resource<ReplicatedVolume> volume, string node, CancellationToken token)
     {
@@ -31,7 +31,9 @@ internal sealed class ClaimUsers(IKubernetes api, PodChecker checker, TimeProvid
         V1ObjectReference? claim = await claims.FindAsync(key, token) is { } found ? claims.Type.ReferenceTo(found) : null;
         List<(ClaimUser User, string Owner)> users = [];
         Dictionary<string, ClaimUser> launchers = new(StringComparer.Ordinal);
-        await foreach (Resource<Pod> pod in pods.EnumerateAsync(Pods.OnNode(node, key.Namespace), PodChecker.PageSize, token))
+        ResourceList<Pod> onNode =
+            await pods.SelectAsync(Pods.OnNode(node, key.Namespace), pod => pod.IsLauncher() || PodChecker.Uses(pod, key.Name), token);
+        foreach (Resource<Pod> pod in onNode.Items)
         {
             V1OwnerReference? controller = pod.Metadata.OwnerReferences?.FirstOrDefault(o => o.Controller == true);
             ClaimUser user = new(pod.Uid, Pods.Type.ReferenceTo(pod), claim, controller is { Kind: not "Pod" }, pod.IsBeingDeleted);

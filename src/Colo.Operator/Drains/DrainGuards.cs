@@ -69,7 +69,8 @@ internal sealed class DrainGuards(IKubernetes api, OperatorOptions options, Time
         await budgets.DeleteAsync(key, uid: null, token);
     }
 
-    private static InformerOptions Selection(OperatorOptions options) => new() { Namespace = options.Namespace, LabelSelector = NodeLabel };
+    private static InformerOptions Selection(OperatorOptions options) =>
+        new() { Namespace = options.Namespace, LabelSelector = NodeLabel, IsTrusted = true };
 
     /// <summary>A node's name can be too long for a label. A shortened one can have a dot before a hyphen, which no name may.</summary>
     private static string LabelValueFor(string node) =>

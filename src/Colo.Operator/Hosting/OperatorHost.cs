@@ -81,6 +81,7 @@ public static class OperatorHost
     {
         services.AddSingleton<IKubernetes>(s => KubernetesConnection.Open(
             Kubeconfig.Find(options.Kubeconfig),
+            new ReplyLimit(ResourceVolumes.MaxRecordReplyBytes),
             new ApiTransport(s.GetRequiredService<TimeProvider>()).LogTo(s.GetRequiredService<ILogger<ApiTransport>>())));
         services.AddSingleton(s => new WorkQueue(
             VolumeController.Name, new WorkQueueOptions { MaxDelay = TimeSpan.FromSeconds(10) }, s.GetRequiredService<TimeProvider>()));
@@ -209,6 +210,7 @@ public static class OperatorHost
         services.AddSingleton<DeletionGuard>();
         if (options.Csi)
         {
+            services.AddSingleton<NamespaceLimit>();
             services.AddSingleton<DriverVolumes>();
             services.AddSingleton<StorageWatch>();
             services.AddSingleton<Provisioner>();

@@ -123,6 +123,7 @@ internal sealed partial class KeeperRollout(IKubernetes api, OperatorOptions opt
     {
         ListOptions selected = new()
         {
+            IsTrusted = true,
             Namespace = options.Namespace,
             LabelSelector = string.Join(',', set.Spec.Selector.MatchLabels?.Select(label => $"{label.Key}={label.Value}") ?? []),
         };

@@ -19,7 +19,7 @@ internal sealed class KubeletLeases
     {
         this.time = time;
         client = new(api, ResourceTypes.Leases, time);
-        informer = new(api, ResourceTypes.Leases, new InformerOptions { Namespace = Namespace }, time, log);
+        informer = new(api, ResourceTypes.Leases, new InformerOptions { Namespace = Namespace, IsTrusted = true }, time, log);
         informer.Changed += OnLease;
     }
 

@@ -16,25 +16,24 @@ internal sealed record StrandedWorkload(IReadOnlyList<Resource<Pod>> Pods, strin
 /// <summary>Finds the pods of a lost node that use our volumes. It reads them on demand and caches nothing.</summary>
 internal sealed class StrandedPods(IKubernetes api, ClusterWatch cluster, OperatorOptions options, TimeProvider time)
 {
-    /// <summary>A node runs at most 110 pods by default.</summary>
-    private const int PageSize = 128;
-
     private readonly ResourceClient<Pod> pods = new(api, Pods.Type, time);
-    private readonly ResourceClient<Claim> claims = new(api, StorageResources.Claims, time);
+    private readonly ResourceClient<Claim> claims = new(api, StorageResources.BareClaims, time);
     private readonly ResourceClient<V1PersistentVolume> volumes = new(api, StorageResources.PersistentVolumes, time);
     private readonly ResourceClient<V1CSIDriver> drivers = new(api, new("storage.k8s.io", "v1", "csidrivers"), time);
 
     public async Task<IReadOnlyList<StrandedWorkload>> OnAsync(string node, CancellationToken token)
     {
-        List<Resource<Pod>> listed = await pods.EnumerateAsync(Pods.OnNode(node, inNamespace: null), PageSize, token)
-            .Where(pod => WaitsForKubelet(pod) || (pod.IsLauncher() && !pod.IsBeingDeleted))
-            .ToListAsync(token);
+        (IReadOnlyList<Resource<Pod>> listed, _, UnknownObjects unknown) = await pods.SelectAsync(
+            Pods.OnNode(node, inNamespace: null), pod => WaitsForKubelet(pod) || (pod.IsLauncher() && !pod.IsBeingDeleted), token);
         List<StrandedWorkload> found = [];
         foreach (Resource<Pod>[] workload in KubeVirtPods.ByInstance(listed).SelectMany(g => g.Key is null ? g.Chunk(1) : [InOrder(g)]))
         {
             if (await ExamineAsync(workload, node, token) is { } stranded)
             {
-                found.Add(stranded);
+                // An unknown pod may belong to the same VM, and have a volume that cannot move.
+                found.Add(workload[0].MayBelongToVm() && unknown.AnyIn(workload[0].Key.Namespace)
+                    ? stranded with { Obstacle = stranded.Obstacle ?? "the operator cannot read all pods of its namespace on this node" }
+                    : stranded);
             }
         }
 
@@ -82,10 +81,20 @@ internal sealed class StrandedPods(IKubernetes api, ClusterWatch cluster, Operat
         return usesOurs ? new(workload, obstacle) : null;
     }
 
-    private async Task<V1PersistentVolumeSpec?> VolumeOfAsync(ObjectKey claim, CancellationToken token) =>
-        (await claims.FindAsync(claim, token))?.Value.Spec.VolumeName is { Length: > 0 } name
-            ? (await volumes.FindAsync(new("", name), token))?.Value.Spec
-            : null;
+    /// <summary>Null if it is missing or unreadable. One tenant's claim must not keep the pods of others on the node.</summary>
+    private async Task<V1PersistentVolumeSpec?> VolumeOfAsync(ObjectKey claim, CancellationToken token)
+    {
+        try
+        {
+            return (await claims.FindAsync(claim, token))?.Value.Spec.VolumeName is { Length: > 0 } name
+                ? (await volumes.FindAsync(new("", name), token))?.Value.Spec
+                : null;
+        }
+        catch (ApiException e) when (e.Kind is ApiErrorKind.TooLong or ApiErrorKind.Malformed)
+        {
+            return null;
+        }
+    }
 
     /// <summary>A driver without a CSIDriver object needs attaching.</summary>
     private async Task<bool> IsUnattachedAsync(V1PersistentVolumeSpec? volume, CancellationToken token) =>

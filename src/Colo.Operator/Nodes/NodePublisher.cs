@@ -28,7 +28,7 @@ internal sealed class NodePublisher(
         new(ReplicatedVolume.Group, ReplicatedVolume.Version, ColoNode.Plural, VolumeDocument.JsonOptions) { Kind = ColoNode.KindName };
 
     private readonly ResourceClient<ColoNode> objects = new(api, Type, time);
-    private readonly Informer<ColoNode> published = new(api, Type, new() { Namespace = options.Namespace }, time, log);
+    private readonly Informer<ColoNode> published = new(api, Type, new() { Namespace = options.Namespace, IsTrusted = true }, time, log);
 
     /// <summary>A request names this ID. So one that waited for an operator, or comes from a backup, is never carried out.</summary>
     private readonly string leader = Guid.NewGuid().ToString("N");

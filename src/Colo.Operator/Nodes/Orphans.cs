@@ -20,6 +20,9 @@ internal sealed class Orphans(
     /// <summary>The UIDs of the volumes that have had an Event about an orphan of their name.</summary>
     private readonly ConcurrentDictionary<string, bool> warned = new(StringComparer.Ordinal);
 
+    /// <summary>The nodes share one list, because each would need memory for all volumes.</summary>
+    private readonly SemaphoreSlim turn = new(1);
+
     private volatile Verdicts? latest;
 
     /// <summary>Returns those of the copies that the API server confirms as orphans.</summary>
@@ -31,7 +34,7 @@ internal sealed class Orphans(
             return [];
         }
 
-        IReadOnlyDictionary<string, bool> verdicts = await JudgeAsync(unowned, token);
+        IReadOnlyDictionary<string, bool> verdicts = await JudgeInTurnAsync(unowned, token);
         foreach (PoolCopy orphan in unowned.Where(c => verdicts[c.Uid] && c.State != CopyState.SetAside))
         {
             WarnNamesake(orphan);
@@ -81,6 +84,19 @@ internal sealed class Orphans(
         {
             token.ThrowIfCancellationRequested();
             return Printable.Of(e is RpcException call ? $"{call.StatusCode}: {call.Status.Detail}" : e.Message, MaxReasonLength);
+        }
+    }
+
+    private async Task<IReadOnlyDictionary<string, bool>> JudgeInTurnAsync(PoolCopy[] unowned, CancellationToken token)
+    {
+        await turn.WaitAsync(token);
+        try
+        {
+            return await JudgeAsync(unowned, token);
+        }
+        finally
+        {
+            turn.Release();
         }
     }
 

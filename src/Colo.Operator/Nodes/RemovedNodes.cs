@@ -88,7 +88,7 @@ internal sealed class RemovedNodes(
         // The Lease goes last. The operator ignores the finalizer of an unknown node, so a volume that lost its record could start empty.
         string finalizer = VolumeFinalizers.OfNode(node);
         if (!cluster.Volumes.Any(v => MayWaitFor(v.Value, node))
-            && !(await live.ListAsync(token)).Volumes.Any(v => v.Finalizers.Contains(finalizer, StringComparer.Ordinal))
+            && !(await live.ListAsync(token)).MayHave(finalizer)
             && await leases.DeleteAsync(new(options.Namespace, AgentLease.NamePrefix + node), uid: null, token))
         {
             log.NodeLeaseDeleted(node);

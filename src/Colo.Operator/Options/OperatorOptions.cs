@@ -58,6 +58,9 @@ public sealed class OperatorOptions : IProgramOptions
     [Option("FILE", "serve the CSI Controller service on this unix socket, and leave provisioning to the stock sidecar")]
     public string CsiSocket { get; init; } = "";
 
+    [Option("N", "maximum number of volumes and snapshots of one namespace's claims; 0 means no limit", Least = "0", Most = "1000000")]
+    public int CsiNamespaceLimit { get; init; }
+
     [Option("true|false", "delete pods that use volumes of the CSI driver if their node is lost or their mount is dead")]
     public bool FreePodsOfLostNodes { get; init; }
 

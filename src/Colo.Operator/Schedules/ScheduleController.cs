@@ -26,11 +26,13 @@ internal sealed class ScheduleController(
         {
             Kind = SnapshotSchedule.KindName,
             MaxObjectBytes = 64 << 10,
+            MaxTenantBytes = MemoryBudget.HeapBytes / 64,
         };
 
     private readonly Informer<SnapshotSchedule> schedules = new(api, Type, new InformerOptions(), time, log);
     private readonly StatusWriter<SnapshotSchedule> statuses = new(api, Type, new StatusWriterOptions(), time);
-    private readonly ResourceClient<Claim> claims = new(api, StorageResources.Claims, time);
+    private readonly ResourceClient<Claim> claims =
+        new(api, StorageResources.Claims with { Omitted = [.. ResourceTypes.UserMetadata.Where(m => m != "metadata.labels")] }, time);
 
     /// <summary>When each schedule last created snapshots. For a missed run, that is long after it was due.</summary>
     private readonly ConcurrentDictionary<ObjectKey, DateTimeOffset> started = [];
@@ -102,8 +104,10 @@ internal sealed class ScheduleController(
         SortedDictionary<string, string> volumes = await SelectAsync(schedule, token);
         input = input with { Claims = [.. volumes.Keys], Snapshots = await snapshots.ListAsync(token) };
 
-        // Deletions come first, so that they make room in a quota.
-        string? refusal = await ForEachAsync(SchedulePlanner.Expired(input), snapshots.DeleteAsync, token);
+        // Deletions come first, so that they make room in a quota. An unknown snapshot could make another one look expired.
+        string? refusal = snapshots.Unknown is { } unknown
+            ? $"No snapshot is deleted, because the operator cannot read {unknown.Key.Name}: {unknown.Reason}"
+            : await ForEachAsync(SchedulePlanner.Expired(input), snapshots.DeleteAsync, token);
         if (SchedulePlanner.DueRun(schedule.Key.Name, input, now) is [{ Due: var due }, ..] run)
         {
             ScheduledSnapshot[] missing =
@@ -129,10 +133,12 @@ internal sealed class ScheduleController(
 
     /// <summary>Returns the names of the selected claims, each with its PersistentVolume.</summary>
     private async Task<SortedDictionary<string, string>> SelectAsync(Resource<SnapshotSchedule> schedule, CancellationToken token) => new(
-        (await claims.ListAsync(new() { Namespace = schedule.Key.Namespace }, token)).Items
-            .Where(claim => claim is { IsBeingDeleted: false, Value.Status.Phase: "Bound" }
+        (await claims.SelectAsync(
+            new() { Namespace = schedule.Key.Namespace },
+            claim => claim is { IsBeingDeleted: false, Value.Status.Phase: "Bound" }
                 && storage.PersistentVolume(claim.Value.Spec.VolumeName)?.Value.VolumeName() is not null
-                && SchedulePlanner.Selects(schedule.Value.Spec.Selector, claim.Metadata.Labels))
+                && SchedulePlanner.Selects(schedule.Value.Spec.Selector, claim.Metadata.Labels),
+            token)).Items
             .ToDictionary(claim => claim.Key.Name, claim => claim.Value.Spec.VolumeName, StringComparer.Ordinal),
         StringComparer.Ordinal);
 

@@ -22,6 +22,9 @@ internal sealed class ScheduledSnapshots(ResourceClient<StandardSnapshot> client
 
     private readonly Dictionary<string, string> uids = new(StringComparer.Ordinal);
 
+    /// <summary>One of the snapshots that <see cref="ListAsync"/> has left out, or null.</summary>
+    public UnreadableObject? Unknown { get; private set; }
+
     private ScheduleSpec Spec => schedule.Value.Spec;
 
     /// <summary>Reads from the API server, because a deletion must not count on a snapshot that is gone.</summary>
@@ -29,7 +32,9 @@ internal sealed class ScheduledSnapshots(ResourceClient<StandardSnapshot> client
     {
         List<ScheduledSnapshot> found = [];
         ListOptions own = new() { Namespace = schedule.Key.Namespace, LabelSelector = $"{ScheduleLabel}={schedule.Key.Name}" };
-        foreach (Resource<StandardSnapshot> snapshot in (await client.ListAsync(own, token)).Items.Where(s => !s.IsBeingDeleted))
+        ResourceList<StandardSnapshot> list = await client.SelectAsync(own, snapshot => !snapshot.IsBeingDeleted, token);
+        Unknown = list.Unreadable is [var first, ..] ? first : null;
+        foreach (Resource<StandardSnapshot> snapshot in list.Items)
         {
             // A copy that a backup program has restored has the label too, but a content as its source.
             (StandardSnapshotSource? source, StandardSnapshotStatus? status) = (snapshot.Value.Spec?.Source, snapshot.Value.Status);

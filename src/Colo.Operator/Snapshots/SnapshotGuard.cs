@@ -55,15 +55,19 @@ internal sealed class SnapshotGuard : IVolumeInput, IVolumeCondition
             return null;
         }
 
+        bool hasLayers = seen.Agents.Values.Any(agent => agent.Volume?.Snapshots > 0);
         if (!watch.IsInstalled)
         {
-            return seen.Agents.Values.Any(agent => agent.Volume?.Snapshots > 0)
+            return hasLayers
                 ? $"the operator can list the objects of its snapshots. Install the CRD of {ReplicatedVolumeSnapshot.KindName}"
                 : null;
         }
 
         string[] names = [.. watch.OfVolume(volume.Key).Where(NeedsVolume).Select(snapshot => snapshot.Key.Name)];
-        return names.Length == 0 ? null : $"its snapshots are deleted: {SnapshotObjects.Listed(names)}";
+        return names.Length > 0 ? $"its snapshots are deleted: {SnapshotObjects.Listed(names)}"
+            : hasLayers && watch.HasUnknownIn(volume.Key.Namespace)
+            ? "the operator can read all snapshots of its namespace. Shrink or delete those that the operator's log names"
+            : null;
     }
 
     /// <summary>A snapshot needs its volume until it is known to be on none of its nodes, also if it is not taken yet.</summary>

@@ -30,6 +30,9 @@ internal sealed class SnapshotVolumes(IKubernetes api, IAgents agents, ClusterWa
         return new(volume, reconciler, record, VolumeFinalizers.NodesOf(volume.Metadata.Finalizers, cluster.KnownNodes));
     }
 
+    /// <inheritdoc cref="ClusterWatch.IsUnknown"/>
+    public bool IsUnknown(ObjectKey key) => cluster.IsUnknown(key);
+
     public void Forget(ObjectKey key) => known.TryRemove(key, out _);
 
     private (SnapshotReconciler Reconciler, IVolumeRecordStore Record) Open(ObjectKey key, string uid)

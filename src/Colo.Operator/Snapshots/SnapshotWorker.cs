@@ -47,6 +47,12 @@ internal sealed class SnapshotWorker(
         }
 
         SnapshotVolume? volume = volumes.Find(key);
+        if (volume is null && session.Snapshots.Count > 0 && volumes.IsUnknown(key))
+        {
+            // Its snapshots must not look lost, and a deleted one must not leave its layers behind.
+            return ReconcileResult.After(TimeSpan.FromSeconds(RefreshSeconds));
+        }
+
         VolumeSnapshots seen = await ReconcileLayersAsync(session.Snapshots, volume, token);
         (session.Failures, session.ReconciledAt) = (seen.Failures.Count > 0 ? session.Failures + 1 : 0, time.GetTimestamp());
         foreach (Resource<ReplicatedVolumeSnapshot> snapshot in session.Snapshots)

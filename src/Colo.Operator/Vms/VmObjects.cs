@@ -57,7 +57,8 @@ internal sealed class VmObjects(IKubernetes api, OperatorOptions options, TimePr
         subresource: null, token);
 
     public async Task<IReadOnlyList<Resource<VmPod>>> ListPodsAsync(string vmUid, CancellationToken token) =>
-        (await pods.ListAsync(new() { Namespace = options.Namespace, LabelSelector = $"{VmPods.UidLabel}={vmUid}" }, token)).Items;
+        (await pods.ListAsync(
+            new() { Namespace = options.Namespace, LabelSelector = $"{VmPods.UidLabel}={vmUid}", IsTrusted = true }, token)).Items;
 
     public async Task CreatePodAsync(JsonNode manifest, CancellationToken token)
     {

@@ -11,8 +11,10 @@ internal sealed class VmSecrets(IKubernetes api, TimeProvider time)
     /// <summary>The VM's boot waits for the answer.</summary>
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(3);
 
-    private readonly ResourceClient<Secret> secrets =
-        new(api, new("", "v1", "secrets", JsonSerializerOptions.Web), time) { RequestTimeout = RequestTimeout };
+    private static readonly ResourceType<Secret> Type =
+        new("", "v1", "secrets", JsonSerializerOptions.Web) { Omitted = ResourceTypes.UserMetadata };
+
+    private readonly ResourceClient<Secret> secrets = new(api, Type, time) { RequestTimeout = RequestTimeout };
 
     /// <exception cref="IOException">The Secret cannot be read now.</exception>
     /// <exception cref="InvalidDataException">The operator lacks the right.</exception>

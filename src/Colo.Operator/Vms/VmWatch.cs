@@ -9,7 +9,7 @@ namespace Colo.Operator.Vms;
 /// <summary>Watches VMs and their pods. It queues a VM when the VM, one of its pods or one of its volumes changes.</summary>
 internal sealed class VmWatch : IDisposable
 {
-    /// <summary>A VM with status and managed fields has about 10 KiB. kubectl apply stores its data for cloud-init twice.</summary>
+    /// <summary>A VM with status has about 5 KiB. kubectl apply stores its data for cloud-init twice.</summary>
     private const int MaxObjectBytes = 128 << 10;
 
     /// <summary>A failover may be waiting for the retry of a failed reconcile.</summary>
@@ -29,7 +29,7 @@ internal sealed class VmWatch : IDisposable
         Queue = new("protectedvirtualmachine", new WorkQueueOptions { MaxDelay = LongestRetryDelay }, time);
         IReadOnlyList<string> namespaces = options.WatchNamespaces.Count == 0 ? [""] : options.WatchNamespaces;
         vms = [.. namespaces.Select(ns => new Informer<ProtectedVirtualMachine>(api, Type, new() { Namespace = ns }, time, log))];
-        pods = new(api, VmPods.Type, new() { Namespace = options.Namespace, LabelSelector = VmPods.UidLabel }, time, log);
+        pods = new(api, VmPods.Type, new() { Namespace = options.Namespace, LabelSelector = VmPods.UidLabel, IsTrusted = true }, time, log);
         foreach (Informer<ProtectedVirtualMachine> informer in vms)
         {
             informer.Changed += vmsByVolume.Apply;

@@ -23,11 +23,17 @@ public sealed class OperatorProcess : IAsyncDisposable
 
     public int ExitCode => process.Process.ExitCode;
 
-    public static OperatorProcess Start(IEnumerable<string> arguments, SkewedClock? clock = null)
+    public static OperatorProcess Start(IEnumerable<string> arguments, SkewedClock? clock = null) => Start(arguments, clock?.Environment);
+
+    /// <summary>In a container, the runtime limits the heap to three quarters of the memory.</summary>
+    public static OperatorProcess StartWithHeap(long heapBytes, IEnumerable<string> arguments) =>
+        Start(arguments, new Dictionary<string, string>(StringComparer.Ordinal) { ["DOTNET_GCHeapHardLimit"] = $"{heapBytes:x}" });
+
+    private static OperatorProcess Start(IEnumerable<string> arguments, IReadOnlyDictionary<string, string>? environment)
     {
         int port = LoopbackPort.FindFree();
         string program = Built.Program("Colo.Operator", "colo-operator");
-        return new(RunningTool.Start(program, [.. arguments, $"--metrics-listen=127.0.0.1:{port}"], clock?.Environment), port);
+        return new(RunningTool.Start(program, [.. arguments, $"--metrics-listen=127.0.0.1:{port}"], environment), port);
     }
 
     /// <summary>Sends SIGKILL and waits for the exit.</summary>

@@ -126,9 +126,9 @@ internal sealed class CloneSnapshots(
         {
             await snapshots.EnsureAsync([new(NameOf(clone), new() { Volume = source })], token, (CloneLabel, clone));
         }
-        catch (RpcException e) when (e.StatusCode is StatusCode.NotFound or StatusCode.Aborted)
+        catch (RpcException e) when (e.StatusCode is StatusCode.NotFound or StatusCode.Aborted or StatusCode.ResourceExhausted)
         {
-            // The source or a former snapshot is being deleted, and the cache does not show it yet.
+            // The source or a former snapshot is being deleted, and the cache does not show it yet. Or the namespace is at its limit.
         }
     }
 

@@ -26,7 +26,10 @@ internal sealed class ContentReconciler(
     /// <summary>For the name of a snapshot, the content that waits for its next change.</summary>
     private readonly ConcurrentDictionary<string, ObjectKey> waiting = new(StringComparer.Ordinal);
 
-    private readonly Informer<Content> informer = new(api, kind.Contents, new InformerOptions(), time, log);
+    private readonly Informer<Content> informer = new(api, kind.Contents, new InformerOptions(), time, log)
+    {
+        TenantOf = content => (content.Value.Spec?.VolumeSnapshotRef ?? content.Value.Spec?.VolumeGroupSnapshotRef)?.Namespace,
+    };
 
     public async Task WatchAsync(SnapshotWatch watch, WorkQueue queue, CancellationToken token)
     {

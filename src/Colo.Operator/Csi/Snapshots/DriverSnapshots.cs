@@ -14,7 +14,7 @@ namespace Colo.Operator.Csi.Snapshots;
 /// Creates and deletes the ReplicatedVolumeSnapshots of the CSI driver, for both the CSI socket and the built-in snapshotter. Every method
 /// can be repeated. A rejection is an <see cref="RpcException"/> with the code that CSI prescribes.
 /// </summary>
-internal sealed class DriverSnapshots(IKubernetes api, SnapshotWatch watch, DriverVolumes volumes, TimeProvider time)
+internal sealed class DriverSnapshots(IKubernetes api, SnapshotWatch watch, DriverVolumes volumes, NamespaceLimit limit, TimeProvider time)
 {
     private readonly ResourceClient<V1PersistentVolume> persistentVolumes = new(api, StorageResources.PersistentVolumes, time);
 
@@ -28,7 +28,7 @@ internal sealed class DriverSnapshots(IKubernetes api, SnapshotWatch watch, Driv
         await FindAsync(name, token) ?? throw CsiError.Of(StatusCode.NotFound, $"The snapshot {volumes.KeyOf(name)} does not exist.");
 
     public async Task<IReadOnlyList<Resource<ReplicatedVolumeSnapshot>>> ListAsync(CancellationToken token) =>
-        (await watch.Client.ListAsync(new() { Namespace = volumes.Namespace }, token)).Items;
+        (await watch.Client.ListAsync(new() { Namespace = volumes.Namespace, IsTrusted = true }, token)).Items;
 
     /// <summary>Creates the snapshots that do not exist, unless one of the orders is impossible. It does not wait for them.</summary>
     /// <param name="labels">Additional labels for a new snapshot.</param>
@@ -41,6 +41,11 @@ internal sealed class DriverSnapshots(IKubernetes api, SnapshotWatch watch, Driv
             steps.Add(await FindAsync(order.Name, token) is { } existing
                 ? (RequireMatch(existing, order), null)
                 : (null, await ToDocumentAsync(order, labels, token)));
+        }
+
+        foreach (IGrouping<string?, JsonObject> added in steps.Select(step => step.Document).OfType<JsonObject>().GroupBy(ClaimNamespaceOf))
+        {
+            limit.RequireRoom(added.Key, added.Count());
         }
 
         List<Resource<ReplicatedVolumeSnapshot>> snapshots = [];
@@ -60,6 +65,9 @@ internal sealed class DriverSnapshots(IKubernetes api, SnapshotWatch watch, Driv
             await watch.Client.DeleteAsync(volumes.KeyOf(name), uid: null, token);
         }
     }
+
+    private static string? ClaimNamespaceOf(JsonObject document) =>
+        ((string?)document["metadata"]!["annotations"]?[DriverMarks.ClaimAnnotation])?.Split('/')[0];
 
     private static Resource<ReplicatedVolumeSnapshot> RequireMatch(Resource<ReplicatedVolumeSnapshot> existing, SnapshotRequest order)
     {

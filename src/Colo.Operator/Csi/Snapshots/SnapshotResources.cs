@@ -12,7 +12,7 @@ internal static class SnapshotResources
     private const string GroupOfGroups = "groupsnapshot.storage.k8s.io";
 
     public static ResourceType<StandardSnapshot> Snapshots { get; } =
-        new(Group, "v1", "volumesnapshots", JsonSerializerOptions.Web) { Kind = "VolumeSnapshot" };
+        OfTenants(new(Group, "v1", "volumesnapshots", JsonSerializerOptions.Web) { Kind = "VolumeSnapshot" });
 
     public static ResourceType<Content> Contents { get; } =
         new(Group, "v1", "volumesnapshotcontents", JsonSerializerOptions.Web) { Kind = "VolumeSnapshotContent" };
@@ -24,13 +24,17 @@ internal static class SnapshotResources
     public static IReadOnlyList<string> GroupVersions { get; } = ["v1", "v1beta2"];
 
     public static ResourceType<StandardSnapshot> GroupSnapshots(string version) =>
-        new(GroupOfGroups, version, "volumegroupsnapshots", JsonSerializerOptions.Web) { Kind = "VolumeGroupSnapshot" };
+        OfTenants(new(GroupOfGroups, version, "volumegroupsnapshots", JsonSerializerOptions.Web) { Kind = "VolumeGroupSnapshot" });
 
     public static ResourceType<Content> GroupContents(string version) =>
         new(GroupOfGroups, version, "volumegroupsnapshotcontents", JsonSerializerOptions.Web) { Kind = "VolumeGroupSnapshotContent" };
 
     public static ResourceType<SnapshotClass> GroupClasses(string version) =>
         new(GroupOfGroups, version, "volumegroupsnapshotclasses", JsonSerializerOptions.Web) { Kind = "VolumeGroupSnapshotClass" };
+
+    /// <summary>Kubernetes allows 256 KiB of annotations.</summary>
+    private static ResourceType<StandardSnapshot> OfTenants(ResourceType<StandardSnapshot> type) =>
+        type with { MaxObjectBytes = 512 << 10, Omitted = ["metadata.labels", "metadata.finalizers", "metadata.ownerReferences"] };
 }
 
 /// <summary>The part of a VolumeSnapshot or VolumeGroupSnapshot that the operator reads.</summary>

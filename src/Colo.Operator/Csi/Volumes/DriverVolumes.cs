@@ -20,7 +20,7 @@ namespace Colo.Operator.Csi.Volumes;
 /// </summary>
 internal sealed class DriverVolumes(
     IKubernetes api, ClusterWatch cluster, NodeInventory nodes, DeletionGuard guard, RestoreSources restores, OperatorOptions options,
-    TimeProvider time)
+    NamespaceLimit limit, TimeProvider time)
 {
     /// <summary>Label on a volume. The namespace of its claim.</summary>
     private const string ClaimNamespaceLabel = "colo.dev/claim-namespace";
@@ -84,6 +84,7 @@ internal sealed class DriverVolumes(
         if (await FindAsync(order.Name, token) is not { } volume)
         {
             await RequireSourceAsync(order, token);
+            limit.RequireRoom(order.Claim?.Namespace, 1);
             RequireRoom(order);
             return await volumes.CreateAsync(options.Namespace, ToDocument(order, label), token);
         }
@@ -214,8 +215,13 @@ internal sealed class DriverVolumes(
     }
 
     /// <summary>Reads from the API server, because a deletion must not depend on an outdated cache.</summary>
-    public async Task<IReadOnlyList<V1PersistentVolume>> PersistentVolumesOfAsync(string name, CancellationToken token) =>
-        [.. (await persistentVolumes.ListAsync(new(), token)).Items.Select(p => p.Value).Where(p => p.VolumeName() == name)];
+    public async Task<IReadOnlyList<V1PersistentVolume>> PersistentVolumesOfAsync(string name, CancellationToken token)
+    {
+        ResourceList<V1PersistentVolume> named = await persistentVolumes.SelectAsync(new(), p => p.Value.VolumeName() == name, token);
+        return named.Unknown.MayInclude(new("", name))
+            ? throw new ApiException(ApiErrorKind.Malformed, $"the PersistentVolume {name} is not readable")
+            : [.. named.Items.Select(p => p.Value)];
+    }
 
     public Task<Resource<ReplicatedVolume>> PatchAsync(Resource<ReplicatedVolume> volume, JsonObject patch, CancellationToken token)
     {

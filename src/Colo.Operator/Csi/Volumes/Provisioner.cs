@@ -42,6 +42,11 @@ internal sealed class Provisioner(
     {
         string name = key.Name;
         Resource<V1PersistentVolume>[] named = [.. watch.PersistentVolumes.Where(p => p.Value.VolumeName() == name)];
+        if (named.Length == 0 && watch.IsPersistentVolumeUnknown(name))
+        {
+            return ReconcileResult.After(Reminder);
+        }
+
         if (volumes.Cached(name) is { } guarded)
         {
             await guard.UpdateAsync(guarded, [.. named.Select(p => p.Value)], token);

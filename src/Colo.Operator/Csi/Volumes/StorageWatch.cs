@@ -58,6 +58,8 @@ internal sealed class StorageWatch : IDisposable
 
     public Resource<V1PersistentVolume>? PersistentVolume(string name) => persistentVolumes.Get(new("", name));
 
+    public bool IsPersistentVolumeUnknown(string name) => persistentVolumes.Unknown.MayInclude(new("", name));
+
     /// <summary>Returns null if the class does not exist or belongs to another driver.</summary>
     public Resource<V1StorageClass>? Class(string name) =>
         classes.Get(new("", name)) is { Value.Provisioner: CsiDriver.Name } found ? found : null;

@@ -101,5 +101,10 @@ internal sealed class VmServiceController : IControllerSource, IReconciler, IDis
     }
 
     private static ResourceType<JsonElement> TypeOf(string group, string plural, string kind) =>
-        new(group, "v1", plural, JsonSerializerOptions.Web) { Kind = kind, MaxObjectBytes = MaxObjectBytes };
+        new(group, "v1", plural, JsonSerializerOptions.Web)
+        {
+            Kind = kind,
+            MaxObjectBytes = MaxObjectBytes,
+            MaxTenantBytes = MemoryBudget.HeapBytes / 64,
+        };
 }

@@ -46,7 +46,8 @@ internal sealed class UnreadPools(IKubernetes api, ClusterWatch cluster, Operato
 
         try
         {
-            ResourceList<Pod> all = await pods.ListAsync(new() { Namespace = options.Namespace, LabelSelector = AgentLease.Label }, token);
+            ResourceList<Pod> all =
+                await pods.ListAsync(new() { Namespace = options.Namespace, LabelSelector = AgentLease.Label, IsTrusted = true }, token);
             return (listed = new([.. all.Items.Select(pod => pod.Value.Spec.NodeName).OfType<string>()], time.GetTimestamp())).Nodes;
         }
         catch (ApiException e) when (e.Kind == ApiErrorKind.Forbidden)

@@ -15,10 +15,10 @@ namespace Colo.Operator.Volumes.Consumers;
 internal sealed class PodChecker(IKubernetes api, ClusterWatch cluster, WorkQueue queue, OperatorOptions options, TimeProvider time)
     : IDisposable
 {
-    /// <summary>A tenant chooses the size of its pods. A page has at most 8 MiB, so all checks together read 32 MiB at a time.</summary>
+    /// <summary>A tenant chooses the size of its pods, so the checks must not load the API server with many pages at a time.</summary>
     internal const int MaxPagesInMemory = 4;
 
-    /// <summary>Pods with the largest annotations (256 KiB) fill half a page.</summary>
+    /// <summary>The server must begin to send a page within the request's timeout.</summary>
     internal const int PageSize = 16;
 
     private const string MirrorAnnotation = "kubernetes.io/config.mirror";

@@ -55,7 +55,7 @@ internal sealed class GuestFinder(IKubernetes api, PodChecker checker, OperatorO
         List<Resource<Pod>> found = [];
         foreach (ListOptions onNode in consumers.Select(consumer => Pods.OnNode(consumer.Node, claim.Namespace)))
         {
-            found.AddRange(await pods.EnumerateAsync(onNode, PodChecker.PageSize, token).Where(p => p.MayBelongToVm()).ToListAsync(token));
+            found.AddRange((await pods.SelectAsync(onNode, pod => pod.MayBelongToVm(), token)).Items);
         }
 
         return

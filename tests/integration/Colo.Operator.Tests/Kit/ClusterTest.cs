@@ -30,9 +30,11 @@ public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
     public virtual async ValueTask InitializeAsync() =>
         Cluster = await ColoCluster.StartAsync(kube.Server, await kube.NewNamespaceAsync(), Letters);
 
-    protected OperatorProcess StartOperator(params IReadOnlyList<string> more)
+    protected OperatorProcess StartOperator(params IReadOnlyList<string> more) => Own(Cluster.StartOperator(more));
+
+    /// <summary>The operator ends with the test.</summary>
+    protected OperatorProcess Own(OperatorProcess started)
     {
-        OperatorProcess started = Cluster.StartOperator(more);
         operators.Add(started);
         return started;
     }

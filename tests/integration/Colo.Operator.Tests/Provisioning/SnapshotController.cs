@@ -68,7 +68,7 @@ internal sealed class SnapshotController : IAsyncDisposable
         await admin.OutputAsync("wait", "--for=condition=Established", "crd", "--all", "--timeout=60s");
     }
 
-    private static IEnumerable<string> Definitions(string group, string kind) =>
+    public static IEnumerable<string> Definitions(string group, string kind) =>
         from part in new[] { (Kind: "", Plural: "s"), (Kind: "Content", Plural: "contents"), (Kind: "Class", Plural: "classes") }
         let plural = kind.ToLowerInvariant() + part.Plural
         select $$"""

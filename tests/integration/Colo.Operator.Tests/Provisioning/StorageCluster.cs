@@ -86,6 +86,8 @@ public sealed class StorageCluster : IAsyncLifetime
             && request.RequestUri.Query.Contains("watch=", StringComparison.Ordinal);
     });
 
+    public Task RunOperatorWithAsync(string flag) => ReplaceOperatorAsync(withSocket: false, _ => false, flags: [flag]);
+
     public async Task StopOperatorAsync()
     {
         await (running?.DisposeAsync() ?? ValueTask.CompletedTask);
@@ -122,11 +124,11 @@ public sealed class StorageCluster : IAsyncLifetime
     }
 
     private async Task<MortalOperator> ReplaceOperatorAsync(
-        bool withSocket, Func<string, bool> crashesAfter, Func<HttpRequestMessage, bool>? hangs = null)
+        bool withSocket, Func<string, bool> crashesAfter, Func<HttpRequestMessage, bool>? hangs = null, string[]? flags = null)
     {
         await StopOperatorAsync();
         string[] driver = withSocket ? ["--csi", $"--csi-socket={Socket}"] : ["--csi"];
-        string[] arguments = [.. driver, $"--watch-namespaces={Namespace},default"];
+        string[] arguments = [.. driver, $"--watch-namespaces={Namespace},default", .. flags ?? []];
         return running = await MortalOperator.StartAsync(Colo, steps: 1, crashesAfter, hangs: hangs, more: arguments);
     }
 

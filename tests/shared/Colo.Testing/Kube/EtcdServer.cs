@@ -1,4 +1,5 @@
 using System.Net.Http.Json;
+using System.Text;
 using System.Text.Json.Nodes;
 
 namespace Colo.Testing.Kube;
@@ -20,16 +21,18 @@ internal sealed class EtcdServer : IAsyncDisposable
 
     public Uri Address => http.BaseAddress!;
 
-    public static async Task<EtcdServer> StartAsync(string dataDirectory)
+    /// <param name="isLarge">Allows 8 GiB. etcd also keeps its last 5,000 writes in memory, so it then collects garbage early.</param>
+    public static async Task<EtcdServer> StartAsync(string dataDirectory, bool isLarge)
     {
-        string log = "";
+        string log = "", program = await KubePrograms.PathOfAsync("etcd");
         for (int attempt = 0; attempt < PortAttempts; attempt++)
         {
             string client = $"http://127.0.0.1:{LoopbackPort.FindFree()}";
             string peer = $"http://127.0.0.1:{LoopbackPort.FindFree()}";
             KubeProcess process = KubeProcess.Start(
-                await KubePrograms.PathOfAsync("etcd"),
+                isLarge ? "env" : program,
                 [
+                    .. isLarge ? ["GOGC=20", program, $"--quota-backend-bytes={8L << 30}"] : Array.Empty<string>(),
                     "--name=test", "--data-dir=" + dataDirectory, "--unsafe-no-fsync",
                     "--listen-client-urls=" + client, "--advertise-client-urls=" + client,
                     "--listen-peer-urls=" + peer, "--initial-advertise-peer-urls=" + peer, "--initial-cluster=test=" + peer,
@@ -63,10 +66,37 @@ internal sealed class EtcdServer : IAsyncDisposable
         compacted.EnsureSuccessStatusCode();
     }
 
+    /// <inheritdoc cref="KubeApiServer.CopyAsync"/>
+    public async Task CopyAsync(string plural, JsonNode metadata, IEnumerable<string> names)
+    {
+        (string name, string uid) = ((string)metadata["name"]!, (string)metadata["uid"]!);
+        JsonNode all = await CallAsync("range", new() { ["key"] = Encode("/"), ["range_end"] = Encode("0"), ["keys_only"] = true });
+        string key = all["kvs"]!.AsArray().Select(entry => Decode(entry!["key"]!)).Single(
+            one => one.Contains($"/{plural}/", StringComparison.Ordinal)
+                && one.EndsWith($"/{metadata["namespace"]}/{name}", StringComparison.Ordinal));
+        string value = Decode((await CallAsync("range", new() { ["key"] = Encode(key) }))["kvs"]![0]!["value"]!);
+        await Parallel.ForEachAsync(names, async (copy, _) => await CallAsync("put", new()
+        {
+            ["key"] = Encode(key[..^name.Length] + copy),
+            ["value"] = Encode(
+                value.Replace(name, copy, StringComparison.Ordinal).Replace(uid, $"{Guid.NewGuid()}", StringComparison.Ordinal)),
+        }));
+
+        static string Encode(string bytes) => Convert.ToBase64String(Encoding.Latin1.GetBytes(bytes));
+
+        static string Decode(JsonNode text) => Encoding.Latin1.GetString(Convert.FromBase64String((string)text!));
+    }
+
     public async ValueTask DisposeAsync()
     {
         await process.DisposeAsync();
         http.Dispose();
+    }
+
+    private async Task<JsonNode> CallAsync(string method, JsonObject request)
+    {
+        using HttpResponseMessage answer = await http.PostAsJsonAsync("/v3/kv/" + method, request);
+        return JsonNode.Parse(await answer.EnsureSuccessStatusCode().Content.ReadAsStringAsync())!;
     }
 
     private static async Task<bool> IsHealthyAsync(HttpClient http)

@@ -16,7 +16,8 @@ public sealed class KubeApiServer : IAsyncDisposable
     /// <summary>A port that was free a moment ago may be taken by another test's server before ours has it.</summary>
     private const int PortAttempts = 5;
 
-    private readonly TempDirectory directory = new(onTmpfs: true);
+    private readonly TempDirectory directory;
+    private readonly bool isLarge;
     private readonly KubeCertificates certificates = new();
     private readonly IPAddress bind;
     private readonly IReadOnlyList<string> extraArguments;
@@ -26,8 +27,9 @@ public sealed class KubeApiServer : IAsyncDisposable
     private KubeProcess? process;
     private int issued;
 
-    private KubeApiServer(IPAddress bind, IReadOnlyList<string> extraArguments)
+    private KubeApiServer(IPAddress bind, IReadOnlyList<string> extraArguments, bool isLarge)
     {
+        (directory, this.isLarge) = (new(onTmpfs: !isLarge), isLarge);
         this.bind = bind;
         this.extraArguments = extraArguments;
         AdminKubeconfig = directory.File("admin.kubeconfig");
@@ -52,9 +54,15 @@ public sealed class KubeApiServer : IAsyncDisposable
 
     /// <param name="bind">The address to listen on, for example one that other network namespaces can reach.</param>
     /// <param name="extraArguments">As above.</param>
-    public static async Task<KubeApiServer> StartAsync(IPAddress bind, IReadOnlyList<string> extraArguments)
+    public static Task<KubeApiServer> StartAsync(IPAddress bind, IReadOnlyList<string> extraArguments) =>
+        StartAsync(new KubeApiServer(bind, extraArguments, isLarge: false));
+
+    /// <summary>Holds gigabytes of objects, on the disk and without a watch cache.</summary>
+    public static Task<KubeApiServer> StartLargeAsync() =>
+        StartAsync(new KubeApiServer(IPAddress.Loopback, ["--watch-cache=false"], isLarge: true));
+
+    private static async Task<KubeApiServer> StartAsync(KubeApiServer server)
     {
-        KubeApiServer server = new(bind, extraArguments);
         try
         {
             await server.StartFirstAsync();
@@ -177,6 +185,10 @@ public sealed class KubeApiServer : IAsyncDisposable
     /// <summary>Forgets every revision but the newest: a list that goes on from an older one is answered 410 Gone.</summary>
     public Task CompactAsync() => etcd!.CompactAsync();
 
+    /// <summary>Stores copies of an object directly in etcd. The API server takes far longer to create a large object.</summary>
+    /// <param name="names">Each as long as the original's name, because protobuf stores that length.</param>
+    public Task CopyAsync(string plural, JsonNode metadata, IEnumerable<string> names) => etcd!.CopyAsync(plural, metadata, names);
+
     public async ValueTask DisposeAsync()
     {
         await StopAsync();
@@ -206,7 +218,7 @@ public sealed class KubeApiServer : IAsyncDisposable
         PemPair admin = certificates.IssueClient("admin", "system:masters");
         adminHttp = TrustingHttp.Create(certificates.Authority, admin);
         await WriteServerFilesAsync();
-        etcd = await EtcdServer.StartAsync(directory.File("etcd"));
+        etcd = await EtcdServer.StartAsync(directory.File("etcd"), isLarge);
         for (int attempt = 1; ; attempt++)
         {
             Address = new Uri($"https://{bind}:{LoopbackPort.FindFree()}");
