@@ -217,6 +217,7 @@ public sealed class KubeApiServer : IAsyncDisposable
     {
         PemPair admin = certificates.IssueClient("admin", "system:masters");
         adminHttp = TrustingHttp.Create(certificates.Authority, admin);
+        adminHttp.Timeout *= isLarge ? 8 : 1;
         await WriteServerFilesAsync();
         etcd = await EtcdServer.StartAsync(directory.File("etcd"), isLarge);
         for (int attempt = 1; ; attempt++)
