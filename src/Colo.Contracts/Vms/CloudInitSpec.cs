@@ -20,6 +20,9 @@ public sealed record CloudInitSpec
     /// <summary>A Secret of this namespace with the keys userData, networkData or sshKeys. The operator reads it at each boot.</summary>
     [Text(253, Pattern = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$", Allowed = "the name of a Secret")]
     public string? SecretName { get; init; }
+
+    /// <summary>User data often contains passwords.</summary>
+    public override string ToString() => nameof(CloudInitSpec);
 }
 
 /// <summary>cloud-init skips data that it does not understand, and the user then cannot log in to read its log.</summary>

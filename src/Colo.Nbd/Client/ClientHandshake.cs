@@ -152,7 +152,8 @@ internal sealed class ClientHandshake
                     break;
                 case var name:
                     throw new NbdClientException(
-                        NbdClientErrorKind.UnexpectedReply, $"{options.Endpoint}: meta context '{name}' was not requested");
+                        NbdClientErrorKind.UnexpectedReply,
+                        $"{options.Endpoint}: meta context '{options.Endpoint.Redact(name)}' was not requested");
             }
         });
 
@@ -272,7 +273,9 @@ internal sealed class ClientHandshake
         catch (EndOfStreamException e)
         {
             throw new NbdClientException(
-                NbdClientErrorKind.Refused, $"{options.Endpoint}: the server disconnected after the request for export '{exportName}'", e);
+                NbdClientErrorKind.Refused,
+                $"{options.Endpoint}: the server disconnected after the request for export '{options.Endpoint.Redact(exportName)}'",
+                e);
         }
 
         ParseExport(export);

@@ -7,6 +7,8 @@ public sealed record NbdEndpoint
 {
     public const int DefaultPort = 10809;
 
+    private const string Hidden = "[secret]";
+
     private NbdEndpoint(string exportName, bool useTls)
     {
         ExportName = exportName;
@@ -21,6 +23,9 @@ public sealed record NbdEndpoint
 
     /// <summary>An empty name selects the default export.</summary>
     public string ExportName { get; init; }
+
+    /// <summary>The export's name grants access. The client then keeps it out of its exceptions, its log and its thread's name.</summary>
+    public bool HasSecretName { get; init; }
 
     public bool UseTls { get; init; }
 
@@ -88,7 +93,7 @@ public sealed record NbdEndpoint
     public override string ToString()
     {
         string scheme = UseTls ? "nbds" : "nbd";
-        string name = Uri.EscapeDataString(ExportName);
+        string name = HasSecretName ? Hidden : Uri.EscapeDataString(ExportName);
         if (UnixPath is not null)
         {
             return $"{scheme}+unix:///{name}?socket={UnixPath}";
@@ -97,6 +102,11 @@ public sealed record NbdEndpoint
         string host = Host!.Contains(':', StringComparison.Ordinal) ? $"[{Host}]" : Host;
         return string.Create(CultureInfo.InvariantCulture, $"{scheme}://{host}:{Port}/{name}");
     }
+
+    /// <summary>Removes a secret name from a text of the server, which may quote the name or its URI.</summary>
+    internal string Redact(string text) => !HasSecretName || ExportName.Length == 0 ? text : text
+        .Replace(ExportName, Hidden, StringComparison.Ordinal)
+        .Replace(Uri.EscapeDataString(ExportName), Hidden, StringComparison.OrdinalIgnoreCase);
 
     private static (string Host, int Port) ParseAuthority(string uri, string authority)
     {

@@ -11,6 +11,8 @@ internal sealed class OptionExchange(ClientTransport transport, NbdEndpoint endp
     /// <summary>Maximum number of replies to one option. A list of exports needs the most.</summary>
     private const int MaxReplies = 16384;
 
+    private const int MaxRefusalLength = 512;
+
     public string RefusalText { get; private set; } = "";
 
     public NbdOptionReply Send(NbdOption option, ReadOnlySpan<byte> data, OptionReplyHandler? onReply)
@@ -41,7 +43,8 @@ internal sealed class OptionExchange(ClientTransport transport, NbdEndpoint endp
             transport.ReceiveExactly(payload);
             if (reply == NbdOptionReply.Ack || ((uint)reply & 0x80000000) != 0)
             {
-                RefusalText = reply == NbdOptionReply.Ack ? "" : Encoding.UTF8.GetString(payload[..Math.Min(payload.Length, 512)]);
+                string text = reply == NbdOptionReply.Ack ? "" : endpoint.Redact(Encoding.UTF8.GetString(payload));
+                RefusalText = text[..Math.Min(text.Length, MaxRefusalLength)];
                 return reply;
             }
 
