@@ -13,6 +13,7 @@ internal enum FailureReason
     DamagedRepository,
     RepositoryLocked,
     NoSuchBackup,
+    OtherNamespace,
     SourceUnavailable,
     VolumeTooLarge,
     InvalidTarget,
@@ -28,6 +29,10 @@ internal sealed class BackupException(FailureReason reason, string message) : Ex
 
     public static BackupException Damaged(string what) =>
         new(FailureReason.DamagedRepository, $"{what}. Run `restic check --read-data` on the repository");
+
+    /// <summary>It does not name the owner, because a tenant reads it.</summary>
+    public static BackupException OtherNamespace(string what, string asker) =>
+        new(FailureReason.OtherNamespace, $"{what} was not made in the namespace {asker}");
 
     public static BackupFailure Describe(Exception e) => new()
     {

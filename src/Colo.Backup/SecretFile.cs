@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Text;
+using Colo.Contracts;
 
 namespace Colo.Backup;
 
@@ -9,7 +10,7 @@ internal static class SecretFile
     private const int MaxBytes = 64 << 10;
 
     /// <returns>UTF-8, unless the file contains other bytes. They stay as they are.</returns>
-    public static byte[] Read(string path)
+    public static Secret Read(string path)
     {
         byte[] content = new byte[MaxBytes + 1];
         try
@@ -30,12 +31,12 @@ internal static class SecretFile
             [0xfe, 0xff, .. byte[] rest] => Encoding.Convert(Encoding.BigEndianUnicode, Encoding.UTF8, rest),
             _ => content,
         });
-        return secret.IsEmpty ? throw new BackupException(FailureReason.InvalidTarget, $"{path} is empty") : secret.ToArray();
+        return secret.IsEmpty ? throw new BackupException(FailureReason.InvalidTarget, $"{path} is empty") : new(secret.ToArray());
     }
 
     /// <summary>A key becomes part of an HTTP header.</summary>
-    public static string ReadKey(string path) => Read(path) is { } key && !key.AsSpan().ContainsAnyInRange((byte)0, (byte)' ')
-        ? Encoding.UTF8.GetString(key)
+    public static Secret ReadKey(string path) => Read(path) is { } key && !key.RevealBytes().AsSpan().ContainsAnyInRange((byte)0, (byte)' ')
+        ? key
         : throw new BackupException(FailureReason.InvalidTarget, $"{path} must contain only the key, on one line");
 
     private static ReadOnlySpan<byte> Trim(ReadOnlySpan<byte> text)

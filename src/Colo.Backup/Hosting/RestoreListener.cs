@@ -36,7 +36,6 @@ internal sealed class RestoreListener(
             BusyPoll = TimeSpan.Zero,
         };
 
-        // It gets no logger, because it would log the names that clients ask for.
         server = new(settings, exports);
         try
         {

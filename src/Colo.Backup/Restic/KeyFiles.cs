@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using System.Text.Json;
 using System.Text.Json.Serialization;
@@ -14,13 +15,20 @@ internal sealed class KeyFiles(string passwordFile, TimeProvider time)
     /// <summary>Limits of 256 MiB and some seconds, because a key file is not authenticated.</summary>
     private const long MaxMemoryCost = 1 << 21, MaxTimeCost = 1 << 24;
 
+    /// <summary>scrypt also allocates 128 * r * p bytes, whatever N is. restic's r is 8. Its p grows with the CPU's speed.</summary>
+    private const int MaxR = 64, MaxP = 256;
+
+    /// <summary>Each key file can have a salt of its own. This many keys take about 5 MiB.</summary>
+    private const int MaxDerived = 10_000;
+
     /// <summary>
     /// All repositories of a target have one password, so separate salts would not slow down guessing it. With one salt, reading many
     /// repositories takes one derivation.
     /// </summary>
     private readonly byte[] salt = RandomNumberGenerator.GetBytes(64);
 
-    private readonly Dictionary<string, CipherKey> derived = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, CipherKey> derived = new(StringComparer.Ordinal);
+    private readonly Lock deriving = new();
 
     public byte[] Create(CipherKey master)
     {
@@ -34,7 +42,7 @@ internal sealed class KeyFiles(string passwordFile, TimeProvider time)
     public CipherKey? TryOpen(byte[] content)
     {
         KeyFile file = ResticJson.Read<KeyFile>(content);
-        if (file is not { Kdf: "scrypt", N: > 1, R: > 1, P: > 0 } || !int.IsPow2(file.N)
+        if (file is not { Kdf: "scrypt", N: > 1, R: > 1 and <= MaxR, P: > 0 and <= MaxP } || !int.IsPow2(file.N)
             || (long)file.N * file.R > MaxMemoryCost || (long)file.N * file.R * file.P > MaxTimeCost)
         {
             throw new JsonException("its scrypt parameters are out of range");
@@ -53,18 +61,22 @@ internal sealed class KeyFiles(string passwordFile, TimeProvider time)
 
     private CipherKey Derive(KeyFile file)
     {
-        byte[] password = SecretFile.Read(passwordFile);
+        byte[] password = SecretFile.Read(passwordFile).RevealBytes();
         string inputs = $"{BlobId.Of(password)} {BlobId.Of(file.Salt)} {file.N} {file.R} {file.P}";
+        if (derived.TryGetValue(inputs, out CipherKey? known))
+        {
+            return known;
+        }
 
         // One derivation at a time also limits the memory.
-        lock (derived)
+        lock (deriving)
         {
-            if (!derived.TryGetValue(inputs, out CipherKey? key))
+            if (derived.Count >= MaxDerived)
             {
-                derived[inputs] = key = new(SCrypt.Generate(password, file.Salt, file.N, file.R, file.P, CipherKey.Bytes));
+                derived.Clear();
             }
 
-            return key;
+            return derived.GetOrAdd(inputs, _ => new(SCrypt.Generate(password, file.Salt, file.N, file.R, file.P, CipherKey.Bytes)));
         }
     }
 

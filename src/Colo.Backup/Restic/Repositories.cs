@@ -18,6 +18,9 @@ internal sealed class Repositories(IObjectStore store, KeyFiles keys)
     private const string ConfigFile = "config";
     private const int MaxKeyOrConfigBytes = 64 << 10;
 
+    /// <summary>Each can cost a key derivation. restic tries as many.</summary>
+    private const int MaxKeyFiles = 20;
+
     /// <summary>Only `restic backup` uses it, to cut files. It must be irreducible and of degree 53.</summary>
     private const string ChunkerPolynomial = "3da3358b4dc173";
 
@@ -73,16 +76,11 @@ internal sealed class Repositories(IObjectStore store, KeyFiles keys)
                 : null;
         }
 
-        CipherKey key = await TryFindKeyAsync(path, token) ?? throw BackupException.Damaged($"{path} has no key file");
         byte[] config = await ReadAsync(path, file, token);
-        if (!key.TryOpen(config))
-        {
-            throw BackupException.Damaged($"{path}/{ConfigFile} cannot be decrypted");
-        }
-
+        Repository repository = await TryUnlockAsync(path, config, token) ?? throw BackupException.Damaged($"{path} has no key file");
         int version = ResticJson.Read<Config>(CipherKey.TextOf(config)).Version;
         return version == Version
-            ? new(store, path, key)
+            ? repository
             : throw new BackupException(FailureReason.InvalidTarget, $"{path} has restic's format {version}, but must have {Version}");
     }
 
@@ -94,14 +92,14 @@ internal sealed class Repositories(IObjectStore store, KeyFiles keys)
         }
 
         // An interrupted creation has left its key.
-        CipherKey key = await TryFindKeyAsync(path, token) ?? await CreateKeyAsync(path, token);
-        byte[] config = key.SealCopy(ResticJson.Write(
+        Repository created = await TryUnlockAsync(path, config: null, token) ?? await CreateKeyAsync(path, token);
+        byte[] config = created.Key.SealCopy(ResticJson.Write(
             new Config(Version, RandomNumberGenerator.GetHexString(BlobId.Digits, lowercase: true), ChunkerPolynomial)));
         await store.WriteAsync($"{path}/{ConfigFile}", config, SHA256.HashData(config), token);
-        return new(store, path, key);
+        return created;
     }
 
-    private async Task<CipherKey> CreateKeyAsync(string path, CancellationToken token)
+    private async Task<Repository> CreateKeyAsync(string path, CancellationToken token)
     {
         Repository created = new(store, path, new(RandomNumberGenerator.GetBytes(CipherKey.Bytes)));
         string name = (await created.WriteAsync(Repository.Keys, keys.Create(created.Key), token)).ToString();
@@ -111,15 +109,18 @@ internal sealed class Repositories(IObjectStore store, KeyFiles keys)
             throw new BackupException(FailureReason.RepositoryLocked, $"another process is creating {path}");
         }
 
-        return created.Key;
+        return new(store, path, created.Key) { KeyName = name };
     }
 
+    /// <summary>Tries the oldest key file first, so files that are added later cost nothing and cannot hide it.</summary>
+    /// <param name="config">The key must open it, and decrypts it in place. Null if the repository has none yet.</param>
     /// <returns>Null if there is no key file.</returns>
-    private async Task<CipherKey?> TryFindKeyAsync(string path, CancellationToken token)
+    private async Task<Repository?> TryUnlockAsync(string path, byte[]? config, CancellationToken token)
     {
         string folder = $"{path}/{Repository.Keys}";
-        BackupException? failure = null;
-        foreach (StoredFile file in (await store.ListAsync(folder, recursive: false, token)).Files.Where(file => BlobId.IsName(file.Name)))
+        List<StoredFile> files = (await store.ListAsync(folder, recursive: false, token)).Files.FindAll(file => BlobId.IsName(file.Name));
+        BackupException? wrongKey = null, wrongPassword = null, badFile = null;
+        foreach (StoredFile file in files.OrderBy(file => file.Written).Take(MaxKeyFiles))
         {
             try
             {
@@ -129,20 +130,33 @@ internal sealed class Repositories(IObjectStore store, KeyFiles keys)
                     throw new JsonException("its hash differs");
                 }
 
-                if (keys.TryOpen(content) is { } key)
+                if (keys.TryOpen(content) is not { } key)
                 {
-                    return key;
+                    wrongPassword = new(FailureReason.WrongPassword, $"the password does not open the repository {path}");
                 }
-
-                failure = new(FailureReason.WrongPassword, $"the password does not open the repository {path}");
+                else if (config is null || key.TryOpen(config))
+                {
+                    return new(store, path, key) { KeyName = file.Name };
+                }
+                else
+                {
+                    wrongKey = BackupException.Damaged($"{path}/{ConfigFile} cannot be decrypted");
+                }
             }
             catch (JsonException e)
             {
-                failure ??= BackupException.Damaged($"{folder}/{file.Name} is not a valid key file: {e.Message}");
+                badFile ??= BackupException.Damaged($"{folder}/{file.Name} is not a valid key file: {e.Message}");
+            }
+            catch (BackupException e) when (e.Reason is FailureReason.DamagedRepository or FailureReason.AccessDenied)
+            {
+                badFile ??= e;
             }
         }
 
-        return failure is null ? null : throw failure;
+        return files.Count == 0 ? null
+            : files.Count > MaxKeyFiles ? throw new BackupException(
+                FailureReason.DamagedRepository, $"{folder} has {files.Count} files, and none of the oldest {MaxKeyFiles} opens it")
+            : throw (wrongKey ?? wrongPassword ?? badFile)!;
     }
 
     private async Task<byte[]> ReadAsync(string folder, StoredFile file, CancellationToken token)

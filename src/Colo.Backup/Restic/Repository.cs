@@ -29,6 +29,9 @@ internal sealed class Repository(IObjectStore store, string path, CipherKey key)
 
     public CipherKey Key => key;
 
+    /// <summary>The file in keys/ that has opened it.</summary>
+    public string KeyName { get; init; } = "";
+
     public async Task<List<StoredFile>> ListAsync(string kind, CancellationToken token) =>
         (await store.ListAsync($"{path}/{kind}", recursive: kind == Packs, token)).Files.FindAll(file => BlobId.IsName(file.Name));
 

@@ -21,14 +21,16 @@ internal sealed class BackupReader
     public BackupFile Backup { get; }
 
     public static async Task<BackupReader> OpenAsync(
-        Repositories repositories, BackupFiles files, BackupReference reference, CancellationToken token)
+        Repositories repositories, BackupFiles files, BackupReference reference, string asker, CancellationToken token)
     {
         if (await repositories.TryOpenAsync(reference.Repository, token) is { } repository
             && (await repository.ListAsync(Repository.Snapshots, token)).Find(file => file.Name == reference.Name)
                 is { Name: not null } found
             && await files.TryReadAsync(repository, found, token) is { } backup)
         {
-            return new(repository, backup, await LoadAsync(repository, backup, token));
+            return backup.Stored.BelongsTo(asker)
+                ? new(repository, backup, await LoadAsync(repository, backup, token))
+                : throw BackupException.OtherNamespace($"the backup {reference}", asker);
         }
 
         throw new BackupException(FailureReason.NoSuchBackup, $"the target has no backup {reference}");

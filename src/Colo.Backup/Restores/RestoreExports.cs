@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Security.Cryptography;
-using System.Text;
 using Colo.Backup.Restic;
 using Colo.Contracts;
 using Colo.Hosting;
@@ -8,7 +7,7 @@ using Colo.Nbd.Server;
 
 namespace Colo.Backup.Restores;
 
-/// <summary>The backups that are open for a restore. Each is an NBD export with a secret name. Thread-safe.</summary>
+/// <summary>The backups that are open for a restore. Each is an NBD export with an <see cref="ExportTicket"/>. Thread-safe.</summary>
 internal sealed class RestoreExports(TlsOptions tls, TimeProvider time, ILogger<RestoreExports> log) : INbdExportProvider
 {
     /// <summary>Windows of 4 MiB that are read in advance, by one restore and by all.</summary>
@@ -22,10 +21,10 @@ internal sealed class RestoreExports(TlsOptions tls, TimeProvider time, ILogger<
     private readonly ConcurrentDictionary<string, Entry> byReference = new(StringComparer.Ordinal);
     private int connections;
 
-    /// <returns>Null if the backup is not open. The location lacks its address.</returns>
-    public OpenBackupReply? TryDescribe(string reference)
+    /// <returns>Null if the backup is not open, or belongs to another namespace. The location lacks its address.</returns>
+    public OpenBackupReply? TryDescribe(string reference, string asker)
     {
-        if (!byReference.TryGetValue(reference, out Entry? entry))
+        if (!byReference.TryGetValue(reference, out Entry? entry) || !entry.Backup.BelongsTo(asker))
         {
             return null;
         }
@@ -33,7 +32,7 @@ internal sealed class RestoreExports(TlsOptions tls, TimeProvider time, ILogger<
         entry.UsedAt = time.GetTimestamp();
         return new()
         {
-            Location = new() { Id = entry.Backup.Snapshot.Id, Export = entry.Ticket },
+            Location = new() { Id = entry.Backup.Snapshot.Id, Export = entry.Ticket.Reveal(), CanBind = true },
             Backup = entry.Backup,
             Failure = time.GetElapsedTime(entry.FailedAt) < FailureLifetime ? entry.Failure : null,
         };
@@ -85,27 +84,23 @@ internal sealed class RestoreExports(TlsOptions tls, TimeProvider time, ILogger<
 
     public ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken)
     {
+        string? reader = null;
+        Entry? found = byReference.Values.FirstOrDefault(entry => ExportTicket.Opens(name, entry.Ticket.Reveal(), out reader));
         if (peer.Certificate is { } certificate
-            && CertificateNames.Refusal(certificate, tls.AgentNames, subject: null, tls.NodeNamesRequired) is { } refusal)
+            && CertificateNames.Refusal(certificate, tls.AgentNames, found is null ? null : reader, tls.NodeNamesRequired) is { } refusal)
         {
             log.Rejected(peer.Address, Printable.Of(refusal));
             return new(NbdExportAnswer.RefusedByPolicy(refusal));
         }
 
-        byte[] asked = Encoding.UTF8.GetBytes(name);
-        return new(byReference.Values.FirstOrDefault(entry => CryptographicOperations.FixedTimeEquals(entry.TicketBytes, asked))
-            is { } found
-            ? NbdExportAnswer.Serve(found.Export)
-            : NbdExportAnswer.Unknown("no such backup is open"));
+        return new(found is null ? NbdExportAnswer.Unknown("no such backup is open") : NbdExportAnswer.Serve(found.Export));
     }
 
     private sealed class Entry(StoredBackup backup)
     {
         public StoredBackup Backup => backup;
 
-        public string Ticket { get; } = "backup/" + RandomNumberGenerator.GetHexString(32, lowercase: true);
-
-        public byte[] TicketBytes => Encoding.UTF8.GetBytes(Ticket);
+        public Secret Ticket { get; } = new("backup/" + RandomNumberGenerator.GetHexString(2 * ExportTicket.Bytes, lowercase: true));
 
         public NbdExport Export { get; set; } = null!;
 

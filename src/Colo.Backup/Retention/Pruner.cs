@@ -101,7 +101,7 @@ internal sealed class Pruner(
         try
         {
             await RepositoryLock.RemoveStaleAsync(repository, time, own: null, token);
-            await restic.PruneAsync(repository.Path, token);
+            await restic.PruneAsync(repository, token);
             log.Pruned(repository.Path);
             return true;
         }

@@ -1,7 +1,9 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using Colo.Backup.Hosting;
+using Colo.Backup.Restic;
 using Colo.Backup.Stores;
+using Colo.Contracts;
 
 namespace Colo.Backup.Retention;
 
@@ -13,7 +15,10 @@ internal sealed class ResticProgram(BackupOptions options, IObjectStore store)
 
     private const int MaxErrorLength = 400;
 
-    public async Task PruneAsync(string repository, CancellationToken token)
+    /// <summary>restic prints the store's answer, which may quote these.</summary>
+    private static readonly string[] KeyVariables = ["AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_ACCESS_KEY_ID"];
+
+    public async Task PruneAsync(Repository repository, CancellationToken token)
     {
         ProcessStartInfo start = new(options.Restic, ["prune", "--quiet", "--no-cache", $"--max-repack-size={MaxRepackSize}"])
         {
@@ -29,9 +34,12 @@ internal sealed class ResticProgram(BackupOptions options, IObjectStore store)
 
         start.Environment["RESTIC_PASSWORD_FILE"] = options.PasswordFile;
 
+        // restic fails on a bad key file that it tries before the right one, and runs scrypt with any parameters.
+        start.Environment["RESTIC_KEY_HINT"] = repository.KeyName;
+
         // Trades time for memory, because restic holds whole trees.
         start.Environment["GOGC"] = "25";
-        store.Direct(start, repository);
+        store.Direct(start, repository.Path);
         using Process restic = Start(start);
         restic.StandardInput.Close();
         Task<string> error = restic.StandardError.ReadToEndAsync(CancellationToken.None);
@@ -44,7 +52,8 @@ internal sealed class ResticProgram(BackupOptions options, IObjectStore store)
         token.ThrowIfCancellationRequested();
         if (restic.ExitCode != 0)
         {
-            string text = (await error).Trim().ReplaceLineEndings(" ");
+            string text = start.Environment.Where(variable => KeyVariables.Contains(variable.Key, StringComparer.Ordinal))
+                .Aggregate(await error, (rest, key) => new Secret(key.Value ?? "").RemoveFrom(rest)).Trim().ReplaceLineEndings(" ");
             throw new BackupException(
                 text.Contains("already locked", StringComparison.Ordinal) ? FailureReason.RepositoryLocked : FailureReason.StoreUnavailable,
                 $"restic ended with status {restic.ExitCode}: {text[Math.Max(0, text.Length - MaxErrorLength)..]}");

@@ -68,7 +68,8 @@ internal sealed class BackupApi(
     {
         BackupReference? reference = request.Reference.Length > 0 ? Parse(request.Reference) : null;
         string? upload = reference is null ? UploadName(request.Repository, request.SnapshotId) : null;
-        (Job job, bool isDone) = await jobs.PollAsync($"forgetting {reference?.ToString() ?? $"the {upload}"}", request, async (_, token) =>
+        string job = JobName($"forgetting {reference?.ToString() ?? $"the {upload}"}", request.Namespace);
+        (Job polled, bool isDone) = await jobs.PollAsync(job, request, async (_, token) =>
         {
             await (upload is null ? Task.CompletedTask : jobs.CancelAsync(upload));
             if (await repositories.TryOpenAsync(reference?.Repository ?? request.Repository, token) is not { } repository)
@@ -77,15 +78,16 @@ internal sealed class BackupApi(
             }
 
             IEnumerable<string> names = reference is not null
-                ? (await repository.ListAsync(Repository.Snapshots, token)).Select(file => file.Name).Where(name => name == reference.Name)
+                ? await MayForgetAsync(repository, reference.Name, request.Namespace, token) ? [reference.Name] : []
                 : (await files.ListAsync(repository, damaged: null, token))
-                    .Where(backup => backup.Stored.Snapshot.Id == request.SnapshotId).Select(backup => backup.Name);
+                    .Where(backup => backup.Stored.Snapshot.Id == request.SnapshotId && backup.Stored.BelongsTo(request.Namespace))
+                    .Select(backup => backup.Name);
             foreach (string name in names)
             {
                 await pruner.ForgetAsync(repository, name, token);
             }
         });
-        return new() { Done = isDone, Failure = job.Failure };
+        return new() { Done = isDone, Failure = polled.Failure };
     }
 
     public override async Task<ListBackupsReply> List(ListBackupsRequest request, ServerCallContext context)
@@ -97,7 +99,8 @@ internal sealed class BackupApi(
             "page_token: not from a former reply");
         try
         {
-            return await new Catalog(repositories, files).ListAsync(prefix, request.PageToken, context.CancellationToken);
+            return await new Catalog(repositories, files, request.Namespace)
+                .ListAsync(prefix, request.PageToken, context.CancellationToken);
         }
         catch (BackupException e)
         {
@@ -108,17 +111,38 @@ internal sealed class BackupApi(
     public override async Task<OpenBackupReply> Open(OpenBackupRequest request, ServerCallContext context)
     {
         BackupReference reference = Parse(request.Reference);
-        OpenBackupReply? reply = exports.TryDescribe(request.Reference);
+        OpenBackupReply? reply = exports.TryDescribe(request.Reference, request.Namespace);
         if (reply is null)
         {
             (Job job, _) = await jobs.PollAsync(
-                $"opening {reference}", request,
-                async (_, token) => exports.Add(await BackupReader.OpenAsync(repositories, files, reference, token)));
-            reply = exports.TryDescribe(request.Reference) ?? new() { Failure = job.Failure };
+                JobName($"opening {reference}", request.Namespace), request,
+                async (_, token) => exports.Add(await BackupReader.OpenAsync(repositories, files, reference, request.Namespace, token)));
+            reply = exports.TryDescribe(request.Reference, request.Namespace) ?? new() { Failure = job.Failure };
         }
 
         reply.Location?.Address = listener.Address;
         return reply;
+    }
+
+    /// <summary>A damaged file has no tags and no use. The namespace of its path may remove it, so that a deletion can end.</summary>
+    private async Task<bool> MayForgetAsync(Repository repository, string name, string asker, CancellationToken token)
+    {
+        try
+        {
+            return (await repository.ListAsync(Repository.Snapshots, token)).Find(file => file.Name == name) is { Name: not null } found
+                && (asker.Length == 0 || (await files.TryReadAsync(repository, found, token))?.Stored.BelongsTo(asker) == true);
+        }
+        catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository)
+        {
+            return StoredBackup.NamespaceIn(repository.Path) == asker;
+        }
+    }
+
+    /// <summary>Namespaces must not share a job, because its result depends on the namespace.</summary>
+    private static string JobName(string operation, string asker)
+    {
+        Require(asker.Length == 0 || Repositories.IsPath(asker), "namespace: a-z, 0-9 and '-'");
+        return asker.Length == 0 ? operation : $"{operation} for {asker}";
     }
 
     private static string UploadName(string repository, string snapshotId)

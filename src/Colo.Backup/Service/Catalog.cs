@@ -4,7 +4,8 @@ using Colo.Contracts;
 namespace Colo.Backup.Service;
 
 /// <summary>Lists the backups of the target in pages. A page token is REPOSITORY:POSITION, and the page begins after it.</summary>
-internal sealed class Catalog(Repositories repositories, BackupFiles files)
+/// <param name="asker">Only the backups of this namespace are listed, unless it is empty.</param>
+internal sealed class Catalog(Repositories repositories, BackupFiles files, string asker)
 {
     /// <summary>Each repository may need a key derivation of half a second.</summary>
     private const int MaxRepositories = 16;
@@ -17,7 +18,7 @@ internal sealed class Catalog(Repositories repositories, BackupFiles files)
         (string first, string after) = pageToken.Split(':') is [string repository, string position] ? (repository, position) : ("", "");
         List<string> paths = await repositories.FindAsync(prefix, first, token).Take(MaxRepositories + 1).ToListAsync(token);
         ListBackupsReply page = new() { NextPageToken = paths.Count > MaxRepositories ? paths[^1] + ":" : "" };
-        foreach ((string path, List<BackupFile> backups, BackupException? failure) in
+        foreach ((string path, List<BackupFile> backups, Exception? failure) in
             await Task.WhenAll(paths.Take(MaxRepositories).Select(path => ReadAsync(path, token))))
         {
             if (failure is not null)
@@ -39,16 +40,17 @@ internal sealed class Catalog(Repositories repositories, BackupFiles files)
         return page;
     }
 
-    private async Task<(string Path, List<BackupFile> Backups, BackupException? Failure)> ReadAsync(string path, CancellationToken token)
+    private async Task<(string Path, List<BackupFile> Backups, Exception? Failure)> ReadAsync(string path, CancellationToken token)
     {
         try
         {
             BackupException? damage = null;
             Repository? repository = await repositories.TryOpenAsync(path, token);
             List<BackupFile> backups = repository is null ? [] : await files.ListAsync(repository, e => damage = e, token);
-            return (path, backups, damage);
+            int foreign = backups.RemoveAll(backup => !backup.Stored.BelongsTo(asker));
+            return (path, backups, foreign > 0 ? BackupException.OtherNamespace($"a backup in {path}", asker) : damage);
         }
-        catch (BackupException e) when (e.Reason != FailureReason.StoreUnavailable)
+        catch (Exception e) when (e is not (BackupException { Reason: FailureReason.StoreUnavailable } or OperationCanceledException))
         {
             return (path, [], e);
         }

@@ -68,7 +68,7 @@ internal static class S3Clients
     private sealed class KeyFiles(S3Options options) : AWSCredentials
     {
         public override ImmutableCredentials GetCredentials() =>
-            new(SecretFile.ReadKey(options.AccessKeyFile), SecretFile.ReadKey(options.SecretKeyFile), token: null);
+            new(SecretFile.ReadKey(options.AccessKeyFile).Reveal(), SecretFile.ReadKey(options.SecretKeyFile).Reveal(), token: null);
     }
 
     private sealed class Connections(X509ChainPolicy? trust) : HttpClientFactory

@@ -135,8 +135,8 @@ internal sealed class S3Store(S3Options options, TimeProvider time) : IObjectSto
         if (!options.AmbientCredentials)
         {
             restic.Environment.Remove("AWS_SESSION_TOKEN");
-            restic.Environment["AWS_ACCESS_KEY_ID"] = SecretFile.ReadKey(options.AccessKeyFile);
-            restic.Environment["AWS_SECRET_ACCESS_KEY"] = SecretFile.ReadKey(options.SecretKeyFile);
+            restic.Environment["AWS_ACCESS_KEY_ID"] = SecretFile.ReadKey(options.AccessKeyFile).Reveal();
+            restic.Environment["AWS_SECRET_ACCESS_KEY"] = SecretFile.ReadKey(options.SecretKeyFile).Reveal();
         }
     }
 
@@ -193,8 +193,7 @@ internal sealed class S3Store(S3Options options, TimeProvider time) : IObjectSto
         };
 
         // Some stores quote the key that they reject.
-        return options.AmbientCredentials ? text : text
-            .Replace(SecretFile.ReadKey(options.SecretKeyFile), "[secret key]", StringComparison.Ordinal)
-            .Replace(SecretFile.ReadKey(options.AccessKeyFile), "[access key]", StringComparison.Ordinal);
+        return options.AmbientCredentials ? text
+            : SecretFile.ReadKey(options.AccessKeyFile).RemoveFrom(SecretFile.ReadKey(options.SecretKeyFile).RemoveFrom(text));
     }
 }

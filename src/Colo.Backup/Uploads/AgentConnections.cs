@@ -17,19 +17,18 @@ internal sealed class AgentConnections(TlsOptions tls, CertificateFiles certific
         : address.LastIndexOf(':') is > 0 and int colon
             && ushort.TryParse(address.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out ushort port) && port > 0;
 
-    /// <summary>The client gets no logger, because it would log the export's name.</summary>
     public Task<NbdClientDevice> ConnectAsync(SnapshotLocation location, string export, CancellationToken token)
     {
         string address = location.Address;
         int colon = address.LastIndexOf(':');
+        NbdEndpoint endpoint = address.StartsWith(Unix, StringComparison.Ordinal)
+            ? NbdEndpoint.Unix(address[Unix.Length..], export, tls.IsEnabled)
+            : NbdEndpoint.Tcp(
+                address[..colon].Trim('[', ']'), int.Parse(address[(colon + 1)..], CultureInfo.InvariantCulture), export, tls.IsEnabled);
         return NbdClient.ConnectAsync(
             new NbdClientOptions
             {
-                Endpoint = address.StartsWith(Unix, StringComparison.Ordinal)
-                    ? NbdEndpoint.Unix(address[Unix.Length..], export, tls.IsEnabled)
-                    : NbdEndpoint.Tcp(
-                        address[..colon].Trim('[', ']'), int.Parse(address[(colon + 1)..], CultureInfo.InvariantCulture),
-                        export, tls.IsEnabled),
+                Endpoint = endpoint with { HasSecretName = true },
                 Tls = !tls.IsEnabled ? null : new()
                 {
                     TrustedAuthorities = certificates.Current.Authorities,

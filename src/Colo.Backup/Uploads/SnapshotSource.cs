@@ -158,10 +158,7 @@ internal sealed class SnapshotSource(AgentConnections agents, Func<IReadOnlyList
             }
             catch (NbdClientException e)
             {
-                // A message may quote the export as part of a URI.
-                string message = location.Redact(e.Message)
-                    .Replace(Uri.EscapeDataString(location.Export), location.Id, StringComparison.Ordinal);
-                faults.Add($"{location.Node}: {message}");
+                faults.Add($"{location.Node}: {e.Message}");
             }
         }
 

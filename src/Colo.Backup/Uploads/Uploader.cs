@@ -20,7 +20,7 @@ internal sealed class Uploader(
 
         // A complete backup is reported without waiting for other uploads.
         if (await repositories.TryOpenAsync(request.Repository, token) is { } existing
-            && Find(await files.ListAsync(existing, damaged: null, token), request) is { } complete)
+            && Find(await ListOwnAsync(existing, request, token), request) is { } complete)
         {
             return complete;
         }
@@ -57,12 +57,17 @@ internal sealed class Uploader(
     private static StoredBackup? Find(List<BackupFile> backups, UploadBackupRequest request) =>
         backups.Find(backup => backup.Stored.Snapshot.Id == request.Snapshot.Id)?.Stored;
 
+    /// <summary>The repository may be a copy of another namespace's. Such a backup must become neither the result nor its base.</summary>
+    private async Task<List<BackupFile>> ListOwnAsync(Repository repository, UploadBackupRequest request, CancellationToken token) =>
+        (await files.ListAsync(repository, damaged: null, token))
+            .FindAll(backup => backup.Stored.BelongsTo(StoredBackup.OwnerOf(request.Tags)));
+
     private async Task<StoredBackup> StoreAsync(
         UploadBackupRequest request, SnapshotSource source, UploadProgress progress, CancellationToken token)
     {
         Repository repository = await repositories.OpenOrCreateAsync(request.Repository, token);
         await using RepositoryLock held = await RepositoryLock.TakeAsync(repository, time, token);
-        List<BackupFile> backups = await files.ListAsync(repository, damaged: null, token);
+        List<BackupFile> backups = await ListOwnAsync(repository, request, token);
         if (Find(backups, request) is { } complete)
         {
             return complete;

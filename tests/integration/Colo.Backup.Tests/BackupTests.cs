@@ -76,10 +76,10 @@ public sealed class BackupTests : IAsyncDisposable
         (await target.FailAsync(huge)).Reason.ShouldBe("VolumeTooLarge");
 
         UploadBackupRequest unknown = new(request) { Repository = "unknown" };
-        unknown.Sources[0].Export = "ticket/secret";
+        unknown.Sources[0].Export = "ticket/unheard";
         BackupFailure refused = await target.FailAsync(unknown);
         refused.Reason.ShouldBe("SourceUnavailable");
-        refused.Message.ShouldNotContain("secret");
+        refused.Message.ShouldNotContain("unheard");
 
         // This fails unless it is empty.
         Directory.Delete(target.Folder);

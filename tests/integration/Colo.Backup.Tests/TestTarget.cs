@@ -90,11 +90,12 @@ internal sealed class TestTarget : IAsyncDisposable
     public Task ForgetAsync(ForgetBackupRequest request) =>
         Eventually.TrueAsync(async () => (await Api.ForgetAsync(request)).Done, "forgotten");
 
-    public async Task<OpenBackupReply> OpenAsync(string reference)
+    public async Task<OpenBackupReply> OpenAsync(string reference, string asker = "")
     {
+        OpenBackupRequest request = new() { Reference = reference, Namespace = asker };
         OpenBackupReply reply = new();
         await Eventually.TrueAsync(
-            async () => (reply = await Api.OpenAsync(new() { Reference = reference })) is not { Location: null, Failure: null }, "opened");
+            async () => (reply = await Api.OpenAsync(request)) is not { Location: null, Failure: null }, "opened");
         return reply;
     }
 
