@@ -48,6 +48,12 @@ public sealed class PeerNames(AgentOptions options, TimeProvider time, ILogger<P
         Replication,
         peer.Address);
 
+    /// <summary>Returns why the peer is not the reader that a snapshot's ticket names, or null.</summary>
+    public string? RefusalOfReader(NbdPeer peer, string reader) =>
+        reader is ExportTicket.BackupReader && peer.Certificate is not null
+            ? Report(CertificateNames.RefusalOfBackup(peer.Certificate), Replication, peer.Address)
+            : RefusalOfAgent(peer, reader);
+
     public bool NamesNode(NbdPeer peer) => peer.Certificate is not null && CertificateNames.NamesSubject(peer.Certificate, agents);
 
     /// <summary>

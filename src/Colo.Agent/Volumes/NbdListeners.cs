@@ -68,7 +68,7 @@ public sealed class NbdListeners(
                 Handshakes = handshakes,
                 Connections = connections,
             },
-            consumers.Beside(fillable.Beside(snapshots.Beside(replication, findReplica))),
+            consumers.Beside(fillable.Beside(snapshots.Beside(replication, findReplica, peers.RefusalOfReader))),
             log);
         await replicationServer.StartAsync(token);
         bound.Replication = address.UnixPath is null

@@ -23,7 +23,7 @@ public sealed class PeerClients(
 
     public void TlsFailed(PeerSpec peer, string reason) => peers.Refused(PeerNames.Outgoing, peer.ReplicationAddress, reason);
 
-    /// <summary>It logs nothing, because the export's name is a secret. A backup may need minutes to load its index or to retry.</summary>
+    /// <summary>It logs nothing, because its caller reports failures. A backup may need minutes to load its index or to retry.</summary>
     public NbdClientOptions OptionsFor(SnapshotLocation location)
     {
         PeerSpec peer = new(location.Node, location.Address, "", "");

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
+using Colo.Contracts;
 
 namespace Colo.Cli.Reports;
 
@@ -15,7 +16,7 @@ internal static partial class Redaction
 
     public static string OfText(string text)
     {
-        text = PrivateKey.Replace(text, Mark);
+        text = PrivateKey.Replace(ExportTicket.RemoveFrom(text), Mark);
         text = Url.Replace(text, url => url.Groups["scheme"].Value + HostOf(url.Groups["rest"].Value));
         return Credential.Replace(text, "${keep}" + Mark);
     }

@@ -7,6 +7,8 @@ public sealed partial class SnapshotLocation
     /// <summary>The export that lists as data all ranges in which this snapshot may differ from the other one.</summary>
     public string ChangesSince(string otherId) => Export + ChangesInfix + otherId;
 
-    /// <summary>Removes the secret from an error message, which may quote the name of the export.</summary>
-    public string Redact(string message) => Export.Length == 0 ? message : message.Replace(Export, Id, StringComparison.Ordinal);
+    /// <summary>The location to give to a reader. Only that reader can use it, unless the server is too old for that.</summary>
+    /// <param name="reader">A node, or <see cref="ExportTicket.BackupReader"/>.</param>
+    public SnapshotLocation For(string reader) =>
+        CanBind ? new(this) { Export = ExportTicket.Bind(Export, reader), CanBind = false } : this;
 }

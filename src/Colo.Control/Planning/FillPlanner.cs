@@ -115,7 +115,7 @@ internal static class FillPlanner
         }
 
         string uid = input.SourceVolume?.Uid ?? "";
-        SourceSecret? secret = input.SourceSnapshot?.Secret ?? input.SourceSecret;
+        SourceSecret? secret = input.SourceSnapshot?.SecretFor(primary.Node) ?? input.SourceSecret;
         VolumeAction start = new VolumeAction.Fill(primary.Node, record.Term, input.SourceVolume, secret);
         return (fill.Source, fill.SourceUid) != (source.Id, uid)
             ? [Change(new() { Source = source.Id, SourceUid = uid }, "the source is set"), start]
@@ -135,7 +135,7 @@ internal static class FillPlanner
             Step = report.Step != FillStep.Unspecified && Enum.IsDefined(report.Step) ? report.Step : FillStep.Waiting,
             Percent = report.TotalBytes == 0 ? 0 : Math.Min(100, Math.Round(100.0 * report.DoneBytes / report.TotalBytes, 1)),
             Done = new(report.DoneBytes),
-            Message = input.SourceSnapshot?.Fault ?? report.Message,
+            Message = input.SourceSnapshot?.Fault ?? ExportTicket.RemoveFrom(report.Message),
         };
 
     private static string Describe(FillStatus status) => status switch

@@ -9,7 +9,4 @@ public sealed record SourceSecret(FillAccess Access)
     public string? Fault { get; private init; }
 
     public static SourceSecret Unusable(string fault) => new(new FillAccess()) { Fault = fault };
-
-    /// <summary>A printed plan or input must not show the credentials.</summary>
-    public override string ToString() => nameof(SourceSecret);
 }

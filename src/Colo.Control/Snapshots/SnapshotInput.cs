@@ -15,7 +15,8 @@ internal sealed record SnapshotCopy(string Node, string Address, IReadOnlyList<S
 
     public bool HoldsUndamaged(string id) => Find(id) is { Damaged: false };
 
-    public SnapshotLocation LocationOf(string id) => new() { Id = id, Node = Node, Address = Address, Export = Find(id)!.Export };
+    public SnapshotLocation LocationOf(string id) =>
+        new() { Id = id, Node = Node, Address = Address, Export = Find(id)!.Export, CanBind = Find(id)!.CanBind };
 }
 
 /// <summary>The whole input of <see cref="SnapshotPlanner"/>.</summary>

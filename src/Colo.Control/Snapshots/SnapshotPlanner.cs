@@ -59,7 +59,7 @@ internal static class SnapshotPlanner
                 .. from copy in input.Copies
                    from report in copy.Reports
                    where report.Failure.Length > 0
-                   select $"snapshot {report.Snapshot.Id} on {copy.Node}: {ReportCheck.Cut(report.Failure)}",
+                   select $"snapshot {report.Snapshot.Id} on {copy.Node}: {ReportCheck.Cut(ExportTicket.RemoveFrom(report.Failure))}",
             ],
             IsBusy = reports.Any(report => report.Stage != SnapshotStage.Complete),
         };

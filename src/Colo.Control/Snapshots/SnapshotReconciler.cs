@@ -179,7 +179,7 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
         {
             Uid = uid,
             Snapshot = fetch.Snapshot,
-            Source = fetch.Source.LocationOf(fetch.Snapshot.Id),
+            Source = fetch.Source.LocationOf(fetch.Snapshot.Id).For(fetch.Node),
             CommonId = fetch.CommonId,
         };
         return CallAsync(fetch.Node, (agent, options) => agent.FetchSnapshotAsync(request, options), token);

@@ -9,7 +9,7 @@ namespace Colo.Control;
 public sealed record WantedSnapshot(string Owner, string? Id, bool IsDeleted = false);
 
 /// <summary>A snapshot that at least one reachable copy holds.</summary>
-/// <param name="Locations">One for each such copy, the best one to read from first. The exports are secrets.</param>
+/// <param name="Locations">One for each such copy, the best one to read from first. A reader gets only the result of For.</param>
 public sealed record ObservedSnapshot(SnapshotIdentity Identity, long UsedBytes, IReadOnlyList<SnapshotLocation> Locations)
 {
     public string Id => Identity.Id;
@@ -59,9 +59,6 @@ public sealed class SnapshotException(string reason, string message, Exception? 
 public sealed record SourceSnapshot(SnapshotLocation? Location, string? Fault = null)
 {
     /// <summary>Its version changes with the location, so that a running fill gets the new one.</summary>
-    internal SourceSecret? Secret => Location is null ? null
-        : new(new FillAccess { Snapshot = Location, Version = VolumeFill.IdOf(Location.Address, Location.Export) });
-
-    /// <summary>A printed input must not show the export.</summary>
-    public override string ToString() => Fault ?? nameof(SourceSnapshot);
+    internal SourceSecret? SecretFor(string node) => Location?.For(node) is not { } bound ? null
+        : new(new FillAccess { Snapshot = bound, Version = VolumeFill.IdOf(bound.Address, bound.Export) });
 }

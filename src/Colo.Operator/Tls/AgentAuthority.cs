@@ -39,7 +39,7 @@ internal sealed class AgentAuthority(string certificateFile, string keyFile, Tim
         return renewed.ExportCertificatePem() + "\n";
     }
 
-    public static (string Certificate, string Key) Create(DateTimeOffset now)
+    public static (string Certificate, Secret Key) Create(DateTimeOffset now)
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         CertificateRequest request = new("CN=colo-ca", key, HashAlgorithmName.SHA256);
@@ -47,7 +47,7 @@ internal sealed class AgentAuthority(string certificateFile, string keyFile, Tim
         request.CertificateExtensions.Add(new X509KeyUsageExtension(X509KeyUsageFlags.KeyCertSign, critical: true));
         request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, critical: false));
         using X509Certificate2 created = request.CreateSelfSigned(now - Skew, now + AuthorityLifetime);
-        return (created.ExportCertificatePem() + "\n", key.ExportPkcs8PrivateKeyPem() + "\n");
+        return (created.ExportCertificatePem() + "\n", new Secret(key.ExportPkcs8PrivateKeyPem() + "\n"));
     }
 
     private string SignFor(PublicKey key, string subject, string[] dnsNames)

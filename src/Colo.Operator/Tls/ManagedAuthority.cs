@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.Json.Nodes;
+using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Linux;
 using Colo.Operator.Options;
@@ -23,7 +24,7 @@ internal sealed partial class ManagedAuthority(IKubernetes api, OperatorOptions 
     private readonly ResourceClient<JsonObject> secrets = new(api, new("", "v1", "secrets"), time);
     private readonly AgentAuthority signer = new(options.SigningCertificateFile, options.SigningKeyFile, time);
     private (string Authority, DateTimeOffset RenewAt) written = ("", default);
-    private (string Certificate, string Key)? lastAuthority;
+    private (string Certificate, Secret Key)? lastAuthority;
     private string lastError = "";
 
     private DateTimeOffset Now => time.GetUtcNow();
@@ -53,7 +54,7 @@ internal sealed partial class ManagedAuthority(IKubernetes api, OperatorOptions 
     {
         try
         {
-            (string certificate, string key) = await EnsureAuthorityAsync(token);
+            (string certificate, Secret key) = await EnsureAuthorityAsync(token);
             if (written.Authority != certificate || written.RenewAt < Now)
             {
                 WriteFiles(certificate, key);
@@ -82,25 +83,25 @@ internal sealed partial class ManagedAuthority(IKubernetes api, OperatorOptions 
     }
 
     /// <summary>Never replaces a damaged or lost CA, because the agents may still trust it.</summary>
-    private async Task<(string Certificate, string Key)> EnsureAuthorityAsync(CancellationToken token)
+    private async Task<(string Certificate, Secret Key)> EnsureAuthorityAsync(CancellationToken token)
     {
         Resource<JsonObject> secret = await secrets.GetAsync(new(options.Namespace, options.AuthoritySecret), token);
-        (string certificate, string key) = PairOf(secret, "tls") ?? lastAuthority ?? PairOf(secret, "former") ?? await CreateAsync(token);
-        using X509Certificate2 authority = X509Certificate2.CreateFromPem(certificate, key);
+        (string certificate, Secret key) = PairOf(secret, "tls") ?? lastAuthority ?? PairOf(secret, "former") ?? await CreateAsync(token);
+        using X509Certificate2 authority = X509Certificate2.CreateFromPem(certificate, key.Reveal());
         certificate = RenewalTimeOf(authority) < Now ? AgentAuthority.Renew(authority, Now) : certificate;
-        await StoreAsync(secret, [("tls.crt", certificate), ("tls.key", key)], token);
+        await StoreAsync(secret, [("tls.crt", certificate), ("tls.key", key.Reveal())], token);
         lastAuthority = (certificate, key);
         return (certificate, key);
     }
 
-    private async Task<(string Certificate, string Key)> CreateAsync(CancellationToken token) =>
+    private async Task<(string Certificate, Secret Key)> CreateAsync(CancellationToken token) =>
         TextOf(await secrets.GetAsync(new(options.Namespace, options.TrustSecret), token), "ca.crt").Length == 0
             ? AgentAuthority.Create(Now)
             : throw new IOException($"it is empty, but the agents trust a CA. Restore it, or empty {options.TrustSecret} to get a new CA");
 
-    private void WriteFiles(string authority, string authorityKey)
+    private void WriteFiles(string authority, Secret authorityKey)
     {
-        PrivateFile.Replace(options.SigningKeyFile, authorityKey);
+        PrivateFile.Replace(options.SigningKeyFile, authorityKey.Reveal());
         PrivateFile.Replace(options.SigningCertificateFile, authority);
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         string certificate = signer.SignOperator(new PublicKey(key));
@@ -155,8 +156,10 @@ internal sealed partial class ManagedAuthority(IKubernetes api, OperatorOptions 
     private static DateTimeOffset RenewalTimeOf(X509Certificate2 certificate) =>
         new DateTimeOffset(certificate.NotAfter) - ((certificate.NotAfter - certificate.NotBefore) / 3);
 
-    private static (string, string)? PairOf(Resource<JsonObject> secret, string name) =>
-        (TextOf(secret, name + ".crt"), TextOf(secret, name + ".key")) is var pair and not ("", "") ? pair : null;
+    private static (string, Secret)? PairOf(Resource<JsonObject> secret, string name) =>
+        (TextOf(secret, name + ".crt"), TextOf(secret, name + ".key")) is var pair and not ("", "")
+            ? (pair.Item1, new Secret(pair.Item2))
+            : null;
 
     private static string TextOf(Resource<JsonObject> secret, string key) =>
         Encoding.ASCII.GetString(Convert.FromBase64String((string?)secret.Value["data"]?[key] ?? ""));

@@ -19,6 +19,7 @@ public sealed class SnapshotCalls(
         foreach (SnapshotReport report in reply.Snapshots)
         {
             report.Export = report.Stage == SnapshotStage.Complete ? exports.NameOf(request.Uid, report.Snapshot.Id) : "";
+            report.CanBind = report.Export.Length > 0;
             report.Failure = Printable.Of(report.Failure, MaxFailureLength);
         }
 

@@ -9,48 +9,57 @@ namespace Colo.Agent.Volumes;
 
 /// <summary>
 /// The read-only exports "snapshot/UID/ID/TICKET" and "snapshot/UID/ID/TICKET/changes/OTHER-ID". Only the control plane learns a ticket,
-/// and passes it to the readers that it allows. So this agent needs no knowledge of namespaces, restores or backup targets.
+/// and binds it to each reader that it allows (<see cref="ExportTicket"/>). So this agent needs no knowledge of restores or backup targets.
 /// </summary>
 public sealed class SnapshotExports
 {
     private const string Prefix = "snapshot";
-    private const int TicketBytes = 16;
 
     private readonly byte[] key = RandomNumberGenerator.GetBytes(32);
 
-    internal string NameOf(string uid, string id) => $"{Prefix}/{uid}/{id}/{TicketOf(uid, id)}";
+    internal string NameOf(string uid, string id)
+    {
+        byte[] ticket = HMACSHA256.HashData(key, Encoding.UTF8.GetBytes($"{uid}/{id}"));
+        return $"{Prefix}/{uid}/{id}/{Convert.ToHexStringLower(ticket.AsSpan(..ExportTicket.Bytes))}";
+    }
 
-    internal INbdExportProvider Beside(INbdExportProvider others, Func<string, Replica?> findReplica) =>
-        new Exports(this, others, findReplica);
+    /// <param name="refusalOfReader">Returns why a peer is not the reader that its ticket names, or null.</param>
+    internal INbdExportProvider Beside(
+        INbdExportProvider others, Func<string, Replica?> findReplica, Func<NbdPeer, string, string?> refusalOfReader) =>
+        new Exports(this, others, findReplica, refusalOfReader);
 
-    private string TicketOf(string uid, string id) =>
-        Convert.ToHexStringLower(HMACSHA256.HashData(key, Encoding.UTF8.GetBytes($"{uid}/{id}")).AsSpan(..TicketBytes));
-
-    private bool IsValid(string uid, string id, string ticket) =>
-        CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(ticket), Encoding.UTF8.GetBytes(TicketOf(uid, id)));
-
-    private sealed class Exports(SnapshotExports tickets, INbdExportProvider others, Func<string, Replica?> findReplica)
-        : INbdExportProvider
+    private sealed class Exports(
+        SnapshotExports tickets,
+        INbdExportProvider others,
+        Func<string, Replica?> findReplica,
+        Func<NbdPeer, string, string?> refusalOfReader) : INbdExportProvider
     {
         public ValueTask<IReadOnlyList<NbdExport>> ListAsync(NbdPeer peer, CancellationToken cancellationToken) =>
             others.ListAsync(peer, cancellationToken);
 
         public ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken) =>
-            FindAsync(name.Split('/'), name, peer, cancellationToken);
+            name.Split('/') switch
+            {
+                [Prefix, var uid, var id, var ticket] => OpenAsync(uid, id, ticket, otherId: null, peer, cancellationToken),
+                [Prefix, var uid, var id, var ticket, "changes", var other] when SnapshotIdentity.IsId(other) =>
+                    OpenAsync(uid, id, ticket, other, peer, cancellationToken),
 
-        private ValueTask<NbdExportAnswer> FindAsync(string[] parts, string name, NbdPeer peer, CancellationToken token) => parts switch
-        {
-            [Prefix, var uid, var id, var ticket] => OpenAsync(uid, id, ticket, otherId: null, token),
-            [Prefix, var uid, var id, var ticket, "changes", var other] when SnapshotIdentity.IsId(other) =>
-                OpenAsync(uid, id, ticket, other, token),
-            _ => others.FindAsync(name, peer, token),
-        };
+                // The other providers log the names that they do not know.
+                [Prefix, _, _, _, ..] => new(NbdExportAnswer.Unknown("the snapshot has no such export")),
+                _ => others.FindAsync(name, peer, cancellationToken),
+            };
 
-        private async ValueTask<NbdExportAnswer> OpenAsync(string uid, string id, string ticket, string? otherId, CancellationToken token)
+        private async ValueTask<NbdExportAnswer> OpenAsync(
+            string uid, string id, string ticket, string? otherId, NbdPeer peer, CancellationToken token)
         {
-            if (!tickets.IsValid(uid, id, ticket))
+            if (!ExportTicket.Opens($"{Prefix}/{uid}/{id}/{ticket}", tickets.NameOf(uid, id), out string? reader))
             {
                 return NbdExportAnswer.RefusedByPolicy("the snapshot's ticket is not valid. It changes when the agent restarts");
+            }
+
+            if (reader is not null && refusalOfReader(peer, reader) is { } refusal)
+            {
+                return NbdExportAnswer.RefusedByPolicy(refusal);
             }
 
             try

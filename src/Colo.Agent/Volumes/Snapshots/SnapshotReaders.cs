@@ -12,19 +12,19 @@ internal static class SnapshotReaders
     public static async Task<IBlockDevice> OpenAsync(
         this SnapshotLocation location, string? changesSince, Func<SnapshotLocation, NbdClientOptions> optionsFor, CancellationToken token)
     {
-        string failure;
         try
         {
             SnapshotLocation wanted = changesSince is null ? location : new(location) { Export = location.ChangesSince(changesSince) };
-            return new Cancellable(await NbdClient.ConnectAsync(optionsFor(wanted), token), token);
+            NbdClientOptions options = optionsFor(wanted);
+            options = options with { Endpoint = options.Endpoint with { HasSecretName = true } };
+            return new Cancellable(await NbdClient.ConnectAsync(options, token), token);
         }
         catch (Exception e) when (!token.IsCancellationRequested)
         {
             // The address comes from another process, so it may also be malformed.
-            failure = location.Redact(e.Message);
+            string server = location.Node.Length > 0 ? location.Node : "its backup";
+            throw new IOException($"the snapshot cannot be read from {server}: {e.Message}", e);
         }
-
-        throw new IOException($"the snapshot cannot be read from {(location.Node.Length > 0 ? location.Node : "its backup")}: {failure}");
     }
 
     private sealed class Cancellable(NbdClientDevice device, CancellationToken token) : ForwardingBlockDevice(device)

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text;
+using Colo.Contracts;
 
 namespace Colo.Cli.Local;
 
@@ -18,7 +19,7 @@ internal static class BackupPassword
     };
 
     /// <summary>Reads the file only once, so it may be a pipe.</summary>
-    public static byte[] Read(ParseResult parsed)
+    public static Secret Read(ParseResult parsed)
     {
         string inherited = Environment.GetEnvironmentVariable(Variable) ?? "";
 
@@ -28,7 +29,7 @@ internal static class BackupPassword
         return password.Length > MaxBytes ? throw new CommandException(ExitCode.Usage, $"the password is longer than {MaxBytes} bytes")
             : string.IsNullOrWhiteSpace(Encoding.UTF8.GetString(password))
                 ? throw new CommandException(ExitCode.Usage, $"backups are encrypted. Give a password with {File.Name} or ${Variable}")
-            : password;
+            : new Secret(password);
     }
 
     private static byte[] ReadFile(string path)

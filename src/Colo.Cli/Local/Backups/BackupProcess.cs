@@ -24,13 +24,13 @@ internal sealed class BackupProcess : IAsyncDisposable
     private readonly Process process;
     private readonly GrpcChannel channel;
 
-    private BackupProcess(string program, string directory, byte[] secret)
+    private BackupProcess(string program, string directory, Secret secret)
     {
         // The file has no name, so the password does not stay on the disk after a kill.
         string path = Path.Combine(sockets.FullName, "password");
         password = new(path, FileMode.CreateNew, FileAccess.Write, FileShare.ReadWrite, bufferSize: 0);
         File.Delete(path);
-        password.Write(secret);
+        password.Write(secret.RevealBytes());
         string[] arguments =
         [
             "-c", EndWithInput, "sh", .. ProgramPath.CommandOf(program),
@@ -62,7 +62,7 @@ internal sealed class BackupProcess : IAsyncDisposable
 
     private string ApiSocket => Path.Combine(sockets.FullName, "grpc.sock");
 
-    public static async Task<BackupProcess> StartAsync(string directory, byte[] password, CancellationToken token)
+    public static async Task<BackupProcess> StartAsync(string directory, Secret password, CancellationToken token)
     {
         BackupProcess started = new(ProgramPath.Backup(), directory, password);
         try

@@ -61,7 +61,7 @@ internal static class LocalBackupCommands
     }
 
     /// <summary>Keeps the new snapshot, because the next backup reads only the differences from it.</summary>
-    private static async Task TakeAsync(LocalLayout layout, SnapshotRequest request, byte[] password, CancellationToken token)
+    private static async Task TakeAsync(LocalLayout layout, SnapshotRequest request, Secret password, CancellationToken token)
     {
         string directory = request.BackupDirectory!;
         LocalState state = LocalState.LoadRequired(layout);
@@ -109,7 +109,7 @@ internal static class LocalBackupCommands
     {
         UploadBackupRequest upload = new()
         {
-            Repository = $"local/{volume.Uid}",
+            Repository = $"{StoredBackup.LocalNamespace}/{volume.Uid}",
             Snapshot = new()
             {
                 Id = snapshot.Id,
@@ -127,7 +127,8 @@ internal static class LocalBackupCommands
             if (await new ControlClient(layout).TrySendAsync(new("snapshot") { Snapshot = locate }, token) is { Snapshot: { } located })
             {
                 upload.Sources.Clear();
-                upload.Sources.Add(located.Locations.Where(location => location.Id == snapshot.Id));
+                upload.Sources.Add(
+                    located.Locations.Where(one => one.Id == snapshot.Id).Select(one => one.For(ExportTicket.BackupReader)));
             }
 
             UploadBackupReply reply = await backups.CallAsync((client, options) => client.UploadAsync(upload, options), token);

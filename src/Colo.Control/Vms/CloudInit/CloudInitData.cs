@@ -45,6 +45,8 @@ public sealed record CloudInitData(byte[] UserData, string NetworkData, IReadOnl
         };
     }
 
+    public override string ToString() => nameof(CloudInitData);
+
     /// <summary>Includes KubeVirt's spellings, and the names that `kubectl create secret --from-file` takes from the usual files.</summary>
     private static string? FieldOf(string key) => key.ToLowerInvariant() switch
     {

@@ -16,8 +16,8 @@ internal sealed class SimSnapshots(AgentParts parts, Func<Replica> replica)
 
     private SnapshotCalls Calls => new(_ => replica(), exports, OptionsFor);
 
-    public INbdExportProvider Beside(INbdExportProvider others) =>
-        exports.Beside(others, _ => replica() is ({ HasReplica: true } or { HoldsSnapshots: true }) and var own ? own : null);
+    public INbdExportProvider Beside(INbdExportProvider others) => exports.Beside(
+        others, _ => replica() is ({ HasReplica: true } or { HoldsSnapshots: true }) and var own ? own : null, (_, _) => null);
 
     public async Task<object> CallAsync(object request, CancellationToken token)
     {
