@@ -64,17 +64,18 @@ internal sealed class BackupConnection : IDisposable
         CallAsync(options => client.ForgetAsync(request, options), failure => new() { Failure = failure }, CancellationToken.None);
 
     public Task<OpenBackupReply> OpenAsync(string reference) => CallAsync(
-        options => client.OpenAsync(new() { Reference = reference }, options),
+        options => client.OpenAsync(new() { Reference = reference, Namespace = StoredBackup.NamespaceIn(reference) }, options),
         failure => new() { Failure = failure },
         CancellationToken.None);
 
-    /// <summary>Joins all pages.</summary>
+    /// <summary>Joins all pages. Below a prefix, it lists only the backups of the namespace with which the prefix begins.</summary>
     public async Task<ListBackupsReply> ListAsync(string prefix, CancellationToken token)
     {
         ListBackupsReply all = new(), page = new();
         do
         {
-            ListBackupsRequest request = new() { Prefix = prefix, PageToken = page.NextPageToken };
+            ListBackupsRequest request =
+                new() { Prefix = prefix, Namespace = StoredBackup.NamespaceIn(prefix), PageToken = page.NextPageToken };
             page = await CallAsync(options => client.ListAsync(request, options), failure => new() { Failure = failure }, token);
             all.MergeFrom(page);
         }

@@ -16,6 +16,8 @@ internal static class CatalogPages
     /// <param name="after">The last reference of the former page, or empty.</param>
     public static byte[] Encode(ListBackupsReply listed, string after)
     {
+        listed = WithoutCopies(listed);
+
         // With a wrong password, an empty list would look like an empty target.
         if ((listed.Failure ?? (listed.Backups.Count == 0 ? listed.Skipped.Values.FirstOrDefault() : null)) is { } failure)
         {
@@ -36,6 +38,24 @@ internal static class CatalogPages
                 return encoded;
             }
         }
+    }
+
+    private static ListBackupsReply WithoutCopies(ListBackupsReply listed)
+    {
+        ListBackupsReply kept = new() { Failure = listed.Failure, Skipped = { listed.Skipped } };
+        foreach (StoredBackup backup in listed.Backups)
+        {
+            if (BackupOwners.RefusalOf(backup) is { } refusal)
+            {
+                kept.Skipped[backup.Reference[..backup.Reference.LastIndexOf('/')]] = refusal;
+            }
+            else
+            {
+                kept.Backups.Add(backup);
+            }
+        }
+
+        return kept;
     }
 
     private static IEnumerable<string> WarningsOf(ListBackupsReply listed) => listed.Skipped

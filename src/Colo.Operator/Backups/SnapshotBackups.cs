@@ -72,13 +72,17 @@ internal sealed class SnapshotBackups(
         BackupFailure? refusal = target is null ? UnknownTargetOf(snapshot) : RefusalOf(snapshot, reference);
         OpenBackupReply? reply = refusal is not null ? new() { Failure = refusal }
             : await target!.Opens.PollAsync(reference, () => target.Connection.OpenAsync(reference), token);
+        if (reply?.Backup is { } opened && BackupOwners.RefusalOf(opened) is { } foreign)
+        {
+            reply = new() { Failure = foreign };
+        }
 
         // An open backup has a failure too if a read has just failed, such as one of a damaged pack.
         string? fault = reply?.Failure is { } failure
             ? $"the backup of {snapshot.Key} cannot be read ({failure.Reason}): {BackupConnection.TextOf(failure)}"
             : null;
         return reply?.Location is { } location
-            ? new(new() { Id = location.Id, Address = location.Address, Export = location.Export }, fault)
+            ? new(new() { Id = location.Id, Address = location.Address, Export = location.Export, CanBind = location.CanBind }, fault)
             : new(null, fault ?? $"the backup of {snapshot.Key} is being opened");
     }
 
@@ -101,7 +105,7 @@ internal sealed class SnapshotBackups(
         {
             Repository = RepositoryOf(volume),
             Snapshot = identity,
-            Sources = { local?.Locations ?? [] },
+            Sources = { (local?.Locations ?? []).Select(location => location.For(ExportTicket.BackupReader)) },
             Tags = tagger.TagsOf(snapshot, volume),
         };
         UploadBackupReply? reply = await target.Uploads.PollAsync(snapshot.Uid, () => target.Connection.UploadAsync(request), token);
@@ -133,20 +137,22 @@ internal sealed class SnapshotBackups(
             });
         }
 
-        return new(
+        return BackupOwners.RefusalOf(found) is { } foreign ? Failed(foreign) : new(
             Complete(reference, found.StoredBytes, found.CompletedUnixMilliseconds),
             DateTimeOffset.FromUnixTimeMilliseconds(found.Snapshot.TimeUnixMilliseconds),
             found.Snapshot.SizeBytes);
     }
 
     /// <summary>Null if the object owns no backup. The ID also finds an upload that was complete before its status said so.</summary>
+    /// <remarks>An object makes backups only in its own namespace, even in the operator's, whatever its status says.</remarks>
     private ForgetBackupRequest? ForgetRequestOf(Resource<ReplicatedVolumeSnapshot> snapshot) => snapshot.Value switch
     {
         { Spec.Backup: not null } or { Spec.BackupTarget: null } => null,
-        { Status.Backup.Reference: { } reference } => new() { Reference = reference },
+        { Status.Backup.Reference: { } reference } when StoredBackup.NamespaceIn(reference) == snapshot.Key.Namespace =>
+            new() { Reference = reference, Namespace = snapshot.Key.Namespace },
         { Status.Backup.Reason: BackupReason.UnknownTarget } when TargetOf(snapshot) is null => null,
         { Spec.Volume: { } name } when IdOf(snapshot) is { } id && cluster.Volume(new(snapshot.Key.Namespace, name)) is { } volume =>
-            new() { Repository = RepositoryOf(volume), SnapshotId = id },
+            new() { Repository = RepositoryOf(volume), SnapshotId = id, Namespace = snapshot.Key.Namespace },
         _ => null,
     };
 

@@ -45,6 +45,12 @@ public sealed class CatalogPagesTests
     {
         Reference = $"{repository}/{RandomNumberGenerator.GetHexString(64, lowercase: true)}",
         Snapshot = new() { TimeUnixMilliseconds = 1_800_000_000_000, SizeBytes = 1 << 30 },
-        Tags = new() { SnapshotName = $"snapshot-{Guid.NewGuid()}", ClaimNamespace = "shop", ClaimName = "db" },
+        Tags = new()
+        {
+            Namespace = repository.Split('/')[0],
+            SnapshotName = $"snapshot-{Guid.NewGuid()}",
+            ClaimNamespace = "shop",
+            ClaimName = "db",
+        },
     };
 }

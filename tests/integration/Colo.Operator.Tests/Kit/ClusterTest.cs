@@ -27,6 +27,8 @@ public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
     /// <summary>The initial nodes. Their agents are processes.</summary>
     protected virtual IReadOnlyList<string> Letters => ["a", "b"];
 
+    protected string OperatorLogs => string.Join('\n', [.. operators.Select(one => one.Log), .. hostedLog]);
+
     public virtual async ValueTask InitializeAsync() =>
         Cluster = await ColoCluster.StartAsync(kube.Server, await kube.NewNamespaceAsync(), Letters);
 
@@ -92,7 +94,7 @@ public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
     public virtual async ValueTask DisposeAsync()
     {
         GC.SuppressFinalize(this);
-        string logs = string.Join('\n', [.. operators.Select(one => one.Log), .. hostedLog]);
+        string logs = OperatorLogs;
         foreach (OperatorProcess one in operators)
         {
             Say($"---- operator\n{one.Log}");
