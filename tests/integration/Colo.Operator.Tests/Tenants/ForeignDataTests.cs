@@ -80,11 +80,17 @@ public sealed partial class ForeignDataTests(KubeApiServerFixture kube) : Cluste
 
         // An agent creates a replica only for a record that names it.
         await ForgeAsync(secondary: liar.Node);
-        await liar.Client.PrepareAsync(new()
+        PrepareRequest foreign = new()
         {
-            Volume = new() { Uid = Uid, Term = 1 }, Namespace = Other, Name = "v", Role = Role.Secondary, SizeBytes = 16 << 20,
-            Arbiter = new() { Kubernetes = true }, Peer = new() { Node = Cluster.Node("a"), ReplicationAddress = "127.0.0.1:1" },
-        }, cancellationToken: TestContext.Current.CancellationToken);
+            Volume = new() { Uid = Uid, Term = 1 },
+            Namespace = Other,
+            Name = "v",
+            Role = Role.Secondary,
+            SizeBytes = 16 << 20,
+            Arbiter = new() { Kubernetes = true },
+            Peer = new() { Node = Cluster.Node("a"), ReplicationAddress = "127.0.0.1:1" },
+        };
+        await liar.Client.PrepareAsync(foreign, cancellationToken: TestContext.Current.CancellationToken);
         await SendAsync(HttpMethod.Patch, Other, $"{Volumes}/v", Json("{'metadata': {'finalizers': null}}"));
         await SendAsync(HttpMethod.Delete, Other, $"{Volumes}/v");
         await CreateAsync(Other, Volumes, "v", "{'size': '16Mi'}", $"'{VolumeIdentity.Annotation}': '{Uid}'");
