@@ -25,5 +25,15 @@ public sealed class SecurityPageTests
     }
 
     [Fact]
+    public void The_quota_of_the_page_is_that_of_the_sample_which_a_test_enforces()
+    {
+        string page = File.ReadAllText(Path.Combine(Repository.Root, "docs", "security.md"));
+        string quota = page.Split("```yaml\n")[1].Split("```")[0];
+
+        quota.ShouldContain("kind: ResourceQuota");
+        File.ReadAllText(Path.Combine(Repository.Root, "config", "samples", "tenant-quota.yaml")).ShouldContain(quota + "---");
+    }
+
+    [Fact]
     public void The_list_is_read() => Named.Count.ShouldBeGreaterThan(30);
 }
