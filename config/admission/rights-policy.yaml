@@ -31,6 +31,11 @@ spec:
     - {name: oldAnnotations, expression: "dyn(oldObject == null ? {} : oldObject.metadata.?annotations.orValue({}))"}
     - name: newAnnotations
       expression: variables.annotations.filter(key, variables.oldAnnotations[?key] != variables.annotations[?key])
+    # The operator's annotations, such as snapshot-id and group-ids, can tie a new object to an existing snapshot.
+    - name: setsOperatorsAnnotation
+      expression: >-
+        variables.newAnnotations.exists(key, key.startsWith('colo.dev/')
+        && !(key.substring(9) in ['revert', 'keep-backup', 'claim', 'volume-mode', 'filesystem']))
     - name: newDisks
       expression: variables.spec.?disks.orValue([]).filter(disk, !(disk in variables.old.?disks.orValue([])))
     - name: newSources
@@ -56,11 +61,17 @@ spec:
       reason: Forbidden
       message: to revert a volume, you need the right to create replicatedvolumesnapshots.colo.dev in this namespace
     - expression: >-
-        !(variables.kind == 'ReplicatedVolumeSnapshot' && (variables.spec.?backup != variables.old.?backup || 'colo.dev/snapshot-id' in variables.newAnnotations))
+        !(variables.kind == 'ReplicatedVolumeSnapshot' && (variables.spec.?backup != variables.old.?backup || variables.setsOperatorsAnnotation))
         || authorizer.group('colo.dev').resource('replicatedvolumesnapshots').namespace(request.namespace)
         .name('').check('delete').allowed()
       reason: Forbidden
       message: to create an object whose deletion removes an existing snapshot or backup, you need the right to delete replicatedvolumesnapshots.colo.dev in this namespace
+    - expression: >-
+        !(variables.kind == 'ReplicatedVolumeSnapshot' && variables.spec.?volume != variables.old.?volume)
+        || authorizer.group('colo.dev').resource('replicatedvolumes').namespace(request.namespace)
+        .name(variables.spec.?volume.orValue('')).check('get').allowed()
+      reason: Forbidden
+      message: to take a snapshot, you need the right to get replicatedvolumes.colo.dev in this namespace
     - expression: >-
         !(size(variables.newDisks) > 0)
         || authorizer.group('colo.dev').resource('replicatedvolumes').namespace(request.namespace)

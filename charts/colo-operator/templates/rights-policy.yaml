@@ -24,6 +24,11 @@ spec:
     - {name: oldAnnotations, expression: "dyn(oldObject == null ? {} : oldObject.metadata.?annotations.orValue({}))"}
     - name: newAnnotations
       expression: variables.annotations.filter(key, variables.oldAnnotations[?key] != variables.annotations[?key])
+    # The operator's annotations, such as snapshot-id and group-ids, can tie a new object to an existing snapshot.
+    - name: setsOperatorsAnnotation
+      expression: >-
+        variables.newAnnotations.exists(key, key.startsWith('colo.dev/')
+        && !(key.substring(9) in ['revert', 'keep-backup', 'claim', 'volume-mode', 'filesystem']))
     - name: newDisks
       expression: variables.spec.?disks.orValue([]).filter(disk, !(disk in variables.old.?disks.orValue([])))
     - name: newSources
@@ -43,8 +48,10 @@ spec:
       (list "revert a volume" "variables.reverts" "patch" $volumes "variables.spec.?volume.orValue('')")
       (list "revert a volume" "variables.reverts" "create" $snapshots $any)
       (list "create an object whose deletion removes an existing snapshot or backup"
-        "variables.kind == 'ReplicatedVolumeSnapshot' && (variables.spec.?backup != variables.old.?backup || 'colo.dev/snapshot-id' in variables.newAnnotations)"
+        "variables.kind == 'ReplicatedVolumeSnapshot' && (variables.spec.?backup != variables.old.?backup || variables.setsOperatorsAnnotation)"
         "delete" $snapshots $any)
+      (list "take a snapshot" "variables.kind == 'ReplicatedVolumeSnapshot' && variables.spec.?volume != variables.old.?volume"
+        "get" $volumes "variables.spec.?volume.orValue('')")
       (list "add or change a disk" "size(variables.newDisks) > 0" "patch" $volumes $any)
       (list "add or change a disk that has a size" "variables.newDisks.exists(disk, has(disk.size))" "create" $volumes $any)
       (list "give a VM a Secret"

@@ -21,6 +21,12 @@ public sealed record ResourceType<T>(string Group, string Version, string Plural
     /// <summary>The memory that one tenant's objects may take in one cache or list. Its further objects are unknown.</summary>
     public long MaxTenantBytes { get; init; } = MemoryBudget.HeapBytes / 16;
 
+    /// <summary>The memory for the caches of this kind. Give a kind its own if a failover depends on it.</summary>
+    public MemoryBudget Budget { get; init; } = MemoryBudget.OfCaches;
+
+    /// <summary>Such an object gets room before the others of its tenant. No tenant must be able to write what this reads.</summary>
+    public Predicate<T> IsInUse { get; init; } = _ => false;
+
     /// <summary>Each object counts at least this much, which limits their number. Include what a reconciler keeps for it.</summary>
     public int MinObjectBytes { get; init; } = 4 << 10;
 

@@ -40,7 +40,7 @@ public sealed class Informer<T>
             FieldSelector = options.FieldSelector,
             IsTrusted = options.IsTrusted,
         };
-        cache = new(type, MemoryBudget.OfCaches, resource => TenantOf?.Invoke(resource) ?? which.TenantOf(resource.Key));
+        cache = new(type, type.Budget, resource => TenantOf?.Invoke(resource) ?? which.TenantOf(resource.Key));
         cache.Changed += Notify;
         cache.Refused += Notify;
         reader = new CollectionReader<T>(new ApiRequests(client, time), type, which);

@@ -13,4 +13,7 @@ public readonly record struct ResourceChange<T>(Resource<T>? Old, Resource<T>? N
 public readonly record struct UnreadableObject(k8s.Models.V1ObjectMeta Metadata, string Reason)
 {
     public ObjectKey Key => ObjectKey.Of(Metadata);
+
+    /// <summary>The tenant that has no room for it. Null if it cannot be parsed.</summary>
+    public string? Tenant { get; init; }
 }

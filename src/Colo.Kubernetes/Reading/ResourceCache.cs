@@ -58,10 +58,10 @@ internal sealed class ResourceCache<T>(ResourceType<T> type, MemoryBudget budget
             return;
         }
 
-        Entry entry = new(latest, tenantOf(latest), Math.Max(parsed.Bytes, type.MinObjectBytes));
-        if (!shares.HasRoom(entry.Tenant, entry.Bytes - (old?.Tenant == entry.Tenant ? old.Bytes : 0), isChange: old is not null))
+        Entry entry = new(latest, tenantOf(latest), Math.Max(parsed.Bytes, type.MinObjectBytes), type.IsInUse(latest.Value));
+        if (!TryMakeRoom(entry, old))
         {
-            Refuse(latest.Metadata);
+            Refuse(entry);
             return;
         }
 
@@ -102,9 +102,32 @@ internal sealed class ResourceCache<T>(ResourceType<T> type, MemoryBudget budget
     /// <summary>Returns its memory to the budget. Only reads may follow.</summary>
     public void Close() => shares.Clear();
 
-    /// <summary>The former version goes too. Otherwise a reconciler would read the large version itself, and keep it.</summary>
-    private void Refuse(V1ObjectMeta metadata)
+    /// <summary>Among the objects of one tenant, only one that is in use displaces one that is not.</summary>
+    private bool TryMakeRoom(Entry entry, Entry? old)
     {
+        long addedBytes = entry.Bytes - (old?.Tenant == entry.Tenant ? old.Bytes : 0);
+        while (shares.WhoMustYield(entry.Tenant, addedBytes, wasAdmitted: old is not null || entry.IsInUse) is { } tenant)
+        {
+            bool isOwn = tenant == entry.Tenant;
+            Entry? displaced = isOwn && !entry.IsInUse
+                ? null
+                : objects.Values.Where(other => other.Tenant == tenant && !ReferenceEquals(other, old) && !(isOwn && other.IsInUse))
+                    .MaxBy(other => (!other.IsInUse, other.Bytes));
+            if (displaced is null)
+            {
+                return false;
+            }
+
+            Refuse(displaced);
+        }
+
+        return true;
+    }
+
+    /// <summary>The former version goes too. Otherwise a reconciler would read the large version itself, and keep it.</summary>
+    private void Refuse(Entry entry)
+    {
+        V1ObjectMeta metadata = entry.Resource.Metadata;
         V1ObjectMeta identity = new()
         {
             Name = metadata.Name,
@@ -112,7 +135,7 @@ internal sealed class ResourceCache<T>(ResourceType<T> type, MemoryBudget budget
             Uid = metadata.Uid,
             ResourceVersion = metadata.ResourceVersion,
         };
-        UnreadableObject refused = new(identity, NoRoom);
+        UnreadableObject refused = new(identity, NoRoom) { Tenant = entry.Tenant };
         IsCrowded = true;
         Unknown.Add(refused);
         Put(refused.Key, null);
@@ -157,5 +180,5 @@ internal sealed class ResourceCache<T>(ResourceType<T> type, MemoryBudget budget
         Changed?.Invoke(new(old?.Resource, entry?.Resource));
     }
 
-    private sealed record Entry(Resource<T> Resource, string Tenant, long Bytes);
+    private sealed record Entry(Resource<T> Resource, string Tenant, long Bytes, bool IsInUse);
 }

@@ -1,7 +1,7 @@
 namespace Colo.Kubernetes;
 
 /// <summary>
-/// Decides whether one cache or list has room for an object. Each tenant has a share of its own, and no object displaces another.
+/// Decides whether one cache or list has room for an object. Each tenant has a share of its own, within a budget for all.
 /// The tenant <see cref="Nobody"/> stands for objects that only administrators and our own programs write. Not thread-safe.
 /// </summary>
 internal sealed class TenantShares(long shareBytes, MemoryBudget budget)
@@ -16,14 +16,22 @@ internal sealed class TenantShares(long shareBytes, MemoryBudget budget)
 
     private readonly Dictionary<string, long> used = new(StringComparer.Ordinal);
 
+    /// <summary>Returns the tenant that must give up memory first, or null if there is room.</summary>
     /// <param name="addedBytes">For a change, the difference from the former version.</param>
-    public bool HasRoom(string tenant, long addedBytes, bool isChange)
+    /// <param name="wasAdmitted">The object had room before, perhaps in a former process.</param>
+    public string? WhoMustYield(string tenant, long addedBytes, bool wasAdmitted)
     {
         long wanted = used.GetValueOrDefault(tenant) + addedBytes;
-        double factor = isChange ? RoomForChanges : 1;
-        return addedBytes <= 0 || (tenant == Nobody
-            ? wanted <= factor * MemoryBudget.HeapBytes / 2
-            : wanted <= factor * shareBytes && (wanted <= GuaranteedBytes || budget.UsedBytes + addedBytes <= factor * budget.MaxBytes));
+        long limit = tenant == Nobody ? MemoryBudget.HeapBytes / 2 : shareBytes;
+        if (addedBytes > 0 && wanted > (wasAdmitted ? RoomForChanges : 1) * limit)
+        {
+            return tenant;
+        }
+
+        // A full budget costs the largest tenant its room, so no tenant displaces a smaller one.
+        return addedBytes <= 0 || tenant == Nobody || wanted <= GuaranteedBytes || budget.UsedBytes + addedBytes <= budget.MaxBytes
+            ? null
+            : used.Where(share => share.Key != Nobody).Append(new(tenant, wanted)).MaxBy(share => (share.Value, share.Key == tenant)).Key;
     }
 
     public void Add(string tenant, long bytes)

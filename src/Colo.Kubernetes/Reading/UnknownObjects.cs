@@ -35,11 +35,21 @@ public sealed class UnknownObjects
         }
     }
 
-    public bool AnyIn(string inNamespace)
+    /// <param name="tenant">Leaves out the objects that are known to belong to another tenant.</param>
+    public bool AnyIn(string inNamespace, string? tenant = null)
     {
         lock (guard)
         {
-            return overflowed.ContainsKey(inNamespace) || named.ContainsKey(inNamespace);
+            return overflowed.ContainsKey(inNamespace)
+                || NamedIn(inNamespace).Any(one => tenant is null || (one.Tenant ?? tenant) == tenant);
+        }
+    }
+
+    public bool LacksRoom(string inNamespace, string tenant)
+    {
+        lock (guard)
+        {
+            return NamedIn(inNamespace).Any(one => one.Tenant == tenant);
         }
     }
 
@@ -87,4 +97,7 @@ public sealed class UnknownObjects
             overflowed.Where(space => !space.Value).ToList().ForEach(space => overflowed.Remove(space.Key));
         }
     }
+
+    private IEnumerable<UnreadableObject> NamedIn(string inNamespace) =>
+        named.GetValueOrDefault(inNamespace)?.Values ?? Enumerable.Empty<UnreadableObject>();
 }

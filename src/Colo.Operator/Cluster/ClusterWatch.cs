@@ -119,6 +119,8 @@ public sealed class ClusterWatch : IDisposable
     /// <summary>True if the cache lacks the volume, although it may exist.</summary>
     public bool IsUnknown(ObjectKey key) => volumes.Any(v => v.Unknown.MayInclude(key)) && Volume(key) is null;
 
+    public bool LacksRoomForClaimsOf(string tenant) => volumes.Any(v => v.Unknown.LacksRoom(leaseNamespace, tenant));
+
     public IReadOnlyList<Resource<V1Node>> Nodes => nodes.List();
 
     public Resource<V1Node>? Node(string name) => nodes.Get(new("", name));

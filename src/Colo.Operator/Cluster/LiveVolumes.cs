@@ -36,12 +36,17 @@ internal sealed record LiveVolumeList(
 /// <summary>Reads from the API server. The cache may lag, and it lacks unreadable volumes and those outside --watch-namespaces.</summary>
 internal sealed class LiveVolumes(IKubernetes api, OperatorOptions options, TimeProvider time)
 {
-    /// <summary>It omits all that a tenant writes but the finalizers, so that hardly any volume is unknown.</summary>
+    /// <summary>It keeps only the identity and the finalizers. So one namespace has room for more volumes than the whole cache.</summary>
     private static readonly ResourceType<Volume> Type =
         new(ReplicatedVolume.Group, ReplicatedVolume.Version, ReplicatedVolume.Plural, JsonSerializerOptions.Web)
         {
             MaxObjectBytes = ResourceVolumes.Type.MaxObjectBytes,
-            Omitted = ["spec", "status.conditions", "metadata.labels", "metadata.annotations", "metadata.ownerReferences"],
+            MinObjectBytes = 1 << 10,
+            Omitted =
+            [
+                "spec", "metadata.labels", "metadata.annotations", "metadata.ownerReferences",
+                .. FieldsOf<ReplicatedVolumeStatus>().Except(FieldsOf<Identity>(), StringComparer.Ordinal),
+            ],
         };
 
     private sealed record Volume(Identity? Status);
@@ -73,6 +78,9 @@ internal sealed class LiveVolumes(IKubernetes api, OperatorOptions options, Time
 
     private Task<ResourceList<Volume>> ListInAsync(string? inNamespace, CancellationToken token) =>
         new ResourceClient<Volume>(api, Type, time).SelectAsync(new() { Namespace = inNamespace }, _ => true, token);
+
+    private static IEnumerable<string> FieldsOf<TStatus>() =>
+        typeof(TStatus).GetProperties().Select(property => $"status.{JsonNamingPolicy.CamelCase.ConvertName(property.Name)}");
 
     private static LiveVolumeList Join(ResourceList<Volume>[] lists, IReadOnlyList<string>? namespaces) => new(
         [

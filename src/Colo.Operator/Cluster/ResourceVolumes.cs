@@ -20,6 +20,8 @@ public static class ResourceVolumes
             // A new volume reserves the room for its status.
             MinObjectBytes = 24 << 10,
             MaxTenantBytes = MemoryBudget.HeapBytes / 6,
+            Budget = new(MemoryBudget.HeapBytes * 3 / 10),
+            IsInUse = volume => volume.Status?.RecordRevision is not null,
         };
 
     public static VolumeId Id(this Resource<ReplicatedVolume> volume) => new(volume.Key.Namespace, volume.Key.Name, volume.Value.DataUid);

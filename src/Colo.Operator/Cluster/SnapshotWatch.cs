@@ -13,6 +13,7 @@ internal sealed class SnapshotWatch
 
     private static readonly TimeSpan InstallCheck = TimeSpan.FromSeconds(5);
 
+    private readonly string ownNamespace;
     private readonly IReadOnlyList<string> namespaces;
     private readonly IReadOnlyList<Informer<ReplicatedVolumeSnapshot>> informers;
     private readonly TimeProvider time;
@@ -22,7 +23,7 @@ internal sealed class SnapshotWatch
 
     public SnapshotWatch(IKubernetes api, OperatorOptions options, TimeProvider time, ILogger<SnapshotWatch> log)
     {
-        this.time = time;
+        (this.time, ownNamespace) = (time, options.Namespace);
         Client = new(api, Type, time);
         namespaces = options.WatchNamespaces.Count == 0 ? [""] : options.WatchNamespaces;
         informers =
@@ -70,7 +71,10 @@ internal sealed class SnapshotWatch
         informers.Select(informer => informer.Get(key)).FirstOrDefault(snapshot => snapshot is not null);
 
     /// <summary>True if any volume of the namespace may have snapshots that the cache lacks.</summary>
-    public bool HasUnknownIn(string inNamespace) => informers.Any(informer => informer.Unknown.AnyIn(inNamespace));
+    public bool MayLackSnapshotsOf(Resource<ReplicatedVolume> volume) => informers.Any(
+        informer => informer.Unknown.AnyIn(volume.Key.Namespace, DriverMarks.ClaimNamespaceOf(volume, ownNamespace)));
+
+    public bool LacksRoomForClaimsOf(string tenant) => informers.Any(informer => informer.Unknown.LacksRoom(ownNamespace, tenant));
 
     public IReadOnlyList<Resource<ReplicatedVolumeSnapshot>> OfVolume(ObjectKey volume) => byVolume.ReferrersOf(volume);
 

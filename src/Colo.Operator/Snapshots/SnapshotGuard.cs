@@ -65,7 +65,7 @@ internal sealed class SnapshotGuard : IVolumeInput, IVolumeCondition
 
         string[] names = [.. watch.OfVolume(volume.Key).Where(NeedsVolume).Select(snapshot => snapshot.Key.Name)];
         return names.Length > 0 ? $"its snapshots are deleted: {SnapshotObjects.Listed(names)}"
-            : hasLayers && watch.HasUnknownIn(volume.Key.Namespace)
+            : hasLayers && watch.MayLackSnapshotsOf(volume)
             ? "the operator can read all snapshots of its namespace. Shrink or delete those that the operator's log names"
             : null;
     }

@@ -9,10 +9,14 @@ namespace Colo.Operator.Snapshots;
 
 /// <param name="Holders">The nodes of the volume's finalizers.</param>
 internal sealed record SnapshotVolume(
-    Resource<ReplicatedVolume> Volume, SnapshotReconciler Reconciler, IVolumeRecordStore Record, IReadOnlyList<string> Holders);
+    Resource<ReplicatedVolume> Volume, SnapshotReconciler Reconciler, IVolumeRecordStore Record, IReadOnlyList<string> Holders)
+{
+    /// <summary>It has a record, or a node may have a copy.</summary>
+    public bool IsPlaced { get; init; }
+}
 
 /// <summary>Keeps one <see cref="SnapshotReconciler"/> for each volume that has needed one. Thread-safe.</summary>
-internal sealed class SnapshotVolumes(IKubernetes api, IAgents agents, ClusterWatch cluster, TimeProvider time)
+internal sealed class SnapshotVolumes(IKubernetes api, IAgents agents, ClusterWatch cluster, SnapshotWatch watch, TimeProvider time)
 {
     private readonly ConcurrentDictionary<ObjectKey, (SnapshotReconciler Reconciler, IVolumeRecordStore Record)> known = new();
 
@@ -27,7 +31,13 @@ internal sealed class SnapshotVolumes(IKubernetes api, IAgents agents, ClusterWa
         string uid = volume.Value.DataUid;
         (SnapshotReconciler reconciler, IVolumeRecordStore record) =
             known.AddOrUpdate(key, _ => Open(key, uid), (_, present) => present.Reconciler.Uid == uid ? present : Open(key, uid));
-        return new(volume, reconciler, record, VolumeFinalizers.NodesOf(volume.Metadata.Finalizers, cluster.KnownNodes));
+
+        // The layer of an unknown snapshot looks like an orphan, which a former copy would give up. So those copies are left alone.
+        IReadOnlyList<string> holders = VolumeFinalizers.NodesOf(volume.Metadata.Finalizers, cluster.KnownNodes);
+        return new(volume, reconciler, record, watch.MayLackSnapshotsOf(volume) ? [] : holders)
+        {
+            IsPlaced = holders.Count > 0 || volume.Value.Status?.RecordRevision is not null,
+        };
     }
 
     /// <inheritdoc cref="ClusterWatch.IsUnknown"/>

@@ -84,7 +84,7 @@ internal sealed class SnapshotWorker(
         IReadOnlyList<Resource<ReplicatedVolumeSnapshot>> snapshots, SnapshotVolume? volume, CancellationToken token)
     {
         // A volume that was never placed has no layers.
-        if (volume is null or { Holders.Count: 0, Volume.Value.Status: null or { RecordRevision: null } })
+        if (volume is null or { IsPlaced: false })
         {
             return new() { RemovedOwners = [.. snapshots.Select(snapshot => snapshot.Uid)] };
         }

@@ -62,6 +62,12 @@ internal sealed class VmController(
         }
 
         bool hasOrphans = await KillOrphansAsync(key, vm?.Uid, token);
+        if (vm is { IsBeingDeleted: false } && vm.Value.Status?.Record.Machine?.Disks.Any(IsUnknown) == true)
+        {
+            // The disk would look lost, and the VM would be stopped. Its keepers keep their last orders.
+            return ReconcileResult.After(OrphanRecheck);
+        }
+
         if (vm is not null)
         {
             session = sessions.GetOrAdd(key, _ => new(vm, watch, objects, time));
@@ -74,6 +80,8 @@ internal sealed class VmController(
         }
 
         return hasOrphans ? ReconcileResult.After(OrphanRecheck) : ReconcileResult.Done;
+
+        bool IsUnknown(VmDisk disk) => watch.Cluster.IsUnknown(new(key.Namespace, disk.Volume));
     }
 
     /// <summary>Kills the pods whose VM is gone. The cache is no proof of that, because it lacks unreadable and unwatched VMs.</summary>

@@ -58,6 +58,8 @@ internal sealed class VmWatch : IDisposable
         {
             Kind = ProtectedVirtualMachine.KindName,
             MaxObjectBytes = MaxObjectBytes,
+            Budget = new(MemoryBudget.HeapBytes / 12),
+            IsInUse = vm => vm.Status?.Record.Primary is not null,
         };
 
     /// <summary>Volumes and nodes.</summary>

@@ -94,6 +94,8 @@ public sealed class TenantPolicyTests(AdmissionPolicies policies) : IAsyncLifeti
     [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/revert': 'now'}}}",
         "patch replicatedvolumes.colo.dev", "create replicatedvolumesnapshots.colo.dev")]
     [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/snapshot-id': '1'}}}", "delete replicatedvolumesnapshots.colo.dev")]
+    [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/group-ids': 'a=1'}}}", "delete replicatedvolumesnapshots.colo.dev")]
+    [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/keep-backup': 'true', 'example.com/note': 'a'}}}")]
     [InlineData(Schedule, "{'spec': {'keep': {'last': 1}}}",
         "create volumesnapshots.snapshot.storage.k8s.io", "delete volumesnapshots.snapshot.storage.k8s.io")]
     [InlineData(Schedule, "{'spec': {'group': true}}",
@@ -116,7 +118,7 @@ public sealed class TenantPolicyTests(AdmissionPolicies policies) : IAsyncLifeti
     }
 
     [Theory]
-    [InlineData(Snapshot, "'spec': {'volume': 'v'}")]
+    [InlineData(Snapshot, "'spec': {'volume': 'v'}", "get replicatedvolumes.colo.dev")]
     [InlineData(Snapshot, $"'spec': {{'backupTarget': 't', 'backup': '{Backup}'}}", "delete replicatedvolumesnapshots.colo.dev")]
     [InlineData(Volume, "'spec': {'size': '1Gi'}")]
     [InlineData(Volume, "'spec': {'size': '1Gi', 'source': {'volume': 'v'}}", "get replicatedvolumes.colo.dev")]

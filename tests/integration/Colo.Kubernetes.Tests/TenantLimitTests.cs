@@ -48,16 +48,31 @@ public sealed class TenantLimitTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
-    public void Many_tenants_together_stay_within_the_budget_and_leave_a_minimum_to_a_further_one()
+    public void In_a_full_budget_the_largest_tenant_yields_its_unused_objects_first_in_any_order_of_the_list()
     {
-        TenantShares shares = new(shareBytes: 8 << 20, new MemoryBudget(16 << 20));
-        shares.Add("a", 8 << 20);
-        shares.Add("b", 8 << 20);
+        (string Tenant, int Count, bool IsInUse)[] groups = [("a", 90, false), ("b", 60, false), ("b", 30, true), ("victim", 20, true)];
+        foreach (var order in new[] { groups, [.. groups.Reverse()] })
+        {
+            ResourceCache<V1ConfigMap> cache = Fill(share: 100, budget: 100, order);
 
-        shares.HasRoom("c", 2 << 20, isChange: false).ShouldBeFalse();
-        shares.HasRoom("c", 1 << 20, isChange: false).ShouldBeTrue();
-        shares.HasRoom("a", 1 << 20, isChange: true).ShouldBeTrue();
+            cache.List().CountBy(map => map.Key.Namespace).ToDictionary()
+                .ShouldBe(new Dictionary<string, int> { ["a"] = 40, ["b"] = 40, ["victim"] = 20 }, ignoreOrder: true);
+            cache.List().Count(map => map.Value.Immutable == true).ShouldBe(50);
+        }
     }
+
+    [Fact]
+    public void After_a_restart_waiting_objects_take_no_room_from_those_in_use()
+    {
+        ResourceCache<V1ConfigMap> cache = Fill(share: 100, budget: 1000, [("a", 100, false), ("a", 120, true)]);
+
+        cache.List().Count(map => map.Value.Immutable == true).ShouldBe(120);
+        (cache.Unknown.LacksRoom("a", "a"), cache.Unknown.AnyIn("a", "other")).ShouldBe((true, false));
+    }
+
+    [Fact]
+    public void A_tenant_gets_a_minimum_although_other_caches_have_filled_the_budget() =>
+        Fill(share: 100, budget: 0, [("a", 3, false)]).List().Count.ShouldBe(1);
 
     [Fact]
     public void Beyond_the_names_that_are_kept_every_object_of_that_namespace_is_unknown_until_a_list_shows_otherwise()
@@ -117,4 +132,21 @@ public sealed class TenantLimitTests(KubeApiServerFixture kube) : IDisposable
     }
 
     public void Dispose() => client.Dispose();
+
+    /// <summary>Each object takes 1 MiB.</summary>
+    private static ResourceCache<V1ConfigMap> Fill(long share, long budget, (string Tenant, int Count, bool IsInUse)[] groups)
+    {
+        ResourceType<V1ConfigMap> type = Type with { MaxTenantBytes = share << 20, IsInUse = map => map.Immutable == true };
+        ResourceCache<V1ConfigMap> cache = new(type, new MemoryBudget(budget << 20), map => map.Key.Namespace);
+        foreach ((string tenant, int count, bool isInUse) in groups)
+        {
+            for (int i = 0; i < count; i++)
+            {
+                V1ObjectMeta metadata = new() { NamespaceProperty = tenant, Name = $"{isInUse}-{i}", ResourceVersion = "1" };
+                cache.Apply(new(new(metadata, new() { Immutable = isInUse }), 1 << 20, default));
+            }
+        }
+
+        return cache;
+    }
 }

@@ -44,16 +44,22 @@ public sealed class LargeObjectTests(KubeApiServerFixture kube) : ClusterTest(ku
     [Fact]
     public async Task An_operator_with_a_small_heap_reports_orphans_and_fails_over_beside_volumes_that_would_fill_it()
     {
+        const int Count = 40;
         string tenant = await kube.NewNamespaceAsync();
         LargeObjects objects = new(Cluster.Server, tenant);
         await PrepareVolumesAsync();
-        await objects.CreateAsync(Volumes, Unplaced, "large", 40, Large());
+        await objects.CreateAsync(Volumes, Unplaced, "large", Count, Large());
 
         OperatorProcess limited = StartOperatorWithHeap(96 << 20, tenant);
 
         await OnlyTheDeletedVolumeIsAnOrphanAsync(limited);
         await FailOverAsync(limited);
-        await Cluster.Server.SendAsync(HttpMethod.Delete, objects.PathOf(Volumes));
+
+        // On a busy machine, one request for all of them exceeds the client's timeout.
+        for (int i = 0; i < Count; i++)
+        {
+            await Cluster.Server.SendAsync(HttpMethod.Delete, $"{objects.PathOf(Volumes)}/large-{i:000}");
+        }
     }
 
     [Fact]
@@ -92,7 +98,7 @@ public sealed class LargeObjectTests(KubeApiServerFixture kube) : ClusterTest(ku
         foreach ((Kind kind, string fields, bool isKept) in KindsOfTenants())
         {
             await objects.CreateAsync(kind, fields, "large", 300, Large());
-            await (isKept ? objects.CreateAsync(kind, fields, "dense", 40, Dense()) : Task.CompletedTask);
+            await (isKept ? objects.CreateAsync(kind, fields, "dense", 100, Dense()) : Task.CompletedTask);
             Say($"{DateTime.UtcNow:T} created {kind.Name}");
         }
 

@@ -14,6 +14,14 @@ internal sealed class NamespaceLimit(ClusterWatch cluster, SnapshotWatch snapsho
     /// <param name="claimNamespace">Null if the request names no claim.</param>
     public void RequireRoom(string? claimNamespace, int added)
     {
+        if (claimNamespace is not null && (cluster.LacksRoomForClaimsOf(claimNamespace) || snapshots.LacksRoomForClaimsOf(claimNamespace)))
+        {
+            throw CsiError.Of(
+                StatusCode.ResourceExhausted,
+                $"The operator has no memory for more volumes and snapshots of the namespace {claimNamespace}. "
+                + "Delete some, or ask your administrator to raise its memory limit.");
+        }
+
         if (options.CsiNamespaceLimit == 0 || claimNamespace is null)
         {
             return;
