@@ -102,16 +102,17 @@ internal sealed class ResourceCache<T>(ResourceType<T> type, MemoryBudget budget
     /// <summary>Returns its memory to the budget. Only reads may follow.</summary>
     public void Close() => shares.Clear();
 
-    /// <summary>Among the objects of one tenant, only one that is in use displaces one that is not.</summary>
+    /// <summary>An object in use yields only to a smaller tenant's object in use. A tenant's idle ones yield to its used ones.</summary>
     private bool TryMakeRoom(Entry entry, Entry? old)
     {
         long addedBytes = entry.Bytes - (old?.Tenant == entry.Tenant ? old.Bytes : 0);
-        while (shares.WhoMustYield(entry.Tenant, addedBytes, wasAdmitted: old is not null || entry.IsInUse) is { } tenant)
+        while (shares.WhoMustYield(entry.Tenant, addedBytes, isChange: old is not null, entry.IsInUse) is { } tenant)
         {
             bool isOwn = tenant == entry.Tenant;
+            bool sparesUsed = isOwn || !entry.IsInUse;
             Entry? displaced = isOwn && !entry.IsInUse
                 ? null
-                : objects.Values.Where(other => other.Tenant == tenant && !ReferenceEquals(other, old) && !(isOwn && other.IsInUse))
+                : objects.Values.Where(other => other.Tenant == tenant && !ReferenceEquals(other, old) && !(sparesUsed && other.IsInUse))
                     .MaxBy(other => (!other.IsInUse, other.Bytes));
             if (displaced is null)
             {
