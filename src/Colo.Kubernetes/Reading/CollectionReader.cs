@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Globalization;
 using System.Text;
 
@@ -5,6 +6,8 @@ namespace Colo.Kubernetes;
 
 internal sealed class CollectionReader<T>(ApiRequests requests, ResourceType<T> type, ListOptions options)
 {
+    private const int SmallestPage = 4;
+
     /// <summary>
     /// Reads a consistent list in pages, and returns its resource version. If that expires between pages, it begins again without paging.
     /// That costs the server more, but cannot expire.
@@ -70,15 +73,33 @@ internal sealed class CollectionReader<T>(ApiRequests requests, ResourceType<T> 
         return new(await requests.OpenAsync(query.ToString(), timeout, timeout, token), type);
     }
 
-    private async Task<string> ListPagesAsync(int pageSize, TimeSpan timeout, Action<ParsedObject<T>> take, CancellationToken token)
+    /// <summary>
+    /// The server encodes a whole page before it answers. A page of large objects could time out in every attempt, and keep the server
+    /// busy for nothing. So the size of the pages follows their duration.
+    /// </summary>
+    private async Task<string> ListPagesAsync(int maxSize, TimeSpan timeout, Action<ParsedObject<T>> take, CancellationToken token)
     {
-        (string version, string? next) = await ReadPageAsync(pageSize, null, timeout, take, token);
-        while (next is not null)
+        (int size, string? next) = (maxSize, null);
+        while (true)
         {
-            (version, next) = await ReadPageAsync(pageSize, next, timeout, take, token);
-        }
+            Stopwatch watch = Stopwatch.StartNew();
+            try
+            {
+                (string version, next) = await ReadPageAsync(size, next, timeout, take, token);
+                if (next is null)
+                {
+                    return version;
+                }
+            }
+            catch (ApiException e) when (e.IsTransient && CanShrink())
+            {
+                // The same page is read again, with fewer objects.
+            }
 
-        return version;
+            size = CanShrink() ? Math.Max(SmallestPage, size / 5) : watch.Elapsed < timeout / 16 ? Math.Min(maxSize, 2 * size) : size;
+
+            bool CanShrink() => size > SmallestPage && watch.Elapsed > timeout / 4;
+        }
     }
 
     private StringBuilder Query()

@@ -48,6 +48,17 @@ public sealed class TenantLimitTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
+    public async Task A_list_whose_full_pages_time_out_is_read_in_smaller_ones()
+    {
+        string space = await kube.NewNamespaceAsync();
+        await new ResourceClient<V1ConfigMap>(client, Type).CreateAsync(space, Cluster.ConfigMap("a"), default);
+        using k8s.Kubernetes slow = Cluster.Connect(kube.Server, null, new FullPagesHang());
+        ResourceClient<V1ConfigMap> maps = new(slow, Type) { RequestTimeout = TimeSpan.FromSeconds(4) };
+
+        (await maps.ListAsync(new() { Namespace = space }, default)).Items.ShouldHaveSingleItem();
+    }
+
+    [Fact]
     public void In_a_full_budget_the_largest_tenant_yields_its_unused_objects_first_in_any_order_of_the_list()
     {
         (string Tenant, int Count, bool IsInUse)[] groups = [("a", 90, false), ("b", 60, false), ("b", 30, true), ("victim", 20, true)];
@@ -68,6 +79,18 @@ public sealed class TenantLimitTests(KubeApiServerFixture kube) : IDisposable
 
         cache.List().Count(map => map.Value.Immutable == true).ShouldBe(120);
         (cache.Unknown.LacksRoom("a", "a"), cache.Unknown.AnyIn("a", "other")).ShouldBe((true, false));
+    }
+
+    [Fact]
+    public void In_a_full_budget_an_object_in_use_can_grow_and_yields_to_no_waiting_one()
+    {
+        ResourceCache<V1ConfigMap> cache = Fill(share: 100, budget: 50, [("a", 50, true), ("b", 10, false)]);
+        V1ObjectMeta changed = new() { NamespaceProperty = "a", Name = "True-0", ResourceVersion = "2" };
+
+        cache.Apply(new(new(changed, new() { Immutable = true }), 2 << 20, default));
+
+        cache.List().Count(map => map.Value.Immutable == true).ShouldBe(50);
+        cache.Get(new("a", "True-0"))!.ResourceVersion.ShouldBe("2");
     }
 
     [Fact]
@@ -148,5 +171,15 @@ public sealed class TenantLimitTests(KubeApiServerFixture kube) : IDisposable
         }
 
         return cache;
+    }
+
+    private sealed class FullPagesHang : DelegatingHandler
+    {
+        protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        {
+            bool isFull = request.RequestUri!.Query.Contains($"limit={InformerOptions.DefaultPageSize}", StringComparison.Ordinal);
+            await Task.Delay(isFull ? Timeout.Infinite : 0, cancellationToken);
+            return await base.SendAsync(request, cancellationToken);
+        }
     }
 }

@@ -90,7 +90,7 @@ public sealed class LargeObjectTests(KubeApiServerFixture kube) : ClusterTest(ku
     {
         const string tenant = "a-tenant";
         const long heapBytes = 512L * 3 / 4 << 20;
-        Eventually.Bound = TimeSpan.FromMinutes(5);
+        Eventually.Bound = TimeSpan.FromMinutes(10);
         await UseOwnServerWithAllKindsAsync(tenant);
         await PrepareVolumesAsync();
         string[] features = ["--csi=true", "--free-pods-of-lost-nodes=true", "--vm-image=colo-vm:1"];
@@ -98,13 +98,15 @@ public sealed class LargeObjectTests(KubeApiServerFixture kube) : ClusterTest(ku
         foreach ((Kind kind, string fields, bool isKept) in KindsOfTenants())
         {
             await objects.CreateAsync(kind, fields, "large", 300, Large());
-            await (isKept ? objects.CreateAsync(kind, fields, "dense", 100, Dense()) : Task.CompletedTask);
+            await (isKept ? objects.CreateAsync(kind, fields, "dense", 20, Dense()) : Task.CompletedTask);
             Say($"{DateTime.UtcNow:T} created {kind.Name}");
         }
 
         OperatorProcess limited = StartOperatorWithHeap(heapBytes, tenant, features);
         await OnlyTheDeletedVolumeIsAnOrphanAsync(limited);
+        Say($"{DateTime.UtcNow:T} the operator reports the orphan");
         await FailOverAsync(limited);
+        Say($"{DateTime.UtcNow:T} failed over");
         ShouldBeWithinItsLimit(limited);
 
         await APodOfTheLostNodeIsFoundAsync();

@@ -1,3 +1,4 @@
+using System.Net;
 using System.Net.Http.Json;
 using System.Text;
 using System.Text.Json.Nodes;
@@ -93,10 +94,13 @@ internal sealed class EtcdServer : IAsyncDisposable
         http.Dispose();
     }
 
-    private async Task<JsonNode> CallAsync(string method, JsonObject request)
+    /// <summary>While a database of gigabytes grows, etcd lets some requests time out.</summary>
+    private async Task<JsonNode> CallAsync(string method, JsonObject request, int attempts = 10)
     {
         using HttpResponseMessage answer = await http.PostAsJsonAsync("/v3/kv/" + method, request);
-        return JsonNode.Parse(await answer.EnsureSuccessStatusCode().Content.ReadAsStringAsync())!;
+        return answer.StatusCode == HttpStatusCode.ServiceUnavailable && attempts > 1
+            ? await CallAsync(method, request, attempts - 1)
+            : JsonNode.Parse(await answer.EnsureSuccessStatusCode().Content.ReadAsStringAsync())!;
     }
 
     private static async Task<bool> IsHealthyAsync(HttpClient http)
