@@ -19,6 +19,9 @@ internal sealed class S3Store(S3Options options, TimeProvider time) : IObjectSto
     /// <summary>A slower transfer counts as stalled.</summary>
     private const int SlowestBytesPerSecond = 32 << 10;
 
+    /// <summary>Sorts after the names in a repository, and after those of repositories.</summary>
+    private const string AfterAllNames = "~";
+
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(30);
 
@@ -33,17 +36,21 @@ internal sealed class S3Store(S3Options options, TimeProvider time) : IObjectSto
             Prefix = options.Folder + (folder.Length > 0 ? folder + "/" : ""),
             Delimiter = recursive ? null : "/",
         };
-        do
+        while (true)
         {
             ListObjectsV2Response page =
                 await SendAsync($"list {folder}/", ListAttempts, 0, limit => client.ListObjectsV2Async(request, limit), token);
             listing.Files.AddRange((page.S3Objects ?? []).Select(file => new StoredFile(
                 LastPart(file.Key), file.Size ?? 0, new(file.LastModified?.ToUniversalTime() ?? DateTime.UnixEpoch))));
             listing.Folders.AddRange((page.CommonPrefixes ?? []).Select(prefix => LastPart(prefix.TrimEnd('/'))));
-            request.ContinuationToken = page.IsTruncated == true ? page.NextContinuationToken : null;
+            if (page.IsTruncated != true)
+            {
+                // A store may repeat the folder after which a page starts.
+                return listing with { Folders = [.. listing.Folders.Distinct(StringComparer.Ordinal)] };
+            }
+
+            Continue(request, page);
         }
-        while (request.ContinuationToken is not null);
-        return listing;
     }
 
     public Task<bool> TryReadAsync(string path, long offsetBytes, Memory<byte> destination, CancellationToken token) => SendAsync(
@@ -141,6 +148,23 @@ internal sealed class S3Store(S3Options options, TimeProvider time) : IObjectSto
     }
 
     public void Dispose() => client.Dispose();
+
+    /// <summary>Some stores, such as older Ceph, truncate a page without a token. Its last key then continues the listing.</summary>
+    private void Continue(ListObjectsV2Request request, ListObjectsV2Response page)
+    {
+        if (page.NextContinuationToken is { Length: > 0 } next && next != request.ContinuationToken)
+        {
+            request.ContinuationToken = next;
+            return;
+        }
+
+        string? last = (page.S3Objects ?? []).Select(file => file.Key)
+            .Concat((page.CommonPrefixes ?? []).Select(prefix => prefix + AfterAllNames)).Max(StringComparer.Ordinal);
+        (request.StartAfter, request.ContinuationToken) = string.CompareOrdinal(last, request.StartAfter) > 0
+            ? (last, (string?)null)
+            : throw new BackupException(
+                FailureReason.InvalidTarget, $"the store cuts off its list of bucket {options.Bucket}, and cannot continue it");
+    }
 
     private static string LastPart(string key) => key[(key.LastIndexOf('/') + 1)..];
 
