@@ -28,7 +28,9 @@ internal sealed class BackupException(FailureReason reason, string message) : Ex
     public FailureReason Reason { get; } = reason;
 
     public static BackupException Damaged(string what) =>
-        new(FailureReason.DamagedRepository, $"{what}. Run `restic check --read-data` on the repository");
+        new(
+            FailureReason.DamagedRepository,
+            $"{what}. See 'Repair a repository' in the manual. Never run `restic repair snapshots`, which destroys backups of disks");
 
     /// <summary>It does not name the owner, because a tenant reads it.</summary>
     public static BackupException OtherNamespace(string what, string asker) =>

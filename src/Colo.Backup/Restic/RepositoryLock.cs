@@ -10,6 +10,8 @@ namespace Colo.Backup.Restic;
 /// </remarks>
 internal sealed class RepositoryLock : IAsyncDisposable
 {
+    private const string OwnUser = "colo-backup";
+
     /// <summary>The same times as in restic.</summary>
     private static readonly TimeSpan RefreshInterval = TimeSpan.FromMinutes(5), StaleAge = TimeSpan.FromMinutes(30);
 
@@ -49,7 +51,7 @@ internal sealed class RepositoryLock : IAsyncDisposable
         }
     }
 
-    /// <summary>Does what `restic unlock` does. The caller must be this process's only writer of the repository.</summary>
+    /// <summary>Removes old locks and those of our ended uploads. The caller must be this process's only writer there.</summary>
     /// <returns>The locks that remain, except <paramref name="own"/>.</returns>
     public static async Task<List<LockFile>> RemoveStaleAsync(
         Repository repository, TimeProvider time, string? own, CancellationToken token, int attempts = 3)
@@ -57,7 +59,7 @@ internal sealed class RepositoryLock : IAsyncDisposable
         List<LockFile> held = [];
         foreach (StoredFile file in (await repository.ListAsync(Repository.Locks, token)).Where(f => f.Name != own && f.LengthBytes > 0))
         {
-            if (await repository.TryReadDocumentAsync(Repository.Locks, file, ResticJson.Read<LockFile>, token) is not { } other)
+            if (await TryReadAsync(repository, file, token) is not { } other)
             {
                 // Its holder may have replaced it with a file that the listing lacks.
                 return attempts > 1
@@ -65,7 +67,8 @@ internal sealed class RepositoryLock : IAsyncDisposable
                     : throw new BackupException(FailureReason.RepositoryLocked, $"the lock {file.Name} is listed, but cannot be read");
             }
 
-            bool hasEnded = other.Hostname == Dns.GetHostName()
+            // A container can have the host's name without seeing its processes. Only our own uploads notice that their lock is gone.
+            bool hasEnded = other is { Username: OwnUser, Exclusive: false } && other.Hostname == Dns.GetHostName()
                 && (other.Pid == Environment.ProcessId || !Directory.Exists($"/proc/{other.Pid}"));
             if (hasEnded || time.GetUtcNow() - other.Time > StaleAge)
             {
@@ -107,9 +110,22 @@ internal sealed class RepositoryLock : IAsyncDisposable
         released.Dispose();
     }
 
+    /// <summary>A damaged file counts as an exclusive lock from the time when it was stored.</summary>
+    private static async Task<LockFile?> TryReadAsync(Repository repository, StoredFile file, CancellationToken token)
+    {
+        try
+        {
+            return await repository.TryReadDocumentAsync(Repository.Locks, file, ResticJson.Read<LockFile>, token);
+        }
+        catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository)
+        {
+            return new(file.Written, Exclusive: true, "an unknown host", "", 0);
+        }
+    }
+
     private static async Task<string> WriteAsync(Repository repository, TimeProvider time, CancellationToken token)
     {
-        LockFile file = new(time.GetUtcNow(), Exclusive: false, Dns.GetHostName(), "colo-backup", Environment.ProcessId);
+        LockFile file = new(time.GetUtcNow(), Exclusive: false, Dns.GetHostName(), OwnUser, Environment.ProcessId);
         return (await repository.WriteAsync(Repository.Locks, repository.SealDocument(ResticJson.Write(file)), token)).ToString();
     }
 

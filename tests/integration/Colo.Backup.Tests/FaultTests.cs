@@ -79,7 +79,7 @@ public sealed class FaultTests : IAsyncDisposable
     }
 
     [Fact, Trait("Run", "rare")]
-    public async Task An_upload_waits_for_an_exclusive_lock_until_its_holder_is_dead()
+    public async Task An_upload_waits_for_an_exclusive_lock_even_if_it_cannot_see_the_holder()
     {
         await target.StartAsync();
         await target.UploadAsync(target.Agent.Serve(1, ComputedDisk.Of(RandomBytes(MiB))));
@@ -97,8 +97,48 @@ public sealed class FaultTests : IAsyncDisposable
             (await target.FailAsync(request)).Reason.ShouldBe("RepositoryLocked");
         }
 
+        await target.StartAsync();
+        (await target.FailAsync(request)).Reason.ShouldBe("RepositoryLocked");
+        await target.ResticAsync("unlock");
         await target.UploadAsync(request);
         target.Files("locks").ShouldBeEmpty();
+    }
+
+    [Fact]
+    public async Task A_damaged_lock_blocks_uploads_only_until_it_is_old()
+    {
+        await target.StartAsync();
+        await target.UploadAsync(target.Agent.Serve(1, ComputedDisk.Of(RandomBytes(MiB))));
+        string garbage = Path.Combine(target.Folder, Repository, "locks", new string('a', 64));
+        await File.WriteAllBytesAsync(garbage, RandomBytes(200));
+        UploadBackupRequest request = target.Agent.Serve(2, ComputedDisk.Of(RandomBytes(MiB, seed: 2)));
+        (await target.FailAsync(request)).Reason.ShouldBe("RepositoryLocked");
+
+        File.SetLastWriteTimeUtc(garbage, DateTime.UtcNow - TimeSpan.FromHours(1));
+
+        await target.UploadAsync(request);
+        target.Files("locks").ShouldBeEmpty();
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task The_repair_of_the_manual_and_a_new_backup_make_an_older_one_whole_again()
+    {
+        await target.StartAsync();
+        byte[] bytes = RandomBytes(8 * MiB);
+        string older = (await target.UploadAsync(target.Agent.Serve(1, ComputedDisk.Of(bytes)))).Reference;
+        FileInfo pack = target.Files("data")[0];
+        byte[] stored = await File.ReadAllBytesAsync(pack.FullName);
+        stored[6 * MiB] ^= 1;
+        await File.WriteAllBytesAsync(pack.FullName, stored);
+        ToolResult check = await target.TryResticAsync("check", "--read-data");
+        (check.Output + check.Error).ShouldContain($"restic repair packs {pack.Name}");
+
+        await target.ResticAsync("repair", "packs", pack.Name);
+        File.Delete($"pack-{pack.Name}");
+        string newer = (await target.UploadAsync(target.Agent.Serve(2, ComputedDisk.Of(bytes), (1, [])))).Reference;
+
+        await target.ShouldHoldAsync(older, bytes);
+        await target.ShouldHoldAsync(newer, bytes);
     }
 
     [Fact, Trait("Run", "rare")]
