@@ -61,6 +61,10 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
             ? list
             : throw new ApiException(ApiErrorKind.TooLong, $"the list of {Type.Plural} needs too much memory");
 
+    /// <summary>Throws unless the kind can be listed. The server reads one object, whereas a selector would make it read all.</summary>
+    public Task ProbeAsync(CancellationToken token) =>
+        new CollectionReader<T>(requests, Type, new()).ReadPageAsync(1, null, RequestTimeout, _ => { }, token);
+
     /// <summary>Keeps the matching objects that have room. No tenant can make it fail, so check the result for unknown objects.</summary>
     public async Task<ResourceList<T>> SelectAsync(ListOptions options, Predicate<Resource<T>> matches, CancellationToken token) =>
         (await CollectAsync(options, matches, token)).List;

@@ -40,8 +40,7 @@ internal sealed partial class ServedTypes(IKubernetes api, TimeProvider time, IL
         {
             try
             {
-                // The selector keeps the answer empty.
-                await new ResourceClient<T>(api, type, time).ListAsync(new() { FieldSelector = "metadata.name=-" }, token);
+                await new ResourceClient<T>(api, type, time).ProbeAsync(token);
                 return type;
             }
             catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
