@@ -27,10 +27,16 @@ internal sealed class BackupException(FailureReason reason, string message) : Ex
 
     public FailureReason Reason { get; } = reason;
 
+    /// <summary>The message of <see cref="Damaged"/> without its advice.</summary>
+    public string? Damage { get; private init; }
+
     public static BackupException Damaged(string what) =>
         new(
             FailureReason.DamagedRepository,
-            $"{what}. See 'Repair a repository' in the manual. Never run `restic repair snapshots`, which destroys backups of disks");
+            $"{what}. Run `backup repair` of kubectl colo or coloctl local. Never run `restic repair snapshots`, which destroys backups")
+        {
+            Damage = what,
+        };
 
     /// <summary>It does not name the owner, because a tenant reads it.</summary>
     public static BackupException OtherNamespace(string what, string asker) =>

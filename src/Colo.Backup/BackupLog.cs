@@ -21,6 +21,15 @@ internal static partial class BackupLog
     [LoggerMessage(7005, LogLevel.Warning, "rejected {Peer}: {Reason}")]
     public static partial void Rejected(this ILogger log, string peer, string reason);
 
+    [LoggerMessage(7020, LogLevel.Warning, "repository {Repository}: {Defect}")]
+    public static partial void FoundDefect(this ILogger log, string repository, string defect);
+
+    [LoggerMessage(7021, LogLevel.Information, "repaired the index of repository {Repository}")]
+    public static partial void Repaired(this ILogger log, string repository);
+
+    [LoggerMessage(7022, LogLevel.Warning, "the restore of {Reference} skips {LengthBytes} bytes at offset {OffsetBytes}")]
+    public static partial void Skipped(this ILogger log, string reference, long offsetBytes, long lengthBytes);
+
     public static Contracts.BackupFailure Report(this ILogger log, string operation, Exception e)
     {
         Contracts.BackupFailure failure = BackupException.Describe(e);

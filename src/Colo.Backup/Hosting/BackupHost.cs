@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Colo.Backup.Checks;
 using Colo.Backup.Restic;
 using Colo.Backup.Restores;
 using Colo.Backup.Retention;
@@ -44,7 +45,7 @@ public static class BackupHost
             .AddSingleton<AgentConnections>().AddSingleton<Uploader>().AddSingleton<RestoreExports>().AddSingleton<Jobs>()
             .AddSingleton<RestoreListener>().AddHostedService(services => services.GetRequiredService<RestoreListener>())
             .AddSingleton<Pruner>().AddHostedService(services => services.GetRequiredService<Pruner>())
-            .AddHostedService<Housekeeping>();
+            .AddSingleton<Checker>().AddHostedService<Housekeeping>();
 
         WebApplication app = builder.Build();
         app.MapGrpcService<BackupApi>();

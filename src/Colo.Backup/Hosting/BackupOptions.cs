@@ -54,6 +54,12 @@ public sealed class BackupOptions : IProgramOptions
         Most = "720h")]
     public TimeSpan PruneInterval { get; init; } = TimeSpan.FromHours(24);
 
+    [Option("DURATION", "time between two read-backs of a repository. 0s turns them off", Least = "0s", Most = "720h")]
+    public TimeSpan CheckInterval { get; init; } = TimeSpan.FromHours(24);
+
+    [Option("N", "number of read-backs that together read all data of a repository", Least = "1", Most = "1000")]
+    public int CheckShares { get; init; } = 30;
+
     [Option("FILE", "the program restic, version 0.14 or later. Only a prune needs it")]
     public string Restic { get; init; } = "restic";
 

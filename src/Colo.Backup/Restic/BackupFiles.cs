@@ -17,6 +17,11 @@ internal sealed class BackupFiles
     /// <summary>About 30 MiB.</summary>
     private const int MaxCached = 30_000;
 
+    private const int RecentFiles = 16;
+
+    /// <summary>The difference of clocks that S3 accepts.</summary>
+    private static readonly TimeSpan MaxWriteDelay = TimeSpan.FromMinutes(15);
+
     /// <summary>A file never changes. Null stands for a snapshot that another program has made.</summary>
     private readonly ConcurrentDictionary<string, BackupFile?> cache = new(StringComparer.Ordinal);
 
@@ -44,22 +49,51 @@ internal sealed class BackupFiles
 
     /// <summary>Returns the backups, the oldest first.</summary>
     /// <param name="damaged">Receives the failure for each file that is left out because it is damaged.</param>
-    public async Task<List<BackupFile>> ListAsync(Repository repository, Action<BackupException>? damaged, CancellationToken token)
+    public async Task<List<BackupFile>> ListAsync(Repository repository, Action<BackupException>? damaged, CancellationToken token) =>
+        await ReadAsync(repository, await repository.ListAsync(Repository.Snapshots, token), (_, e) => damaged?.Invoke(e), token);
+
+    /// <summary>Returns at least the newest backups, and all that were completed since a snapshot was taken. The oldest comes first.</summary>
+    public async Task<(List<BackupFile> Backups, StoredFile[] Damaged)> ListRecentAsync(
+        Repository repository, SnapshotIdentity snapshot, CancellationToken token)
     {
-        ConcurrentBag<BackupFile?> found = [];
-        ParallelOptions parallel = new() { MaxDegreeOfParallelism = Repository.ParallelReads, CancellationToken = token };
-        await Parallel.ForEachAsync(await repository.ListAsync(Repository.Snapshots, token), parallel, async (file, reading) =>
+        List<BackupFile> found = [];
+        ConcurrentBag<StoredFile> damaged = [];
+        List<StoredFile> all = await repository.ListAsync(Repository.Snapshots, token);
+        foreach (StoredFile[] batch in all.OrderByDescending(file => file.Written).Chunk(RecentFiles))
+        {
+            // The files of a copied repository were written in any order.
+            List<BackupFile> read = await ReadAsync(repository, batch, (file, _) => damaged.Add(file), token);
+            found.AddRange(read);
+            if (read.Count > 0 && read.TrueForAll(backup => backup.Stored.CompletedUnixMilliseconds < snapshot.TimeUnixMilliseconds)
+                && read.Max(backup => backup.Stored.CompletedUnixMilliseconds) > (batch[0].Written - MaxWriteDelay).ToUnixTimeMilliseconds())
+            {
+                break;
+            }
+        }
+
+        return ([.. found.OrderBy(OrderOf, StringComparer.Ordinal)], [.. damaged]);
+    }
+
+    public async Task SetDamagedAsideAsync(Repository repository, IEnumerable<StoredFile> files, CancellationToken token)
+    {
+        foreach (StoredFile file in files)
         {
             try
             {
-                found.Add(await TryReadAsync(repository, file, reading));
+                await TryReadAgainAsync(repository, file, token);
             }
             catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository)
             {
-                damaged?.Invoke(e);
+                await repository.SetAsideAsync(Repository.Snapshots, file, token);
             }
-        });
-        return [.. found.OfType<BackupFile>().OrderBy(OrderOf, StringComparer.Ordinal)];
+        }
+    }
+
+    /// <summary>Bypasses the cache, which hides later damage.</summary>
+    public Task<BackupFile?> TryReadAgainAsync(Repository repository, StoredFile file, CancellationToken token)
+    {
+        cache.TryRemove($"{repository.Path}/{file.Name}", out _);
+        return TryReadAsync(repository, file, token);
     }
 
     public static string OrderOf(BackupFile backup) => $"{backup.Stored.Snapshot.TimeUnixMilliseconds:D15}{backup.Name}";
@@ -80,6 +114,24 @@ internal sealed class BackupFiles
         }
 
         return backup;
+    }
+
+    private async Task<List<BackupFile>> ReadAsync(
+        Repository repository, IEnumerable<StoredFile> files, Action<StoredFile, BackupException> damaged, CancellationToken token)
+    {
+        ConcurrentBag<BackupFile?> found = [];
+        await Parallel.ForEachAsync(files, Repository.InParallel(token), async (file, reading) =>
+        {
+            try
+            {
+                found.Add(await TryReadAsync(repository, file, reading));
+            }
+            catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository)
+            {
+                damaged(file, e);
+            }
+        });
+        return [.. found.OfType<BackupFile>().OrderBy(OrderOf, StringComparer.Ordinal)];
     }
 
     private static string TagOf(FieldDescriptor field) => field.Name.Replace('_', '-');

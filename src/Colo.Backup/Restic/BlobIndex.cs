@@ -1,5 +1,4 @@
 using System.Runtime.InteropServices;
-using Colo.Backup.Stores;
 
 namespace Colo.Backup.Restic;
 
@@ -21,45 +20,61 @@ internal sealed class BlobIndex
     /// <summary>A hash table with linear probing, at most half full. Each slot holds a blob's number plus one.</summary>
     private int[] slots = new int[2 * ChunkEntries];
     private int count;
+    private bool isRecovered;
 
-    private BlobIndex(HashSet<string> files) => Files = files;
+    public Inventory Inventory { get; private set; } = null!;
 
-    /// <summary>The index files that were read.</summary>
-    public HashSet<string> Files { get; }
-
-    /// <summary>Leaves out damaged index files, and packs that are missing or cut off. So an upload stores their blobs again.</summary>
+    /// <summary>Leaves out damaged index files and suspect packs. So an upload stores their blobs again.</summary>
     public static async Task<BlobIndex> LoadAsync(Repository repository, CancellationToken token)
     {
-        // A pack is written before its index file, so this order misses none.
-        List<StoredFile> files = await repository.ListAsync(Repository.Indexes, token);
-        Dictionary<BlobId, long> lengths = [];
-        (await repository.ListAsync(Repository.Packs, token)).ForEach(pack => lengths[BlobId.Parse(pack.Name)] = pack.LengthBytes);
-        BlobIndex index = new([.. files.Select(file => file.Name)]);
-        ParallelOptions parallel = new() { MaxDegreeOfParallelism = Repository.ParallelReads, CancellationToken = token };
-        await Parallel.ForEachAsync(files, parallel, async (file, reading) =>
-        {
-            try
-            {
-                foreach (Pack pack in await repository.TryReadDocumentAsync(Repository.Indexes, file, IndexFile.Read, reading) ?? [])
-                {
-                    long length = lengths.GetValueOrDefault(pack.Id);
-                    if (pack.Blobs.TrueForAll(blob => (long)blob.Offset + blob.StoredBytes < length))
-                    {
-                        index.Add(pack);
-                    }
-                }
-            }
-            catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository)
-            {
-                // A restore reports the blobs that it then lacks.
-            }
-        });
+        BlobIndex index = new();
+        index.Inventory = await Inventory.ReadAsync(repository, index.Add, token);
         return index;
     }
 
-    /// <summary>True if a prune or an upload has changed the index files since they were read.</summary>
-    public async Task<bool> IsOutdatedAsync(Repository repository, CancellationToken token) =>
-        !Files.SetEquals((await repository.ListAsync(Repository.Indexes, token)).Select(file => file.Name));
+    /// <summary>Adds each blob that a repair would save, without changing the repository. An upload must not use the result.</summary>
+    /// <returns>False if that was done before.</returns>
+    public async Task<bool> TryRecoverAsync(Repository repository, CancellationToken token)
+    {
+        if (Interlocked.Exchange(ref isRecovered, true))
+        {
+            return false;
+        }
+
+        await Parallel.ForEachAsync(Inventory.Suspects.Keys.Concat(Inventory.Unlisted), Repository.InParallel(token), async (id, reading) =>
+        {
+            if (await ExamineAsync(repository, id, reading) is ({ } pack, var content))
+            {
+                Add(pack with { Blobs = content?.Intact ?? pack.Blobs });
+            }
+        });
+
+        // A restore does not read this blob.
+        _ = Find(DiskContent.Zeroes) == Missing ? Reserve(DiskContent.Zeroes) : 0;
+        return true;
+    }
+
+    /// <summary>Finds out what a suspect or unlisted pack holds.</summary>
+    /// <returns>No pack if its list of blobs is lost. No content if there is no reason to distrust it.</returns>
+    public async Task<(Pack? Pack, PackContent? Content)> ExamineAsync(Repository repository, BlobId id, CancellationToken token)
+    {
+        long length = Inventory.Lengths.GetValueOrDefault(id);
+        bool isSuspect = Inventory.Suspects.TryGetValue(id, out Pack? pack) || Inventory.Noted.Contains(id);
+        pack ??= await PackContent.TryReadHeaderAsync(repository, id, length, token);
+        return (pack, pack is not null && isSuspect ? await PackContent.ReadAsync(repository, pack, length, token) : null);
+    }
+
+    public bool Has(PackedBlob blob) => blob.IsTree ? FindTree(blob.Id) is not null : Find(blob.Id) != Missing;
+
+    /// <summary>True if one of these blobs is in one of these packs.</summary>
+    public bool IsAnyIn(int[] numbers, HashSet<BlobId> wanted)
+    {
+        lock (gate)
+        {
+            return wanted.Count > 0
+                && Array.Exists(numbers, number => number != Missing && At(number).Pack is >= 0 and int at && wanted.Contains(packs[at]));
+        }
+    }
 
     /// <returns>The number of the data blob, or <see cref="Missing"/>.</returns>
     public int Find(BlobId id)
@@ -104,7 +119,7 @@ internal sealed class BlobIndex
         }
     }
 
-    private void Add(Pack pack)
+    public void Add(Pack pack)
     {
         lock (gate)
         {
@@ -113,7 +128,7 @@ internal sealed class BlobIndex
             {
                 if (blob.IsTree)
                 {
-                    trees[blob.Id] = (pack.Id, blob);
+                    trees.TryAdd(blob.Id, (pack.Id, blob));
                 }
                 else if (SlotOf(blob.Id) == 0)
                 {

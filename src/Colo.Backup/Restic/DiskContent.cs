@@ -39,6 +39,10 @@ internal sealed class DiskContent
     /// <summary>For each position, the blob's number in <see cref="Index"/>, or <see cref="BlobIndex.Missing"/>.</summary>
     public int[] Blobs { get; }
 
+    public bool IsComplete => !Blobs.AsSpan().Contains(BlobIndex.Missing);
+
+    private BlobId TreePack { get; init; }
+
     private static ReadOnlySpan<byte> ListStart => "\"content\":["u8;
 
     public static async Task<DiskContent> LoadAsync(Repository repository, BlobIndex index, BackupFile backup, CancellationToken token)
@@ -48,10 +52,11 @@ internal sealed class DiskContent
         byte[] message = GC.AllocateUninitializedArray<byte>(tree.StoredBytes);
         if (!await repository.TryReadPackAsync(pack, tree.Offset, message, token) || !repository.Key.TryOpen(message))
         {
+            await repository.Notes.AddAsync(repository, pack, token);
             throw BackupException.Damaged($"{what} in pack {pack} is damaged");
         }
 
-        DiskContent content = new(index, backup.Stored.Snapshot.SizeBytes);
+        DiskContent content = new(index, backup.Stored.Snapshot.SizeBytes) { TreePack = pack };
         try
         {
             MemoryStream stored = new(message, CipherKey.NonceBytes, message.Length - CipherKey.Overhead);
@@ -63,6 +68,18 @@ internal sealed class DiskContent
             throw BackupException.Damaged($"{what} is not that of a disk: {e.Message}");
         }
     }
+
+    /// <summary>Loads the content, and looks for what the index lacks in damaged and unlisted packs. Blobs may still be missing.</summary>
+    public static async Task<DiskContent> RecoverAsync(Repository repository, BlobIndex index, BackupFile backup, CancellationToken token)
+    {
+        DiskContent? listed = index.FindTree(backup.Tree) is null ? null : await LoadAsync(repository, index, backup, token);
+        bool mayHaveMore = listed?.IsComplete != true && await index.TryRecoverAsync(repository, token);
+        return listed is null || mayHaveMore ? await LoadAsync(repository, index, backup, token) : listed;
+    }
+
+    public IEnumerable<int> MissingPositions() => Enumerable.Range(0, Blobs.Length).Where(position => Blobs[position] == BlobIndex.Missing);
+
+    public bool DependsOn(HashSet<BlobId> packs) => packs.Contains(TreePack) || Index.IsAnyIn(Blobs, packs);
 
     public int LengthAt(int position) => (int)Math.Min(BlobBytes, SizeBytes - ((long)position * BlobBytes));
 

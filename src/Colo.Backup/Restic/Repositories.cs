@@ -15,7 +15,6 @@ internal sealed class Repositories(IObjectStore store, KeyFiles keys)
     private const int MaxPathLength = 135;
 
     private const int Version = 2;
-    private const string ConfigFile = "config";
     private const int MaxKeyOrConfigBytes = 64 << 10;
 
     /// <summary>Each can cost a key derivation. restic tries as many.</summary>
@@ -25,6 +24,8 @@ internal sealed class Repositories(IObjectStore store, KeyFiles keys)
     private const string ChunkerPolynomial = "3da3358b4dc173";
 
     private readonly ConcurrentDictionary<string, SemaphoreSlim> writers = new(StringComparer.Ordinal);
+
+    public DamageNotes Notes { get; } = new(store);
 
     public static bool IsPath(string path) => path.Length <= MaxPathLength && path.Split('/') is { Length: <= MaxDepth } parts
         && parts.All(part => part.Length > 0 && part.All(c => char.IsAsciiLetterLower(c) || char.IsAsciiDigit(c) || c == '-'));
@@ -48,7 +49,7 @@ internal sealed class Repositories(IObjectStore store, KeyFiles keys)
     public async IAsyncEnumerable<string> FindAsync(string folder, string first, [EnumeratorCancellation] CancellationToken token)
     {
         Listing listing = await store.ListAsync(folder, recursive: false, token);
-        if (folder.Length > 0 && listing.Files.Exists(file => file.Name == ConfigFile))
+        if (folder.Length > 0 && (listing.Files.Exists(IsConfig) || HasSpares(listing)))
         {
             yield return folder;
             yield break;
@@ -69,19 +70,22 @@ internal sealed class Repositories(IObjectStore store, KeyFiles keys)
     public async Task<Repository?> TryOpenAsync(string path, CancellationToken token)
     {
         Listing top = await store.ListAsync(path, recursive: false, token);
-        if (top.Files.Find(file => file.Name == ConfigFile) is not { Name: not null } file)
+        if (!top.Files.Exists(IsConfig) && !top.Folders.Intersect([Repository.Snapshots, Repository.Indexes], StringComparer.Ordinal).Any())
         {
-            return top.Folders.Intersect([Repository.Snapshots, Repository.Indexes], StringComparer.Ordinal).Any()
-                ? throw BackupException.Damaged($"{path}/{ConfigFile} is missing")
-                : null;
+            return null;
         }
 
-        byte[] config = await ReadAsync(path, file, token);
-        Repository repository = await TryUnlockAsync(path, config, token) ?? throw BackupException.Damaged($"{path} has no key file");
-        int version = ResticJson.Read<Config>(CipherKey.TextOf(config)).Version;
-        return version == Version
-            ? repository
-            : throw new BackupException(FailureReason.InvalidTarget, $"{path} has restic's format {version}, but must have {Version}");
+        try
+        {
+            return await OpenAsync(path, (path, top), $"{path}/{Repository.Keys}", token);
+        }
+        catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository && HasSpares(top))
+        {
+            string spares = $"{path}/{SpareFiles.Folder}";
+            Repository repository = await OpenAsync(path, (spares, await store.ListAsync(spares, recursive: false, token)), spares, token);
+            repository.Defect = e.Damage ?? e.Message;
+            return repository;
+        }
     }
 
     public async Task<Repository> OpenOrCreateAsync(string path, CancellationToken token)
@@ -91,33 +95,86 @@ internal sealed class Repositories(IObjectStore store, KeyFiles keys)
             return existing;
         }
 
+        await RequireTargetPasswordAsync(path, token);
+
         // An interrupted creation has left its key.
-        Repository created = await TryUnlockAsync(path, config: null, token) ?? await CreateKeyAsync(path, token);
+        Repository created =
+            await TryUnlockAsync(path, $"{path}/{Repository.Keys}", config: null, token) ?? await CreateKeyAsync(path, token);
         byte[] config = created.Key.SealCopy(ResticJson.Write(
             new Config(Version, RandomNumberGenerator.GetHexString(BlobId.Digits, lowercase: true), ChunkerPolynomial)));
-        await store.WriteAsync($"{path}/{ConfigFile}", config, SHA256.HashData(config), token);
-        return created;
+        await store.WriteAsync($"{path}/{Repository.Config}", config, SHA256.HashData(config), token);
+        return new(store, Notes, path, created.Key) { KeyFile = created.KeyFile, ConfigFile = config };
+    }
+
+    public Task RenewSparesAsync(Repository repository, CancellationToken token) => SpareFiles.RenewAsync(store, repository, token);
+
+    private static bool IsConfig(StoredFile file) => file.Name == Repository.Config;
+
+    private static bool HasSpares(Listing top) => top.Folders.Contains(SpareFiles.Folder, StringComparer.Ordinal);
+
+    private async Task<Repository> OpenAsync(string path, (string Path, Listing Listing) folder, string keyFolder, CancellationToken token)
+    {
+        byte[] config = folder.Listing.Files.Find(IsConfig) is { Name: not null } file
+            ? await ReadAsync(folder.Path, file, token)
+            : throw BackupException.Damaged($"{folder.Path}/{Repository.Config} is missing");
+        Repository repository =
+            await TryUnlockAsync(path, keyFolder, config, token) ?? throw BackupException.Damaged($"{path} has no key file");
+        int version = ResticJson.Read<Config>(CipherKey.TextOf(config)).Version;
+        return version == Version
+            ? repository
+            : throw new BackupException(FailureReason.InvalidTarget, $"{path} has restic's format {version}, but must have {Version}");
+    }
+
+    /// <summary>One repository that opens is enough, because those of deleted volumes may keep a former password.</summary>
+    private async Task RequireTargetPasswordAsync(string path, CancellationToken token)
+    {
+        bool isRejected = false;
+
+        // The repositories at another depth belong to a target with a longer prefix.
+        await foreach (string other in FindAsync("", "", token).Where(other => other.AsSpan().Count('/') == path.AsSpan().Count('/')))
+        {
+            try
+            {
+                if ((await store.ListAsync($"{other}/{Repository.Snapshots}", recursive: false, token)).Files.Count > 0
+                    && await TryOpenAsync(other, token) is not null)
+                {
+                    return;
+                }
+            }
+            catch (BackupException e) when (e.Reason != FailureReason.StoreUnavailable)
+            {
+                isRejected |= e.Reason == FailureReason.WrongPassword;
+            }
+        }
+
+        if (isRejected)
+        {
+            throw new BackupException(
+                FailureReason.WrongPassword,
+                "the password opens none of the backups in the target. Correct it, or use another prefix or directory for a new password");
+        }
     }
 
     private async Task<Repository> CreateKeyAsync(string path, CancellationToken token)
     {
-        Repository created = new(store, path, new(RandomNumberGenerator.GetBytes(CipherKey.Bytes)));
-        string name = (await created.WriteAsync(Repository.Keys, keys.Create(created.Key), token)).ToString();
-        if ((await created.ListAsync(Repository.Keys, token)).Exists(file => file.Name != name))
+        CipherKey master = new(RandomNumberGenerator.GetBytes(CipherKey.Bytes));
+        Repository created = new(store, Notes, path, master) { KeyFile = keys.Create(master) };
+        await created.WriteAsync(Repository.Keys, created.KeyFile, token);
+        if ((await created.ListAsync(Repository.Keys, token)).Exists(file => file.Name != created.KeyName))
         {
-            await created.DeleteAsync(Repository.Keys, name, token);
+            await created.DeleteAsync(Repository.Keys, created.KeyName, token);
             throw new BackupException(FailureReason.RepositoryLocked, $"another process is creating {path}");
         }
 
-        return new(store, path, created.Key) { KeyName = name };
+        return created;
     }
 
     /// <summary>Tries the oldest key file first, so files that are added later cost nothing and cannot hide it.</summary>
     /// <param name="config">The key must open it, and decrypts it in place. Null if the repository has none yet.</param>
     /// <returns>Null if there is no key file.</returns>
-    private async Task<Repository?> TryUnlockAsync(string path, byte[]? config, CancellationToken token)
+    private async Task<Repository?> TryUnlockAsync(string path, string folder, byte[]? config, CancellationToken token)
     {
-        string folder = $"{path}/{Repository.Keys}";
+        byte[] stored = [.. config ?? []];
         List<StoredFile> files = (await store.ListAsync(folder, recursive: false, token)).Files.FindAll(file => BlobId.IsName(file.Name));
         BackupException? wrongKey = null, wrongPassword = null, badFile = null;
         foreach (StoredFile file in files.OrderBy(file => file.Written).Take(MaxKeyFiles))
@@ -136,11 +193,11 @@ internal sealed class Repositories(IObjectStore store, KeyFiles keys)
                 }
                 else if (config is null || key.TryOpen(config))
                 {
-                    return new(store, path, key) { KeyName = file.Name };
+                    return new(store, Notes, path, key) { KeyFile = content, ConfigFile = stored };
                 }
                 else
                 {
-                    wrongKey = BackupException.Damaged($"{path}/{ConfigFile} cannot be decrypted");
+                    wrongKey = BackupException.Damaged($"{path}/{Repository.Config} cannot be decrypted");
                 }
             }
             catch (JsonException e)

@@ -5,8 +5,9 @@ using ZstdSharp;
 namespace Colo.Backup.Restic;
 
 /// <summary>The files of an open repository. Each is named by its hash. Thread-safe.</summary>
-internal sealed class Repository(IObjectStore store, string path, CipherKey key)
+internal sealed class Repository(IObjectStore store, DamageNotes notes, string path, CipherKey key)
 {
+    public const string Config = "config";
     public const string Packs = "data";
     public const string Indexes = "index";
     public const string Keys = "keys";
@@ -16,8 +17,14 @@ internal sealed class Repository(IObjectStore store, string path, CipherKey key)
     /// <summary>The fastest regular level of zstd.</summary>
     public const int CompressionLevel = 1;
 
-    /// <summary>Requests at a time for many small files.</summary>
-    public const int ParallelReads = 4;
+    /// <summary>Requests at a time for many files.</summary>
+    private const int ParallelReads = 4;
+
+    /// <summary>Holds damaged snapshot files, which would stop restic.</summary>
+    private const string SetAside = "set-aside";
+
+    /// <summary>A snapshot file has less than a KiB.</summary>
+    private const int MaxSetAsideBytes = 1 << 20;
 
     /// <summary>The largest of restic's index files have a tenth of it.</summary>
     private const int MaxDocumentBytes = 256 << 20;
@@ -29,8 +36,20 @@ internal sealed class Repository(IObjectStore store, string path, CipherKey key)
 
     public CipherKey Key => key;
 
+    public DamageNotes Notes => notes;
+
     /// <summary>The file in keys/ that has opened it.</summary>
-    public string KeyName { get; init; } = "";
+    public byte[] KeyFile { get; init; } = [];
+
+    public string KeyName => BlobId.Of(KeyFile).ToString();
+
+    public byte[] ConfigFile { get; init; } = [];
+
+    /// <summary>Why it was opened with its <see cref="SpareFiles"/>, or null.</summary>
+    public string? Defect { get; set; }
+
+    public static ParallelOptions InParallel(CancellationToken token) =>
+        new() { MaxDegreeOfParallelism = ParallelReads, CancellationToken = token };
 
     public async Task<List<StoredFile>> ListAsync(string kind, CancellationToken token) =>
         (await store.ListAsync($"{path}/{kind}", recursive: kind == Packs, token)).Files.FindAll(file => BlobId.IsName(file.Name));
@@ -82,6 +101,18 @@ internal sealed class Repository(IObjectStore store, string path, CipherKey key)
         catch (Exception e) when (e is ZstdException or JsonException or FormatException or InvalidOperationException)
         {
             throw BackupException.Damaged($"{name} cannot be parsed: {e.Message}");
+        }
+    }
+
+    /// <summary>Moves a file away if a second read confirms that it does not match its name.</summary>
+    public async Task SetAsideAsync(string kind, StoredFile file, CancellationToken token)
+    {
+        byte[] content = new byte[Math.Min(file.LengthBytes, MaxSetAsideBytes)];
+        if ((content.Length == 0 || await store.TryReadAsync(PathOf(kind, file.Name), 0, content, token))
+            && BlobId.Of(content) is var hash && hash != BlobId.Parse(file.Name))
+        {
+            await store.WriteAsync(PathOf(SetAside, file.Name), content, hash.ToArray(), token);
+            await DeleteAsync(kind, file.Name, token);
         }
     }
 

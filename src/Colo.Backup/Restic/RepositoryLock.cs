@@ -31,6 +31,9 @@ internal sealed class RepositoryLock : IAsyncDisposable
         refreshing = RefreshAsync(released.Token);
     }
 
+    /// <summary>No other process had a lock when this one was taken.</summary>
+    public bool WasAlone { get; private set; }
+
     /// <summary>The caller must be this process's only writer of the repository.</summary>
     public static async Task<RepositoryLock> TakeAsync(Repository repository, TimeProvider time, CancellationToken token)
     {
@@ -38,7 +41,9 @@ internal sealed class RepositoryLock : IAsyncDisposable
         try
         {
             // Both sides write first and look afterwards, so at least one sees the other.
-            return (await RemoveStaleAsync(repository, time, taken.name, token)).Find(other => other.Exclusive) is { } holder
+            List<LockFile> others = await RemoveStaleAsync(repository, time, taken.name, token);
+            taken.WasAlone = others.Count == 0;
+            return others.Find(other => other.Exclusive) is { } holder
                 ? throw new BackupException(
                     FailureReason.RepositoryLocked,
                     $"restic on {holder.Hostname} holds an exclusive lock of {repository.Path} (last renewed at {holder.Time:u})")

@@ -1,5 +1,7 @@
 using System.Buffers;
+using System.Collections.Concurrent;
 using Colo.Backup.Restic;
+using Colo.Contracts;
 using ZstdSharp;
 
 namespace Colo.Backup.Restores;
@@ -13,24 +15,34 @@ internal sealed class BackupReader
 
     private readonly Repository repository;
     private readonly SemaphoreSlim reloading = new(1, 1);
-    private volatile Layout layout;
 
-    private BackupReader(Repository repository, BackupFile backup, Layout layout) =>
-        (this.repository, Backup, this.layout) = (repository, backup, layout);
+    /// <summary>The positions that read as zeroes instead of their data.</summary>
+    private readonly ConcurrentDictionary<int, bool> skipped = new();
+
+    private volatile Layout layout = null!;
+
+    private BackupReader(Repository repository, BackupFile backup, bool skipsDamaged) =>
+        (this.repository, Backup, SkipsDamaged) = (repository, backup, skipsDamaged);
 
     public BackupFile Backup { get; }
 
+    public bool SkipsDamaged { get; }
+
+    public BackupDamage? Skipped => skipped.IsEmpty ? null : LostBlocks.Describe(layout.Content, skipped.Keys.Order());
+
     public static async Task<BackupReader> OpenAsync(
-        Repositories repositories, BackupFiles files, BackupReference reference, string asker, CancellationToken token)
+        Repositories repositories, BackupFiles files, BackupReference reference, OpenBackupRequest request, CancellationToken token)
     {
         if (await repositories.TryOpenAsync(reference.Repository, token) is { } repository
             && (await repository.ListAsync(Repository.Snapshots, token)).Find(file => file.Name == reference.Name)
                 is { Name: not null } found
             && await files.TryReadAsync(repository, found, token) is { } backup)
         {
-            return backup.Stored.BelongsTo(asker)
-                ? new(repository, backup, await LoadAsync(repository, backup, token))
-                : throw BackupException.OtherNamespace($"the backup {reference}", asker);
+            BackupReader reader = backup.Stored.BelongsTo(request.Namespace)
+                ? new(repository, backup, request.SkipDamaged)
+                : throw BackupException.OtherNamespace($"the backup {reference}", request.Namespace);
+            await reader.LoadAsync(token);
+            return reader;
         }
 
         throw new BackupException(FailureReason.NoSuchBackup, $"the target has no backup {reference}");
@@ -49,40 +61,86 @@ internal sealed class BackupReader
     /// <param name="destination">Ends with a blob, or with the disk.</param>
     public async Task ReadAsync(int position, Memory<byte> destination, CancellationToken token)
     {
-        for (Layout used = layout; await TryReadAsync(used, position, destination, token) is { } missing; used = layout)
+        for (Layout used = layout; await TryReadAsync(used, position, destination, token) is [Piece first, ..] bad; used = layout)
         {
-            await reloading.WaitAsync(token);
-            try
+            foreach (BlobId pack in bad.Select(piece => piece.Pack).Distinct())
             {
-                if (ReferenceEquals(layout, used))
-                {
-                    layout = await used.Content.Index.IsOutdatedAsync(repository, token)
-                        ? await LoadAsync(repository, Backup, token)
-                        : throw BackupException.Damaged($"pack {missing} of {repository.Path} is missing or cut off");
-                }
+                await repository.Notes.AddAsync(repository, pack, token);
             }
-            finally
+
+            if (await TryReloadAsync(used, token))
             {
-                reloading.Release();
+                continue;
             }
+
+            if (!SkipsDamaged)
+            {
+                throw BackupException.Damaged($"pack {first.Pack} of {repository.Path} is damaged or missing");
+            }
+
+            foreach (Piece piece in bad)
+            {
+                piece.Plain.Span.Clear();
+                skipped[piece.Position] = true;
+            }
+
+            return;
         }
     }
 
-    private static async Task<Layout> LoadAsync(Repository repository, BackupFile backup, CancellationToken token)
+    /// <returns>True if there is a newer layout, in which a prune or a repair may have moved the blobs.</returns>
+    private async Task<bool> TryReloadAsync(Layout used, CancellationToken token)
+    {
+        await reloading.WaitAsync(token);
+        try
+        {
+            if (ReferenceEquals(layout, used) && await used.Content.Index.Inventory.IsOutdatedAsync(repository, token))
+            {
+                await LoadAsync(token);
+            }
+
+            return !ReferenceEquals(layout, used);
+        }
+        finally
+        {
+            reloading.Release();
+        }
+    }
+
+    private async Task LoadAsync(CancellationToken token)
+    {
+        DiskContent content = await LoadContentAsync(token);
+        if (!SkipsDamaged && LostBlocks.Describe(content, content.MissingPositions()) is { } lost)
+        {
+            throw new BackupException(FailureReason.DamagedRepository, lost.Cause.Message);
+        }
+
+        foreach (int position in content.MissingPositions())
+        {
+            skipped[position] = true;
+        }
+
+        int zeroes = content.Index.Find(DiskContent.Zeroes);
+        content.Blobs.AsSpan().Replace(BlobIndex.Missing, zeroes);
+        layout = new(content, zeroes);
+    }
+
+    private async Task<DiskContent> LoadContentAsync(CancellationToken token)
     {
         for (int attempt = 1; ; attempt++)
         {
             BlobIndex index = await BlobIndex.LoadAsync(repository, token);
             try
             {
-                DiskContent content = await DiskContent.LoadAsync(repository, index, backup, token);
-                return content.Blobs.AsSpan().Count(BlobIndex.Missing) is > 0 and int missing
-                    ? throw BackupException.Damaged($"{missing} blobs of {backup.Stored.Reference} are missing")
-                    : new(content, index.Find(DiskContent.Zeroes));
+                DiskContent content = await DiskContent.RecoverAsync(repository, index, Backup, token);
+                if (content.IsComplete || attempt == LoadAttempts || !await index.Inventory.IsOutdatedAsync(repository, token))
+                {
+                    return content;
+                }
             }
             catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository && attempt < LoadAttempts)
             {
-                if (!await index.IsOutdatedAsync(repository, token))
+                if (!await index.Inventory.IsOutdatedAsync(repository, token))
                 {
                     throw;
                 }
@@ -91,8 +149,8 @@ internal sealed class BackupReader
     }
 
     /// <summary>Reads blobs that follow each other in a pack with one request.</summary>
-    /// <returns>A pack that is missing, or null.</returns>
-    private async Task<BlobId?> TryReadAsync(Layout used, int first, Memory<byte> destination, CancellationToken token)
+    /// <returns>The blobs that are damaged or missing.</returns>
+    private async Task<Piece[]> TryReadAsync(Layout used, int first, Memory<byte> destination, CancellationToken token)
     {
         List<Piece> pieces = [];
         for (int position = first; !destination.IsEmpty; position++)
@@ -106,7 +164,9 @@ internal sealed class BackupReader
             }
 
             (BlobId pack, PackedBlob blob) = used.Content.Index.Locate(used.Content.Blobs[position]);
-            pieces.Add(blob.StoredBytes <= 2 * DiskContent.BlobBytes ? new(pack, blob, plain) : throw Damaged(pack, blob));
+            pieces.Add(blob.StoredBytes <= 2 * DiskContent.BlobBytes
+                ? new(position, pack, blob, plain)
+                : throw BackupException.Damaged($"the blob {blob.Id} of {repository.Path} is too large"));
         }
 
         List<List<Piece>> runs = [];
@@ -120,10 +180,10 @@ internal sealed class BackupReader
             runs[^1].Add(piece);
         }
 
-        return Array.Find(await Task.WhenAll(runs.Select(run => TryReadRunAsync(run, token))), missing => missing is not null);
+        return [.. (await Task.WhenAll(runs.Select(run => TryReadRunAsync(run, token)))).SelectMany(bad => bad)];
     }
 
-    private async Task<BlobId?> TryReadRunAsync(List<Piece> run, CancellationToken token)
+    private async Task<List<Piece>> TryReadRunAsync(List<Piece> run, CancellationToken token)
     {
         uint start = run[0].Blob.Offset;
         int length = (int)(run[^1].End - start);
@@ -132,19 +192,12 @@ internal sealed class BackupReader
         {
             if (!await repository.TryReadPackAsync(run[0].Pack, start, stored.AsMemory(0, length), token))
             {
-                return run[0].Pack;
+                return run;
             }
 
             using Decompressor zstd = new();
-            foreach ((BlobId pack, PackedBlob blob, Memory<byte> plain) in run)
-            {
-                if (!TryUnpack(zstd, blob, stored.AsSpan((int)(blob.Offset - start), blob.StoredBytes), plain.Span))
-                {
-                    throw Damaged(pack, blob);
-                }
-            }
-
-            return null;
+            return run.FindAll(piece =>
+                !TryUnpack(zstd, piece.Blob, stored.AsSpan((int)(piece.Blob.Offset - start), piece.Blob.StoredBytes), piece.Plain.Span));
         }
         finally
         {
@@ -167,13 +220,10 @@ internal sealed class BackupReader
         }
     }
 
-    private BackupException Damaged(BlobId pack, PackedBlob blob) =>
-        BackupException.Damaged($"pack {pack} of {repository.Path} is damaged at offset {blob.Offset}");
-
     /// <param name="Zeroes">The number of the blob of zeroes.</param>
     private sealed record Layout(DiskContent Content, int Zeroes);
 
-    private sealed record Piece(BlobId Pack, PackedBlob Blob, Memory<byte> Plain)
+    private sealed record Piece(int Position, BlobId Pack, PackedBlob Blob, Memory<byte> Plain)
     {
         public long End => (long)Blob.Offset + Blob.StoredBytes;
     }

@@ -18,13 +18,14 @@ internal sealed class RestoreExports(TlsOptions tls, TimeProvider time, ILogger<
     /// <summary>The cause of a failed read is reported for this long.</summary>
     private static readonly TimeSpan FailureLifetime = TimeSpan.FromSeconds(30);
 
-    private readonly ConcurrentDictionary<string, Entry> byReference = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<(string Reference, bool SkipsDamaged), Entry> byReference = new();
     private int connections;
 
     /// <returns>Null if the backup is not open, or belongs to another namespace. The location lacks its address.</returns>
-    public OpenBackupReply? TryDescribe(string reference, string asker)
+    public OpenBackupReply? TryDescribe(OpenBackupRequest request)
     {
-        if (!byReference.TryGetValue(reference, out Entry? entry) || !entry.Backup.BelongsTo(asker))
+        if (!byReference.TryGetValue((request.Reference, request.SkipDamaged), out Entry? entry)
+            || !entry.Backup.BelongsTo(request.Namespace))
         {
             return null;
         }
@@ -35,12 +36,13 @@ internal sealed class RestoreExports(TlsOptions tls, TimeProvider time, ILogger<
             Location = new() { Id = entry.Backup.Snapshot.Id, Export = entry.Ticket.Reveal(), CanBind = true },
             Backup = entry.Backup,
             Failure = time.GetElapsedTime(entry.FailedAt) < FailureLifetime ? entry.Failure : null,
+            Skipped = entry.Reader.Skipped,
         };
     }
 
     public void Add(BackupReader reader)
     {
-        Entry entry = new(reader.Backup.Stored) { UsedAt = time.GetTimestamp() };
+        Entry entry = new(reader) { UsedAt = time.GetTimestamp() };
         BackupDisk disk = new(
             reader,
             () => Math.Min(MaxWindowsAhead, TotalWindowsAhead / Math.Max(1, Volatile.Read(ref connections))),
@@ -54,9 +56,13 @@ internal sealed class RestoreExports(TlsOptions tls, TimeProvider time, ILogger<
                 Interlocked.Decrement(ref connections);
                 entry.UsedAt = time.GetTimestamp();
                 disk.DropWindows();
+                foreach (LostRange range in reader.Skipped?.Ranges ?? [])
+                {
+                    log.Skipped(entry.Backup.Reference, range.OffsetBytes, range.LengthBytes);
+                }
             },
         };
-        if (byReference.TryAdd(entry.Backup.Reference, entry))
+        if (byReference.TryAdd((entry.Backup.Reference, reader.SkipsDamaged), entry))
         {
             log.Opened(entry.Backup.Reference);
         }
@@ -64,15 +70,22 @@ internal sealed class RestoreExports(TlsOptions tls, TimeProvider time, ILogger<
 
     /// <summary>True if a backup of this repository is being read.</summary>
     public bool IsReading(string repository) => byReference.Any(
-        open => open.Value.Export.Connections.Count > 0 && BackupReference.TryParse(open.Key)!.Repository == repository);
+        open => open.Value.Export.Connections.Count > 0 && BackupReference.TryParse(open.Key.Reference)!.Repository == repository);
 
     /// <summary>Closes the exports without clients that have been unused for long, or whose backup has been forgotten.</summary>
-    public async Task CloseIdleAsync(string? forgotten = null)
+    public Task CloseIdleAsync(string? forgotten = null) =>
+        CloseAsync(entry => entry.Backup.Reference == forgotten || time.GetElapsedTime(entry.UsedAt) > IdleLifetime);
+
+    /// <summary>Closes the exports without clients that have met damage which an upload or a repair may have healed.</summary>
+    public Task CloseDamagedAsync(string repository) => CloseAsync(entry =>
+        BackupReference.TryParse(entry.Backup.Reference)!.Repository == repository
+        && (entry.Failure is not null || entry.Reader.Skipped is not null));
+
+    private async Task CloseAsync(Predicate<Entry> isUnwanted)
     {
-        foreach ((string reference, Entry entry) in byReference)
+        foreach (((string, bool) key, Entry entry) in byReference)
         {
-            if (entry.Export.Connections.Count == 0 && (reference == forgotten || time.GetElapsedTime(entry.UsedAt) > IdleLifetime)
-                && byReference.TryRemove(reference, out _))
+            if (entry.Export.Connections.Count == 0 && isUnwanted(entry) && byReference.TryRemove(key, out _))
             {
                 await entry.Export.CloseAsync();
                 await entry.Export.Device.DisposeAsync();
@@ -96,9 +109,11 @@ internal sealed class RestoreExports(TlsOptions tls, TimeProvider time, ILogger<
         return new(found is null ? NbdExportAnswer.Unknown("no such backup is open") : NbdExportAnswer.Serve(found.Export));
     }
 
-    private sealed class Entry(StoredBackup backup)
+    private sealed class Entry(BackupReader reader)
     {
-        public StoredBackup Backup => backup;
+        public BackupReader Reader => reader;
+
+        public StoredBackup Backup => reader.Backup.Stored;
 
         public Secret Ticket { get; } = new("backup/" + RandomNumberGenerator.GetHexString(2 * ExportTicket.Bytes, lowercase: true));
 

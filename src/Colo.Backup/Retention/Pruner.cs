@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using Colo.Backup.Checks;
 using Colo.Backup.Hosting;
 using Colo.Backup.Restic;
 using Colo.Backup.Restores;
@@ -100,6 +101,13 @@ internal sealed class Pruner(
         await pruning.WaitAsync(token);
         try
         {
+            if ((await repository.Notes.ListAsync(repository, token)).Count > 0)
+            {
+                // Of two copies of a blob, restic might keep the damaged one.
+                await using RepositoryLock held = await RepositoryLock.TakeAsync(repository, time, token);
+                await new Repair(repository, held, await BlobIndex.LoadAsync(repository, token)).RunAsync(token);
+            }
+
             await RepositoryLock.RemoveStaleAsync(repository, time, own: null, token);
             await restic.PruneAsync(repository, token);
             log.Pruned(repository.Path);

@@ -1,3 +1,4 @@
+using Colo.Backup.Checks;
 using Colo.Backup.Hosting;
 using Colo.Backup.Restic;
 using Colo.Backup.Restores;
@@ -15,6 +16,7 @@ internal sealed class BackupApi(
     BackupFiles files,
     Uploader uploader,
     Pruner pruner,
+    Checker checker,
     RestoreExports exports,
     RestoreListener listener) : BackupService.BackupServiceBase
 {
@@ -39,7 +41,9 @@ internal sealed class BackupApi(
         {
             UploadProgress progress = new(TimeProvider.System);
             running.State = progress;
-            StoredBackup backup = await uploader.RunAsync(() => (UploadBackupRequest)running.Request, progress, token);
+            StoredBackup backup = await uploader.RunAsync(() => (UploadBackupRequest)running.Request, running.Scan, progress, token);
+            checker.Find(request.Repository)?.Stored(Parse(backup.Reference).Name);
+            await exports.CloseDamagedAsync(request.Repository);
             running.State = new UploadBackupReply(progress.Report())
             {
                 Reference = backup.Reference,
@@ -67,7 +71,7 @@ internal sealed class BackupApi(
     public override async Task<ForgetBackupReply> Forget(ForgetBackupRequest request, ServerCallContext context)
     {
         BackupReference? reference = request.Reference.Length > 0 ? Parse(request.Reference) : null;
-        string? upload = reference is null ? UploadName(request.Repository, request.SnapshotId) : null;
+        string? upload = reference is null || request.SnapshotId.Length > 0 ? UploadName(request.Repository, request.SnapshotId) : null;
         string job = JobName($"forgetting {reference?.ToString() ?? $"the {upload}"}", request.Namespace);
         (Job polled, bool isDone) = await jobs.PollAsync(job, request, async (_, token) =>
         {
@@ -77,14 +81,15 @@ internal sealed class BackupApi(
                 return;
             }
 
-            IEnumerable<string> names = reference is not null
-                ? await MayForgetAsync(repository, reference.Name, request.Namespace, token) ? [reference.Name] : []
-                : (await files.ListAsync(repository, damaged: null, token))
-                    .Where(backup => backup.Stored.Snapshot.Id == request.SnapshotId && backup.Stored.BelongsTo(request.Namespace))
-                    .Select(backup => backup.Name);
-            foreach (string name in names)
+            IEnumerable<string> named =
+                reference is not null && await MayForgetAsync(repository, reference.Name, request.Namespace, token) ? [reference.Name] : [];
+            IEnumerable<string> ofSnapshot = (upload is null ? [] : await files.ListAsync(repository, damaged: null, token))
+                .Where(backup => backup.Stored.Snapshot.Id == request.SnapshotId && backup.Stored.BelongsTo(request.Namespace))
+                .Select(backup => backup.Name);
+            foreach (string name in named.Union(ofSnapshot, StringComparer.Ordinal))
             {
                 await pruner.ForgetAsync(repository, name, token);
+                checker.Find(repository.Path)?.Forget(name);
             }
         });
         return new() { Done = isDone, Failure = polled.Failure };
@@ -111,16 +116,40 @@ internal sealed class BackupApi(
     public override async Task<OpenBackupReply> Open(OpenBackupRequest request, ServerCallContext context)
     {
         BackupReference reference = Parse(request.Reference);
-        OpenBackupReply? reply = exports.TryDescribe(request.Reference, request.Namespace);
+        OpenBackupReply? reply = exports.TryDescribe(request);
         if (reply is null)
         {
-            (Job job, _) = await jobs.PollAsync(
-                JobName($"opening {reference}", request.Namespace), request,
-                async (_, token) => exports.Add(await BackupReader.OpenAsync(repositories, files, reference, request.Namespace, token)));
-            reply = exports.TryDescribe(request.Reference, request.Namespace) ?? new() { Failure = job.Failure };
+            string name = JobName($"opening {(request.SkipDamaged ? "the rest of " : "")}{reference}", request.Namespace);
+            (Job job, _) = await jobs.PollAsync(name, request, async (_, token) =>
+            {
+                try
+                {
+                    exports.Add(await BackupReader.OpenAsync(repositories, files, reference, request, token));
+                }
+                catch (BackupException e) when (e.Reason is FailureReason.DamagedRepository or FailureReason.NoSuchBackup)
+                {
+                    checker.Find(reference.Repository)?.Doubt(reference.Name);
+                    throw;
+                }
+            });
+            reply = exports.TryDescribe(request) ?? new() { Failure = job.Failure };
+            if (reply.Skipped is not null)
+            {
+                checker.Find(reference.Repository)?.Doubt();
+            }
         }
 
         reply.Location?.Address = listener.Address;
+        return reply;
+    }
+
+    public override async Task<CheckBackupReply> Check(CheckBackupRequest request, ServerCallContext context)
+    {
+        RequireRepository(request.Repository);
+        Require(request.Backup.Length == 0 || BlobId.IsName(request.Backup), "backup: 64 hexadecimal digits");
+        Require(request.Demand.Length <= BackupCheck.MaxRequestLength, $"demand: at most {BackupCheck.MaxRequestLength} characters");
+        CheckBackupReply reply = await checker.PollAsync(request);
+        await (request.Demand.Length > 0 && !reply.IsRunning ? exports.CloseDamagedAsync(request.Repository) : Task.CompletedTask);
         return reply;
     }
 
@@ -145,9 +174,12 @@ internal sealed class BackupApi(
         return asker.Length == 0 ? operation : $"{operation} for {asker}";
     }
 
+    private static void RequireRepository(string repository) =>
+        Require(Repositories.IsPath(repository), "repository: one to three parts of a-z, 0-9 and '-', at most 135 characters in all");
+
     private static string UploadName(string repository, string snapshotId)
     {
-        Require(Repositories.IsPath(repository), "repository: one to three parts of a-z, 0-9 and '-', at most 135 characters in all");
+        RequireRepository(repository);
         Require(SnapshotIdentity.IsId(snapshotId), "the snapshot's ID: 16 hexadecimal digits");
         return $"upload of snapshot {snapshotId} to {repository}";
     }

@@ -1,9 +1,10 @@
+using Colo.Backup.Checks;
 using Colo.Backup.Restores;
 
 namespace Colo.Backup.Service;
 
 /// <summary>Frees what callers have abandoned, and returns the memory of ended operations to the system.</summary>
-internal sealed class Housekeeping(Jobs jobs, RestoreExports exports) : BackgroundService
+internal sealed class Housekeeping(Jobs jobs, RestoreExports exports, Checker checker) : BackgroundService
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
 
@@ -13,6 +14,7 @@ internal sealed class Housekeeping(Jobs jobs, RestoreExports exports) : Backgrou
         while (await timer.WaitForNextTickAsync(stoppingToken))
         {
             jobs.RemoveIdle();
+            checker.RemoveIdle();
             await exports.CloseIdleAsync();
 
             // An idle process allocates nothing, so no collection would ever start.

@@ -1,3 +1,4 @@
+using Colo.Backup.Checks;
 using Colo.Contracts;
 
 namespace Colo.Backup.Service;
@@ -136,4 +137,7 @@ internal sealed class Job
     public Task Pause { get; set; } = Task.CompletedTask;
 
     public CancellationTokenSource Cancellation { get; } = new();
+
+    /// <summary>Shared by all attempts.</summary>
+    public PackScan Scan => field ??= new();
 }

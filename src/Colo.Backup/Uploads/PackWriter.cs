@@ -64,8 +64,8 @@ internal sealed class PackWriter(Repository repository, RepositoryLock held, Upl
         buffer = null;
         content.FreeGarbageIfLarge();
         (ArraySegment<byte> bytes, PackedBlob tree) = content.ToPack(repository.Key, taken);
-        unlisted.Add(await UploadAsync(bytes, [tree], token));
-        await WriteIndexAsync(token);
+        unlisted.AddRange(content.Index.Has(tree) ? [] : [await UploadAsync(bytes, [tree], token)]);
+        await (unlisted.Count > 0 ? WriteIndexAsync(token) : Task.CompletedTask);
         return tree.Id;
     }
 

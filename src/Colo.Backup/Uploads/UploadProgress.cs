@@ -20,7 +20,7 @@ internal sealed class UploadProgress(TimeProvider time)
     {
         lock (gate)
         {
-            total = totalBytes;
+            (total, done) = (totalBytes, 0);
             older = newer = (time.GetTimestamp(), 0);
         }
     }

@@ -1,5 +1,7 @@
+using Colo.Backup.Checks;
 using Colo.Backup.Hosting;
 using Colo.Backup.Restic;
+using Colo.Backup.Stores;
 using Colo.Contracts;
 
 namespace Colo.Backup.Uploads;
@@ -12,17 +14,22 @@ internal sealed class Uploader(
 
     private readonly SemaphoreSlim running = new(options.MaxUploads);
 
+    /// <summary>Limits the memory, because all backups of a damaged repository are uploaded again at once.</summary>
+    private readonly SemaphoreSlim confirming = new(1, 1);
+
     /// <param name="latest">Returns the caller's last request, whose sources may have changed.</param>
-    public async Task<StoredBackup> RunAsync(Func<UploadBackupRequest> latest, UploadProgress progress, CancellationToken token)
+    public async Task<StoredBackup> RunAsync(
+        Func<UploadBackupRequest> latest, PackScan scan, UploadProgress progress, CancellationToken token)
     {
         UploadBackupRequest request = latest();
         RequireSize(request.Snapshot.SizeBytes);
 
         // A complete backup is reported without waiting for other uploads.
         if (await repositories.TryOpenAsync(request.Repository, token) is { } existing
-            && Find(await ListOwnAsync(existing, request, token), request) is { } complete)
+            && Find((await ListOwnAsync(existing, request, token)).Backups, request) is { } complete
+            && await IsWholeAsync(existing, complete, token))
         {
-            return complete;
+            return complete.Stored;
         }
 
         return await repositories.AsOnlyWriterAsync(
@@ -35,7 +42,9 @@ internal sealed class Uploader(
                     await using SnapshotSource source = new(agents, () => latest().Sources, time);
                     await source.OpenAsync(request.Snapshot.SizeBytes, token);
                     RequireSize(source.SizeBytes);
-                    return await StoreAsync(request, source, progress, token);
+                    Repository repository = await repositories.OpenOrCreateAsync(request.Repository, token);
+                    await (request.Full ? scan.RunAsync(repository, _ => true, progress, token) : Task.CompletedTask);
+                    return await StoreAsync(repository, request, source, progress, token);
                 }
                 finally
                 {
@@ -54,27 +63,54 @@ internal sealed class Uploader(
         }
     }
 
-    private static StoredBackup? Find(List<BackupFile> backups, UploadBackupRequest request) =>
-        backups.Find(backup => backup.Stored.Snapshot.Id == request.Snapshot.Id)?.Stored;
+    private static BackupFile? Find(List<BackupFile> backups, UploadBackupRequest request) =>
+        backups.Find(backup => backup.Stored.Snapshot.Id == request.Snapshot.Id);
 
     /// <summary>The repository may be a copy of another namespace's. Such a backup must become neither the result nor its base.</summary>
-    private async Task<List<BackupFile>> ListOwnAsync(Repository repository, UploadBackupRequest request, CancellationToken token) =>
-        (await files.ListAsync(repository, damaged: null, token))
-            .FindAll(backup => backup.Stored.BelongsTo(StoredBackup.OwnerOf(request.Tags)));
+    private async Task<(List<BackupFile> Backups, StoredFile[] Damaged)> ListOwnAsync(
+        Repository repository, UploadBackupRequest request, CancellationToken token)
+    {
+        (List<BackupFile> backups, StoredFile[] damaged) = await files.ListRecentAsync(repository, request.Snapshot, token);
+        return (backups.FindAll(backup => backup.Stored.BelongsTo(StoredBackup.OwnerOf(request.Tags))), damaged);
+    }
+
+    private async Task<bool> IsWholeAsync(Repository repository, BackupFile backup, CancellationToken token)
+    {
+        await confirming.WaitAsync(token);
+        try
+        {
+            return (await DiskContent.LoadAsync(repository, await BlobIndex.LoadAsync(repository, token), backup, token)).IsComplete;
+        }
+        catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository)
+        {
+            return false;
+        }
+        finally
+        {
+            confirming.Release();
+        }
+    }
 
     private async Task<StoredBackup> StoreAsync(
-        UploadBackupRequest request, SnapshotSource source, UploadProgress progress, CancellationToken token)
+        Repository repository, UploadBackupRequest request, SnapshotSource source, UploadProgress progress, CancellationToken token)
     {
-        Repository repository = await repositories.OpenOrCreateAsync(request.Repository, token);
         await using RepositoryLock held = await RepositoryLock.TakeAsync(repository, time, token);
-        List<BackupFile> backups = await ListOwnAsync(repository, request, token);
-        if (Find(backups, request) is { } complete)
+        (List<BackupFile> backups, StoredFile[] damaged) = await ListOwnAsync(repository, request, token);
+        await files.SetDamagedAsideAsync(repository, damaged, token);
+        DiskContent content = new(await PrepareAsync(repository, held, token), source.SizeBytes);
+
+        // The same snapshot gives the same tree, so storing the lost blobs makes an incomplete backup whole.
+        BackupFile? incomplete = Find(backups, request);
+        if (incomplete is not null && content.Index.FindTree(incomplete.Tree) is not null)
         {
-            return complete;
+            content = await DiskContent.LoadAsync(repository, content.Index, incomplete, token);
+        }
+        else if (!request.Full)
+        {
+            backups.RemoveAll(other => other == incomplete);
+            await ReadPlan.InheritAsync(content, repository, ReadPlan.Closest(backups, request.Snapshot), source, token);
         }
 
-        DiskContent content = new(await BlobIndex.LoadAsync(repository, token), source.SizeBytes);
-        await ReadPlan.InheritAsync(content, repository, ReadPlan.Closest(backups, request.Snapshot), source, token);
         content.FreeGarbageIfLarge();
         PackWriter packs = new(repository, held, progress, time);
         BlobId tree;
@@ -83,14 +119,26 @@ internal sealed class Uploader(
         {
             using DiskCopy copy = new(source, content, packs, repository.Key);
             await copy.RunAsync(progress, attempt.Token);
-            tree = await packs.CompleteAsync(
-                content, DateTimeOffset.FromUnixTimeMilliseconds(request.Snapshot.TimeUnixMilliseconds), attempt.Token);
+            long taken = (incomplete?.Stored.Snapshot ?? request.Snapshot).TimeUnixMilliseconds;
+            tree = await packs.CompleteAsync(content, DateTimeOffset.FromUnixTimeMilliseconds(taken), attempt.Token);
         }
         catch
         {
             attempt.CancelAfter(CleanUpTimeout);
             await packs.SalvageAsync(CleanUpTimeout);
             throw;
+        }
+
+        if (content.DependsOn(await repository.Notes.ListAsync(repository, token)))
+        {
+            throw new BackupException(
+                FailureReason.DamagedRepository, "a pack was found damaged during the upload. The next attempt replaces it");
+        }
+
+        if (incomplete is not null)
+        {
+            return tree == incomplete.Tree ? incomplete.Stored : throw new BackupException(
+                FailureReason.DamagedRepository, "the snapshot on the node differs from its backup, so it cannot repair it");
         }
 
         StoredBackup backup = new()
@@ -103,6 +151,31 @@ internal sealed class Uploader(
         backup = await CommitAsync(repository, held, tree, backup, token);
         log.Uploaded(backup.Snapshot.Id, backup.Reference, progress.DoneBytes, backup.StoredBytes);
         return backup;
+    }
+
+    /// <summary>Repairs the known damage, so that the upload neither reuses it nor leaves a prune the choice between two copies.</summary>
+    private async Task<BlobIndex> PrepareAsync(Repository repository, RepositoryLock held, CancellationToken token)
+    {
+        await repositories.RenewSparesAsync(repository, token);
+        BlobIndex index = await BlobIndex.LoadAsync(repository, token);
+        if (new Repair(repository, held, index) is { IsNeeded: true } repair)
+        {
+            await repair.RunAsync(token);
+            log.Repaired(repository.Path);
+            return index;
+        }
+
+        try
+        {
+            await IndexRewrite.MergeSmallAsync(repository, held, index.Inventory, token);
+        }
+        catch (BackupException e) when (e.Reason == FailureReason.AccessDenied)
+        {
+            // A policy may allow deleting only locks. The backup does not depend on the merge.
+            log.Report($"merging the index files of {repository.Path}", e);
+        }
+
+        return index;
     }
 
     private static async Task<StoredBackup> CommitAsync(

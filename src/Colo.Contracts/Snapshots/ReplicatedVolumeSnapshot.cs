@@ -64,6 +64,12 @@ public sealed record SnapshotSpec
     [Immutable]
     [Text(200, Pattern = "^[a-z0-9][-a-z0-9/]*/[0-9a-f]{64}$", Allowed = "REPOSITORY/ID")]
     public string? Backup { get; init; }
+
+    /// <summary>If true, the upload reads the whole snapshot, and reuses only stored data that it has just read back.</summary>
+    public bool? FullBackup { get; init; }
+
+    /// <summary>If true, a restore from the backup gets zeroes for the blocks in status.backup.damage, instead of failing.</summary>
+    public bool? SkipDamaged { get; init; }
 }
 
 public sealed record SnapshotStatus
@@ -160,4 +166,10 @@ public sealed record BackupStatus
 
     /// <summary>Explanation of the last failure.</summary>
     public string? Message { get; init; }
+
+    /// <summary>The last check of the backup's repository.</summary>
+    public BackupCheck? Check { get; init; }
+
+    /// <summary>Set if the backup has lost data. It is uploaded again if a node has the snapshot.</summary>
+    public BackupLoss? Damage { get; init; }
 }

@@ -11,6 +11,8 @@ public sealed partial class StoredBackup
     /// <summary>The namespace that a reference or a repository claims to belong to.</summary>
     public static string NamespaceIn(string path) => path.Split('/')[0];
 
+    public static string RepositoryIn(string reference) => reference[..Math.Max(0, reference.LastIndexOf('/'))];
+
     /// <param name="asker">A namespace. Empty stands for the holder of the password, who may use every backup.</param>
     public bool BelongsTo(string asker) => asker.Length == 0 || OwnerOf(Tags) == asker;
 }

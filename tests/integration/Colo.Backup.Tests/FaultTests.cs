@@ -21,9 +21,7 @@ public sealed class FaultTests : IAsyncDisposable
         byte[] bytes = RandomBytes(8 * MiB), read = new byte[MiB];
         string reference = (await target.UploadAsync(target.Agent.Serve(1, ComputedDisk.Of(bytes)))).Reference;
         FileInfo pack = target.Files("data")[0];
-        byte[] stored = await File.ReadAllBytesAsync(pack.FullName);
-        stored[6 * MiB] ^= 1;
-        await File.WriteAllBytesAsync(pack.FullName, stored);
+        Flip(pack, 6 * MiB);
         await using (NbdClientDevice disk = await target.ConnectAsync(reference))
         {
             await disk.ReadExactlyAsync(0, read);
@@ -37,7 +35,7 @@ public sealed class FaultTests : IAsyncDisposable
 
         pack.Delete();
         await target.StartAsync();
-        (await target.OpenAsync(reference)).Failure.Message.ShouldContain("16 blobs");
+        (await target.OpenAsync(reference)).Failure.Message.ShouldContain("has lost 8Mi");
         string next = (await target.UploadAsync(target.Agent.Serve(2, ComputedDisk.Of(bytes), (1, [])))).Reference;
         (await target.RestoreAsync(next)).ShouldBe(bytes);
     }
@@ -61,8 +59,9 @@ public sealed class FaultTests : IAsyncDisposable
         target.Files("data").ShouldBeEmpty();
         release.SetResult(BlockStatus.Ok);
 
-        (await target.FailAsync(request)).Reason.ShouldBe("RepositoryLocked");
-        await target.ShouldHoldAsync((await target.UploadAsync(request)).Reference, second);
+        UploadBackupReply repeated = await target.UploadAsync(request);
+        repeated.DoneBytes.ShouldBe(second.Length);
+        await target.ShouldHoldAsync(repeated.Reference, second);
     }
 
     [Fact, Trait("Run", "rare")]
@@ -118,27 +117,6 @@ public sealed class FaultTests : IAsyncDisposable
 
         await target.UploadAsync(request);
         target.Files("locks").ShouldBeEmpty();
-    }
-
-    [Fact, Trait("Run", "rare")]
-    public async Task The_repair_of_the_manual_and_a_new_backup_make_an_older_one_whole_again()
-    {
-        await target.StartAsync();
-        byte[] bytes = RandomBytes(8 * MiB);
-        string older = (await target.UploadAsync(target.Agent.Serve(1, ComputedDisk.Of(bytes)))).Reference;
-        FileInfo pack = target.Files("data")[0];
-        byte[] stored = await File.ReadAllBytesAsync(pack.FullName);
-        stored[6 * MiB] ^= 1;
-        await File.WriteAllBytesAsync(pack.FullName, stored);
-        ToolResult check = await target.TryResticAsync("check", "--read-data");
-        (check.Output + check.Error).ShouldContain($"restic repair packs {pack.Name}");
-
-        await target.ResticAsync("repair", "packs", pack.Name);
-        File.Delete($"pack-{pack.Name}");
-        string newer = (await target.UploadAsync(target.Agent.Serve(2, ComputedDisk.Of(bytes), (1, [])))).Reference;
-
-        await target.ShouldHoldAsync(older, bytes);
-        await target.ShouldHoldAsync(newer, bytes);
     }
 
     [Fact, Trait("Run", "rare")]
@@ -218,20 +196,6 @@ public sealed class FaultTests : IAsyncDisposable
 
         release.SetResult(BlockStatus.Ok);
         await target.ShouldHoldAsync((await target.UploadAsync(request)).Reference, bytes);
-    }
-
-    [Theory, Trait("Run", "rare")]
-    [InlineData("index")]
-    [InlineData("snapshots")]
-    [InlineData("keys")]
-    public async Task A_damaged_file_is_reported_as_damage(string kind)
-    {
-        await target.StartAsync();
-        string reference = (await target.UploadAsync(target.Agent.Serve(1, ComputedDisk.Of(RandomBytes(MiB))))).Reference;
-        string file = target.Files(kind)[0].FullName;
-        await File.WriteAllBytesAsync(file, (await File.ReadAllBytesAsync(file))[..^1]);
-        await target.StartAsync();
-        (await target.OpenAsync(reference)).Failure.Reason.ShouldBe("DamagedRepository");
     }
 
     /// <summary>Reads from this offset on wait for <see cref="release"/>.</summary>

@@ -52,6 +52,39 @@ public sealed class KeyFileTests : IAsyncDisposable
         (await target.Api.ListAsync(new())).Skipped[Repository].Message.ShouldContain("has 21 files");
     }
 
+    [Fact]
+    public async Task A_new_volume_needs_the_password_of_the_backups_in_the_target()
+    {
+        await target.StartAsync();
+        await UploadAsync("shop/first");
+        await File.WriteAllTextAsync(target.PasswordFile, "correct hose");
+        UploadBackupRequest request = target.Agent.Serve(1, ComputedDisk.Of(RandomBytes(4096)));
+
+        BackupFailure refusal = await target.FailAsync(request);
+
+        refusal.Reason.ShouldBe("WrongPassword");
+        refusal.Message.ShouldNotContain("shop");
+        target.Files("keys").ShouldBeEmpty();
+        await File.WriteAllTextAsync(target.PasswordFile, "correct horse");
+        await target.UploadAsync(request);
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task The_spare_key_does_not_keep_a_changed_password_valid()
+    {
+        await target.StartAsync();
+        await target.UploadAsync(target.Agent.Serve(1, ComputedDisk.Of(RandomBytes(4096))));
+        await File.WriteAllTextAsync(target.Temp.File("new"), "battery staple");
+        await target.ResticAsync("key", "passwd", "--new-password-file", target.Temp.File("new"));
+        UploadBackupRequest request = target.Agent.Serve(2, ComputedDisk.Of(RandomBytes(4096)));
+        (await target.FailAsync(request)).Reason.ShouldBe("WrongPassword");
+
+        File.Move(target.Temp.File("new"), target.PasswordFile, overwrite: true);
+        await target.UploadAsync(request);
+
+        target.Files("_spare").ShouldHaveSingleItem().Name.ShouldBe(target.Files("keys").ShouldHaveSingleItem().Name);
+    }
+
     private static string Scrypt(int n, int r, int p) =>
         $$"""{"kdf": "scrypt", "N": {{n}}, "r": {{r}}, "p": {{p}}, "salt": "", "data": ""}""";
 
@@ -59,7 +92,9 @@ public sealed class KeyFileTests : IAsyncDisposable
     {
         UploadBackupRequest request = target.Agent.Serve(1, ComputedDisk.Of(RandomBytes(4096)));
         request.Repository = repository;
-        return (await target.UploadAsync(request)).Reference;
+        string reference = (await target.UploadAsync(request)).Reference;
+        Directory.Delete($"{target.Folder}/{repository}/_spare", recursive: true);
+        return reference;
     }
 
     /// <summary>It is tried before the right one.</summary>

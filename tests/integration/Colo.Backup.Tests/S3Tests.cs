@@ -78,6 +78,34 @@ public sealed class S3Tests(SeaweedFs store) : IClassFixture<SeaweedFs>, IAsyncL
         (await target.RestoreAsync(reference)).ShouldBe(bytes);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task No_backup_around_the_hundredth_needs_more_than_twice_the_requests_of_the_tenth(bool restarts)
+    {
+        int[] requests = new int[101];
+        byte[] bytes = new byte[4096];
+        string reference = "";
+        await target.StartAsync();
+        foreach (int number in Enumerable.Range(1, 100))
+        {
+            await (restarts && number is 10 or > 95 ? target.StartAsync() : Task.CompletedTask);
+            proxy.Fault = _ =>
+            {
+                Interlocked.Increment(ref requests[number]);
+                return StoreFault.None;
+            };
+            bytes[0]++;
+            UploadBackupRequest request = target.Agent.Serve(number, ComputedDisk.Of(bytes), (number - 1, [new(0, 1)]));
+            request.Snapshot.TimeUnixMilliseconds = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+            reference = (await target.UploadAsync(request)).Reference;
+        }
+
+        TestContext.Current.TestOutputHelper!.WriteLine($"requests: {string.Join(' ', requests[1..])}");
+        requests[96..].Max().ShouldBeLessThanOrEqualTo(2 * requests[10]);
+        await target.ShouldHoldAsync(reference, bytes);
+    }
+
     [Fact]
     public async Task A_store_that_spoils_every_third_request_causes_no_failure()
     {

@@ -90,27 +90,27 @@ internal sealed class TestTarget : IAsyncDisposable
     public Task ForgetAsync(ForgetBackupRequest request) =>
         Eventually.TrueAsync(async () => (await Api.ForgetAsync(request)).Done, "forgotten");
 
-    public async Task<OpenBackupReply> OpenAsync(string reference, string asker = "")
+    public async Task<OpenBackupReply> OpenAsync(string reference, string asker = "", bool skipDamaged = false)
     {
-        OpenBackupRequest request = new() { Reference = reference, Namespace = asker };
+        OpenBackupRequest request = new() { Reference = reference, Namespace = asker, SkipDamaged = skipDamaged };
         OpenBackupReply reply = new();
         await Eventually.TrueAsync(
             async () => (reply = await Api.OpenAsync(request)) is not { Location: null, Failure: null }, "opened");
         return reply;
     }
 
-    public async Task<NbdClientDevice> ConnectAsync(string reference)
+    public async Task<NbdClientDevice> ConnectAsync(string reference, bool skipDamaged = false)
     {
-        OpenBackupReply reply = await OpenAsync(reference);
+        OpenBackupReply reply = await OpenAsync(reference, skipDamaged: skipDamaged);
         SnapshotLocation location = reply.Location.ShouldNotBeNull(reply.ToString());
         return await NbdClient.ConnectAsync(
             new NbdClientOptions { Endpoint = NbdEndpoint.Unix(location.Address["unix:".Length..], location.Export) });
     }
 
     /// <summary>Reads as an agent does: in pieces of 1 MiB, and only where the block status reports data.</summary>
-    public async Task<byte[]> RestoreAsync(string reference)
+    public async Task<byte[]> RestoreAsync(string reference, bool skipDamaged = false)
     {
-        await using NbdClientDevice disk = await ConnectAsync(reference);
+        await using NbdClientDevice disk = await ConnectAsync(reference, skipDamaged);
         byte[] bytes = new byte[disk.LengthBytes];
         for (long at = 0; at < bytes.Length;)
         {
@@ -126,6 +126,29 @@ internal sealed class TestTarget : IAsyncDisposable
 
         await Task.Yield();
         return bytes;
+    }
+
+    /// <param name="demands">If false, only a scheduled check runs.</param>
+    public async Task<CheckBackupReply> CheckAsync(string reference, bool demands = true, bool repairs = false)
+    {
+        CheckBackupRequest request = new()
+        {
+            Repository = Repository,
+            Backup = reference.Split('/')[^1],
+            Demand = demands ? Guid.NewGuid().ToString() : "",
+            ReadsData = true,
+            Repairs = repairs,
+        };
+        CheckBackupReply reply = new();
+        await Eventually.TrueAsync(async () => !(reply = await Api.CheckAsync(request)).IsRunning, "checked");
+        return reply;
+    }
+
+    public static void Flip(FileInfo file, long offset)
+    {
+        byte[] stored = File.ReadAllBytes(file.FullName);
+        stored[offset] ^= 1;
+        File.WriteAllBytes(file.FullName, stored);
     }
 
     public async Task<ToolResult> TryResticAsync(params string[] arguments)
@@ -163,6 +186,8 @@ internal sealed class TestTarget : IAsyncDisposable
     /// <summary>Adds to all durations that colo-backup is measuring.</summary>
     public void Skip(TimeSpan time) => clock.Skipped += time;
 
+    public void SkipDay() => clock.Days++;
+
     public async Task StopAsync()
     {
         channel?.Dispose();
@@ -177,6 +202,10 @@ internal sealed class TestTarget : IAsyncDisposable
     private sealed class ShortPauses : TimeProvider
     {
         public TimeSpan Skipped { get; set; }
+
+        public int Days { get; set; }
+
+        public override DateTimeOffset GetUtcNow() => base.GetUtcNow().AddDays(Days);
 
         public override long GetTimestamp() => base.GetTimestamp() + (long)(Skipped.TotalSeconds * TimestampFrequency);
 
