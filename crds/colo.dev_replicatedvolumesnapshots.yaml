@@ -106,6 +106,12 @@ spec:
                 type: string
                 maxLength: 200
                 pattern: "^[a-z0-9][-a-z0-9/]*/[0-9a-f]{64}$"
+              fullBackup:
+                description: If true, the upload reads the whole snapshot, and reuses only stored data that it has just read back.
+                type: boolean
+              skipDamaged:
+                description: If true, a restore from the backup gets zeroes for the blocks in status.backup.damage, instead of failing.
+                type: boolean
             x-kubernetes-validations:
             - rule: "has(self.volume) != has(self.backup)"
               message: must be set if backup is not, and only then
@@ -204,6 +210,46 @@ spec:
                   message:
                     description: Explanation of the last failure.
                     type: string
+                  check:
+                    description: The last check of the backup's repository.
+                    type: object
+                    properties:
+                      time:
+                        description: Time at which the last check ended.
+                        type: string
+                        format: date-time
+                      request:
+                        description: The last answered value of the annotation colo.dev/check-backup.
+                        type: string
+                      percent:
+                        description: Share of a requested check that is done, while it runs.
+                        type: number
+                        format: double
+                      reason:
+                        description: Why the check has failed, or DamagedRepository if the repository needs a repair.
+                        type: string
+                      message:
+                        description: Explanation of the reason.
+                        type: string
+                  damage:
+                    description: Set if the backup has lost data. It is uploaded again if a node has the snapshot.
+                    type: object
+                    properties:
+                      reason:
+                        description: DamagedRepository or NoSuchBackup.
+                        type: string
+                      message:
+                        description: Explanation of the reason.
+                        type: string
+                      lostBytes:
+                        description: Bytes of the disk that are lost. 0 if nothing of the backup can be read.
+                        type: integer
+                        format: int64
+                      ranges:
+                        description: "The first 32 lost ranges of the disk, as OFFSET+LENGTH in bytes."
+                        type: array
+                        items:
+                          type: string
               lastRevert:
                 description: Answer to the last annotation colo.dev/revert.
                 type: object

@@ -21,7 +21,10 @@ internal static class ClusterBackupCommands
         Required = true,
     };
 
-    public static Command Create() => new("backup", "Find the backups in a target, also those of a former cluster") { List(), Import() };
+    public static Command Create() => new("backup", "Find, check and repair backups, also those of a former cluster")
+    {
+        List(), Import(), ClusterCheckCommands.Check(), ClusterCheckCommands.Repair(),
+    };
 
     private static Command List()
     {

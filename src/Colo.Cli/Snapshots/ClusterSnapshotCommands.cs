@@ -43,11 +43,7 @@ internal static class ClusterSnapshotCommands
         {
             using ClusterConnection cluster = parsed.Connect(parsed.TimeoutOfReading());
             string? scope = parsed.GetValue(ClusterOptions.AllNamespaces) ? null : cluster.Namespace, name = parsed.GetValue(volume);
-            SnapshotRow[] rows =
-            [
-                .. (await new SnapshotClient(cluster).ListAsync(scope, token))
-                    .Where(row => name is null || name == row.Source || name == row.Claim?.Name || name == row.Snapshot.Spec.Volume),
-            ];
+            SnapshotRow[] rows = [.. (await new SnapshotClient(cluster).ListAsync(scope, token)).Where(row => row.IsOf(name))];
             string place = scope is null ? "" : $" in namespace '{scope}' (-A shows all namespaces)";
             SnapshotTable.Write(rows, namespaces: scope is null, parsed.GetValue(NodeOutput.Format), $"no snapshots{place}");
         });

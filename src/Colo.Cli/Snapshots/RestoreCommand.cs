@@ -23,7 +23,7 @@ internal static class RestoreCommand
     {
         Command command = new("restore", "Copy a snapshot into a new claim, or into a new volume if it had no claim")
         {
-            SnapshotOptions.Snapshot, NewName, StorageClass, ClusterOptions.Wait,
+            SnapshotOptions.Snapshot, NewName, StorageClass, CheckReport.SkipDamaged, ClusterOptions.Wait,
         };
         command.SetAction(RunAsync);
         return command.OnCluster();
@@ -52,22 +52,34 @@ internal static class RestoreCommand
         using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
         VolumeClient volumes = new(cluster);
         IReadOnlyList<SnapshotRow> rows = await new SnapshotClient(cluster).NamedAsync(parsed.GetValue(SnapshotOptions.Snapshot)!, token);
-        if (rows.FirstOrDefault(row => row.Phase is not (SnapshotPhase.Ready or SnapshotPhase.Uploading)) is { } unready)
+        bool skips = parsed.GetValue(CheckReport.SkipDamaged);
+        List<SnapshotRow> sources = [];
+        foreach (SnapshotRow row in rows)
         {
+            sources.Add(skips ? await SalvagedSnapshots.PrepareAsync(parsed, new(cluster), row, token) : row);
+        }
+
+        if (sources.Find(row => row.Phase is not (SnapshotPhase.Ready or SnapshotPhase.Uploading)) is { } unready)
+        {
+            string hint = unready.Status.Backup?.Damage?.LostBytes > 0 ? ". --skip-damaged restores the rest" : "";
             throw new CommandException(
-                ExitCode.Failed, $"the snapshot {unready.Name} is {unready.Phase}. {unready.Status.Message}".TrimEnd());
+                ExitCode.Failed, $"the snapshot {unready.Name} is {unready.Phase}. {unready.Status.Message}{hint}".TrimEnd());
         }
 
         List<(string Shown, ObjectKey? Volume)> begun = [];
-        foreach (SnapshotRow row in rows)
+        foreach ((SnapshotRow row, SnapshotRow source) in rows.Zip(sources))
         {
             string name = SnapshotNames.OfMember(newName, row.Claim?.Name ?? row.Snapshot.Spec.Volume ?? row.Name, rows.Count);
             ReplicatedVolumeSpec? origin =
                 row.Snapshot.Spec.Volume is { } former ? (await volumes.FindAsync(row.Key.Namespace, former, token))?.Volume?.Spec : null;
             ObjectKey? volume = row.Claim is null
-                ? await CreateVolumeAsync(volumes, row, name, origin, token)
-                : await new ClaimRestore(cluster, row, name).BeginAsync(parsed.GetValue(StorageClass), origin, token);
+                ? await CreateVolumeAsync(volumes, source, name, origin, token)
+                : await new ClaimRestore(cluster, source, name).BeginAsync(parsed.GetValue(StorageClass), origin, token);
             begun.Add((row.Claim is null ? name : Claims.Prefix + name, volume));
+            if (skips || source.Snapshot.Spec.SkipDamaged == true)
+            {
+                CheckReport.WriteSkipped(begun[^1].Shown, source.Status.Nodes.Count > 0 ? null : source.Status.Backup?.Damage);
+            }
         }
 
         foreach ((string shown, ObjectKey? volume) in begun)

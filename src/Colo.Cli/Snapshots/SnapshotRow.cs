@@ -35,5 +35,8 @@ internal sealed record SnapshotRow(ReplicatedVolumeSnapshot Snapshot)
         return isSeenByClaim ? row with { Namespace = claim.Namespace, Name = row.Name[prefix.Length..] } : row;
     }
 
+    /// <param name="volume">The name of a volume or claim. Null matches all.</param>
+    public bool IsOf(string? volume) => volume is null || volume == Source || volume == Claim?.Name || volume == Snapshot.Spec.Volume;
+
     public string? Annotation(string key) => Snapshot.Metadata.Annotations?.GetValueOrDefault(key);
 }

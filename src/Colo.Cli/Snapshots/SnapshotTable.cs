@@ -65,6 +65,7 @@ internal static class SnapshotTable
 
     private static string Backup(SnapshotRow row) => row.Status.Backup switch
     {
+        { Damage: { } damage } => damage.Reason,
         { Reference: null, Reason: { } reason } => reason,
         { Reference: null } upload => string.Create(CultureInfo.InvariantCulture, $"{upload.Percent:0} %"),
         _ => row.Snapshot.Spec.BackupTarget ?? "",

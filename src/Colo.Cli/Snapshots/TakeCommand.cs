@@ -29,10 +29,20 @@ internal static class TakeCommand
     {
         Command command = new("create", "Take a snapshot while the volume is in use")
         {
-            Volumes, SnapshotOptions.Vm, SnapshotOptions.Name, Target, ClusterOptions.Wait,
+            Volumes, SnapshotOptions.Vm, SnapshotOptions.Name, Target, CheckReport.Full, ClusterOptions.Wait,
         };
         command.SetAction(RunAsync);
         return command.OnCluster();
+    }
+
+    /// <summary>Takes a new backup of a snapshot's volume, to the same target.</summary>
+    public static async Task BackUpAgainAsync(ParseResult parsed, SnapshotClient client, SnapshotRow former, CancellationToken token)
+    {
+        ClusterVolume volume = await new VolumeClient(client.Cluster).FindAsync(former.Key.Namespace, former.Snapshot.Spec.Volume!, token)
+            ?? throw new CommandException(ExitCode.Failed, "its volume is gone");
+        string name = SnapshotNames.Dated($"repair-{former.Claim?.Name ?? volume.Name}", DateTimeOffset.UtcNow);
+        SnapshotRow row = (await CreateAsync(client, [volume], name, new() { BackupTarget = former.Snapshot.Spec.BackupTarget }, token))[0];
+        Console.WriteLine($"snapshot {row.Namespace}/{row.Name} {await WaitAsync(parsed, client, row, token)}");
     }
 
     private static async Task RunAsync(ParseResult parsed, CancellationToken token)
@@ -41,6 +51,12 @@ internal static class TakeCommand
         if ((names.Length == 0) == (vm is null))
         {
             throw new CommandException(ExitCode.Usage, "name either volumes and claims, or a VM with --vm");
+        }
+
+        SnapshotSpec backup = new() { BackupTarget = parsed.GetValue(Target), FullBackup = parsed.GetValue(CheckReport.Full) ? true : null };
+        if (backup is { FullBackup: true, BackupTarget: null })
+        {
+            throw new CommandException(ExitCode.Usage, "--full needs --backup-target");
         }
 
         string subject = vm ?? (names is [var only] ? only.Split('/')[^1] : "group");
@@ -56,7 +72,7 @@ internal static class TakeCommand
 
         SnapshotClient client = new(cluster);
         string group = chosen ?? SnapshotNames.Dated(subject, DateTimeOffset.UtcNow);
-        IReadOnlyList<SnapshotRow> rows = await CreateAsync(client, volumes, group, parsed.GetValue(Target), token);
+        IReadOnlyList<SnapshotRow> rows = await CreateAsync(client, volumes, group, backup, token);
         foreach (SnapshotRow row in rows)
         {
             string outcome = parsed.GetValue(ClusterOptions.Wait) ? await WaitAsync(parsed, client, row, token) : "is requested";
@@ -65,7 +81,7 @@ internal static class TakeCommand
     }
 
     private static async Task<IReadOnlyList<SnapshotRow>> CreateAsync(
-        SnapshotClient client, List<ClusterVolume> volumes, string name, string? target, CancellationToken token)
+        SnapshotClient client, List<ClusterVolume> volumes, string name, SnapshotSpec backup, CancellationToken token)
     {
         SnapshotOptions.RequireGroup([.. volumes.Select(volume => volume.Name)]);
         if (volumes.DistinctBy(volume => volume.Namespace, StringComparer.Ordinal).Count() != 1)
@@ -93,7 +109,7 @@ internal static class TakeCommand
                             Namespace = volume.Namespace,
                             Annotations = claim is null ? null : OriginOf(claim, persistent.GetValueOrDefault(volume.Name)),
                         },
-                        Spec = new() { Volume = volume.Name, Group = group, GroupSize = volumes.Count, BackupTarget = target },
+                        Spec = backup with { Volume = volume.Name, Group = group, GroupSize = volumes.Count },
                     },
                     token);
                 rows.Add(claim is null ? new(created) : SnapshotRow.OfClaim(created, claim, client.Cluster.Namespace));

@@ -63,8 +63,12 @@ internal sealed class BackupConnection : IDisposable
     public Task<ForgetBackupReply> ForgetAsync(ForgetBackupRequest request) =>
         CallAsync(options => client.ForgetAsync(request, options), failure => new() { Failure = failure }, CancellationToken.None);
 
-    public Task<OpenBackupReply> OpenAsync(string reference) => CallAsync(
-        options => client.OpenAsync(new() { Reference = reference, Namespace = StoredBackup.NamespaceIn(reference) }, options),
+    public Task<CheckBackupReply> CheckAsync(CheckBackupRequest request) =>
+        CallAsync(options => client.CheckAsync(request, options), failure => new() { Failure = failure }, CancellationToken.None);
+
+    public Task<OpenBackupReply> OpenAsync(string reference, bool skipsDamaged) => CallAsync(
+        options => client.OpenAsync(
+            new() { Reference = reference, Namespace = StoredBackup.NamespaceIn(reference), SkipDamaged = skipsDamaged }, options),
         failure => new() { Failure = failure },
         CancellationToken.None);
 

@@ -1,6 +1,7 @@
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
+using Colo.Operator.Snapshots;
 using Prometheus;
 
 namespace Colo.Operator.Backups;
@@ -18,6 +19,8 @@ internal sealed class BackupMetrics : IControllerSource, IReconciler
     private readonly ObjectSeries progress;
     private readonly ObjectSeries rate;
     private readonly ObjectSeries stored;
+    private readonly ObjectSeries damaged;
+    private readonly ObjectSeries checkFailing;
     private HashSet<ObjectKey> shown = [];
     private volatile bool hasChanged = true;
     private bool hasFailed;
@@ -34,6 +37,9 @@ internal sealed class BackupMetrics : IControllerSource, IReconciler
             "colo_backup_progress_ratio", "share of the running upload that is done. Absent without one", Labels));
         rate = new(make.CreateGauge("colo_backup_bytes_per_second", "rate at which the running upload reads. Absent without one", Labels));
         stored = new(make.CreateGauge("colo_backup_stored_bytes", "bytes that the newest complete backup has added to the target", Labels));
+        damaged = new(make.CreateGauge("colo_backup_damaged_snapshots", "snapshots whose backup has lost data or is gone", Labels));
+        checkFailing = new(make.CreateGauge(
+            "colo_backup_check_failing", "1 if the backups cannot be read back, or their repository needs a repair", Labels));
         snapshots.Changed += _ => hasChanged = true;
     }
 
@@ -66,8 +72,14 @@ internal sealed class BackupMetrics : IControllerSource, IReconciler
 
     private void Show(ObjectKey volume, Backup[] backups)
     {
-        Backup[] newest = OneForEachTarget(backups.Where(b => b.Status.Reference is not null).OrderByDescending(b => b.Time));
-        Backup[] open = [.. backups.Where(b => b.Status.Reference is null)];
+        IGrouping<string, Backup>[] byTarget = [.. backups.GroupBy(b => b.Target, StringComparer.Ordinal)];
+        damaged.Show(volume, byTarget.Select(all => all.First().Sample(all.Count(b => b.Status.Damage is not null))));
+        checkFailing.Show(volume, byTarget.Select(all => all.First().Sample(all.Any(b => b.Status.Check?.Reason is not null) ? 1 : 0)));
+
+        // An import is not a success of this cluster, and never becomes late.
+        Backup[] own = [.. backups.Where(b => !b.IsImported)];
+        Backup[] newest = OneForEachTarget(own.Where(b => b.Status.IsWhole()).OrderByDescending(b => b.Time));
+        Backup[] open = [.. own.Where(b => b.Status.Reference is null || b.Status.Reason is not null)];
         Backup[] running = OneForEachTarget(open.Where(b => b.Status.Reason is null).OrderByDescending(b => b.Status.Percent));
         lastSuccess.Show(volume, newest.Select(b => b.Sample(b.Time.ToUnixTimeSeconds())));
         stored.Show(volume, newest.Select(b => b.Sample(b.Status.StoredBytes)));
@@ -81,13 +93,13 @@ internal sealed class BackupMetrics : IControllerSource, IReconciler
 
     private static Backup? BackupOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
         !snapshot.IsBeingDeleted
-        && snapshot.Value is { Spec: { Volume: { } volume, BackupTarget: { } target }, Status: { Backup: { } backup } status }
-            ? new(new(snapshot.Key.Namespace, volume), target, status.Time ?? default, backup)
+        && snapshot.Value is { Spec: { Volume: var volume, BackupTarget: { } target }, Status: { Backup: { } backup } status }
+            ? new(new(snapshot.Key.Namespace, volume ?? snapshot.Key.Name), target, status.Time ?? default, backup, volume is null)
             : null;
 
     private static Backup[] OneForEachTarget(IEnumerable<Backup> bestFirst) => [.. bestFirst.DistinctBy(backup => backup.Target)];
 
-    private sealed record Backup(ObjectKey Volume, string Target, DateTimeOffset Time, BackupStatus Status)
+    private sealed record Backup(ObjectKey Volume, string Target, DateTimeOffset Time, BackupStatus Status, bool IsImported)
     {
         public (string[] Labels, double Value) Sample(double value) => ([Target], value);
     }

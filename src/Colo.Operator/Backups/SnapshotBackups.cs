@@ -23,6 +23,11 @@ internal sealed class SnapshotBackups(
     public async Task<BackupProgress> AdvanceAsync(
         Resource<ReplicatedVolumeSnapshot> snapshot, Resource<ReplicatedVolume>? volume, ObservedSnapshot? local, CancellationToken token)
     {
+        if (snapshot.Value.Status?.Backup is { Reference: not null } stored)
+        {
+            return new(await MaintainAsync(snapshot, stored, volume, local, token));
+        }
+
         if (TargetOf(snapshot) is not { } target)
         {
             return Failed(UnknownTargetOf(snapshot));
@@ -70,8 +75,9 @@ internal sealed class SnapshotBackups(
 
         Target? target = TargetOf(snapshot);
         BackupFailure? refusal = target is null ? UnknownTargetOf(snapshot) : RefusalOf(snapshot, reference);
+        bool skips = snapshot.Value.Spec.SkipDamaged == true;
         OpenBackupReply? reply = refusal is not null ? new() { Failure = refusal }
-            : await target!.Opens.PollAsync(reference, () => target.Connection.OpenAsync(reference), token);
+            : await target!.Opens.PollAsync($"{reference} {skips}", () => target.Connection.OpenAsync(reference, skips), token);
         if (reply?.Backup is { } opened && BackupOwners.RefusalOf(opened) is { } foreign)
         {
             reply = new() { Failure = foreign };
@@ -84,6 +90,35 @@ internal sealed class SnapshotBackups(
         return reply?.Location is { } location
             ? new(new() { Id = location.Id, Address = location.Address, Export = location.Export, CanBind = location.CanBind }, fault)
             : new(null, fault ?? $"the backup of {snapshot.Key} is being opened");
+    }
+
+    /// <summary>Follows the checks of a complete backup, and uploads it again if it has lost data.</summary>
+    private async Task<BackupStatus> MaintainAsync(
+        Resource<ReplicatedVolumeSnapshot> snapshot, BackupStatus stored, Resource<ReplicatedVolume>? volume, ObservedSnapshot? local,
+        CancellationToken token)
+    {
+        Target? target = TargetOf(snapshot);
+        if ((target is null ? UnknownTargetOf(snapshot) : RefusalOf(snapshot, stored.Reference!)) is { } refusal)
+        {
+            return BackupChecks.Apply(stored, new() { Failure = refusal }, snapshot.RequestedCheck());
+        }
+
+        // The damage is published before the upload, so that it has its Event and a deletion knows of the upload.
+        BackupStatus status = await target!.Checks.UpdateAsync(snapshot, stored, token);
+        if (status.Damage is null || stored.Damage is null || local is null)
+        {
+            return status with { Percent = 100, BytesPerSecond = 0, Remaining = null, Reason = null, Message = null };
+        }
+
+        BackupStatus upload = (await UploadAsync(target, snapshot, volume, local, token)).Status;
+        return upload is { Reference: not null, Damage: null } ? upload with { Check = status.Check } : status with
+        {
+            Percent = upload.Percent,
+            BytesPerSecond = upload.BytesPerSecond,
+            Remaining = upload.Remaining,
+            Reason = upload.Reason,
+            Message = upload.Message,
+        };
     }
 
     private async Task<BackupProgress> UploadAsync(
@@ -106,9 +141,16 @@ internal sealed class SnapshotBackups(
             Repository = RepositoryOf(volume),
             Snapshot = identity,
             Sources = { (local?.Locations ?? []).Select(location => location.For(ExportTicket.BackupReader)) },
+            Full = snapshot.Value.Spec.FullBackup == true && snapshot.Value.Status?.Backup?.Damage is null,
             Tags = tagger.TagsOf(snapshot, volume),
         };
         UploadBackupReply? reply = await target.Uploads.PollAsync(snapshot.Uid, () => target.Connection.UploadAsync(request), token);
+        if (reply?.Reference.Length > 0)
+        {
+            // This reply must not answer a later upload after damage.
+            target.Uploads.TryEnd(snapshot.Uid);
+        }
+
         return new(reply is null ? snapshot.Value.Status?.Backup ?? new() : StatusOf(reply));
     }
 
@@ -121,7 +163,7 @@ internal sealed class SnapshotBackups(
             return Failed(refusal);
         }
 
-        string repository = reference[..reference.LastIndexOf('/')];
+        string repository = StoredBackup.RepositoryIn(reference);
         if (await target.Lists.PollAsync(repository, () => target.Connection.ListAsync(repository, CancellationToken.None), token)
             is not { } listed)
         {
@@ -148,8 +190,13 @@ internal sealed class SnapshotBackups(
     private ForgetBackupRequest? ForgetRequestOf(Resource<ReplicatedVolumeSnapshot> snapshot) => snapshot.Value switch
     {
         { Spec.Backup: not null } or { Spec.BackupTarget: null } => null,
-        { Status.Backup.Reference: { } reference } when StoredBackup.NamespaceIn(reference) == snapshot.Key.Namespace =>
-            new() { Reference = reference, Namespace = snapshot.Key.Namespace },
+        { Status.Backup.Reference: { } reference } when StoredBackup.NamespaceIn(reference) == snapshot.Key.Namespace => new()
+        {
+            Reference = reference,
+            Namespace = snapshot.Key.Namespace,
+            Repository = StoredBackup.RepositoryIn(reference),
+            SnapshotId = snapshot.Value.Status.Backup.Damage is null ? "" : snapshot.Value.Status.Id ?? "",
+        },
         { Status.Backup.Reason: BackupReason.UnknownTarget } when TargetOf(snapshot) is null => null,
         { Spec.Volume: { } name } when IdOf(snapshot) is { } id && cluster.Volume(new(snapshot.Key.Namespace, name)) is { } volume =>
             new() { Repository = RepositoryOf(volume), SnapshotId = id, Namespace = snapshot.Key.Namespace },
@@ -214,7 +261,9 @@ internal sealed class SnapshotBackups(
 
     private sealed class Target(BackupConnection connection, TimeProvider time)
     {
-        public BackupConnection Connection => connection;
+        public BackupConnection Connection { get; } = connection;
+
+        public BackupChecks Checks { get; } = new(connection, time);
 
         public BackgroundCalls<UploadBackupReply> Uploads { get; } = new(time);
 

@@ -175,6 +175,12 @@ public static class EventReason
     /// </summary>
     public const string DrainGuardFailed = "DrainGuardFailed";
 
+    /// <summary>Warning on a snapshot. Its backup has lost data or is gone. It is uploaded again if a node has the snapshot.</summary>
+    public const string BackupDamaged = "BackupDamaged";
+
+    /// <summary>Normal on a snapshot. Its damaged backup is complete again.</summary>
+    public const string BackupRepaired = "BackupRepaired";
+
     /// <summary>Warning on a snapshot. Its deletion waits, because its backup cannot be deleted. The message says what to do.</summary>
     public const string BackupNotDeleted = "BackupNotDeleted";
 

@@ -14,7 +14,7 @@ internal sealed record BackupProgress(BackupStatus Status, DateTimeOffset? Time 
 /// </summary>
 internal interface ISnapshotBackups
 {
-    /// <summary>Starts or continues the upload, or looks up spec.backup. It is repeated until the result has a reference.</summary>
+    /// <summary>Starts or continues the upload, or looks up spec.backup. Once there is a reference, it follows its checks.</summary>
     /// <param name="snapshot">It has been taken, or has spec.backup. Its status holds the last result.</param>
     /// <param name="volume">Null if the object names none, or if it is gone.</param>
     /// <param name="local">Null if no node that answers holds the snapshot.</param>

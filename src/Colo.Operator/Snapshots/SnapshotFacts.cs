@@ -20,7 +20,7 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
 
     /// <summary>The status of a former target is cleared first, because the calls for backups read it.</summary>
     public bool NeedsBackup =>
-        Spec.BackupTarget is not null && IsTaken && !Snapshot.IsBeingDeleted && !Snapshot.HasChangedTarget() && !IsInBackup;
+        Spec.BackupTarget is not null && IsTaken && !Snapshot.IsBeingDeleted && !Snapshot.HasChangedTarget();
 
     private SnapshotSpec Spec => Snapshot.Value.Spec;
 
@@ -28,7 +28,7 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
         : Snapshot.HasChangedTarget() ? null
         : Snapshot.Value.Status?.Backup;
 
-    private bool IsInBackup => Backup?.Reference is not null;
+    private bool IsInBackup => Backup.IsWhole();
 
     private bool IsTaken => Spec.Backup is not null || SnapshotIdentity.IsId(Snapshot.RecordedId());
 
@@ -83,6 +83,14 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
             return Plain(SnapshotPhase.Ready, $"it is {Places()}");
         }
 
+        if (Backup?.Damage is { } damage)
+        {
+            string lost = $"its backup in {Spec.BackupTarget} is incomplete";
+            return Local is not null ? (SnapshotPhase.Uploading, damage.Reason, $"{lost}, and is being uploaded again")
+                : Spec.IsSalvaged(Backup) ? Plain(SnapshotPhase.Ready, $"{lost}, so {new ByteQuantity(damage.LostBytes)} read as zeroes")
+                : (SnapshotPhase.Unavailable, damage.Reason, $"{lost} ({damage.Reason}): {damage.Message}");
+        }
+
         SnapshotPhase phase = Local is not null ? SnapshotPhase.Uploading
             : Spec.Backup is not null ? SnapshotPhase.Pending
             : SnapshotPhase.Unavailable;
@@ -100,6 +108,8 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
             { Unprotected: null, Nodes.Count: > 1 } => (true, SnapshotReason.OnBothNodes, $"it is {Places()}"),
             null when IsInBackup && AllHaveAnswered => (true, SnapshotReason.OnlyInBackup, $"it is {Places()}"),
             _ when IsInBackup => (true, SnapshotReason.InBackup, $"it is {Places()}"),
+            null when Backup?.Damage is not null && AllHaveAnswered =>
+                (false, SnapshotReason.OnlyInBackup, $"it is only in {Spec.BackupTarget}, and that backup is incomplete"),
             _ when !IsTaken || Spec.Backup is not null => (false, SnapshotReason.NotTaken, "it has no content yet"),
             null => (false, AllHaveAnswered ? SnapshotReason.NotOnNodes : SnapshotReason.CopyMissing, WhyNotLocal()),
             { Unprotected: null } when Volume?.Spec.Replicas == 1 => (false, SnapshotReason.SingleCopy, "its volume has one copy"),

@@ -23,7 +23,21 @@ internal static class SnapshotObjects
         snapshot is { IsBeingDeleted: false, Value.Spec.Volume: not null } && snapshot.RecordedId() is null;
 
     public static bool HasCompleteBackup(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
-        snapshot.Value.Status?.Backup?.Reference is not null && !snapshot.HasChangedTarget();
+        IsWhole(snapshot.Value.Status?.Backup) && !snapshot.HasChangedTarget();
+
+    public static bool IsWhole(this BackupStatus? backup) => backup is { Reference: not null, Damage: null };
+
+    /// <summary>The backup has lost a part, and the spec accepts the rest.</summary>
+    public static bool IsSalvaged(this SnapshotSpec spec, BackupStatus? backup) =>
+        spec.SkipDamaged == true && backup is { Damage.LostBytes: > 0 } && backup.Target == spec.BackupTarget;
+
+    /// <summary>The request for a check that has no answer yet.</summary>
+    public static string? RequestedCheck(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
+        snapshot.AnnotatedWith(BackupCheck.RequestAnnotation) is [_, ..] text
+        && string.Concat(text.EnumerateRunes().Take(BackupCheck.MaxRequestLength)) is var request
+        && request != snapshot.Value.Status?.Backup?.Check?.Request
+            ? request
+            : null;
 
     public static bool HasChangedTarget(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
         snapshot.Value.Status?.Backup is { } backup && backup.Target != snapshot.Value.Spec.BackupTarget;
@@ -42,7 +56,8 @@ internal static class SnapshotObjects
     /// <summary>It was taken, and has fewer copies than its volume should have, and no backup.</summary>
     public static bool LacksCopy(this SnapshotStatus? status) =>
         status is not { Phase: SnapshotPhase.Deleting }
-        && status.Protection() is { Status: "False", Reason: not (SnapshotReason.NotTaken or SnapshotReason.SingleCopy) };
+        && status.Protection()
+            is { Status: "False", Reason: not (SnapshotReason.NotTaken or SnapshotReason.SingleCopy or SnapshotReason.OnlyInBackup) };
 
     /// <summary>Joins names for a message of limited length.</summary>
     public static string Listed(IReadOnlyCollection<string> names) =>

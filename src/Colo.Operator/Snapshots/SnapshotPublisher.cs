@@ -73,6 +73,16 @@ internal sealed class SnapshotPublisher(IKubernetes api, EventRecorder events, T
             Record(EventType.Warning, EventReason.SnapshotUnavailable, now.Message);
         }
 
+        if (now.Backup?.Damage is { } damage && before?.Backup?.Damage is null)
+        {
+            Record(EventType.Warning, EventReason.BackupDamaged, damage.Message);
+        }
+
+        if (now.Backup.IsWhole() && before?.Backup?.Damage is not null)
+        {
+            Record(EventType.Normal, EventReason.BackupRepaired, $"its backup in {now.Backup!.Target} is complete again");
+        }
+
         if (now.LastRevert is { } revert && revert != before?.LastRevert)
         {
             Record(revert.Done ? EventType.Normal : EventType.Warning, revert.Done ? EventReason.Reverting : EventReason.RevertRefused,

@@ -56,7 +56,7 @@ internal sealed class SnapshotSources : IVolumeInput
             return new(location);
         }
 
-        return !snapshot.HasCompleteBackup()
+        return !snapshot.HasCompleteBackup() && !snapshot.Value.Spec.IsSalvaged(snapshot.Value.Status?.Backup)
             ? new(null, $"The snapshot {key} cannot be read yet: {Explain(snapshot.Value.Status)}.")
             : backups is null ? new(null, $"The snapshot {key} is only in a backup, but the operator has no backup target.")
             : await backups.LocateAsync(snapshot, token);

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
+using Colo.Operator.Backups;
 
 namespace Colo.Operator.Snapshots;
 
@@ -23,8 +24,8 @@ internal sealed class SnapshotWorker(
 
     private static readonly TimeSpan BusyRecheck = TimeSpan.FromSeconds(1);
 
-    private static readonly BackupProgress WithoutTarget =
-        new(new() { Reason = SnapshotReason.NoTarget, Message = "the chart's values define no backup target" });
+    private static readonly BackupFailure WithoutTarget =
+        new() { Reason = SnapshotReason.NoTarget, Message = "the chart's values define no backup target" };
 
     private readonly ConcurrentDictionary<ObjectKey, SnapshotSession> sessions = new();
 
@@ -121,7 +122,10 @@ internal sealed class SnapshotWorker(
         {
             facts = facts with
             {
-                Progress = backups is null ? WithoutTarget : await backups.AdvanceAsync(snapshot, volume?.Volume, facts.Local, token),
+                Progress = backups is not null ? await backups.AdvanceAsync(snapshot, volume?.Volume, facts.Local, token)
+                    : snapshot.Value.Status?.Backup is { Reference: not null } stored
+                    ? new(BackupChecks.Apply(stored, new() { Failure = WithoutTarget }, snapshot.RequestedCheck()))
+                    : new(new() { Reason = WithoutTarget.Reason, Message = WithoutTarget.Message }),
             };
         }
 
@@ -149,7 +153,8 @@ internal sealed class SnapshotWorker(
             SnapshotReverts.RequestOf(snapshot) is not null ? BusyRecheck
             : snapshot.IsBeingRemoved() && seen is { SilentNodes.Count: 0, Failures.Count: 0 } ? BusyRecheck
             : backups is null || snapshot.Value.Spec.BackupTarget is null || snapshot.AwaitsCut() ? refresh
-            : snapshot.HasCompleteBackup() && !snapshot.IsBeingRemoved() ? refresh
+            : snapshot.Value.Status is { Backup.Reference: not null, Phase: SnapshotPhase.Ready or SnapshotPhase.Unavailable }
+                && !snapshot.HasChangedTarget() ? snapshot.RequestedCheck() is null ? refresh : BusyRecheck
             : snapshot.Value.Status is { Phase: SnapshotPhase.Unavailable } or { Backup.Reason: not null } ? 5 * BusyRecheck
             : BusyRecheck;
     }

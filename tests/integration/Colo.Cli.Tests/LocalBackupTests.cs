@@ -51,6 +51,41 @@ public sealed class LocalBackupTests
         (await Tool.RunAsync("grep", "-rq", "correct horse", local.State)).ExitCode.ShouldBe(1);
     }
 
+    [Fact, Trait("Run", "rare")]
+    public async Task A_damaged_backup_is_found_restored_with_a_list_of_its_gaps_and_repaired()
+    {
+        using TempDirectory directory = new();
+        DirectoryInfo store = Directory.CreateDirectory(directory.File("backups"));
+        await File.WriteAllTextAsync(directory.File("password"), "correct horse");
+        await using LocalInstallation local = new();
+        Task<ToolResult> BackupAsync(params string[] words) => local.LocalAsync(
+            "backup", [.. words, words[0] == "create" ? "--to" : "--from", store.FullName, "--password-file", directory.File("password")]);
+        await local.UpAsync();
+        await local.WriteAsync(1, "1M", "1M");
+        await local.WriteAsync(2, "2M", "1M");
+        string id = (await BackupAsync("create", "--full")).EnsureSuccess().Split(' ')[1];
+        await local.WriteAsync(3, "1M", "1M");
+        string data = Path.Combine(store.GetDirectories("local")[0].GetDirectories()[0].FullName, "data");
+        using (FileStream pack = new DirectoryInfo(data).GetFiles("*", SearchOption.AllDirectories).MinBy(file => file.Length)!.OpenWrite())
+        {
+            pack.Write(new byte[16]);
+        }
+
+        (await BackupAsync("check", "--quick")).EnsureSuccess().ShouldBe("disk: no damage in 1 backup\n");
+        ToolResult check = await BackupAsync("check");
+        check.Output.ShouldContain($"{id} has lost 1");
+        check.ExitCode.ShouldBe(1);
+        (await BackupAsync("restore", id, "refused")).Error.ShouldContain("DamagedRepository");
+        (await BackupAsync("restore", id, "rest", "--skip-damaged")).EnsureSuccess().ShouldEndWith("\n  1048576+1048576\n");
+        await local.ShouldReadAsync(0, "0", "2M", "rest");
+        await local.ShouldReadAsync(2, "2M", "1M", "rest");
+
+        (await BackupAsync("repair")).EnsureSuccess();
+
+        (await BackupAsync("restore", id, "whole")).EnsureSuccess();
+        await local.ShouldReadAsync(1, "1M", "1M", "whole");
+    }
+
     [Theory]
     [InlineData("does not exist", "missing", "/dev/null")]
     [InlineData("Give a password", "", "/dev/null")]

@@ -95,18 +95,8 @@ internal sealed class BackupProcess : IAsyncDisposable
     /// <summary>Warns of the repositories that cannot be read, and fails if no other has a backup.</summary>
     public async Task<IReadOnlyList<StoredBackup>> ListAsync(CancellationToken token)
     {
-        List<StoredBackup> backups = [];
-        List<KeyValuePair<string, BackupFailure>> skipped = [];
-        ListBackupsRequest request = new();
-        do
-        {
-            ListBackupsReply page = await CallAsync((client, options) => client.ListAsync(request, options), token);
-            backups.AddRange(page.Failure is null ? page.Backups : throw Failed(page.Failure));
-            skipped.AddRange(page.Skipped);
-            request.PageToken = page.NextPageToken;
-        }
-        while (request.PageToken.Length > 0);
-
+        ListBackupsReply all = await ListAllAsync(token);
+        (List<StoredBackup> backups, List<KeyValuePair<string, BackupFailure>> skipped) = ([.. all.Backups], [.. all.Skipped]);
         if (backups.Count == 0 && skipped.Count > 0)
         {
             throw Failed(skipped[0].Value);
@@ -114,6 +104,22 @@ internal sealed class BackupProcess : IAsyncDisposable
 
         skipped.ForEach(each => Console.Error.WriteLine(Printable.Of($"{each.Key} is skipped. {Failed(each.Value).Message}")));
         return [.. backups.OrderBy(backup => backup.Snapshot.TimeUnixMilliseconds)];
+    }
+
+    /// <summary>Joins all pages.</summary>
+    public async Task<ListBackupsReply> ListAllAsync(CancellationToken token)
+    {
+        ListBackupsReply all = new();
+        ListBackupsRequest request = new();
+        do
+        {
+            ListBackupsReply page = await CallAsync((client, options) => client.ListAsync(request, options), token);
+            all.MergeFrom(page.Failure is null ? page : throw Failed(page.Failure));
+            request.PageToken = page.NextPageToken;
+        }
+        while (request.PageToken.Length > 0);
+
+        return all;
     }
 
     /// <summary>Lets the program remove its lock from the repository.</summary>

@@ -22,7 +22,7 @@ internal static class LocalBackupCommands
         Required = true,
     };
 
-    private static readonly Option<string> From = new("--from")
+    public static Option<string> From { get; } = new("--from")
     {
         Description = "Directory with the backups",
         HelpName = "DIR",
@@ -31,8 +31,10 @@ internal static class LocalBackupCommands
 
     public static Command Create() => new("backup", "Keep encrypted, incremental backups in a directory, in restic's format")
     {
-        Take(), List(), Restore(),
+        Take(), List(), Restore(), LocalCheckCommands.Check(), LocalCheckCommands.Repair(),
     };
+
+    public static string RepositoryOf(LocalVolume volume) => $"{StoredBackup.LocalNamespace}/{volume.Uid}";
 
     private static Command Take()
     {
@@ -40,7 +42,7 @@ internal static class LocalBackupCommands
         Option<string?> existing = new("--snapshot") { Description = "Back up this snapshot instead of a new one", HelpName = "NAME" };
         Command command = new("create", "Take a snapshot, and store what has changed since the last backup")
         {
-            volumes, To, BackupPassword.File, SnapshotOptions.Vm, existing,
+            volumes, To, BackupPassword.File, SnapshotOptions.Vm, existing, CheckReport.Full,
         };
         command.SetAction(async (parsed, token) =>
         {
@@ -55,26 +57,27 @@ internal static class LocalBackupCommands
                 throw new CommandException(ExitCode.Usage, "--snapshot excludes a volume and --vm");
             }
 
-            await TakeAsync(parsed.Layout(), request, BackupPassword.Read(parsed), token);
+            await using BackupProcess backups = await BackupProcess.StartAsync(request.BackupDirectory, BackupPassword.Read(parsed), token);
+            await TakeAsync(parsed.Layout(), request, backups, parsed.GetValue(CheckReport.Full), token);
         });
         return command;
     }
 
     /// <summary>Keeps the new snapshot, because the next backup reads only the differences from it.</summary>
-    private static async Task TakeAsync(LocalLayout layout, SnapshotRequest request, Secret password, CancellationToken token)
+    public static async Task TakeAsync(
+        LocalLayout layout, SnapshotRequest request, BackupProcess backups, bool isFull, CancellationToken token)
     {
         string directory = request.BackupDirectory!;
         LocalState state = LocalState.LoadRequired(layout);
         IReadOnlyList<LocalSnapshot> former = SnapshotStore.Load(layout, state);
         IReadOnlyList<LocalSnapshot>? named = request.Name is null ? null : SnapshotStore.Named(former, request.Name);
-        await using BackupProcess backups = await BackupProcess.StartAsync(directory, password, token);
         Queue<LocalSnapshot> pending = new(named ?? (await request.SendAsync(layout, LocalSnapshotCommands.RequestTimeout, token)).Taken);
         try
         {
             while (pending.TryPeek(out LocalSnapshot? snapshot))
             {
                 LocalVolume volume = state.Volumes.First(known => known.Uid == snapshot.VolumeUid);
-                UploadBackupReply done = await UploadAsync(layout, backups, volume, snapshot, token);
+                UploadBackupReply done = await UploadAsync(layout, backups, volume, snapshot, isFull, token);
                 pending.Dequeue();
                 string id = new CatalogEntry(done.Reference, snapshot.Time!.Value, snapshot.SizeBytes).ShortId();
                 Console.WriteLine($"backup {id} of {volume.Name} is complete. It has added {NodeOutput.Size(done.StoredBytes)}");
@@ -104,12 +107,13 @@ internal static class LocalBackupCommands
         }
     }
 
-    private static async Task<UploadBackupReply> UploadAsync(
-        LocalLayout layout, BackupProcess backups, LocalVolume volume, LocalSnapshot snapshot, CancellationToken token)
+    public static async Task<UploadBackupReply> UploadAsync(
+        LocalLayout layout, BackupProcess backups, LocalVolume volume, LocalSnapshot snapshot, bool isFull, CancellationToken token)
     {
         UploadBackupRequest upload = new()
         {
-            Repository = $"{StoredBackup.LocalNamespace}/{volume.Uid}",
+            Repository = RepositoryOf(volume),
+            Full = isFull,
             Snapshot = new()
             {
                 Id = snapshot.Id,
@@ -171,7 +175,7 @@ internal static class LocalBackupCommands
         };
         Command command = new("restore", "Copy a backup into a new volume. Starts the agents if necessary, like `up`")
         {
-            backup, target, From, BackupPassword.File,
+            backup, target, From, BackupPassword.File, CheckReport.SkipDamaged,
         };
         command.SetAction(async (parsed, token) =>
         {
@@ -180,14 +184,14 @@ internal static class LocalBackupCommands
             CatalogEntry[] all = [.. (await backups.ListAsync(token)).Select(EntryOf)];
             CatalogEntry found = all.LastOrDefault(entry => entry.HasId(wanted)) ?? all.LastOrDefault(entry => entry.Volume == wanted)
                 ?? throw new CommandException(ExitCode.Usage, $"no backup '{wanted}'. See `coloctl local backup list`");
-            await RestoreAsync(
-                parsed.Layout(), backups, found, SnapshotNames.RequireForVolume(parsed.GetValue(target) ?? found.Volume ?? ""), token);
+            string name = SnapshotNames.RequireForVolume(parsed.GetValue(target) ?? found.Volume ?? "");
+            await RestoreAsync(parsed.Layout(), backups, found, name, parsed.GetValue(CheckReport.SkipDamaged), token);
         });
         return command;
     }
 
     private static async Task RestoreAsync(
-        LocalLayout layout, BackupProcess backups, CatalogEntry backup, string name, CancellationToken token)
+        LocalLayout layout, BackupProcess backups, CatalogEntry backup, string name, bool skips, CancellationToken token)
     {
         string source = LocalSnapshots.BackupPrefix + backup.Id();
         ReplicatedVolume volume = new()
@@ -197,36 +201,42 @@ internal static class LocalBackupCommands
         };
 
         // A backup that cannot be opened must leave no volume behind.
-        await OpenAsync(backups, backup, token);
+        OpenBackupRequest request = new() { Reference = backup.Reference, SkipDamaged = skips };
+        await OpenAsync(backups, request, token);
         await LocalSnapshotCommands.AddVolumesAsync(layout, [volume], token);
         FillWatch watch = new(name, OfferAsync) { Afterwards = "Repeat this command to continue the restore" };
         LocalSnapshotCommands.Announce(name, await watch.UntilReadyAsync(TimeSpan.MaxValue, token));
+        if (skips)
+        {
+            BackupDamage? skipped = (await OpenAsync(backups, request, token)).Skipped;
+            CheckReport.WriteSkipped(name, skipped is null ? null : BackupLoss.Of(skipped, int.MaxValue));
+        }
 
         // The offer is repeated, because a restarted control loop has forgotten it.
         async Task<ReplicatedVolumeStatus?> OfferAsync(CancellationToken cancel)
         {
-            SnapshotRequest offer = new(SnapshotVerb.Offer, source) { Location = await OpenAsync(backups, backup, cancel) };
+            SnapshotRequest offer = new(SnapshotVerb.Offer, source) { Location = (await OpenAsync(backups, request, cancel)).Location };
             await new ControlClient(layout).TrySendAsync(new("snapshot") { Snapshot = offer }, cancel);
             return await LocalSnapshotCommands.StatusAsync(layout, name, cancel);
         }
     }
 
-    private static async Task<SnapshotLocation> OpenAsync(BackupProcess backups, CatalogEntry backup, CancellationToken token)
+    private static async Task<OpenBackupReply> OpenAsync(BackupProcess backups, OpenBackupRequest request, CancellationToken token)
     {
-        for (OpenBackupRequest request = new() { Reference = backup.Reference }; ; await Task.Delay(Poll, token))
+        for (; ; await Task.Delay(Poll, token))
         {
             OpenBackupReply reply = await backups.CallAsync((client, options) => client.OpenAsync(request, options), token);
-            if ((reply.Failure is null ? reply.Location : throw BackupProcess.Failed(reply.Failure)) is { } location)
+            if ((reply.Failure is null ? reply.Location : throw BackupProcess.Failed(reply.Failure)) is not null)
             {
-                return location;
+                return reply;
             }
         }
     }
 
-    private static Task<BackupProcess> StartReaderAsync(ParseResult parsed, CancellationToken token) =>
+    public static Task<BackupProcess> StartReaderAsync(ParseResult parsed, CancellationToken token) =>
         BackupProcess.StartAsync(DirectoryOf(parsed, From), BackupPassword.Read(parsed), token);
 
-    private static CatalogEntry EntryOf(StoredBackup backup) =>
+    public static CatalogEntry EntryOf(StoredBackup backup) =>
         new(backup.Reference, DateTimeOffset.FromUnixTimeMilliseconds(backup.Snapshot.TimeUnixMilliseconds), backup.Snapshot.SizeBytes)
         {
             Snapshot = backup.Tags?.SnapshotName,
@@ -234,7 +244,7 @@ internal static class LocalBackupCommands
         };
 
     /// <summary>Does not create it, because a missing directory may be a disk that is not mounted.</summary>
-    private static string DirectoryOf(ParseResult parsed, Option<string> option) => Directory.Exists(parsed.GetValue(option))
+    public static string DirectoryOf(ParseResult parsed, Option<string> option) => Directory.Exists(parsed.GetValue(option))
         ? Path.TrimEndingDirectorySeparator(Path.GetFullPath(parsed.GetValue(option)!))
         : throw new CommandException(ExitCode.Usage, $"{option.Name}: the directory '{parsed.GetValue(option)}' does not exist");
 }

@@ -168,4 +168,22 @@ public abstract class BackupClusterTest(KubeApiServerFixture kube) : ClusterTest
             "the operator lists the target");
         return BackupCatalog.Decode(Convert.FromBase64String((string)page![BackupCatalog.AnswerKey]!));
     }
+
+    /// <summary>Destroys one block in the middle of the first backup's data.</summary>
+    protected void DamagePack()
+    {
+        using FileStream file =
+            new DirectoryInfo(Cluster.File("target")).GetFiles("*", SearchOption.AllDirectories).MaxBy(pack => pack.Length)!.OpenWrite();
+        file.Position = DataBytes / 2;
+        file.Write(new byte[64]);
+    }
+
+    protected string Labels => $"namespace=\"{Cluster.Namespace}\",volume=\"v\",target=\"{Target}\"";
+
+    protected async Task MetricAsync(string line)
+    {
+        using HttpClient http = new();
+        await Eventually.TrueAsync(
+            async () => (await http.GetStringAsync($"http://127.0.0.1:{MetricsPort}/metrics")).Split('\n').Contains(line), line);
+    }
 }

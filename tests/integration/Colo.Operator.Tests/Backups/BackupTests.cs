@@ -62,12 +62,9 @@ public sealed class BackupTests(KubeApiServerFixture kube) : BackupClusterTest(k
     public async Task A_restore_from_a_damaged_pack_names_the_cause_and_serves_no_disk()
     {
         string reference = (await BackUpAsync("first")).Reference!;
-        FileInfo pack = new DirectoryInfo(Cluster.File("target")).GetFiles("*", SearchOption.AllDirectories).MaxBy(file => file.Length)!;
-        using (FileStream file = pack.OpenWrite())
-        {
-            file.Position = DataBytes / 2;
-            file.Write(new byte[64]);
-        }
+        await LeaveBackupAsync("first");
+        await DeleteAsync("first");
+        DamagePack();
 
         await CreateAsync("imported", $"backupTarget: {Target}, backup: {reference}");
         await Cluster.CreateVolumeAsync("restored", "size: 16Mi, source: {snapshot: imported}");
@@ -95,14 +92,5 @@ public sealed class BackupTests(KubeApiServerFixture kube) : BackupClusterTest(k
         await Cluster.EventAsync("first", "BackupNotDeleted");
         await LeaveBackupAsync("first");
         await GoneAsync("first");
-    }
-
-    private string Labels => $"namespace=\"{Cluster.Namespace}\",volume=\"v\",target=\"{Target}\"";
-
-    private async Task MetricAsync(string line)
-    {
-        using HttpClient http = new();
-        await Eventually.TrueAsync(
-            async () => (await http.GetStringAsync($"http://127.0.0.1:{MetricsPort}/metrics")).Split('\n').Contains(line), line);
     }
 }

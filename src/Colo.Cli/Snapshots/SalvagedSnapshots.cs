@@ -1,0 +1,57 @@
+using System.CommandLine;
+using Colo.Contracts;
+
+namespace Colo.Cli.Snapshots;
+
+/// <summary>Imports a damaged backup again with spec.skipDamaged. So no other restore of the original snapshot gets zeroes unasked.</summary>
+internal static class SalvagedSnapshots
+{
+    private const string Suffix = "-salvaged";
+
+    /// <returns>The snapshot to restore. Its status lists what is lost.</returns>
+    public static async Task<SnapshotRow> PrepareAsync(ParseResult parsed, SnapshotClient client, SnapshotRow row, CancellationToken token)
+    {
+        if (row.Status is not { Nodes.Count: 0, Backup.Reference: { } reference })
+        {
+            return row;
+        }
+
+        // The list must be complete before the restore, because a claim may be filled long after this command.
+        row = await CheckAsync(parsed, client, row, CheckReport.Request(), token);
+        if (row.Status.Backup!.Damage is not { LostBytes: > 0 } || row.Snapshot.Spec.SkipDamaged == true)
+        {
+            return row;
+        }
+
+        ObjectMetadata metadata = new()
+        {
+            Name = row.Key.Name + Suffix,
+            Namespace = row.Key.Namespace,
+            Annotations = row.Claim is null ? null : SnapshotClient.OriginAnnotations(row.Claim, null, null),
+        };
+        SnapshotSpec spec = new() { BackupTarget = row.Snapshot.Spec.BackupTarget, Backup = reference, SkipDamaged = true };
+        ReplicatedVolumeSnapshot imported = await client.FindAsync(new(metadata.Namespace, metadata.Name), token)
+            ?? await client.CreateAsync(new() { Metadata = metadata, Spec = spec }, token);
+        if (imported.Spec != spec)
+        {
+            throw new CommandException(ExitCode.Failed, $"another snapshot is named {metadata.Name}");
+        }
+
+        SnapshotRow salvaged = row.Claim is null ? new(imported) : SnapshotRow.OfClaim(imported, row.Claim, row.Namespace);
+        SnapshotStatus? found = await client.UntilAsync(
+            salvaged, status => status?.Backup?.Reference is not null, parsed.TimeoutOfCopy(), "Repeat this command", token);
+        Console.WriteLine($"snapshot {salvaged.Namespace}/{salvaged.Name} holds what is intact. Delete it after the restore");
+        return await CheckAsync(
+            parsed, client, salvaged with { Snapshot = imported with { Status = found } }, row.Status.Backup.Check!.Request!, token);
+    }
+
+    private static async Task<SnapshotRow> CheckAsync(
+        ParseResult parsed, SnapshotClient client, SnapshotRow row, string request, CancellationToken token) =>
+        await ClusterCheckCommands.RequestAsync(parsed, client, [row], request, token) switch
+        {
+            [{ Status.Backup.Check: { Reason: not (null or "DamagedRepository") } failed }] =>
+                throw new CommandException(ExitCode.Failed, $"{failed.Reason}: {failed.Message}"),
+            [var answered] => answered,
+            _ => throw new CommandException(ExitCode.Failed, $"the snapshot {row.Name} was deleted meanwhile"),
+        };
+}

@@ -1,0 +1,90 @@
+using Colo.Contracts;
+using Colo.Testing;
+using Colo.Testing.Kube;
+using Colo.Testing.Local;
+
+namespace Colo.Operator.Tests.Backups;
+
+public sealed class BackupCheckTests(KubeApiServerFixture kube) : BackupClusterTest(kube)
+{
+    protected override IReadOnlyList<string> MoreBackupArguments => ["--check-interval=0s"];
+
+    [Fact]
+    public async Task A_check_finds_damage_and_the_snapshot_on_the_nodes_repairs_it()
+    {
+        string reference = (await BackUpAsync("first")).Reference!;
+        DamagePack();
+
+        await ColoAsync("backup", "check", "v");
+
+        await Cluster.EventAsync("first", "BackupDamaged");
+        await Cluster.EventAsync("first", "BackupRepaired");
+        await CreateAsync("imported", $"backupTarget: {Target}, backup: {reference}");
+        await Cluster.CreateVolumeAsync("restored", "size: 16Mi, source: {snapshot: imported}");
+        await ShouldHoldExpectedAsync("restored");
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_backup_that_no_node_has_is_restored_only_with_a_list_of_its_gaps_until_the_volume_repairs_it()
+    {
+        const string Lost = "4718592 524288";
+        await LeaveOnlyInBackupAsync();
+        DamagePack();
+
+        ToolResult check = await ColoAsync("backup", "check");
+        check.Output.ShouldContain("old has lost 512");
+        check.ExitCode.ShouldBe(1);
+        await MetricAsync($$"""colo_backup_damaged_snapshots{{{Labels}}} 1""");
+        (await ColoAsync("snapshot", "restore", "old", "refused")).Error.ShouldContain("--skip-damaged");
+        (await ColoAsync("snapshot", "restore", "old", "rest", "--skip-damaged")).EnsureSuccess().ShouldContain(Lost.Replace(' ', '+'));
+
+        (await ColoAsync("backup", "repair", "v")).EnsureSuccess().ShouldContain("no damage");
+
+        await MetricAsync($$"""colo_backup_damaged_snapshots{{{Labels}}} 0""");
+        (await ColoAsync("snapshot", "restore", "old", "whole")).EnsureSuccess();
+        await ShouldHoldExpectedAsync("whole");
+        await WriteAsync($"write -z {Lost}");
+        await ShouldHoldExpectedAsync("rest");
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_snapshot_whose_repository_is_deleted_becomes_unavailable_without_a_request()
+    {
+        await LeaveOnlyInBackupAsync();
+        Directory.Delete(Cluster.File($"target/{Cluster.Namespace}"), recursive: true);
+        await StartBackupAsync(CertificateNames.Backup);
+
+        // An upload makes the operator look at all snapshots of the volume, which it otherwise does once a minute.
+        await BackUpAsync("later");
+        await BackUpAsync("latest");
+
+        SnapshotStatus status = await StatusAsync("old", now => now.Phase == SnapshotPhase.Unavailable);
+        status.Backup!.Damage!.Reason.ShouldBe("NoSuchBackup");
+        status.Conditions.ShouldAllBe(condition => condition.Status == "False");
+        await DeleteAsync("old");
+    }
+
+    private async Task LeaveOnlyInBackupAsync()
+    {
+        await CreateAsync("old", $"volume: v, backupTarget: {Target}, keepLocal: false");
+        await StatusAsync("old", status => status.Phase == SnapshotPhase.Ready);
+        (await ColoAsync("snapshot", "create", "v", "--name", "new", "--backup-target", Target, "--full")).EnsureSuccess();
+        await StatusAsync("old", status => status.Nodes.Count == 0);
+        await DeleteAsync("new");
+    }
+
+    private async Task ShouldHoldExpectedAsync(string volume)
+    {
+        await Cluster.PhaseAsync(volume, "Protected");
+        string uri = (await Cluster.StatusAsync(volume, "endpoint.uri"))!;
+        (await Tool.RunAsync("qemu-img", "compare", "-f", "raw", "-F", "raw", Expected, uri)).EnsureSuccess();
+    }
+
+    private async Task<ToolResult> ColoAsync(params string[] arguments)
+    {
+        ToolResult result = await Tool.RunAsync(
+            Built.Program("Colo.Cli", "coloctl"), [.. arguments, "--kubeconfig", Cluster.Server.AdminKubeconfig, "-n", Cluster.Namespace]);
+        Say($"$ {string.Join(' ', arguments)}\n{result.Output}{result.Error}");
+        return result;
+    }
+}
