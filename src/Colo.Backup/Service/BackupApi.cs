@@ -18,7 +18,7 @@ internal sealed class BackupApi(
     RestoreExports exports,
     RestoreListener listener) : BackupService.BackupServiceBase
 {
-    private const int MaxTagLength = 253;
+    private const int MaxTagLength = SnapshotOrigin.MaxLabelsLength;
     private const int MaxSources = 16;
 
     public override async Task<UploadBackupReply> Upload(UploadBackupRequest request, ServerCallContext context)

@@ -12,6 +12,9 @@ public sealed record CatalogEntry(string Reference, DateTimeOffset Time, long Si
     /// <summary>Name of the ReplicatedVolumeSnapshot that was backed up.</summary>
     public string? Snapshot { get; init; }
 
+    /// <summary>Name of the VolumeSnapshot or VolumeGroupSnapshot that requested it, if any.</summary>
+    public string? GivenName { get; init; }
+
     /// <summary>Name of its ReplicatedVolume.</summary>
     public string? Volume { get; init; }
 
@@ -23,6 +26,14 @@ public sealed record CatalogEntry(string Reference, DateTimeOffset Time, long Si
 
     /// <summary>ext4 or xfs, if the claim has a filesystem.</summary>
     public string? Filesystem { get; init; }
+
+    public string? StorageClass { get; init; }
+
+    /// <summary>Those of the claim, separated by commas.</summary>
+    public string? AccessModes { get; init; }
+
+    /// <summary>KEY=VALUE, separated by commas.</summary>
+    public string? ClaimLabels { get; init; }
 
     /// <summary>The backups of one group have this name and the same time.</summary>
     public string? Group { get; init; }

@@ -3,7 +3,6 @@ using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Csi.Volumes;
 using Colo.Operator.Options;
-using k8s.Models;
 
 namespace Colo.Operator.Backups;
 
@@ -29,27 +28,22 @@ internal sealed class BackupTagger(OperatorOptions options, StorageWatch? storag
             : snapshot.Metadata.Annotation(DriverMarks.ClaimAnnotation) ?? volume.Metadata.Annotation(DriverMarks.ClaimAnnotation);
         if (claim?.Split('/') is [string claimNamespace, string claimName])
         {
-            (string? mode, string? filesystem) = FormatOf(snapshot, volume.Key.Name);
+            SnapshotOrigin origin = SnapshotOrigin.Of(snapshot.Value).Or(PresentOriginOf(volume.Key.Name, new(claimNamespace, claimName)));
             (tags.ClaimNamespace, tags.ClaimName) = (Tag(claimNamespace), Tag(claimName));
-            (tags.VolumeMode, tags.Filesystem) = (Tag(mode), Tag(filesystem));
+            (tags.VolumeMode, tags.Filesystem) = (Tag(origin.VolumeMode), Tag(origin.Filesystem));
+            (tags.StorageClass, tags.AccessModes) = (Tag(origin.StorageClass), Tag(origin.AccessModes, "-.,"));
+            tags.ClaimLabels = Tag(origin.Labels, "-.,_/=", SnapshotOrigin.MaxLabelsLength);
+            tags.GivenName = Tag(snapshot.Metadata.Annotation(SnapshotOrigin.GivenNameAnnotation));
         }
 
         return tags;
     }
 
-    /// <summary>Only a snapshot that was taken through the CSI driver has the annotations.</summary>
-    private (string? Mode, string? Filesystem) FormatOf(Resource<ReplicatedVolumeSnapshot> snapshot, string volume)
-    {
-        if (snapshot.Metadata.Annotation(SnapshotOrigin.VolumeModeAnnotation) is { } mode)
-        {
-            return (mode, snapshot.Metadata.Annotation(SnapshotOrigin.FilesystemAnnotation));
-        }
-
-        V1PersistentVolume? persistent = storage?.PersistentVolumes.FirstOrDefault(found => found.Value.VolumeName() == volume)?.Value;
-        return (persistent?.Spec.VolumeMode, persistent?.Filesystem());
-    }
+    /// <summary>A snapshot from a manifest or from an older version lacks annotations.</summary>
+    private SnapshotOrigin? PresentOriginOf(string volume, ObjectKey claim) =>
+        storage?.PersistentVolumes.FirstOrDefault(found => found.Value.VolumeName() == volume)?.Value.Origin(storage.Claim(claim));
 
     /// <summary>A malformed annotation must not fail the backup.</summary>
-    private static string Tag(string? text) =>
-        text is { Length: <= MaxTagLength } && text.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.') ? text : "";
+    private static string Tag(string? text, string signs = "-.", int maxLength = MaxTagLength) =>
+        text?.Length <= maxLength && text.All(c => char.IsAsciiLetterOrDigit(c) || signs.Contains(c, StringComparison.Ordinal)) ? text : "";
 }

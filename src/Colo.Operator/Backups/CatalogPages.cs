@@ -75,6 +75,10 @@ internal static class CatalogPages
             Claim = tags.ClaimName.Length == 0 ? null : Printable.Of($"{tags.ClaimNamespace}/{tags.ClaimName}"),
             VolumeMode = TextOrNull(tags.VolumeMode),
             Filesystem = TextOrNull(tags.Filesystem),
+            StorageClass = TextOrNull(tags.StorageClass),
+            AccessModes = TextOrNull(tags.AccessModes),
+            ClaimLabels = TextOrNull(tags.ClaimLabels),
+            GivenName = TextOrNull(tags.GivenName),
             Group = TextOrNull(tags.Group),
             GroupSize = int.TryParse(tags.GroupSize, CultureInfo.InvariantCulture, out int size) ? size : null,
         };

@@ -43,6 +43,15 @@ internal static class StorageResources
     public static string? Annotation(this V1ObjectMeta metadata, string name) =>
         metadata.Annotations?.TryGetValue(name, out string? value) == true ? value : null;
 
+    /// <summary>The object in its own namespace that the claim still has to copy, or null.</summary>
+    public static ClaimSource? PendingSource(this Resource<Claim> claim) =>
+        claim is { IsBeingDeleted: false, Value.Spec: { VolumeName: "", Source: { } source } }
+        && (string.IsNullOrEmpty(source.Namespace) || source.Namespace == claim.Key.Namespace) ? source : null;
+
+    public static bool IsPendingCloneOf(this Resource<Claim> claim, ObjectKey source) =>
+        claim.PendingSource() is { ApiGroup: null or "", Kind: "PersistentVolumeClaim" } named
+        && new ObjectKey(claim.Key.Namespace, named.Name) == source;
+
     /// <summary>The name of the ReplicatedVolume. Null if the PersistentVolume belongs to another driver.</summary>
     public static string? VolumeName(this V1PersistentVolume persistent) =>
         persistent.Spec.Csi is { Driver: CsiDriver.Name } csi ? csi.VolumeHandle : null;
@@ -50,6 +59,16 @@ internal static class StorageResources
     /// <summary>Null for a block volume.</summary>
     public static string? Filesystem(this V1PersistentVolume persistent) =>
         persistent.Spec.VolumeMode == "Block" ? null : FilesystemOrDefault(persistent.Spec.Csi.FsType);
+
+    /// <param name="claim">It counts only if the PersistentVolume is bound to it.</param>
+    public static SnapshotOrigin Origin(this V1PersistentVolume persistent, Resource<Claim>? claim)
+    {
+        Resource<Claim>? bound = claim?.Uid == persistent.Spec.ClaimRef?.Uid ? claim : null;
+        return new(
+            persistent.Spec.VolumeMode, persistent.Filesystem(), persistent.Spec.StorageClassName,
+            string.Join(',', bound?.Value.Spec.AccessModes.Distinct(StringComparer.Ordinal) ?? persistent.Spec.AccessModes),
+            SnapshotOrigin.FormatLabels(bound?.Metadata.Labels));
+    }
 
     public static string FilesystemOrDefault(string? type) => string.IsNullOrEmpty(type) ? VolumeCapabilities.Ext4 : type;
 

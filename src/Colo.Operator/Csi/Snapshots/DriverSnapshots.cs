@@ -17,6 +17,7 @@ namespace Colo.Operator.Csi.Snapshots;
 internal sealed class DriverSnapshots(IKubernetes api, SnapshotWatch watch, DriverVolumes volumes, NamespaceLimit limit, TimeProvider time)
 {
     private readonly ResourceClient<V1PersistentVolume> persistentVolumes = new(api, StorageResources.PersistentVolumes, time);
+    private readonly ResourceClient<Claim> claims = new(api, StorageResources.Claims with { Omitted = ["metadata.annotations"] }, time);
 
     /// <summary>A handle can be any text, and it becomes part of a URL.</summary>
     public static bool IsName(string handle) => VolumeRules.Broken(new() { Snapshot = handle }) is null;
@@ -101,21 +102,22 @@ internal sealed class DriverSnapshots(IKubernetes api, SnapshotWatch watch, Driv
         }
 
         V1PersistentVolume? persistent = await PersistentVolumeOfAsync(volume, token);
-        JsonObject metadata = DriverVolumes.NewMetadata(
-            order.Name, persistent?.Spec.ClaimRef is { } claim ? new ObjectKey(claim.NamespaceProperty, claim.Name) : null);
+        ObjectKey? claim = persistent?.Spec.ClaimRef is { } bound ? new ObjectKey(bound.NamespaceProperty, bound.Name) : null;
+        JsonObject metadata = DriverVolumes.NewMetadata(order.Name, claim);
         foreach ((string key, string value) in moreLabels)
         {
             metadata["labels"]![key] = value;
         }
 
-        if (persistent is not null)
+        JsonNode annotations = metadata["annotations"] ??= new JsonObject();
+        foreach ((string key, string value) in persistent?.Origin(await FindClaimAsync(claim, token)).ToAnnotations() ?? [])
         {
-            JsonNode annotations = metadata["annotations"] ??= new JsonObject();
-            annotations[SnapshotOrigin.VolumeModeAnnotation] = persistent.Spec.VolumeMode;
-            if (persistent.Filesystem() is { } filesystem)
-            {
-                annotations[SnapshotOrigin.FilesystemAnnotation] = filesystem;
-            }
+            annotations[key] = value;
+        }
+
+        if (order.GivenName is { } given)
+        {
+            annotations[SnapshotOrigin.GivenNameAnnotation] = given;
         }
 
         return new()
@@ -125,6 +127,19 @@ internal sealed class DriverSnapshots(IKubernetes api, SnapshotWatch watch, Driv
             ["metadata"] = metadata,
             ["spec"] = JsonSerializer.SerializeToNode(order.Spec, VolumeDocument.JsonOptions),
         };
+    }
+
+    private async Task<Resource<Claim>?> FindClaimAsync(ObjectKey? claim, CancellationToken token)
+    {
+        try
+        {
+            return claim is { Name.Length: > 0 } key ? await claims.FindAsync(key, token) : null;
+        }
+        catch (ApiException e) when (e.Kind is ApiErrorKind.TooLong or ApiErrorKind.Malformed)
+        {
+            // The snapshot matters more than the claim's labels.
+            return null;
+        }
     }
 
     /// <summary>A provisioned one has the name of its volume, which saves a list of all PersistentVolumes.</summary>

@@ -12,7 +12,16 @@ public sealed class BackupTests(KubeApiServerFixture kube) : BackupClusterTest(k
         await Cluster.AnnotateAsync("v", $"colo.dev/claim={Tenant}/db");
         BackupStatus full = await BackUpAsync("first");
         await WriteAsync("write -P 7 2M 64k");
-        BackupStatus incremental = await BackUpAsync("second");
+        string labels = SnapshotOrigin.FormatLabels(Enumerable.Range(0, 99).Select(i => KeyValuePair.Create($"example.com/a_{i}", "b")));
+        SnapshotOrigin origin = new("Block", Filesystem: null, "fast", "ReadWriteMany,ReadWriteOnce", labels);
+        await CreateAsync("second", "volume: v");
+        await Cluster.Admin.OutputAsync(
+        [
+            "annotate", ReplicatedVolumeSnapshot.Plural, "second", "-n", Cluster.Namespace, "colo.dev/given-name=nightly",
+            .. origin.ToAnnotations().Select(annotation => $"{annotation.Key}={annotation.Value}"),
+        ]);
+        await CreateAsync("second", $"volume: v, backupTarget: {Target}");
+        BackupStatus incremental = (await StatusAsync("second", status => status.Backup?.Reference is not null)).Backup!;
 
         full.Reference.ShouldStartWith($"{Cluster.Namespace}/{(await Cluster.VolumeAsync("v"))["metadata"]!["uid"]}/");
         full.StoredBytes.ShouldBeGreaterThan(DataBytes);
@@ -27,6 +36,7 @@ public sealed class BackupTests(KubeApiServerFixture kube) : BackupClusterTest(k
         CatalogEntry entry = (await ListAsync(Target)).Entries.ShouldHaveSingleItem();
         (entry.Reference, entry.Snapshot, entry.Claim, entry.SizeBytes)
             .ShouldBe((incremental.Reference!, "second", $"{Tenant}/db", 16L << 20));
+        (SnapshotOrigin.Of(entry), entry.GivenName).ShouldBe((origin, "nightly"));
         await CreateAsync("imported", $"backupTarget: {Target}, backup: {entry.Reference}");
         (await StatusAsync("imported", status => status.Phase == SnapshotPhase.Ready)).Size.ShouldBe(new ByteQuantity(16 << 20));
         await Cluster.CreateVolumeAsync("restored", "size: 16Mi, source: {snapshot: imported}");
