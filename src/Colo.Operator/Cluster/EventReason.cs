@@ -147,6 +147,12 @@ public static class EventReason
     /// <summary>Warning on a VolumeSnapshotContent. The snapshot cannot be taken, found or uploaded. This is retried.</summary>
     public const string SnapshotContentFailed = "SnapshotContentFailed";
 
+    /// <summary>Normal on a PersistentVolume or VolumeSnapshotContent. It is kept for the pending copy that the message names.</summary>
+    public const string KeptAsSource = "KeptAsSource";
+
+    /// <summary>Warning on a claim. Its deletion waits for a VolumeSnapshot that is not taken. The message says what to do.</summary>
+    public const string HeldBySnapshot = "HeldBySnapshot";
+
     /// <summary>Normal on a claim. The volume is growing to the requested size.</summary>
     public const string Resizing = "Resizing";
 

@@ -44,7 +44,8 @@ internal sealed record StandardSnapshotSpec(StandardSnapshotSource? Source);
 
 internal sealed record StandardSnapshotSource(string? PersistentVolumeClaimName, JsonElement? Selector);
 
-internal sealed record StandardSnapshotStatus(string? BoundVolumeSnapshotContentName, bool? ReadyToUse, StandardError? Error);
+internal sealed record StandardSnapshotStatus(
+    string? BoundVolumeSnapshotContentName, bool? ReadyToUse, StandardError? Error, string? CreationTime = null);
 
 internal sealed record StandardError(string? Message);
 
@@ -80,7 +81,9 @@ internal sealed record ContentSpec(string Driver, string DeletionPolicy, Content
 
     public string? SourceVolumeMode { get; init; }
 
-    public string OwnerUid => (VolumeSnapshotRef ?? VolumeGroupSnapshotRef)?.Uid ?? "";
+    public ContentOwner? Owner => VolumeSnapshotRef ?? VolumeGroupSnapshotRef;
+
+    public string OwnerUid => Owner?.Uid ?? "";
 
     public string? ClassName => VolumeSnapshotClassName ?? VolumeGroupSnapshotClassName;
 

@@ -1,4 +1,3 @@
-using System.Text.Json.Nodes;
 using Colo.Csi;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
@@ -16,13 +15,9 @@ internal sealed partial class FormerProvisioner(
     IKubernetes api, StorageWatch watch, OperatorOptions options, TimeProvider time, ILogger<FormerProvisioner> log)
     : IControllerSource, IReconciler
 {
-    /// <summary>The sidecar puts it on the source of a clone, and removes it only when that claim is deleted.</summary>
-    private const string CloneFinalizer = "provisioner.storage.kubernetes.io/cloning-protection";
-
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(10);
 
     private readonly ResourceClient<V1CSIStorageCapacity> capacities = new(api, StorageResources.Capacities, time);
-    private readonly ResourceClient<Claim> claims = new(api, StorageResources.Claims, time);
 
     public IEnumerable<ControllerDefinition> DefineControllers() =>
         [ControllerDefinition.OfPasses("formerprovisioner", this, Interval) with { Synced = watch.Synced }];
@@ -31,11 +26,6 @@ internal sealed partial class FormerProvisioner(
     {
         PassFailures failures = new(token);
         await TryAsync(failures, () => DeleteCapacitiesAsync(failures, token));
-        foreach (Resource<Claim> source in watch.Claims.Where(IsHeldInVain))
-        {
-            await TryAsync(failures, () => ReleaseAsync(source, token));
-        }
-
         failures.ThrowIfAny();
         return ReconcileResult.After(Interval);
     }
@@ -50,23 +40,6 @@ internal sealed partial class FormerProvisioner(
         {
             await TryAsync(failures, () => capacities.DeleteAsync(capacity.Key, capacity.Uid, token));
         }
-    }
-
-    private bool IsHeldInVain(Resource<Claim> source) =>
-        source.IsBeingDeleted && source.Metadata.Finalizers?.Contains(CloneFinalizer) == true
-        && watch.PersistentVolume(source.Value.Spec.VolumeName)?.Value.VolumeName() is not null
-        && !watch.Claims.Any(claim => IsPendingCloneOf(claim, source.Key));
-
-    private static bool IsPendingCloneOf(Resource<Claim> claim, ObjectKey source) =>
-        claim.Value.Spec is { VolumeName: "", Source: { Kind: "PersistentVolumeClaim" } named }
-        && new ObjectKey(claim.Key.Namespace, named.Name) == source;
-
-    /// <summary>A write of the status can change finalizers, so the operator needs no right to edit claims.</summary>
-    private Task<Resource<Claim>> ReleaseAsync(Resource<Claim> source, CancellationToken token)
-    {
-        JsonArray kept = [.. source.Metadata.Finalizers.Where(f => f != CloneFinalizer).Select(f => (JsonNode?)f)];
-        JsonObject metadata = new() { ["resourceVersion"] = source.ResourceVersion, ["finalizers"] = kept };
-        return claims.MergePatchAsync(source.Key, new JsonObject { ["metadata"] = metadata }, "status", token);
     }
 
     private async Task TryAsync(PassFailures failures, Func<Task> step)

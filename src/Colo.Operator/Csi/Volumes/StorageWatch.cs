@@ -29,6 +29,7 @@ internal sealed class StorageWatch : IDisposable
         Volumes = new("provisioner", new WorkQueueOptions(), time);
         Classes = new("storageclass", new WorkQueueOptions(), time);
         GrowingClaims = new("resizer", new WorkQueueOptions(), time);
+        DeletedClaims = new("deletedclaim", new WorkQueueOptions(), time);
         claims = new(api, StorageResources.Claims, new InformerOptions(), time, log);
         persistentVolumes = new(api, StorageResources.PersistentVolumes, new InformerOptions(), time, log);
         classes = new(api, StorageResources.Classes, new InformerOptions(), time, log);
@@ -43,12 +44,12 @@ internal sealed class StorageWatch : IDisposable
 
     public WorkQueue GrowingClaims { get; }
 
-    public Task Synced =>
-        Task.WhenAll(options.RunsProvisioner ? claims.Synced : Task.CompletedTask, persistentVolumes.Synced, classes.Synced);
+    public WorkQueue DeletedClaims { get; }
+
+    public Task Synced => Task.WhenAll(claims.Synced, persistentVolumes.Synced, classes.Synced);
 
     public IReadOnlyList<Resource<V1PersistentVolume>> PersistentVolumes => persistentVolumes.List();
 
-    /// <summary>Empty with the sidecars.</summary>
     public IReadOnlyList<Resource<Claim>> Claims => claims.List();
 
     /// <summary>Returns the claim that would get a volume of this name, unless it is bound or being deleted.</summary>
@@ -74,9 +75,7 @@ internal sealed class StorageWatch : IDisposable
                 OnVolume(new(null, volume));
             }
 
-            await (options.RunsProvisioner
-                ? Together.RunAsync(token, persistentVolumes.RunAsync, classes.RunAsync, claims.RunAsync)
-                : Together.RunAsync(token, persistentVolumes.RunAsync, classes.RunAsync));
+            await Together.RunAsync(token, persistentVolumes.RunAsync, classes.RunAsync, claims.RunAsync);
         }
         finally
         {
@@ -89,10 +88,21 @@ internal sealed class StorageWatch : IDisposable
         Volumes.Dispose();
         Classes.Dispose();
         GrowingClaims.Dispose();
+        DeletedClaims.Dispose();
     }
 
     private void OnClaim(ResourceChange<Claim> change)
     {
+        if (change.New is { IsBeingDeleted: true })
+        {
+            DeletedClaims.Add(change.Key);
+        }
+
+        if (!options.RunsProvisioner)
+        {
+            return;
+        }
+
         if (change.New is { Value.WantsToGrow: true })
         {
             GrowingClaims.Add(change.Key);
