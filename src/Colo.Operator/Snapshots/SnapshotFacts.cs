@@ -13,14 +13,17 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
     /// <summary>Null if this reconcile has not asked.</summary>
     public BackupProgress? Progress { get; init; }
 
-    /// <summary>The name of a volume that is still being filled from the snapshot.</summary>
+    /// <summary>A volume or claim that still has to copy the deleted snapshot.</summary>
     public string? Reader { get; init; }
 
     public ObservedSnapshot? Local => Seen.Find(Snapshot.RecordedId());
 
     /// <summary>The status of a former target is cleared first, because the calls for backups read it.</summary>
     public bool NeedsBackup =>
-        Spec.BackupTarget is not null && IsTaken && !Snapshot.IsBeingDeleted && !Snapshot.HasChangedTarget() && !IsInBackup;
+        Spec.BackupTarget is not null && IsTaken && IsBackupWanted && !Snapshot.HasChangedTarget() && !IsInBackup;
+
+    /// <summary>The reader of a deleted import cannot begin until the backup is looked up.</summary>
+    private bool IsBackupWanted => !Snapshot.IsBeingDeleted || (Spec.Backup is not null && Reader is not null);
 
     private SnapshotSpec Spec => Snapshot.Value.Spec;
 
@@ -50,7 +53,7 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
         {
             Phase = phase,
             Message = Snapshot.IsBeingDeleted && phase != SnapshotPhase.Deleting
-                ? $"{message}. The deletion waits until it is copied to {Reader}, or that volume is deleted"
+                ? $"{message}. The deletion waits until it is copied to {Reader}, or until that is deleted"
                 : message,
             Id = before.Id ?? Local?.Id,
             Time = Local?.Time ?? before.Time ?? Progress?.Time,

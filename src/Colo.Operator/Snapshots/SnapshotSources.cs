@@ -12,17 +12,26 @@ internal sealed class SnapshotSources : IVolumeInput
     private readonly SnapshotWatch watch;
     private readonly SnapshotVolumes volumes;
     private readonly ISnapshotBackups? backups;
+    private readonly IPendingRestores? restores;
     private readonly KeyIndex<ReplicatedVolume> readers = new(volume => SourceOf(volume) is { } source ? [source] : []);
 
-    public SnapshotSources(SnapshotWatch watch, ClusterWatch cluster, SnapshotVolumes volumes, ISnapshotBackups? backups = null)
+    public SnapshotSources(
+        SnapshotWatch watch, ClusterWatch cluster, SnapshotVolumes volumes, ISnapshotBackups? backups = null,
+        IPendingRestores? restores = null)
     {
-        (this.watch, this.volumes, this.backups) = (watch, volumes, backups);
+        (this.watch, this.volumes, this.backups, this.restores) = (watch, volumes, backups, restores);
         cluster.VolumeChanged += readers.Apply;
     }
 
     /// <summary>The name of a volume that still has to copy the snapshot, or null. One that is too small can never finish.</summary>
     public string? ReaderOf(Resource<ReplicatedVolumeSnapshot> snapshot) => readers.ReferrersOf(snapshot.Key)
         .Where(volume => !volume.IsBeingDeleted && Fits(snapshot, volume)).Select(volume => volume.Key.Name).Min(StringComparer.Ordinal);
+
+    /// <summary>Names the claim or volume for which the deletion of the snapshot waits. Null if there is none, or no deletion.</summary>
+    public async Task<string?> AwaitedByDeletionAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token) =>
+        !snapshot.IsBeingDeleted || snapshot.IsBeingRemoved() ? null
+        : restores is not null && await restores.ClaimOfAsync(snapshot, token) is { } claim ? $"the claim {claim}"
+        : ReaderOf(snapshot);
 
     public async ValueTask<ReconcileRequest> AddAsync(ReconcileRequest request, VolumeSession session, CancellationToken token) =>
         request with { SourceSnapshot = await LocateAsync(session, token) };

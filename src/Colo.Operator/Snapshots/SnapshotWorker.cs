@@ -115,7 +115,7 @@ internal sealed class SnapshotWorker(
         SnapshotFacts facts = new(snapshot, volume?.Volume.Value, seen)
         {
             Obstacle = cutter.ObstacleOf(snapshot),
-            Reader = sources.ReaderOf(snapshot),
+            Reader = await sources.AwaitedByDeletionAsync(snapshot, token),
         };
         if (facts.NeedsBackup)
         {
@@ -148,6 +148,7 @@ internal sealed class SnapshotWorker(
         TimeSpan DelayOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
             SnapshotReverts.RequestOf(snapshot) is not null ? BusyRecheck
             : snapshot.IsBeingRemoved() && seen is { SilentNodes.Count: 0, Failures.Count: 0 } ? BusyRecheck
+            : snapshot.IsBeingDeleted && !snapshot.IsBeingRemoved() ? 5 * BusyRecheck
             : backups is null || snapshot.Value.Spec.BackupTarget is null || snapshot.AwaitsCut() ? refresh
             : snapshot.HasCompleteBackup() && !snapshot.IsBeingRemoved() ? refresh
             : snapshot.Value.Status is { Phase: SnapshotPhase.Unavailable } or { Backup.Reason: not null } ? 5 * BusyRecheck

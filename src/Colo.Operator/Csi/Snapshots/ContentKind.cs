@@ -4,6 +4,7 @@ using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Csi.Volumes;
+using k8s;
 
 namespace Colo.Operator.Csi.Snapshots;
 
@@ -22,6 +23,9 @@ internal abstract class ContentKind(ResourceType<Content> contents, ResourceType
     public string Finalizer => keyPrefix + "content-bound-protection";
 
     public static string Text(DateTimeOffset time) => time.UtcDateTime.ToString("s", CultureInfo.InvariantCulture) + "Z";
+
+    public Informer<Content> NewInformer(IKubernetes api, TimeProvider time, ILogger log) =>
+        new(api, contents, new InformerOptions(), time, log) { TenantOf = content => content.Value.Spec?.Owner?.Namespace };
 
     /// <summary>The names of its ReplicatedVolumeSnapshots, also before they exist.</summary>
     public abstract IReadOnlyList<string> SnapshotsOf(Resource<Content> content);

@@ -11,7 +11,8 @@ namespace Colo.Operator.Csi.Snapshots;
 
 /// <summary>Does for the contents of one kind what the csi-snapshotter sidecar does, with the same annotations and finalizer.</summary>
 internal sealed class ContentReconciler(
-    ContentKind kind, IKubernetes api, DriverSnapshots snapshots, EventRecorder events, TimeProvider time, ILogger log) : IReconciler
+    ContentKind kind, IKubernetes api, DriverSnapshots snapshots, PendingRestores restores, EventRecorder events, TimeProvider time,
+    ILogger log) : IReconciler
 {
     /// <summary>A corrected class causes no notification.</summary>
     private static readonly TimeSpan Recheck = TimeSpan.FromSeconds(5);
@@ -26,10 +27,7 @@ internal sealed class ContentReconciler(
     /// <summary>For the name of a snapshot, the content that waits for its next change.</summary>
     private readonly ConcurrentDictionary<string, ObjectKey> waiting = new(StringComparer.Ordinal);
 
-    private readonly Informer<Content> informer = new(api, kind.Contents, new InformerOptions(), time, log)
-    {
-        TenantOf = content => (content.Value.Spec?.VolumeSnapshotRef ?? content.Value.Spec?.VolumeGroupSnapshotRef)?.Namespace,
-    };
+    private readonly Informer<Content> informer = kind is SingleContents ? restores.Contents : kind.NewInformer(api, time, log);
 
     public async Task WatchAsync(SnapshotWatch watch, WorkQueue queue, CancellationToken token)
     {
@@ -61,8 +59,7 @@ internal sealed class ContentReconciler(
 
         if (IsDueForDeletion(content))
         {
-            await DeleteAsync(content, token);
-            return ReconcileResult.Done;
+            return await DeleteAsync(content, token);
         }
 
         if (content.Value.IsReady)
@@ -129,7 +126,7 @@ internal sealed class ContentReconciler(
 
         IReadOnlyList<SnapshotRequest> orders = kind.OrdersOf(content, snapshotClass.Value.Parameters ?? new Dictionary<string, string>());
         await MarkAsync(content, isBeingCreated: true, token);
-        return await snapshots.EnsureAsync(orders, token);
+        return await snapshots.EnsureAsync([.. orders.Select(order => order with { GivenName = content.Value.Spec.Owner?.Name })], token);
     }
 
     private bool IsStuck(Resource<ReplicatedVolumeSnapshot> snapshot) => snapshot.Value.Status switch
@@ -147,8 +144,17 @@ internal sealed class ContentReconciler(
     private bool IsDueForDeletion(Resource<Content> content) => content.IsBeingDeleted
         && (content.Metadata.Annotation(kind.BeingDeleted) is not null || content.Value.Spec is { IsPreProvisioned: true, OwnerUid: "" });
 
-    private async Task DeleteAsync(Resource<Content> content, CancellationToken token)
+    private async Task<ReconcileResult> DeleteAsync(Resource<Content> content, CancellationToken token)
     {
+        // The snapshot-controller keeps the VolumeSnapshot for a pending claim, but it marks the content nevertheless.
+        if (content.Value.SnapshotHandle is not null && await restores.ClaimOfAsync(content, token) is { } claim)
+        {
+            events.Record(
+                kind.Contents.ReferenceTo(content), EventType.Normal, EventReason.KeptAsSource,
+                $"The deletion waits until the claim {claim} is restored or deleted.");
+            return ReconcileResult.After(Recheck);
+        }
+
         if (content.Value.Spec.DeletionPolicy == "Delete" && kind.OwnsSnapshots(content))
         {
             foreach (string name in kind.SnapshotsOf(content))
@@ -158,6 +164,7 @@ internal sealed class ContentReconciler(
         }
 
         await finalizers.RemoveAsync(content, finalizer => finalizer == kind.Finalizer, token);
+        return ReconcileResult.Done;
     }
 
     /// <summary>A sidecar that takes over needs the annotation. Otherwise it could leak the snapshot.</summary>

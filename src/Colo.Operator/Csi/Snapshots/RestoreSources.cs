@@ -4,13 +4,15 @@ using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Csi.Volumes;
 using Colo.Operator.Options;
+using Colo.Operator.Snapshots;
 using Grpc.Core;
 using k8s;
 
 namespace Colo.Operator.Csi.Snapshots;
 
 /// <summary>Finds the snapshot that a claim names, and checks that it fits. A rejection is an <see cref="RpcException"/>.</summary>
-internal sealed class RestoreSources(IKubernetes api, SnapshotWatch watch, OperatorOptions options, TimeProvider time)
+internal sealed class RestoreSources(
+    IKubernetes api, SnapshotWatch watch, OperatorOptions options, TimeProvider time, IPendingRestores? pending = null)
 {
     /// <summary>Only an administrator or a backup program can write a content. Velero's data mover needs it.</summary>
     private const string AllowModeChange = "snapshot.storage.kubernetes.io/allow-volume-mode-change";
@@ -54,7 +56,7 @@ internal sealed class RestoreSources(IKubernetes api, SnapshotWatch watch, Opera
         }
 
         // A failing backup must not prevent a restore from the nodes.
-        if (!snapshot.IsReady() && snapshot.Value.Status is not { Phase: SnapshotPhase.Uploading, Nodes.Count: > 0 })
+        if (snapshot.Value.Status is not ({ Phase: SnapshotPhase.Ready } or { Phase: SnapshotPhase.Uploading, Nodes.Count: > 0 }))
         {
             throw CsiError.Of(StatusCode.Unavailable, snapshot.WhyNotReady());
         }
@@ -82,7 +84,6 @@ internal sealed class RestoreSources(IKubernetes api, SnapshotWatch watch, Opera
         {
             { Value.Spec.Driver: not CsiDriver.Name } => throw CsiError.Invalid(
                 $"The VolumeSnapshot {key} belongs to another driver. Restore it with that driver, and copy the data with a pod."),
-            { IsBeingDeleted: true } => throw CsiError.Of(StatusCode.NotFound, $"The VolumeSnapshot {key} is being deleted."),
             { Value.SnapshotHandle: not null } => content,
             _ => throw CsiError.Of(
                 StatusCode.Unavailable,
@@ -90,11 +91,15 @@ internal sealed class RestoreSources(IKubernetes api, SnapshotWatch watch, Opera
         };
     }
 
+    /// <summary>A deleted snapshot is a source only while a pending claim keeps it.</summary>
     private async Task<Resource<ReplicatedVolumeSnapshot>> GetAsync(string name, CancellationToken token)
     {
         ObjectKey key = new(options.Namespace, name);
-        return DriverSnapshots.IsName(name) && await watch.Client.FindAsync(key, token) is { IsBeingDeleted: false } snapshot
+        return DriverSnapshots.IsName(name) && await watch.Client.FindAsync(key, token) is { } snapshot && await StaysAsync(snapshot)
             ? snapshot
             : throw CsiError.Of(StatusCode.NotFound, $"The snapshot {key} does not exist. Name another source.");
+
+        async Task<bool> StaysAsync(Resource<ReplicatedVolumeSnapshot> found) => !found.IsBeingDeleted
+            || (!found.IsBeingRemoved() && pending is not null && await pending.ClaimOfAsync(found, token) is not null);
     }
 }

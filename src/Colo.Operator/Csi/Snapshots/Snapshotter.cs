@@ -6,8 +6,8 @@ namespace Colo.Operator.Csi.Snapshots;
 
 /// <summary>The built-in replacement for the csi-snapshotter sidecar. Each kind of content is served as soon as its CRD exists.</summary>
 internal sealed class Snapshotter(
-    IKubernetes api, ServedTypes served, SnapshotWatch watch, DriverSnapshots snapshots, EventRecorder events, TimeProvider time,
-    ILogger<Snapshotter> log) : IControllerSource
+    IKubernetes api, ServedTypes served, SnapshotWatch watch, DriverSnapshots snapshots, PendingRestores restores, EventRecorder events,
+    TimeProvider time, ILogger<Snapshotter> log) : IControllerSource
 {
     public IEnumerable<ControllerDefinition> DefineControllers() =>
     [
@@ -23,7 +23,7 @@ internal sealed class Snapshotter(
         async Task WatchAsync(WorkQueue queue, CancellationToken token)
         {
             ResourceType<Content> type = await served.WaitForAsync([.. versions.Select(kind => kind.Contents)], token);
-            contents.Reconciler ??= new(versions.First(kind => kind.Contents == type), api, snapshots, events, time, log);
+            contents.Reconciler ??= new(versions.First(kind => kind.Contents == type), api, snapshots, restores, events, time, log);
             await contents.Reconciler.WatchAsync(watch, queue, token);
         }
     }

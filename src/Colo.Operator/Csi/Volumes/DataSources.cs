@@ -13,7 +13,8 @@ namespace Colo.Operator.Csi.Volumes;
 
 /// <summary>Looks up what a claim or a volume names as its source. It only ever looks in the namespace of that claim or volume.</summary>
 internal sealed class DataSources(
-    IKubernetes api, ClusterWatch cluster, RestoreSources restores, OperatorOptions options, TimeProvider time) : IVolumeInput
+    IKubernetes api, ClusterWatch cluster, RestoreSources restores, OperatorOptions options, TimeProvider time,
+    ReleasedSources? released = null) : IVolumeInput
 {
     /// <summary>The volume's failover waits for a look-up.</summary>
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(3);
@@ -55,8 +56,8 @@ internal sealed class DataSources(
             {
                 { Volume: { } name } => Find(new(volume.Key.Namespace, name)),
                 { Pvc: not null } when !options.Csi => SourceVolume.Missing("spec.source.pvc needs the chart's value csi.enabled."),
-                { Pvc: { } name } =>
-                    Find(new(options.Namespace, (await BoundToAsync(new(volume.Key.Namespace, name), token)).VolumeName()!)),
+                { Pvc: { } name } => Find(
+                    new(options.Namespace, (await BoundToAsync(new(volume.Key.Namespace, name), volume.Metadata, token)).VolumeName()!)),
                 _ => null,
             };
         }
@@ -129,7 +130,7 @@ internal sealed class DataSources(
 
         ObjectKey key = new(claim.Key.Namespace, source.Name);
         return IsImage(source) ? await OfImageAsync(key, filesystem, token)
-            : source is { ApiGroup: null or "", Kind: "PersistentVolumeClaim" } ? await OfCloneAsync(key, filesystem, token)
+            : source is { ApiGroup: null or "", Kind: "PersistentVolumeClaim" } ? await OfCloneAsync(key, claim.Metadata, filesystem, token)
             : RestoreSources.IsSnapshot(source) ? await restores.OfClaimAsync(key, claim.Value.Spec.VolumeMode, token)
             : throw CsiError.Invalid(
                 $"A {source.Kind} cannot be a source. Create the claim again with a VolumeSnapshot, another claim or an ImageSource.");
@@ -161,11 +162,13 @@ internal sealed class DataSources(
     /// A copy that is too small can never finish. Any other failure is retried. The phase Deleting is published before the first replica is
     /// deleted, so a later copy cannot stop a deletion that has begun.
     /// </summary>
-    private bool IsNeededBy(Resource<ReplicatedVolume> source, Resource<ReplicatedVolume> copy) =>
+    public static bool CanStillCopy(Resource<ReplicatedVolume> copy, Resource<ReplicatedVolume> source) =>
         !copy.IsBeingDeleted && !HasContent(copy) && (HasContent(source) || HasLostRecord(source))
         && source.Value.Status is not { Phase: VolumePhase.Deleting }
-        && copy.Value.Spec.Size.Bytes >= (source.Value.Status?.Size?.Bytes ?? 0)
-        && copy.Value.Spec.Source switch
+        && copy.Value.Spec.Size.Bytes >= (source.Value.Status?.Size?.Bytes ?? 0);
+
+    private bool IsNeededBy(Resource<ReplicatedVolume> source, Resource<ReplicatedVolume> copy) =>
+        CanStillCopy(copy, source) && copy.Value.Spec.Source switch
         {
             { Volume: { } name } => source.Key == new ObjectKey(copy.Key.Namespace, name),
 
@@ -197,9 +200,9 @@ internal sealed class DataSources(
             : source;
     }
 
-    private async Task<SourceSpec> OfCloneAsync(ObjectKey key, string? filesystem, CancellationToken token)
+    private async Task<SourceSpec> OfCloneAsync(ObjectKey key, V1ObjectMeta clone, string? filesystem, CancellationToken token)
     {
-        V1PersistentVolume persistent = await BoundToAsync(key, token);
+        V1PersistentVolume persistent = await BoundToAsync(key, clone, token);
         string? found = persistent.Filesystem();
         return found == filesystem
             ? new() { Volume = persistent.VolumeName() }
@@ -208,9 +211,15 @@ internal sealed class DataSources(
                 + "Create it again with the volumeMode and the fstype of its source.");
     }
 
-    private async Task<V1PersistentVolume> BoundToAsync(ObjectKey key, CancellationToken token)
+    private async Task<V1PersistentVolume> BoundToAsync(ObjectKey key, V1ObjectMeta clone, CancellationToken token)
     {
-        if (await claims.FindAsync(key, token) is not { } claim)
+        Resource<Claim>? claim = await claims.FindAsync(key, token);
+        if (released?.Find(key, claim, clone) is { } former)
+        {
+            return former;
+        }
+
+        if (claim is null)
         {
             throw CsiError.Of(
                 StatusCode.NotFound, $"The source claim {key} does not exist. Create it, or name a claim of the same namespace.");

@@ -242,7 +242,7 @@ internal sealed class DriverVolumes(
             return;
         }
 
-        if (await FindAsync(name, token) is not { IsBeingDeleted: false } source)
+        if (await FindAsync(name, token) is not { } source || (source.IsBeingDeleted && !DeletionGuard.Holds(source)))
         {
             throw CsiError.Of(StatusCode.NotFound, $"The source volume {KeyOf(name)} does not exist. Name another source.");
         }

@@ -20,7 +20,7 @@ namespace Colo.Operator.Csi.Volumes;
 /// </remarks>
 internal sealed class Provisioner(
     IKubernetes api, StorageWatch watch, DriverVolumes volumes, DataSources sources, EventRecorder events, OperatorOptions options,
-    DeletionGuard guard, CloneSnapshots clones, TimeProvider time) : IReconciler
+    DeletionGuard guard, CloneSnapshots clones, ReleasedSources released, TimeProvider time) : IReconciler
 {
     /// <summary>Kubernetes sets it on a claim for which it found no existing PersistentVolume.</summary>
     private const string ProvisionerAnnotation = "volume.kubernetes.io/storage-provisioner";
@@ -47,6 +47,11 @@ internal sealed class Provisioner(
             return ReconcileResult.After(Reminder);
         }
 
+        if (options.RunsProvisioner && named.FirstOrDefault(IsProvisioned) is { } source && await KeepForCloneAsync(source, token))
+        {
+            return ReconcileResult.After(RoomRecheck);
+        }
+
         if (volumes.Cached(name) is { } guarded)
         {
             await guard.UpdateAsync(guarded, [.. named.Select(p => p.Value)], token);
@@ -68,6 +73,21 @@ internal sealed class Provisioner(
         return volumes.Cached(name) is { IsBeingDeleted: false } volume && DriverMarks.IsProvisioning(volume)
             ? await DeleteIfAbandonedAsync(name, token)
             : ReconcileResult.Done;
+    }
+
+    /// <summary>The volume keeps the finalizer of the <see cref="DeletionGuard"/> meanwhile.</summary>
+    private async Task<bool> KeepForCloneAsync(Resource<V1PersistentVolume> persistent, CancellationToken token)
+    {
+        if (await released.CloneOfAsync(persistent.Value, token) is not { } clone)
+        {
+            return false;
+        }
+
+        await finalizers.AddAsync(persistent, ClaimTranslation.Finalizer, token);
+        events.Record(
+            StorageResources.PersistentVolumes.ReferenceTo(persistent), EventType.Normal, EventReason.KeptAsSource,
+            $"The volume is kept until it is copied to {clone}, or until that is deleted.");
+        return true;
     }
 
     private async Task<ReconcileResult> ProvisionOrReportAsync(Resource<Claim> claim, CancellationToken token)
