@@ -43,12 +43,12 @@ internal static class BackupTable
             new("VOLUME", backup => backup.Claim ?? backup.Volume ?? ""),
             new("TIME (UTC)", backup => backup.Time.UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture)),
             new("SIZE", backup => new ByteQuantity(backup.SizeBytes).ToString()),
-            new("SNAPSHOT", backup => backup.Snapshot ?? ""),
+            new("SNAPSHOT", backup => backup.SnapshotName() ?? ""),
         ];
         return TextTable.Of(
             backups,
             wide
-                ? [.. columns, new("GROUP", backup => backup.Group ?? ""), new("REFERENCE", backup => backup.Reference)]
+                ? [.. columns, new("GROUP", backup => backup.GroupName() ?? ""), new("REFERENCE", backup => backup.Reference)]
                 : TextTable.Fitting(backups, columns, ["SNAPSHOT", "SIZE"]));
     }
 }

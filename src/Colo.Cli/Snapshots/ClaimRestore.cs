@@ -1,3 +1,4 @@
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Cli.Cluster;
 using Colo.Contracts;
@@ -22,12 +23,13 @@ internal sealed class ClaimRestore(ClusterConnection cluster, SnapshotRow row, s
     public async Task<ObjectKey?> BeginAsync(string? className, ReplicatedVolumeSpec? origin, CancellationToken token)
     {
         JsonNode? former = (await ClusterObjects.PersistentSpecsAsync(cluster, token)).GetValueOrDefault(row.Snapshot.Spec.Volume ?? "");
-        Resource<JsonObject> storageClass = await ClassAsync(className, (string?)former?["storageClassName"], token);
+        SnapshotOrigin remembered = SnapshotOrigin.Of(row.Snapshot).Or(await ClaimOrigins.ReadAsync(cluster, row.Claim!, former, token));
+        Resource<JsonObject> storageClass = await ClassAsync(className, remembered.StorageClass, token);
         JsonObject spec = new()
         {
             ["storageClassName"] = storageClass.Key.Name,
-            ["accessModes"] = former?["accessModes"]?.DeepClone() ?? new JsonArray("ReadWriteOnce"),
-            ["volumeMode"] = row.Annotation(SnapshotOrigin.VolumeModeAnnotation) ?? (string?)former?["volumeMode"] ?? "Filesystem",
+            ["accessModes"] = JsonSerializer.SerializeToNode((remembered.AccessModes ?? "ReadWriteOnce").Split(',')),
+            ["volumeMode"] = remembered.VolumeMode ?? "Filesystem",
             ["resources"] = new JsonObject { ["requests"] = new JsonObject { ["storage"] = row.Status.Size.ToString() } },
         };
         Resource<JsonObject>? existing = await claims.FindAsync(key, token);
@@ -47,7 +49,7 @@ internal sealed class ClaimRestore(ClusterConnection cluster, SnapshotRow row, s
         string source = await standard.PublishAsync(row, token);
         spec["dataSource"] =
             new JsonObject { ["apiGroup"] = StandardSnapshots.Group, ["kind"] = StandardSnapshots.Kind, ["name"] = source };
-        Resource<JsonObject> claim = await claims.EnsureAsync(key, new() { ["spec"] = spec }, token);
+        Resource<JsonObject> claim = await EnsureClaimAsync(spec, token);
         if ((string?)storageClass["volumeBindingMode"] == "WaitForFirstConsumer")
         {
             return null;
@@ -76,7 +78,7 @@ internal sealed class ClaimRestore(ClusterConnection cluster, SnapshotRow row, s
     {
         ReplicatedVolumeSpec volumeSpec = RestoreCommand.SpecFor(row, origin ?? SpecOf(storageClass));
         spec["volumeName"] = $"{VolumePrefix}{Guid.NewGuid()}";
-        Resource<JsonObject> claim = await claims.EnsureAsync(key, new() { ["spec"] = spec }, token);
+        Resource<JsonObject> claim = await EnsureClaimAsync(spec, token);
         string volume = IsUnfinished(claim) ? (string)claim.Value["spec"]!["volumeName"]! : throw NameIsUsed();
         if (await volumes.FindAsync(row.Key.Namespace, volume, token) is not { } created)
         {
@@ -85,7 +87,7 @@ internal sealed class ClaimRestore(ClusterConnection cluster, SnapshotRow row, s
                 Name = volume,
                 Namespace = row.Key.Namespace,
                 Labels = new Dictionary<string, string>(StringComparer.Ordinal) { [ProvisionedVolumes.Label] = Claims.Driver },
-                Annotations = SnapshotClient.OriginAnnotations(new(key.Namespace, name), volumeMode: null, filesystem: null),
+                Annotations = SnapshotClient.OriginAnnotations(new(key.Namespace, name), origin: null),
             };
             await volumes.CreateAsync(new() { Metadata = metadata, Spec = volumeSpec }, token);
         }
@@ -97,6 +99,13 @@ internal sealed class ClaimRestore(ClusterConnection cluster, SnapshotRow row, s
 
         await ClusterObjects.PersistentVolumes(cluster).EnsureAsync(new("", volume), PersistentVolume(claim, spec, storageClass), token);
         return new(row.Key.Namespace, volume);
+    }
+
+    /// <summary>Schedules and other operators select claims by label. So only a claim that replaces the former one gets them.</summary>
+    private Task<Resource<JsonObject>> EnsureClaimAsync(JsonObject spec, CancellationToken token)
+    {
+        JsonNode? labels = name == row.Claim!.Name ? JsonSerializer.SerializeToNode(SnapshotOrigin.Of(row.Snapshot).ParseLabels()) : null;
+        return claims.EnsureAsync(key, new() { ["metadata"] = new JsonObject { ["labels"] = labels }, ["spec"] = spec }, token);
     }
 
     private JsonObject PersistentVolume(Resource<JsonObject> claim, JsonObject spec, JsonObject storageClass) => new()
@@ -149,9 +158,20 @@ internal sealed class ClaimRestore(ClusterConnection cluster, SnapshotRow row, s
             .. (await new ClusterObjects(cluster, "storage.k8s.io", "storageclasses", "StorageClass").ListAsync(token) ?? [])
                 .Where(found => (string?)found.Value["provisioner"] == Claims.Driver),
         ];
-        string names = string.Join(", ", ours.Select(found => found.Key.Name).DefaultIfEmpty("none"));
-        return ours.FirstOrDefault(found => found.Key.Name == (wanted ?? former)) ?? (wanted is null && ours is [var only] ? only : null)
-            ?? throw new CommandException(ExitCode.Usage, $"choose a class of {Claims.Driver} with --storage-class. There are: {names}");
+        if (ours.FirstOrDefault(found => found.Key.Name == (wanted ?? former)) is { } named)
+        {
+            return named;
+        }
+
+        string missing = (wanted ?? former) is { } absent ? $"{Claims.Driver} has no class '{absent}'" : "the former class is unknown";
+        if (wanted is not null || ours is not [var only])
+        {
+            string names = string.Join(", ", ours.Select(found => found.Key.Name).DefaultIfEmpty("none"));
+            throw new CommandException(ExitCode.Usage, $"{missing}, so choose a class with --storage-class. There are: {names}");
+        }
+
+        await Console.Error.WriteLineAsync(Printable.Of($"{missing}, so {name} gets the class {only.Key.Name}"));
+        return only;
     }
 
     private static bool IsUnfinished(Resource<JsonObject> claim) => (string?)claim.Value["status"]?["phase"] == "Pending"

@@ -42,7 +42,7 @@ internal static class ClusterBackupCommands
     {
         Argument<string[]> ids = new("backup")
         {
-            Description = "ID of a backup (default: the newest of each volume)",
+            Description = "ID of a backup, or the name of its snapshot (default: the newest of each volume)",
             Arity = ArgumentArity.ZeroOrMore,
         };
         Option<bool> all = new("--all") { Description = "Import the older backups too" };
@@ -56,7 +56,7 @@ internal static class ClusterBackupCommands
             string home = await HomeAsync(parsed, cluster, token);
             CatalogEntry[] found = await ReadAsync(parsed, cluster, home, token);
             CatalogEntry[] chosen = parsed.GetValue(ids) is [_, ..] wanted
-                ? [.. wanted.Select(id => found.FirstOrDefault(backup => backup.HasId(id)) ?? throw Missing($"no backup '{id}'"))]
+                ? [.. wanted.SelectMany(id => found.Named(id) ?? throw Missing($"no backup '{id}'"))]
                 : parsed.GetValue(all) ? found
                 : NewestBackups.Of(found, warning => Console.Error.WriteLine(Printable.Of(warning)));
             return await ImportAsync(parsed, new(cluster), home, chosen.Length > 0 ? chosen : throw Missing("no backups"), token);
@@ -127,7 +127,8 @@ internal static class ClusterBackupCommands
             {
                 Name = SnapshotClient.ObjectName(name, claim),
                 Namespace = claim is null ? NamespaceOf(backup) : home,
-                Annotations = claim is null ? null : SnapshotClient.OriginAnnotations(claim, backup.VolumeMode, backup.Filesystem),
+                Annotations = claim is null ? null
+                    : SnapshotClient.OriginAnnotations(claim, SnapshotOrigin.Of(backup), backup.SnapshotName()),
             };
             SnapshotSpec spec = new() { BackupTarget = target, Backup = backup.Reference };
             ReplicatedVolumeSnapshot snapshot = await client.FindAsync(new(metadata.Namespace, metadata.Name), token)

@@ -33,6 +33,10 @@ internal sealed class ClusterObjects(ClusterConnection cluster, string group, st
         }
     });
 
+    /// <returns>Null if the list fails, for example because the user lacks the right.</returns>
+    public Task<IReadOnlyList<Resource<JsonObject>>?> TryListAsync(ListOptions options, CancellationToken token) =>
+        cluster.TryListAsync(client.Type, options, token);
+
     public Task<Resource<JsonObject>?> FindAsync(ObjectKey key, CancellationToken token) =>
         ClusterFault.ExplainedAsync(cluster, () => client.FindAsync(key, token));
 

@@ -68,7 +68,7 @@ internal static class ClusterSnapshotCommands
             SnapshotRow[] ofClaims = [.. rows.Where(row => row.Claim is not null)];
             if (ofClaims.Length > 0 && await StandardSnapshots.FindAsync(cluster, token) is { } standard)
             {
-                await Task.WhenAll(ofClaims.Select(row => standard.RequireUnownedAsync(row, token)));
+                await Task.WhenAll(ofClaims.Select(row => standard.RequireDeletableAsync(row, token)));
                 await Task.WhenAll(ofClaims.Select(row => standard.WithdrawAsync(row, token)));
             }
 

@@ -61,8 +61,7 @@ internal static class RevertCommand
     /// <summary>The operator's snapshot of the former content names no claim. It should be listed and restored like this one.</summary>
     private static async Task ShareOriginAsync(SnapshotClient client, SnapshotRow row, CancellationToken token)
     {
-        Dictionary<string, string> origin = SnapshotClient.OriginAnnotations(
-            row.Claim!, row.Annotation(SnapshotOrigin.VolumeModeAnnotation), row.Annotation(SnapshotOrigin.FilesystemAnnotation));
+        Dictionary<string, string> origin = SnapshotClient.OriginAnnotations(row.Claim!, SnapshotOrigin.Of(row.Snapshot));
         foreach (SnapshotRow other in await client.ListAsync(row.Key.Namespace, token))
         {
             if (other.Claim is null && other.Annotation(SafetyAnnotation) is not null && other.Source == row.Snapshot.Spec.Volume)
@@ -77,6 +76,7 @@ internal static class RevertCommand
         ClusterVolume? volume = row.Snapshot.Spec.Volume is { } name ? await volumes.FindAsync(row.Key.Namespace, name, token) : null;
         string restore = $"Use `{CalledAs.Command} snapshot restore`";
         string? obstacle = volume?.Volume is not { Metadata.DeletionTimestamp: null } ? $"its volume does not exist. {restore}"
+            : row.IsBorrowed ? $"its volume belongs to another namespace. {restore}"
             : volume.Status.Consumers is [var user, ..] ? $"the volume is in use on {user.Node}. Stop its pod or VM first"
             : row is { Phase: SnapshotPhase.Pending or SnapshotPhase.Deleting } ? $"it is {row.Phase}. {row.Status.Message}"
             : row.Status.Nodes.Count == 0 ? $"no node holds it. {restore}"

@@ -31,57 +31,44 @@ internal sealed class SnapshotClient(ClusterConnection cluster)
     public static string GroupName(string name, string? claimNamespace) =>
         claimNamespace is null ? name : $"{name}-{VolumeFill.IdOf(claimNamespace)[..8]}";
 
+    /// <summary>The inverse of <see cref="GroupName"/>.</summary>
+    public static string GivenGroupName(string group, string? claimNamespace) =>
+        GroupName("", claimNamespace) is var suffix && group.EndsWith(suffix, StringComparison.Ordinal) ? group[..^suffix.Length] : group;
+
     public static VolumeClaim? ParseClaim(string? text) => text?.Split('/') is [var space, var name] ? new(space, name) : null;
 
     /// <summary>Records what a backup and a restore need after the claim is gone.</summary>
-    public static Dictionary<string, string> OriginAnnotations(VolumeClaim claim, string? volumeMode, string? filesystem) =>
-        new (string Key, string? Value)[]
+    public static Dictionary<string, string> OriginAnnotations(VolumeClaim claim, SnapshotOrigin? origin, string? givenName = null)
+    {
+        Dictionary<string, string> annotations =
+            new(origin?.ToAnnotations() ?? [], StringComparer.Ordinal) { [ClaimAnnotation] = $"{claim.Namespace}/{claim.Name}" };
+        if (givenName is not null)
         {
-            (ClaimAnnotation, $"{claim.Namespace}/{claim.Name}"),
-            (SnapshotOrigin.VolumeModeAnnotation, volumeMode),
-            (SnapshotOrigin.FilesystemAnnotation, filesystem),
-        }.Where(pair => pair.Value is not null).ToDictionary(pair => pair.Key, pair => pair.Value!, StringComparer.Ordinal);
+            annotations[SnapshotOrigin.GivenNameAnnotation] = givenName;
+        }
+
+        return annotations;
+    }
 
     /// <param name="scope">Null: all namespaces.</param>
     public async Task<IReadOnlyList<SnapshotRow>> ListAsync(string? scope, CancellationToken token)
     {
-        IReadOnlyList<Resource<ColoNode>> nodes = await cluster.TryListAsync(NodeClient.Type, new(), token) ?? [];
-        HashSet<string> ofOperators = [.. nodes.Select(node => node.Key.Namespace)];
-        ResourceList<ReplicatedVolumeSnapshot> own = await ExplainedAsync(() => objects.ListAsync(new() { Namespace = scope }, token));
-        foreach (UnreadableObject unreadable in own.Unreadable)
-        {
-            await Console.Error.WriteLineAsync($"{unreadable.Key} is not shown, because this version of coloctl cannot read it");
-        }
-
-        List<Resource<ReplicatedVolumeSnapshot>> all = [.. own.Items];
-        foreach (string other in ofOperators.Where(space => scope is not null && space != scope))
-        {
-            all.AddRange(await cluster.TryListAsync(Type, new() { Namespace = other }, token) ?? []);
-        }
-
-        // A tenant can write the annotation too, so it counts only in the operator's namespace.
-        return
-        [
-            .. from snapshot in all.Select(resource => resource.Value)
-               let annotation = snapshot.Metadata.Annotations?.GetValueOrDefault(ClaimAnnotation)
-               let claim = ofOperators.Contains(snapshot.Metadata.Namespace) ? ParseClaim(annotation) : null
-               where scope is null || scope == snapshot.Metadata.Namespace || scope == claim?.Namespace
-               select claim is null ? new SnapshotRow(snapshot) : SnapshotRow.OfClaim(snapshot, claim, scope),
-        ];
+        (SnapshotRow[] rows, _) = await ReadAsync(scope, token);
+        return rows.Any(row => row.Claim is not null) ? (await GivenNames.ReadAsync(cluster, scope, token)).Apply(rows) : rows;
     }
 
     /// <summary>The snapshot of this name in the current namespace, or else the members of this group.</summary>
     public async Task<IReadOnlyList<SnapshotRow>> NamedAsync(string name, CancellationToken token)
     {
-        IReadOnlyList<SnapshotRow> all = await ListAsync(cluster.Namespace, token);
+        (SnapshotRow[] all, ReplicatedVolumeSnapshot[] ofOperators) = await ReadAsync(cluster.Namespace, token);
         SnapshotRow[] same = [.. all.Where(row => row.Name == name || row.Snapshot.Metadata.Name == name)];
         SnapshotRow[] group = [.. all.Where(row => row.Snapshot.Spec.Group is { } g && (g == name || g == GroupName(name, row.Namespace)))];
-        return same.Length == 1 ? same
-            : same.Length > 1 ? throw new CommandException(
-                ExitCode.Usage, $"'{name}' can mean {string.Join(" or ", same.Select(row => row.Key))}. Give its namespace and full name")
+        return same.Length > 0 ? RequireOne(name, same)
             : group.Length > 0 ? group
-            : throw new CommandException(
-                ExitCode.Usage, $"no snapshot '{name}' in namespace '{cluster.Namespace}'. See `{CalledAs.Command} snapshot list`");
+            : await OfStandardAsync(new(cluster.Namespace, name), ofOperators, token) ?? RequireOne(name, [.. all.Where(WasNamedSo)]);
+
+        bool WasNamedSo(SnapshotRow row) =>
+            row.Snapshot.Spec.Backup is not null && row.Annotation(SnapshotOrigin.GivenNameAnnotation) == name;
     }
 
     public Task<ReplicatedVolumeSnapshot?> FindAsync(ObjectKey key, CancellationToken token) =>
@@ -143,6 +130,63 @@ internal sealed class SnapshotClient(ClusterConnection cluster)
             }
         }
     }
+
+    private async Task<(SnapshotRow[] InScope, ReplicatedVolumeSnapshot[] OfOperators)> ReadAsync(string? scope, CancellationToken token)
+    {
+        IReadOnlyList<Resource<ColoNode>> nodes = await cluster.TryListAsync(NodeClient.Type, new(), token) ?? [];
+        HashSet<string> ofOperators = [.. nodes.Select(node => node.Key.Namespace)];
+        ResourceList<ReplicatedVolumeSnapshot> own = await ExplainedAsync(() => objects.ListAsync(new() { Namespace = scope }, token));
+        foreach (UnreadableObject unreadable in own.Unreadable)
+        {
+            await Console.Error.WriteLineAsync($"{unreadable.Key} is not shown, because this version of coloctl cannot read it");
+        }
+
+        List<Resource<ReplicatedVolumeSnapshot>> all = [.. own.Items];
+        foreach (string other in ofOperators.Where(space => scope is not null && space != scope))
+        {
+            all.AddRange(await cluster.TryListAsync(Type, new() { Namespace = other }, token) ?? []);
+        }
+
+        // A tenant can write the annotation too, so it counts only in the operator's namespace.
+        SnapshotRow[] rows =
+        [
+            .. from snapshot in all.Select(resource => resource.Value)
+               let claim = ofOperators.Contains(snapshot.Metadata.Namespace) ? ClaimOf(snapshot) : null
+               where scope is null || scope == snapshot.Metadata.Namespace || scope == claim?.Namespace
+               select claim is null ? new SnapshotRow(snapshot) : SnapshotRow.OfClaim(snapshot, claim, scope),
+        ];
+        return (rows, [.. all.Where(resource => ofOperators.Contains(resource.Key.Namespace)).Select(resource => resource.Value)]);
+    }
+
+    /// <returns>Null if no VolumeSnapshot or VolumeGroupSnapshot has this name.</returns>
+    private async Task<SnapshotRow[]?> OfStandardAsync(ObjectKey given, ReplicatedVolumeSnapshot[] candidates, CancellationToken token)
+    {
+        GivenNames names = await GivenNames.ReadAsync(cluster, given.Namespace, token);
+        return !names.Contains(given) ? null
+            : Rows(snapshot => snapshot.Metadata.Name) is [var single] ? [single with { Name = given.Name }]
+            : Rows(snapshot => snapshot.Spec.Group) is [_, ..] members ? members
+            : throw new CommandException(
+                ExitCode.Usage,
+                $"no snapshot for {given}. It is not taken yet or has another driver, or you may not read the operator's namespace");
+
+        SnapshotRow[] Rows(Func<ReplicatedVolumeSnapshot, string?> handleOf) =>
+        [
+            .. from snapshot in candidates
+               let owner = names.Find(given, handleOf(snapshot))
+               where owner is not null
+               let claim = new VolumeClaim(given.Namespace, ClaimOf(snapshot)?.Name ?? given.Name)
+               select SnapshotRow.OfClaim(snapshot, claim, given.Namespace) with { Owner = owner },
+        ];
+    }
+
+    private SnapshotRow[] RequireOne(string name, SnapshotRow[] rows) => rows.Length == 1 ? rows : throw new CommandException(
+        ExitCode.Usage,
+        rows.Length > 1
+            ? $"'{name}' can mean {string.Join(" or ", rows.Select(row => row.Key))}. Give its namespace and full name"
+            : $"no snapshot '{name}' in namespace '{cluster.Namespace}'. See `{CalledAs.Command} snapshot list`");
+
+    private static VolumeClaim? ClaimOf(ReplicatedVolumeSnapshot snapshot) =>
+        ParseClaim(snapshot.Metadata.Annotations?.GetValueOrDefault(ClaimAnnotation));
 
     private static string Describe(SnapshotStatus status) => status switch
     {

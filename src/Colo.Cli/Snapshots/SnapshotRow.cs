@@ -10,7 +10,16 @@ internal sealed record SnapshotRow(ReplicatedVolumeSnapshot Snapshot)
 {
     public string Namespace { get; private init; } = Snapshot.Metadata.Namespace;
 
-    public string Name { get; private init; } = Snapshot.Metadata.Name;
+    public string Name { get; init; } = Snapshot.Metadata.Name;
+
+    public string Group { get; init; } = Snapshot.Spec.Group ?? "";
+
+    /// <summary>The VolumeSnapshot or VolumeGroupSnapshot by whose name the user has chosen it.</summary>
+    public StandardOwner? Owner { get; init; }
+
+    /// <summary>An administrator has bound it to a VolumeSnapshot outside of its claim's namespace.</summary>
+    public bool IsBorrowed => Claim?.Namespace is { } space
+        && SnapshotClient.ParseClaim(Annotation(SnapshotClient.ClaimAnnotation))?.Namespace != space;
 
     /// <summary>The claim of which it was taken. That claim may be gone.</summary>
     public VolumeClaim? Claim { get; private init; }
@@ -32,7 +41,8 @@ internal sealed record SnapshotRow(ReplicatedVolumeSnapshot Snapshot)
         string prefix = ((string[])[SnapshotClient.ObjectName("", claim), $"{snapshot.Spec.Volume}-"])
             .FirstOrDefault(start => row.Name.StartsWith(start, StringComparison.Ordinal), "");
         bool isSeenByClaim = scope is null || scope == claim.Namespace;
-        return isSeenByClaim ? row with { Namespace = claim.Namespace, Name = row.Name[prefix.Length..] } : row;
+        string group = SnapshotClient.GivenGroupName(row.Group, claim.Namespace);
+        return isSeenByClaim ? row with { Namespace = claim.Namespace, Name = row.Name[prefix.Length..], Group = group } : row;
     }
 
     public string? Annotation(string key) => Snapshot.Metadata.Annotations?.GetValueOrDefault(key);

@@ -57,7 +57,7 @@ internal static class SnapshotTable
         return TextTable.Of(rows, !wide ? TextTable.Fitting(rows, columns, Optional) :
         [
             .. columns,
-            new("GROUP", row => row.Snapshot.Spec.Group ?? ""),
+            new("GROUP", row => row.Group),
             new("NODES", row => string.Join(',', row.Status.Nodes)),
             new("MESSAGE", row => row.Status.Message),
         ]);

@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using Colo.Cli.Cluster;
 using Colo.Contracts;
 using Colo.Kubernetes;
+using k8s.Models;
 
 namespace Colo.Cli.Snapshots;
 
@@ -11,10 +12,12 @@ internal sealed class StandardSnapshots
     public const string Group = "snapshot.storage.k8s.io", Kind = "VolumeSnapshot";
 
     private readonly ClusterObjects contents, snapshots;
+    private readonly ClusterConnection cluster;
     private IReadOnlyList<Resource<JsonObject>> known = [];
 
     private StandardSnapshots(ClusterConnection cluster)
     {
+        this.cluster = cluster;
         contents = new(cluster, Group, "volumesnapshotcontents", "VolumeSnapshotContent");
         snapshots = new(cluster, Group, "volumesnapshots", Kind);
     }
@@ -28,9 +31,12 @@ internal sealed class StandardSnapshots
             return null;
         }
 
-        api.known = [.. all.Where(content => (string?)content.Value["spec"]?["driver"] == Claims.Driver && !content.IsBeingDeleted)];
+        api.known = [.. all.Where(content => (string?)content.Value["spec"]?["driver"] == Claims.Driver)];
         return api;
     }
+
+    public static string? HandleOf(Resource<JsonObject> content) =>
+        (string?)(content.Value["status"]?["snapshotHandle"] ?? content.Value["spec"]?["source"]?["snapshotHandle"]);
 
     /// <returns>The name of a VolumeSnapshot in the claim's namespace. It may be one that exists already.</returns>
     public async Task<string> PublishAsync(SnapshotRow row, CancellationToken token)
@@ -72,29 +78,54 @@ internal sealed class StandardSnapshots
             : key.Name;
     }
 
-    /// <summary>A VolumeSnapshot that a user has created would stay ready without its data.</summary>
-    public async Task RequireUnownedAsync(SnapshotRow row, CancellationToken token)
+    /// <summary>Throws if a claim still needs the snapshot, or if a user's VolumeSnapshot would stay ready without its data.</summary>
+    public async Task RequireDeletableAsync(SnapshotRow row, CancellationToken token)
     {
-        foreach (Resource<JsonObject> content in ContentsOf(row).Where(content => content.Key.Name != ContentNameOf(row)))
+        foreach (Resource<JsonObject> content in ContentsOf(row))
         {
-            if (await BoundAsync(content, token) is { } owner)
+            if (await BoundAsync(content, token) is not { } bound)
+            {
+                continue;
+            }
+
+            if (await PendingClaimOfAsync(bound.Key, token) is { } claim)
             {
                 throw new CommandException(
                     ExitCode.Failed,
-                    $"{row.Name} belongs to a {Kind}. Run: kubectl delete volumesnapshot -n {owner.Key.Namespace} {owner.Key.Name}");
+                    $"{row.Name} is the source of the pending claim {claim}. Wait until it is bound, which may need its first pod, "
+                    + $"or run: kubectl delete pvc -n {claim.Namespace} {claim.Name}");
+            }
+
+            // The VolumeSnapshot of a group's member goes only with its group.
+            (string kind, string name, string uid) =
+                bound.Metadata.OwnerReferences?.FirstOrDefault(IsGroup) is { } group
+                    ? (group.Kind, group.Name, group.Uid)
+                    : (Kind, bound.Key.Name, bound.Uid);
+            bool retains = (string?)content.Value["spec"]!["deletionPolicy"] != "Delete";
+            if (content.Key.Name != ContentNameOf(row) && (retains || row.Owner?.Uid != uid))
+            {
+                throw new CommandException(
+                    ExitCode.Failed,
+                    $"{row.Key.Name} belongs to a {kind}{(retains ? " with the policy Retain" : "")}. "
+                    + $"Run: kubectl delete {kind.ToLowerInvariant()} -n {bound.Key.Namespace} {name}");
             }
         }
     }
 
-    /// <summary>Deletes what <see cref="PublishAsync"/> has created.</summary>
+    /// <summary>Deletes the object that the user has named, and what <see cref="PublishAsync"/> has created.</summary>
     public async Task WithdrawAsync(SnapshotRow row, CancellationToken token)
     {
+        await (row.Owner?.DeleteAsync(cluster, token) ?? Task.CompletedTask);
         foreach (Resource<JsonObject> content in ContentsOf(row).Where(content => content.Key.Name == ContentNameOf(row)))
         {
             await (await BoundAsync(content, token) is { } bound ? snapshots.DeleteAsync(bound, token) : Task.CompletedTask);
             await contents.DeleteAsync(content, token);
         }
     }
+
+    /// <summary>A tenant can write any text as the name, and it becomes part of a command.</summary>
+    private static bool IsGroup(V1OwnerReference owner) =>
+        owner.Kind == "VolumeGroupSnapshot" && VolumeRules.Broken(new() { Snapshot = owner.Name }) is null;
 
     private static string ContentNameOf(SnapshotRow row) => $"colo-{row.Snapshot.Metadata.Uid}";
 
@@ -104,8 +135,13 @@ internal sealed class StandardSnapshots
         return new((string?)owner?["namespace"] ?? "", (string?)owner?["name"] ?? "");
     }
 
-    private IEnumerable<Resource<JsonObject>> ContentsOf(SnapshotRow row) => known.Where(content =>
-        (string?)(content.Value["status"]?["snapshotHandle"] ?? content.Value["spec"]?["source"]?["snapshotHandle"]) == row.Key.Name);
+    private IEnumerable<Resource<JsonObject>> ContentsOf(SnapshotRow row) => known.Where(content => HandleOf(content) == row.Key.Name);
+
+    /// <summary>If the user may not list claims, the operator still delays the deletion.</summary>
+    private async Task<ObjectKey?> PendingClaimOfAsync(ObjectKey source, CancellationToken token) =>
+        (await ClusterObjects.Claims(cluster).TryListAsync(new() { Namespace = source.Namespace }, token))?.FirstOrDefault(
+            claim => !claim.IsBeingDeleted && claim.Value["spec"]?["volumeName"] is null && claim.Value["spec"]?["dataSource"] is { } named
+                && ((string?)named["kind"], (string?)named["name"]) == (Kind, source.Name))?.Key;
 
     private async Task<Resource<JsonObject>?> BoundAsync(Resource<JsonObject> content, CancellationToken token) =>
         OwnerOf(content) is { Name.Length: > 0 } owner && await snapshots.FindAsync(owner, token) is { } snapshot

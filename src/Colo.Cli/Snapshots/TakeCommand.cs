@@ -91,7 +91,9 @@ internal static class TakeCommand
                         {
                             Name = SnapshotClient.ObjectName(member, claim),
                             Namespace = volume.Namespace,
-                            Annotations = claim is null ? null : OriginOf(claim, persistent.GetValueOrDefault(volume.Name)),
+                            Annotations = claim is null ? null : SnapshotClient.OriginAnnotations(
+                                claim,
+                                await ClaimOrigins.ReadAsync(client.Cluster, claim, persistent.GetValueOrDefault(volume.Name), token)),
                         },
                         Spec = new() { Volume = volume.Name, Group = group, GroupSize = volumes.Count, BackupTarget = target },
                     },
@@ -107,13 +109,6 @@ internal static class TakeCommand
             await Task.WhenAll(rows.Select(row => client.DeleteAsync(row, token)));
             throw;
         }
-    }
-
-    private static Dictionary<string, string> OriginOf(VolumeClaim claim, JsonNode? persistent)
-    {
-        string? mode = (string?)persistent?["volumeMode"];
-        string filesystem = (string?)persistent?["csi"]?["fsType"] is { Length: > 0 } type ? type : "ext4";
-        return SnapshotClient.OriginAnnotations(claim, mode, mode == "Filesystem" ? filesystem : null);
     }
 
     private static async Task<string> WaitAsync(ParseResult parsed, SnapshotClient client, SnapshotRow row, CancellationToken token)

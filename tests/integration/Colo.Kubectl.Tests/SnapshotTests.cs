@@ -54,7 +54,7 @@ public sealed class SnapshotTests(ColoCluster kube)
         await kube.Admin.ApplyAsync(
             $$"""
             {apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: {{app.Namespace}} }, provisioner: csi.colo.dev,
-             volumeBindingMode: WaitForFirstConsumer, reclaimPolicy: Retain, parameters: {resync.maxBytesPerSecond: 77Mi} }
+             volumeBindingMode: WaitForFirstConsumer, reclaimPolicy: Retain, parameters: {resync.maxBytesPerSecond: "77000000"} }
             ---
             {apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: {{other.Namespace}} }, provisioner: csi.colo.dev,
              parameters: {colour: red} }
@@ -81,7 +81,7 @@ public sealed class SnapshotTests(ColoCluster kube)
         JsonNode persistent = (await kube.Admin.JsonAsync("get", "pv", restored))["spec"]!;
         ((string?)persistent["claimRef"]!["uid"]).ShouldBe((string?)claim["metadata"]!["uid"]);
         ((string?)persistent["persistentVolumeReclaimPolicy"], (string?)persistent["csi"]!["fsType"]).ShouldBe(("Retain", "ext4"));
-        ((string?)(await cluster.VolumeAsync(restored))["spec"]!["resync"]!["maxBytesPerSecond"]).ShouldBe("77Mi");
+        ((long?)(await cluster.VolumeAsync(restored))["spec"]!["resync"]!["maxBytesPerSecond"]).ShouldBe(77_000_000);
         await GuestAsync(cluster, (string)persistent["csi"]!["volumeHandle"]!, "read -P 1");
 
         await using IAsyncDisposable api = await StandardApi.InstallAsync(kube.Admin);
@@ -89,6 +89,8 @@ public sealed class SnapshotTests(ColoCluster kube)
         (await kube.Admin.JsonAsync("get", "pvc", "-n", app.Namespace, "later"))["spec"]!["dataSource"]!["name"]!.ToString()
             .ShouldBe("good");
         (await StandardApi.HandleOfAsync(kube.Admin, app.Namespace, "good")).ShouldBe($"{app.Namespace}.good");
+        (await app.RunAsync("snapshot", "delete", "good")).Error.ShouldContain($"run: kubectl delete pvc -n {app.Namespace} later");
+        await kube.Admin.OutputAsync("delete", "pvc", "-n", app.Namespace, "later", "--wait=false");
         (await app.RunAsync("snapshot", "delete", "good")).EnsureSuccess();
         (await kube.Admin.OutputAsync("get", "volumesnapshots,volumesnapshotcontents", "-n", app.Namespace)).ShouldBeEmpty();
     }
@@ -100,11 +102,16 @@ public sealed class SnapshotTests(ColoCluster kube)
         Coloctl system = await kube.AsAdminAsync(), app = await kube.AsAdminAsync();
         await using IAsyncDisposable api = await StandardApi.InstallAsync(kube.Admin);
         CatalogEntry Backup(char id, int day, string? claim) =>
-            new($"{system.Namespace}/uid/{new string(id, 64)}", new(2027, 1, day, 2, 0, 0, TimeSpan.Zero), 16 << 20)
+            new($"{system.Namespace}/uid{claim?.Split('/')[0]}/{new string(id, 64)}",
+                new(2027, 1, day, 2, 0, 0, TimeSpan.Zero), 16 << 20)
             {
                 Volume = "disk",
                 Claim = claim,
                 VolumeMode = claim is null ? null : "Block",
+                StorageClass = "fast",
+                AccessModes = "ReadWriteMany",
+                ClaimLabels = "app=db",
+                GivenName = $"day-{day}",
             };
         CatalogPage[] pages =
         [
@@ -133,12 +140,15 @@ public sealed class SnapshotTests(ColoCluster kube)
         first.Output.ShouldBe(
             $"backup aaaaaaaa is the snapshot {app.Namespace}/data-20270102-020000\n"
             + $"backup cccccccc is the snapshot {system.Namespace}/disk-20270103-020000\n");
-        (await RunAsync(pages, "import", "aaaaaaaa", "cccccccc", "--wait=false")).EnsureSuccess().ShouldBe(first.Output);
+        (await RunAsync(pages, "import", "day-2", "cccccccc", "--wait=false")).EnsureSuccess().ShouldBe(first.Output);
+        (await RunAsync(pages, "import", "day-3")).Error.ShouldContain("can mean the backups cccccccc, dddddddd");
 
         string handle = await StandardApi.HandleOfAsync(kube.Admin, app.Namespace, "data-20270102-020000");
         JsonNode imported = await kube.Admin.JsonAsync("get", ReplicatedVolumeSnapshot.Plural, "-n", system.Namespace, handle);
         ((string?)imported["spec"]!["backup"]).ShouldBe(pages[0].Entries[0].Reference);
-        ((string?)imported["metadata"]!["annotations"]![SnapshotOrigin.VolumeModeAnnotation]).ShouldBe("Block");
+        SnapshotOrigin.Of(VolumeDocument.FromJson<ReplicatedVolumeSnapshot>(imported.ToJsonString()))
+            .ShouldBe(new("Block", Filesystem: null, "fast", "ReadWriteMany", "app=db"));
+        (await system.RunAsync("snapshot", "restore", "day-2", "data")).Error.ShouldContain("data-20270102-020000 is Pending");
         (await kube.Admin.OutputAsync("get", "configmaps", "-n", system.Namespace, "-l", BackupCatalog.RequestLabel)).ShouldBeEmpty();
     }
 

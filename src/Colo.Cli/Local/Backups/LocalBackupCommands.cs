@@ -163,7 +163,7 @@ internal static class LocalBackupCommands
 
     private static Command Restore()
     {
-        Argument<string> backup = new("backup") { Description = "ID of a backup, or the name of a volume for its newest backup" };
+        Argument<string> backup = new("backup") { Description = "ID of a backup, or a volume or snapshot for its newest backup" };
         Argument<string?> target = new("new-volume")
         {
             Description = "Name of the new volume (default: the former name)",
@@ -179,6 +179,7 @@ internal static class LocalBackupCommands
             string wanted = parsed.GetValue(backup)!;
             CatalogEntry[] all = [.. (await backups.ListAsync(token)).Select(EntryOf)];
             CatalogEntry found = all.LastOrDefault(entry => entry.HasId(wanted)) ?? all.LastOrDefault(entry => entry.Volume == wanted)
+                ?? all.LastOrDefault(entry => entry.Snapshot == wanted)
                 ?? throw new CommandException(ExitCode.Usage, $"no backup '{wanted}'. See `coloctl local backup list`");
             await RestoreAsync(
                 parsed.Layout(), backups, found, SnapshotNames.RequireForVolume(parsed.GetValue(target) ?? found.Volume ?? ""), token);

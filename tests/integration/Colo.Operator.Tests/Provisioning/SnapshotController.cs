@@ -133,6 +133,7 @@ internal sealed class SnapshotController : IAsyncDisposable
                 {
                     [$"bound{kind}ContentName"] = Text(content, "name"),
                     ["readyToUse"] = (bool?)content["status"]?["readyToUse"] ?? false,
+                    ["creationTime"] = content["status"]?["creationTime"] is null ? null : Text(content, "creationTimestamp"),
                     ["error"] = content["status"]?["error"]?.DeepClone(),
                 };
                 if (status.Any(wanted => !JsonNode.DeepEquals(wanted.Value, snapshot["status"]?[wanted.Key])))

@@ -1,0 +1,31 @@
+using Colo.Contracts;
+
+namespace Colo.Cli.Snapshots;
+
+/// <summary>The names under which a user knows the snapshot of a backup.</summary>
+internal static class BackupNames
+{
+    public static string? SnapshotName(this CatalogEntry backup)
+    {
+        string prefix = SnapshotClient.ObjectName("", SnapshotClient.ParseClaim(backup.Claim));
+        return backup.GivenName
+            ?? (backup.Snapshot?.StartsWith(prefix, StringComparison.Ordinal) == true ? backup.Snapshot[prefix.Length..] : backup.Snapshot);
+    }
+
+    public static string? GroupName(this CatalogEntry backup) => backup.Group is null ? null
+        : backup.GivenName ?? SnapshotClient.GivenGroupName(backup.Group, SnapshotClient.ParseClaim(backup.Claim)?.Namespace);
+
+    /// <summary>The backup with this ID, or else those of the one snapshot or group with this name. Null if there is none.</summary>
+    public static CatalogEntry[]? Named(this IReadOnlyList<CatalogEntry> backups, string name)
+    {
+        CatalogEntry[] found = backups.FirstOrDefault(backup => backup.HasId(name)) is { } identified ? [identified]
+            : [.. backups.Where(backup => backup.SnapshotName() == name || backup.GroupName() == name)];
+        return found.DistinctBy(backup => (backup.Group ?? backup.Reference, backup.Time)).Count() switch
+        {
+            0 => null,
+            1 => found,
+            _ => throw new CommandException(
+                ExitCode.Usage, $"'{name}' can mean the backups {string.Join(", ", found.Select(b => b.ShortId()))}. Give an ID"),
+        };
+    }
+}
