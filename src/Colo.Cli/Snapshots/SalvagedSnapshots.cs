@@ -27,7 +27,7 @@ internal static class SalvagedSnapshots
         {
             Name = row.Key.Name + Suffix,
             Namespace = row.Key.Namespace,
-            Annotations = row.Claim is null ? null : SnapshotClient.OriginAnnotations(row.Claim, null, null),
+            Annotations = row.Claim is null ? null : SnapshotClient.OriginAnnotations(row.Claim, SnapshotOrigin.Of(row.Snapshot)),
         };
         SnapshotSpec spec = new() { BackupTarget = row.Snapshot.Spec.BackupTarget, Backup = reference, SkipDamaged = true };
         ReplicatedVolumeSnapshot imported = await client.FindAsync(new(metadata.Namespace, metadata.Name), token)

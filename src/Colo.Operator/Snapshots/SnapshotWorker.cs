@@ -116,7 +116,7 @@ internal sealed class SnapshotWorker(
         SnapshotFacts facts = new(snapshot, volume?.Volume.Value, seen)
         {
             Obstacle = cutter.ObstacleOf(snapshot),
-            Reader = sources.ReaderOf(snapshot),
+            Reader = await sources.AwaitedByDeletionAsync(snapshot, token),
         };
         if (facts.NeedsBackup)
         {
@@ -152,6 +152,7 @@ internal sealed class SnapshotWorker(
         TimeSpan DelayOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
             SnapshotReverts.RequestOf(snapshot) is not null ? BusyRecheck
             : snapshot.IsBeingRemoved() && seen is { SilentNodes.Count: 0, Failures.Count: 0 } ? BusyRecheck
+            : snapshot.IsBeingDeleted && !snapshot.IsBeingRemoved() ? 5 * BusyRecheck
             : backups is null || snapshot.Value.Spec.BackupTarget is null || snapshot.AwaitsCut() ? refresh
             : snapshot.Value.Status is { Backup.Reference: not null, Phase: SnapshotPhase.Ready or SnapshotPhase.Unavailable }
                 && !snapshot.HasChangedTarget() ? snapshot.RequestedCheck() is null ? refresh : BusyRecheck
