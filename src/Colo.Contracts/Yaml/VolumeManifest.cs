@@ -26,7 +26,7 @@ public static class VolumeManifest
 
         // `coloctl local status -o json` prints several volumes as an array.
         HashSet<(string Kind, string Name)> names = [];
-        object[] read =
+        object?[] read =
         [
             .. documents.SelectMany(document => (document as SourceList)?.Items ?? [document])
                 .SelectMany(root => Unpack(new(file, "", root, errors), ""))
@@ -63,12 +63,19 @@ public static class VolumeManifest
         return items.SelectMany(item => Unpack(item, kind[..^ListKind.Length], apiVersion));
     }
 
-    private static object ReadObject(
+    private static object? ReadObject(
         MappingReader document, string kind, string apiVersion, string[] kinds, HashSet<(string, string)> names, List<ManifestError> errors)
     {
         if (kind == SecretManifest.KindName && kinds.Contains(ProtectedVirtualMachine.KindName, StringComparer.Ordinal))
         {
             return SecretManifest.Read(document, apiVersion);
+        }
+
+        // Errors about the fields of a volume would hide the cause.
+        if (kind.Contains("Snapshot", StringComparison.Ordinal))
+        {
+            document.AddError("kind", $"'{kind}' needs Kubernetes. Apply it with kubectl, or run `coloctl local snapshot create`");
+            return null;
         }
 
         if (apiVersion is not ("" or ReplicatedVolume.GroupVersion))

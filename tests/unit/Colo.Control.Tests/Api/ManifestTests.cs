@@ -14,6 +14,13 @@ public sealed class ManifestTests
           size: 20Gi
         """;
 
+    [Theory]
+    [InlineData("SnapshotSchedule")]
+    [InlineData("ReplicatedVolumeSnapshot")]
+    public void A_kind_for_snapshots_gets_one_error_that_names_the_command(string kind) =>
+        Refused($"apiVersion: colo.dev/v1alpha1\nkind: {kind}\nmetadata: {{name: a}}\nspec: {{group: b}}\n")
+            .ShouldHaveSingleItem().Message.ShouldContain("coloctl local snapshot create");
+
     [Fact]
     public void The_smallest_manifest_gets_every_default()
     {
