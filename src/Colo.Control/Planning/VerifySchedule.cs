@@ -30,6 +30,20 @@ public static class VerifySchedule
             : null;
     }
 
+    /// <summary>
+    /// Replaces an end in the future by the time at which it was first seen. Ignoring it would repeat the verify for as long as the
+    /// primary's clock is ahead.
+    /// </summary>
+    public static VerifyStatus? WithoutFutureEnd(VerifyStatus? latest, VerifyStatus? before, DateTimeOffset now)
+    {
+        // The stored time may be rounded to seconds.
+        VerifyStatus? same = (latest?.Started - before?.Started)?.Duration() < TimeSpan.FromSeconds(1) ? before : null;
+        DateTimeOffset seen = StoredTime.UnlessAhead(same?.Ended, now) ?? now;
+        return latest is null ? null : latest with { Ended = Corrected(latest.Ended), LastCompleted = Corrected(latest.LastCompleted) };
+
+        DateTimeOffset? Corrected(DateTimeOffset? end) => StoredTime.IsAhead(end, now) ? seen : end;
+    }
+
     private static bool IsWanted(VolumeInput input, ObservedReplica primary) =>
         primary.VerifyWanted && input.Spec.Verify.Interval.Value > TimeSpan.Zero
         && (input.Verify is not { State: VerifyState.Failed, Ended: { } ended } || input.Now - ended >= WantedRetry);

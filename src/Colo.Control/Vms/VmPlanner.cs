@@ -384,7 +384,7 @@ public static class VmPlanner
         }
 
         // The first boot after a failure does not wait.
-        if (record.PrimaryFailure is { Count: > 1 } failure && input.Now < RetryTime(failure))
+        if (record.PrimaryFailure is { Count: > 1 } failure && BacksOff(failure, input.Now))
         {
             return new(
                 VmPhase.Pending, new(VmStatusReason.BackOff,
@@ -509,7 +509,7 @@ public static class VmPlanner
             return NotProtected(VmStatusReason.DisksMoving, $"the primary of the volume {away.Volume} must leave {other} first");
         }
 
-        if (record.SecondaryFailure is { } failure && (input.Now < RetryTime(failure) || input.Primary.State != VmState.Running))
+        if (record.SecondaryFailure is { } failure && (BacksOff(failure, input.Now) || input.Primary.State != VmState.Running))
         {
             return NotProtected(VmStatusReason.SecondaryFailed, $"{failure.Message}. The next attempt is at {RetryTime(failure):u}");
         }
@@ -564,6 +564,9 @@ public static class VmPlanner
 
     private static VmFailure Failure(VmInput input, string message, int earlier) =>
         new() { Message = message, Time = input.Now, Count = earlier + 1 };
+
+    private static bool BacksOff(VmFailure failure, DateTimeOffset now) =>
+        now < RetryTime(failure) && !StoredTime.IsAhead(failure.Time, now);
 
     private static DateTimeOffset RetryTime(VmFailure failure) =>
         failure.Time + TimeSpan.FromSeconds(Math.Min(Math.Pow(2, failure.Count - 1), LongestBackoff.TotalSeconds));

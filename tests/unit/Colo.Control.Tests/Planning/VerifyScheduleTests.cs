@@ -31,6 +31,29 @@ public sealed class VerifyScheduleTests
     public void A_moment_that_was_missed_is_made_up_for() =>
         Action(Last(Now - Week), Now).ShouldBe(new VolumeAction.Verify("node-a", 7));
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(365)]
+    public void After_an_end_in_the_future_it_is_still_due_once_in_each_interval(int daysThatThePrimaryStaysAhead)
+    {
+        VerifyStatus reported = Report(Now.AddYears(1));
+        VerifyStatus? stored = reported;
+        int runs = 0;
+        for (DateTimeOffset now = Now; now <= Now + (3 * Week); now = now.AddHours(1))
+        {
+            stored = VerifySchedule.WithoutFutureEnd(reported, stored, now);
+            if (Action(stored, now) is not null)
+            {
+                reported = Report(now.AddDays(daysThatThePrimaryStaysAhead));
+                runs++;
+            }
+        }
+
+        runs.ShouldBe(3);
+
+        static VerifyStatus Report(DateTimeOffset time) => Last(time) with { Started = time };
+    }
+
     [Fact]
     public void A_volume_that_was_never_verified_waits_for_its_moment()
     {

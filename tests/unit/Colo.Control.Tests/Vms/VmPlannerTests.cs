@@ -319,6 +319,9 @@ public sealed class VmPlannerTests
         VmPlanner.Plan(crashed).Switchovers.Count.ShouldBe(2);
         VmPlanner.Plan(crashed with { Disks = Moved(2) }).Reason.Name.ShouldBe("BackOff");
         VmPlanner.Plan(crashed with { Disks = Moved(2), Now = Now.AddSeconds(8) }).Next!.Primary!.Node.ShouldBe("b");
+
+        // The clock was ahead at the crash.
+        VmPlanner.Plan(crashed with { Disks = Moved(2), Now = Now.AddYears(-1) }).Next!.Primary!.Node.ShouldBe("b");
     }
 
     [Theory]
