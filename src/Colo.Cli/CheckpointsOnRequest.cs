@@ -1,3 +1,4 @@
+using System.CommandLine;
 using Colo.Contracts;
 
 namespace Colo.Cli;
@@ -6,6 +7,9 @@ namespace Colo.Cli;
 internal static class CheckpointsOnRequest
 {
     public const string Help = "Take a checkpoint now. If the volume takes none, set spec.checkpoint.interval to 0s first";
+
+    public static Option<bool> KeepSpec { get; } =
+        new("--keep-spec") { Description = "Fail if the volume takes no checkpoints, instead of changing its spec" };
 
     public static Duration Interval { get; } = new(TimeSpan.Zero);
 

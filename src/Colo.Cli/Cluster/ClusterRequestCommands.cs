@@ -13,7 +13,7 @@ internal static class ClusterRequestCommands
 
     public static Command Checkpoint()
     {
-        Command command = new("checkpoint", CheckpointsOnRequest.Help) { Volume, ClusterOptions.Wait };
+        Command command = new("checkpoint", CheckpointsOnRequest.Help) { Volume, CheckpointsOnRequest.KeepSpec, ClusterOptions.Wait };
         command.SetAction((parsed, token) => RequestAsync(parsed, _ => VolumeRequest.Checkpoint(), token));
         return command.OnCluster();
     }
@@ -93,7 +93,8 @@ internal static class ClusterRequestCommands
         string what = $"{request.Verb} of {volume.Namespace}/{volume.Name}";
         bool wait = parsed.GetValue(ClusterOptions.Wait);
         OperatorLease? lease = wait ? await OperatorLease.LookAsync(cluster, token) : null;
-        if (request.Verb == "checkpoint" && CheckpointsOnRequest.AreOff(volume.Readable()))
+        if (request.Verb == "checkpoint" && !parsed.GetValue(CheckpointsOnRequest.KeepSpec)
+            && CheckpointsOnRequest.AreOff(volume.Readable()))
         {
             await TurnOnCheckpointsAsync(client, volume, token);
         }

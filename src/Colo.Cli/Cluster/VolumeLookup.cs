@@ -4,7 +4,7 @@ internal static class VolumeLookup
 {
     private const int NamesShown = 20;
 
-    /// <param name="name">The name of a volume, or else of a claim. pvc/NAME means only a claim.</param>
+    /// <param name="name">The name of a volume, or else of a claim or its volume. pvc/NAME means only a claim.</param>
     public static async Task<ClusterVolume> FindAsync(VolumeClient client, string name, bool allNamespaces, CancellationToken token)
     {
         string? scope = allNamespaces ? null : client.Cluster.Namespace;
@@ -40,7 +40,7 @@ internal static class VolumeLookup
         }
 
         return await client.FindAsync(client.Cluster.Namespace, name, token)
-            ?? OfClaim(await client.TryListAllAsync(token) ?? [], await Claims.ReadAsync(client.Cluster, token), scope, name)
+            ?? await FindClaimedAsync(client, name, token)
             ?? throw (await ClaimWithoutVolumeAsync(client.Cluster, name, token) ?? await MissingAsync(client, name, token));
     }
 
@@ -79,6 +79,15 @@ internal static class VolumeLookup
         {
             return new CommandException(ExitCode.Usage, missing);
         }
+    }
+
+    /// <summary>A namespace's list includes the volumes of its claims, so their names must work in that namespace.</summary>
+    private static async Task<ClusterVolume?> FindClaimedAsync(VolumeClient client, string name, CancellationToken token)
+    {
+        IReadOnlyList<ClusterVolume> all = await client.TryListAllAsync(token) ?? [];
+        Claims claims = await Claims.ReadAsync(client.Cluster, token);
+        ClusterVolume[] named = [.. all.Where(v => v.Name == name && claims.NamespaceOf(v) == client.Cluster.Namespace)];
+        return OfClaim(all, claims, client.Cluster.Namespace, name) ?? (named is [var only] ? only : null);
     }
 
     /// <summary>Null if the current namespace has no such claim.</summary>

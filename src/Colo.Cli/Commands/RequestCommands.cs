@@ -13,9 +13,11 @@ internal static class RequestCommands
     {
         Argument<string?> volume = CommonOptions.Volume();
         Option<Duration> timeout = CommonOptions.Timeout("How long to wait for the result", 60);
-        Command command = new("checkpoint", CheckpointsOnRequest.Help) { volume, timeout };
-        command.SetAction((parsed, token) =>
-            RequestAsync(parsed.Layout(), new ControlRequest("checkpoint", parsed.GetValue(volume)), parsed.GetValue(timeout), token));
+        Command command = new("checkpoint", CheckpointsOnRequest.Help) { volume, CheckpointsOnRequest.KeepSpec, timeout };
+        command.SetAction((parsed, token) => RequestAsync(
+            parsed.Layout(),
+            new ControlRequest("checkpoint", parsed.GetValue(volume)) { KeepsSpec = parsed.GetValue(CheckpointsOnRequest.KeepSpec) },
+            parsed.GetValue(timeout), token));
         return command;
     }
 

@@ -137,7 +137,7 @@ public sealed class ControlLoop : IDisposable
         }
 
         string? notice = null;
-        if (request.Verb == "checkpoint" && CheckpointsOnRequest.AreOff(loop.Latest))
+        if (request is { Verb: "checkpoint", KeepsSpec: false } && CheckpointsOnRequest.AreOff(loop.Latest))
         {
             if (TryTurnOnCheckpoints(loop) is { } obstacle)
             {

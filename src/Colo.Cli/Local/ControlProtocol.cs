@@ -16,6 +16,9 @@ public sealed record ControlRequest(string Verb, string? Volume = null)
 
     public string? Id { get; init; }
 
+    /// <summary>If true, a checkpoint does not turn on the volume's checkpoints.</summary>
+    public bool KeepsSpec { get; init; }
+
     /// <summary>The control loop fills in the term.</summary>
     public FailoverRequest? Failover { get; init; }
 

@@ -21,6 +21,10 @@ public sealed class FormerCommandTests
             (await LocalAsync("up", "-f", manifest)).EnsureSuccess();
             await DiskAsync("write -P 1 0 1M");
 
+            ToolResult refused = await LocalAsync("checkpoint", "--keep-spec");
+            refused.ExitCode.ShouldBe(1);
+            refused.Error.ShouldContain("takes no checkpoints");
+
             ToolResult checkpoint = await LocalAsync("checkpoint");
 
             checkpoint.EnsureSuccess();

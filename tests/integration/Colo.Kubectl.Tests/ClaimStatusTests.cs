@@ -58,6 +58,12 @@ public sealed class ClaimStatusTests(ColoCluster cluster)
         (await app.RunAsync("status", "typo")).Error.ShouldContain("There are: pvc/data-postgres-0");
         (await app.RunAsync("status", "waiting")).Error.ShouldContain("is Pending. See `kubectl describe pvc");
 
+        // A script can pass each listed name to the next command.
+        (await app.RunAsync("status", "-o", "json")).EnsureSuccess().ShouldContain(volume);
+        (await app.RunAsync("status", volume, "-o", "json")).EnsureSuccess().ShouldContain(uid);
+        (await app.RunAsync("verify", volume, "--wait=false")).EnsureSuccess().ShouldContain($"{system.Namespace}/{volume}");
+        (await app.RunAsync("status", former)).ExitCode.ShouldBe(2);
+
         await using RunningTool watch = app.Start([], "status", "--watch");
         await Eventually.TrueAsync(() => watch.Output.Contains("postgres-0", StringComparison.Ordinal), "the claim is shown");
         await ColoCluster.PatchStatusAsync(cluster.Server, system.Namespace, volume, ColoCluster.Protected("node-a", "node-z"));

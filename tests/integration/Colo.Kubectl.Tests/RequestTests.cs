@@ -30,6 +30,18 @@ public sealed class RequestTests(ColoCluster cluster)
         asked.ShouldBe(value ?? asked);
     }
 
+    [Fact]
+    public async Task A_checkpoint_with_keep_spec_changes_no_spec()
+    {
+        Coloctl coloctl = await cluster.AsAdminAsync();
+        await cluster.CreateVolumeAsync(coloctl.Namespace, "db");
+
+        (await coloctl.RunAsync("checkpoint", "db", "--keep-spec", "--wait=false")).EnsureSuccess();
+
+        JsonNode volume = JsonNode.Parse((await coloctl.RunAsync("status", "db", "-o", "json")).EnsureSuccess())!;
+        ((long)volume["metadata"]!["generation"]!).ShouldBe(1);
+    }
+
     [Theory]
     [InlineData("free", "spec.checkpoint.interval is now 0s")]
     [InlineData("claim", "db is the volume of a claim")]
