@@ -17,6 +17,9 @@ internal sealed class ConfinedTool : IAsyncDisposable
     /// <summary>A program gets this, and a second for each MiB that it may write. bzip2, the slowest, needs a tenth of that.</summary>
     private const int BaseCpuSeconds = 60;
 
+    /// <summary>qemu-img repeats the image's options before it names the cause.</summary>
+    private const int MaxErrorLength = 512;
+
     private const string Redirect = """exec <"$1" 3<>"$2"; shift 2; exec "$@" """;
     private const string NoFile = "/dev/null";
 
@@ -74,12 +77,21 @@ internal sealed class ConfinedTool : IAsyncDisposable
     public async Task<int> ExitCodeAsync(CancellationToken token)
     {
         await process.WaitForExitAsync(token);
-        string error = await errors.WaitAsync(token);
+        string error = (await errors.WaitAsync(token)).Split('\n')[0];
 
         // The program's own messages can quote the file.
         return process.ExitCode != 0 && error.Split(':')[0] is "sh" or "mount" or "cp" or "unshare" or "setpriv" or "prlimit"
             ? throw new FillException($"The agent cannot run {name}, which this image needs ({error}). Report this to your administrator.")
             : process.ExitCode;
+    }
+
+    /// <exception cref="FillException">The program has failed to read a file of this format.</exception>
+    public async Task RequireSuccessAsync(ImageFormat format, CancellationToken token)
+    {
+        if (await ExitCodeAsync(token) is not 0 and var code)
+        {
+            throw ToolFailure.Of(format, code, await errors);
+        }
     }
 
     public async ValueTask DisposeAsync()
@@ -117,9 +129,9 @@ internal sealed class ConfinedTool : IAsyncDisposable
 
     private async Task<string> ReadErrorsAsync()
     {
-        char[] start = new char[200];
+        char[] start = new char[MaxErrorLength];
         int count = await process.StandardError.ReadBlockAsync(start, CancellationToken.None);
         await process.StandardError.BaseStream.CopyToAsync(Stream.Null, CancellationToken.None);
-        return new string(start, 0, count).Split('\n')[0];
+        return new string(start, 0, count);
     }
 }

@@ -96,11 +96,7 @@ internal sealed class ImageUnpacker(string download, long volumeBytes, TimeProvi
             progress(length);
         }
 
-        if (await tool.ExitCodeAsync(token) != 0)
-        {
-            throw format.Damaged();
-        }
-
+        await tool.RequireSuccessAsync(format, token);
         if (raw is not null)
         {
             // The footer of a VHD must not become padding.
@@ -124,9 +120,9 @@ internal sealed class ImageUnpacker(string download, long volumeBytes, TimeProvi
         string[] command = ["qemu-img", "check", "-q", image];
         await using (ConfinedTool check = await ConfinedTool.StartAsync(command, input, null, volumeBytes, token))
         {
-            if (await check.ExitCodeAsync(token) is not (0 or 3 or 63))
+            if (await check.ExitCodeAsync(token) is not (3 or 63))
             {
-                throw format.Damaged();
+                await check.RequireSuccessAsync(format, token);
             }
         }
 
@@ -150,7 +146,7 @@ internal sealed class ImageUnpacker(string download, long volumeBytes, TimeProvi
 
         if (await exit != 0)
         {
-            throw format.Damaged();
+            await tool.RequireSuccessAsync(format, token);
         }
     }
 
@@ -180,9 +176,13 @@ internal sealed class ImageUnpacker(string download, long volumeBytes, TimeProvi
     {
         await using ConfinedTool tool = await ConfinedTool.StartAsync(command, input, null, volumeBytes, token);
         int count = await tool.Output.ReadAtLeastAsync(buffer, buffer.Length, throwOnEndOfStream: false, token);
-        return count == buffer.Length ? throw FillException.Rejected($"The {format.Name} file has too many entries. Serve only the disk.")
-            : await tool.ExitCodeAsync(token) != 0 ? throw format.Damaged()
-            : Encoding.UTF8.GetString(buffer, 0, count);
+        if (count == buffer.Length)
+        {
+            throw FillException.Rejected($"The {format.Name} file has too many entries. Serve only the disk.");
+        }
+
+        await tool.RequireSuccessAsync(format, token);
+        return Encoding.UTF8.GetString(buffer, 0, count);
     }
 
     private long PaddedDiskBytes(long diskBytes)
