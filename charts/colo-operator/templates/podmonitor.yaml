@@ -33,5 +33,8 @@ spec:
         # The alerts and dashboards use these job names.
         - {targetLabel: job, replacement: colo-{{ $role }}}
         - {sourceLabels: [__meta_kubernetes_pod_node_name], targetLabel: node}
+        {{- if eq $role "backup" }}
+        - {sourceLabels: [__meta_kubernetes_pod_label_colo_dev_backup_target], targetLabel: target}
+        {{- end }}
 {{- end }}
 {{- end }}

@@ -4,6 +4,8 @@
 # - The rules read the series ALERTS, so an alert that is disabled or only pending hides nothing.
 # - A cause comes before its symptoms in the one group, and its `for` is not longer than theirs.
 # - Only a critical alert hides a critical one.
+#
+# Routes match labels, so an alert keeps those that a release gave it.
 groups:
   - name: colo
     rules:
@@ -57,12 +59,12 @@ groups:
           runbook: Start the node or its agent, and look for Faulted volumes with `kubectl colo status -A`.
           runbook_url: http://localhost:4173/runbooks/ColoAgentDown.html
       - alert: ColoVolumeSuspended
-        expr: count by (node) (colo_volume_suspended == 1)
+        expr: group by (namespace, volume, node) (colo_volume_suspended == 1)
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: >-
-            {{ $labels.node }} holds all writes of {{ $value }} of its volumes
+            {{ $labels.node }} holds all writes of volume {{ $labels.namespace }}/{{ $labels.volume }}
           description: Usually a primary has lost its secondary, and cannot record that. Its pod or guest waits.
           runbook: Check that the node reaches the API server, and that its pool accepts writes.
           runbook_url: http://localhost:4173/runbooks/ColoVolumeSuspended.html
@@ -155,8 +157,8 @@ groups:
           unless on (namespace, volume) max_over_time(colo:volume:node_reported[11m])
       - alert: ColoReplicationError
         expr: |-
-          group by (node) (
-            colo_pool_healthy == 0
+          group by (namespace, volume, node, error) (
+            group by (node) (colo_pool_healthy == 0)
             or colo:replica:failing{error!="Forward"}
             or (colo:replica:failing unless on (namespace, volume) colo:replica:failing{error!="Forward"}))
           unless on (node) ALERTS{alertname="ColoAgentDown", alertstate="firing"}
@@ -165,6 +167,7 @@ groups:
         annotations:
           summary: >-
             {{ $labels.node }} has errors of a disk, a buffer or a replication link
+            {{- with $labels.volume }} ({{ $labels.error }} of volume {{ $labels.namespace }}/{{ . }}){{ end }}
           description: A pool fails its probe, or replicas have reported errors in the last ten minutes.
           runbook: Read the agent's log (event 1404) and the kernel's log on that node.
           runbook_url: http://localhost:4173/runbooks/ColoReplicationError.html
@@ -196,7 +199,7 @@ groups:
           runbook_url: http://localhost:4173/runbooks/ColoVolumeStale.html
       - alert: ColoResyncWithoutProgress
         expr: |-
-          max by (namespace, volume) (
+          max by (namespace, volume, node) (
             colo_resync_bytes_remaining >= (colo_resync_bytes_remaining offset 2m > 0))
           * on (namespace, volume) group_left (claim) colo:volume:claim
           unless on (namespace, volume) colo:volume:cause_reported
@@ -234,7 +237,7 @@ groups:
           runbook_url: http://localhost:4173/runbooks/ColoVolumeNotProtected.html
       - alert: ColoBufferNearlyFull
         expr: |-
-          (max by (namespace, volume) (colo_buffer_bytes / (colo_buffer_limit_bytes > 0)) > 0.85)
+          (max by (namespace, volume, node) (colo_buffer_bytes / (colo_buffer_limit_bytes > 0)) > 0.85)
           * on (namespace, volume) group_left (claim) colo:volume:claim
           unless on (namespace, volume) colo:volume:repair_reported
         for: 1m
@@ -332,3 +335,35 @@ groups:
           runbook: >-
             Run `kubectl describe snapshotschedule -n {{ $labels.namespace }} {{ $labels.schedule }}`, and read the condition Ready.
           runbook_url: http://localhost:4173/runbooks/ColoBackupLate.html
+      # A prune is retried an hour after the end of the last sweep. The second term finds a failure before a pod's first scrape.
+      - alert: ColoBackupPruneFailing
+        expr: |-
+          group by (target) (
+            increase(colo_backup_prune_failures_total[2h]) > 0
+            or (colo_backup_prune_failures_total > 0 unless last_over_time(colo_backup_prune_failures_total[1h] offset 2h)))
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            A prune of the backup target {{ $labels.target }} has failed
+          description: Deleted backups keep their space in the bucket. The prune is retried every hour.
+          runbook: Search the log of the target's pod for "prun", which names the repository and the error.
+          runbook_url: http://localhost:4173/runbooks/ColoBackupPruneFailing.html
+      - alert: ColoBackupDamaged
+        expr: max by (namespace, volume, target) (colo_backup_damaged_snapshots) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            Volume {{ $labels.namespace }}/{{ $labels.volume }} has damaged backups in the target {{ $labels.target }}: {{ $value }}
+          description: Their data is missing or corrupt, so they cannot be restored completely.
+          runbook: Repair the repository as the runbook describes. Do not run `restic repair snapshots`.
+          runbook_url: http://localhost:4173/runbooks/ColoBackupDamaged.html
+      - alert: ColoBackupCheckFailing
+        expr: group by (namespace, volume, target) (colo_backup_check_failing == 1)
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The backups of volume {{ $labels.namespace }}/{{ $labels.volume }} in the target {{ $labels.target }} cannot be checked
+          description: Damage to these backups would not be noticed.
+          runbook: Read the log of the target's pod, and status.backup of the volume's ReplicatedVolumeSnapshots.
+          runbook_url: http://localhost:4173/runbooks/ColoBackupCheckFailing.html

@@ -59,7 +59,7 @@ internal sealed partial class OnCall(RunningPrometheus prometheus) : IAsyncDispo
         {
             alerts = (await prometheus.GetAsync("alerts"))["alerts"]!.AsArray();
             string[] states = [.. alerts.Select(alert => $"{alert!["labels"]!["alertname"]} {alert["state"]}")];
-            return states is [var only] && only == $"{name} firing" ? null : string.Join(", ", states);
+            return OfOneCause(states) is [var only] && only == $"{name} firing" ? null : string.Join(", ", states);
         });
         labels = alerts[0]!["labels"]!.AsObject().ToDictionary(label => label.Key, label => (string)label.Value!, StringComparer.Ordinal);
         string summary = (string)alerts[0]!["annotations"]!["summary"]!;
@@ -86,10 +86,16 @@ internal sealed partial class OnCall(RunningPrometheus prometheus) : IAsyncDispo
         int seconds = (int)(DateTimeOffset.UtcNow - Started).TotalSeconds;
         JsonArray fired = await prometheus.SeriesAsync(
             string.Create(CultureInfo.InvariantCulture, $$"""max_over_time(ALERTS{alertstate="firing"}[{{seconds}}s])"""));
-        fired.Select(series => (string)series!["metric"]!["alertname"]!).ShouldBe([labels["alertname"]]);
+        OfOneCause([.. fired.Select(series => (string)series!["metric"]!["alertname"]!)]).ShouldBe([labels["alertname"]]);
     }
 
     public ValueTask DisposeAsync() => prometheus.DisposeAsync();
+
+    /// <summary>ColoReplicationError fires for a pool, and for each volume with errors.</summary>
+    private static string[] OfOneCause(string[] alerts) =>
+        Array.TrueForAll(alerts, alert => alert.StartsWith("ColoReplicationError", StringComparison.Ordinal))
+            ? [.. alerts.Distinct(StringComparer.Ordinal)]
+            : alerts;
 
     private async Task<string> RunAsync(string heading, string[] variables)
     {

@@ -59,7 +59,8 @@ public sealed class ShippedProgramsTests(InstalledChart cluster)
                 .SelectMany(Dashboards.MetricsIn),
         ];
         named.Distinct(StringComparer.Ordinal).Count().ShouldBeGreaterThan(30);
-        named.Except(exported).Except(ExportedMetrics.NamesIn(await MetricsAsync(http, agentA))).ShouldBeEmpty();
+        named.Except(exported).Except(ExportedMetrics.NamesIn(await MetricsAsync(http, agentA)))
+            .ShouldBe(["colo_backup_prune_failures_total"], "only colo-backup does not run here");
         (await MetricsAsync(http, agentA)).ShouldContain("volume=\"shipped\",namespace=\"default\",node=\"node-a\"");
 
         await PrometheusSeesAllAsync([agentA.Metrics, agentB.Metrics], leader.Metrics);

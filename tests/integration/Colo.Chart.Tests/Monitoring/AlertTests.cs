@@ -19,6 +19,7 @@ public sealed partial class AlertTests
         "ColoResyncWithoutProgress", "ColoReplicationError", "ColoCopiesDiffered", "ColoAgentDown", "ColoFailoverFailed",
         "ColoVmDown", "ColoVmNotProtected", "ColoCertificateExpiresSoon", "ColoMountDead", "ColoPoolNearlyFull",
         "ColoBackupFailing", "ColoBackupLate", "ColoReconcileFailing",
+        "ColoBackupPruneFailing", "ColoBackupDamaged", "ColoBackupCheckFailing",
     ];
 
     [Fact]
@@ -89,6 +90,25 @@ public sealed partial class AlertTests
             schema["properties"]!["monitoring"]!["properties"]!["prometheusRule"]!["properties"]!["disabled"]!["items"]!["enum"]!;
         names.AsArray().Select(n => (string)n!).Order(StringComparer.Ordinal)
             .ShouldBe((await AlertsAsync()).Select(r => (string)r["alert"]!).Order(StringComparer.Ordinal));
+    }
+
+    [Fact]
+    public async Task The_pod_of_a_backup_target_is_scraped_with_its_name()
+    {
+        IReadOnlyList<Manifest> all = await ColoChart.TemplateAsync(
+            ColoChart.Newest, "--set", $"tls.mode=none,monitoring.podMonitor.enabled=true,{BackupTargetTests.Offsite}");
+        Manifest target = all.Single(m => m.Kind == "Deployment" && (string?)m.Container["name"] == "backup");
+        JsonObject labels = target.Spec["template"]!["metadata"]!["labels"]!.AsObject();
+
+        JsonNode endpoint = all.Single(m => m.Kind == "PodMonitor"
+            && m.Spec["selector"]!["matchLabels"]!.AsObject().All(label => JsonNode.DeepEquals(label.Value, labels[label.Key])))
+            .Spec["podMetricsEndpoints"]![0]!;
+
+        JsonNode port = target.Container["ports"]!.AsArray().Single(p => JsonNode.DeepEquals(p!["name"], endpoint["port"]))!;
+        target.Arguments.ShouldContain($"--metrics-listen=0.0.0.0:{port["containerPort"]}");
+        string key = labels.Single(label => $"{label.Value}" == "offsite").Key;
+        ((string?)endpoint["relabelings"]!.AsArray().Single(r => (string?)r!["targetLabel"] == "target")!["sourceLabels"]![0])
+            .ShouldBe("__meta_kubernetes_pod_label_" + string.Concat(key.Select(c => char.IsAsciiLetterOrDigit(c) ? c : '_')));
     }
 
     internal static async Task<JsonNode[]> RulesAsync() =>

@@ -39,12 +39,13 @@ public sealed class OneCauseTests
         new Incident().Unprotected(5..).Set(FreeOnB, 2.., 10).GivesAsync(("ColoPoolNearlyFull", 1), ("ColoVolumeStale", 2));
 
     [Fact]
-    public Task A_dead_disk_gives_one_alert() => new Incident().Unprotected(2..).Set("SecondaryDisk", 2.., 1)
-        .Set("colo_pool_healthy{" + Incident.Agent("b"), 2.., 0).GivesAsync(("ColoReplicationError", 1));
+    public Task A_dead_disk_gives_one_alert_for_its_pool_and_for_each_volume() => new Incident()
+        .Unprotected(2..).Set("SecondaryDisk", 2.., 1)
+        .Set("colo_pool_healthy{" + Incident.Agent("b"), 2.., 0).GivesAsync(("ColoReplicationError", 3));
 
     [Fact, Trait("Run", "rare")]
-    public Task A_link_that_breaks_repeatedly_gives_one_alert() =>
-        new Incident().Set("Forward", 2.., 1, step: 1).GivesAsync(("ColoReplicationError", 1));
+    public Task A_link_that_breaks_repeatedly_gives_one_alert_for_each_volume() =>
+        new Incident().Set("Forward", 2.., 1, step: 1).GivesAsync(("ColoReplicationError", 2));
 
     [Fact]
     public Task A_restart_of_an_agent_gives_none() => new Incident().Unprotected(2..4).NodeGone("b", 2..3).GivesAsync();

@@ -80,7 +80,7 @@ tests:
       - expr: ALERTS{alertname="ColoVolumeSuspended",alertstate="firing"}
         eval_time: 4m
         exp_samples:
-          - labels: 'ALERTS{alertname="ColoVolumeSuspended",alertstate="firing",node="a",severity="critical"}'
+          - labels: 'ALERTS{alertname="ColoVolumeSuspended",alertstate="firing",namespace="vms",volume="db",node="a",severity="critical"}'
             value: 1
       - expr: ALERTS{alertname="ColoVolumeSuspended"}
         eval_time: 10m
@@ -186,7 +186,7 @@ tests:
       - expr: ALERTS{alertname="ColoBufferNearlyFull",alertstate="firing"}
         eval_time: 6m
         exp_samples:
-          - labels: 'ALERTS{alertname="ColoBufferNearlyFull",alertstate="firing",namespace="vms",volume="db",severity="warning"}'
+          - labels: 'ALERTS{alertname="ColoBufferNearlyFull",alertstate="firing",namespace="vms",volume="db",node="b",severity="warning"}'
             value: 1
   - name: ColoBufferNearlyFull does not fire for a buffer that checkpoints empty, nor where there is none
     interval: 30s
@@ -220,7 +220,7 @@ tests:
       - expr: ALERTS{alertname="ColoResyncWithoutProgress",alertstate="firing"}
         eval_time: 25m
         exp_samples:
-          - labels: 'ALERTS{alertname="ColoResyncWithoutProgress",alertstate="firing",namespace="vms",volume="db",severity="warning"}'
+          - labels: 'ALERTS{alertname="ColoResyncWithoutProgress",alertstate="firing",namespace="vms",volume="db",node="a",severity="warning"}'
             value: 1
   - name: ColoResyncWithoutProgress does not fire for one that has just begun, nor for one that is slow
     interval: 30s
@@ -243,7 +243,7 @@ tests:
       - expr: ALERTS{alertname="ColoReplicationError",alertstate="firing"}
         eval_time: 5m
         exp_samples:
-          - labels: 'ALERTS{alertname="ColoReplicationError",alertstate="firing",node="a",severity="warning"}'
+          - labels: 'ALERTS{alertname="ColoReplicationError",alertstate="firing",namespace="vms",volume="db",error="PrimaryDisk",node="a",severity="warning"}'
             value: 1
       - expr: ALERTS{alertname="ColoReplicationError"}
         eval_time: 20m
@@ -251,7 +251,7 @@ tests:
       - expr: ALERTS{alertname="ColoReplicationError",alertstate="firing"}
         eval_time: 35m
         exp_samples:
-          - labels: 'ALERTS{alertname="ColoReplicationError",alertstate="firing",node="a",severity="warning"}'
+          - labels: 'ALERTS{alertname="ColoReplicationError",alertstate="firing",namespace="vms",volume="db",error="PrimaryDisk",node="a",severity="warning"}'
             value: 1
   - name: ColoReplicationError does not fire for a counter that stands, nor for one that an agent's restart set back
     interval: 30s
@@ -596,4 +596,100 @@ tests:
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertname="ColoBackupLate"}[70m])
         eval_time: 70m
+        exp_samples: []
+
+  - name: ColoBackupPruneFailing fires from the first failure until two hours after the last
+    interval: 1m
+    input_series:
+      - series: 'colo_backup_prune_failures_total{target="offsite"}'
+        values: '0x4 1x59 2x130'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoBackupPruneFailing",alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoBackupPruneFailing",alertstate="firing",target="offsite",severity="warning"}'
+            value: 1
+      - expr: ALERTS{alertname="ColoBackupPruneFailing",alertstate="firing"}
+        eval_time: 64m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoBackupPruneFailing",alertstate="firing",target="offsite",severity="warning"}'
+            value: 1
+      - expr: ALERTS{alertname="ColoBackupPruneFailing",alertstate="firing"}
+        eval_time: 180m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoBackupPruneFailing",alertstate="firing",target="offsite",severity="warning"}'
+            value: 1
+      - expr: ALERTS{alertname="ColoBackupPruneFailing",alertstate="firing"}
+        eval_time: 187m
+        exp_samples: []
+  - name: ColoBackupPruneFailing fires for a failure before the first scrape, and ends
+    interval: 1m
+    input_series:
+      - series: 'colo_backup_prune_failures_total{target="offsite"}'
+        values: '1x125'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoBackupPruneFailing",alertstate="firing"}
+        eval_time: 1m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoBackupPruneFailing",alertstate="firing",target="offsite",severity="warning"}'
+            value: 1
+      - expr: ALERTS{alertname="ColoBackupPruneFailing",alertstate="firing"}
+        eval_time: 122m
+        exp_samples: []
+  - name: ColoBackupPruneFailing does not fire for a new pod
+    interval: 1m
+    input_series:
+      - series: 'colo_backup_prune_failures_total{target="offsite"}'
+        values: '_x2 0x5'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoBackupPruneFailing",alertstate="firing"}[6m])
+        eval_time: 6m
+        exp_samples: []
+
+  - name: ColoBackupDamaged fires until the repair
+    interval: 1m
+    input_series:
+      - series: 'colo_backup_damaged_snapshots{namespace="vms",volume="db",target="offsite"}'
+        values: '0 2x2 0'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoBackupDamaged",alertstate="firing"}
+        eval_time: 1m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoBackupDamaged",alertstate="firing",namespace="vms",volume="db",target="offsite",severity="critical"}'
+            value: 1
+      - expr: ALERTS{alertname="ColoBackupDamaged",alertstate="firing"}
+        eval_time: 4m
+        exp_samples: []
+  - name: ColoBackupDamaged does not fire for intact backups
+    interval: 1m
+    input_series:
+      - series: 'colo_backup_damaged_snapshots{namespace="vms",volume="db",target="offsite"}'
+        values: '0x3'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoBackupDamaged",alertstate="firing"}[3m])
+        eval_time: 3m
+        exp_samples: []
+
+  - name: ColoBackupCheckFailing fires after an hour, until a check succeeds
+    interval: 1m
+    input_series:
+      - series: 'colo_backup_check_failing{namespace="vms",volume="db",target="offsite"}'
+        values: '1x61 0'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoBackupCheckFailing",alertstate="firing"}
+        eval_time: 61m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoBackupCheckFailing",alertstate="firing",namespace="vms",volume="db",target="offsite",severity="warning"}'
+            value: 1
+      - expr: ALERTS{alertname="ColoBackupCheckFailing",alertstate="firing"}
+        eval_time: 62m
+        exp_samples: []
+  - name: ColoBackupCheckFailing does not fire for a shorter outage
+    interval: 1m
+    input_series:
+      - series: 'colo_backup_check_failing{namespace="vms",volume="db",target="offsite"}'
+        values: '1x55 0x10'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoBackupCheckFailing",alertstate="firing"}[65m])
+        eval_time: 65m
         exp_samples: []
