@@ -103,6 +103,9 @@ public sealed record ScheduleStatus
     /// <summary>Each selected claim has had a ready snapshot that was due at this time or later.</summary>
     public DateTimeOffset? LastSuccessTime { get; init; }
 
+    /// <summary>Newest due time of the snapshots taken while a clock was ahead. Runs up to this time get names that end in `-2`.</summary>
+    public DateTimeOffset? MisdatedUntil { get; init; }
+
     /// <summary>The condition Ready. It is False if the schedule is suspended or invalid, or if a run fails.</summary>
     public IReadOnlyList<VolumeCondition> Conditions { get; init; } = [];
 }

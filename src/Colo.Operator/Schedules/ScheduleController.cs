@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Csi.Snapshots;
@@ -13,8 +14,8 @@ namespace Colo.Operator.Schedules;
 /// So a killed operator neither skips nor doubles a run.
 /// </summary>
 internal sealed class ScheduleController(
-    IKubernetes api, ServedTypes served, StorageWatch storage, ScheduleMetrics metrics, TimeProvider time, ILogger<ScheduleController> log)
-    : IControllerSource, IReconciler
+    IKubernetes api, ServedTypes served, StorageWatch storage, DriverVolumes driver, ScheduleMetrics metrics, TimeProvider time,
+    ILogger<ScheduleController> log) : IControllerSource, IReconciler
 {
     // Snapshots and claims are not watched. A run is polled, less often the longer it takes.
     private static readonly TimeSpan ShortestPoll = TimeSpan.FromSeconds(1);
@@ -37,11 +38,20 @@ internal sealed class ScheduleController(
     /// <summary>When each schedule last created snapshots. For a missed run, that is long after it was due.</summary>
     private readonly ConcurrentDictionary<ObjectKey, DateTimeOffset> started = [];
 
+    private readonly ConcurrentDictionary<ObjectKey, long> unreadableSince = [];
+
     public IEnumerable<ControllerDefinition> DefineControllers() =>
         [new("snapshotschedule", this) { Watches = [WatchAsync], Synced = storage.Synced, Retries = new() { MaxDelay = LongestPoll } }];
 
     public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
+        if (schedules.Get(key) is null && schedules.Unknown.Named.Any(unknown => unknown.Key == key))
+        {
+            metrics.Observe(key, time.GetElapsedTime(unreadableSince.GetOrAdd(key, time.GetTimestamp())));
+            return ReconcileResult.After(LongestPoll);
+        }
+
+        unreadableSince.TryRemove(key, out _);
         if (schedules.Get(key) is not { IsBeingDeleted: false } schedule)
         {
             metrics.Forget(key);
@@ -53,7 +63,7 @@ internal sealed class ScheduleController(
         metrics.Observe(key, overdue);
         await statuses.WriteAsync(schedule, status, token);
 
-        TimeSpan poll = overdue > TimeSpan.Zero ? Clamp((time.GetUtcNow() - started.GetValueOrDefault(key)) / 4, LongestPoll)
+        TimeSpan poll = overdue > TimeSpan.Zero ? Clamp((time.GetUtcNow() - started.GetValueOrDefault(key)).Duration() / 4, LongestPoll)
             : status.Conditions[0].Status == "True" ? IdlePoll
             : LongestPoll;
         return ReconcileResult.After(status.NextScheduleTime is { } next ? Clamp(next - time.GetUtcNow(), poll) : poll);
@@ -64,15 +74,30 @@ internal sealed class ScheduleController(
     private async Task WatchAsync(WorkQueue queue, CancellationToken token)
     {
         await served.WaitForAsync([Type], token);
-        await KeySources.Changes(schedules)(queue, token);
+        schedules.Unreadable += Enqueue;
+        try
+        {
+            await KeySources.Changes(schedules)(queue, token);
+        }
+        finally
+        {
+            schedules.Unreadable -= Enqueue;
+        }
+
+        void Enqueue(UnreadableObject schedule) => queue.Add(schedule.Key);
     }
 
     private async Task<(ScheduleStatus Status, TimeSpan Overdue)> RunOnceAsync(
         Resource<SnapshotSchedule> schedule, DateTimeOffset now, CancellationToken token)
     {
         ScheduleSpec spec = schedule.Value.Spec;
-        ScheduleStatus status = (schedule.Value.Status ?? new()) with { NextScheduleTime = null };
-        DateTimeOffset handled = status.LastScheduleTime ?? schedule.Value.Metadata.CreationTimestamp ?? now;
+        ScheduleStatus status = (schedule.Value.Status ?? new()) with
+        {
+            NextScheduleTime = null,
+            LastScheduleTime = StoredTime.UnlessAhead(schedule.Value.Status?.LastScheduleTime, now),
+            LastSuccessTime = StoredTime.UnlessAhead(schedule.Value.Status?.LastSuccessTime, now),
+        };
+        DateTimeOffset handled = SchedulePlanner.HandledUntil(schedule.Value, now);
         if (spec.Suspend)
         {
             return (With(status, "Suspended", "spec.suspend is set."), TimeSpan.Zero);
@@ -91,7 +116,23 @@ internal sealed class ScheduleController(
             return (With(status, "InvalidSpec", e.Message), now > handled ? now - handled : TimeSpan.Zero);
         }
 
-        status = status with { NextScheduleTime = input.Timetable.Next(now) };
+        try
+        {
+            return await RunValidAsync(schedule, status with { NextScheduleTime = input.Timetable.Next(now) }, input, now, token);
+        }
+        catch
+        {
+            // The snapshots are unknown, so only the recorded success counts.
+            input = input with { HandledUntil = SchedulePlanner.SucceededUntil(schedule.Value, now) };
+            metrics.Observe(schedule.Key, SchedulePlanner.Overdue(input, now));
+            throw;
+        }
+    }
+
+    private async Task<(ScheduleStatus Status, TimeSpan Overdue)> RunValidAsync(
+        Resource<SnapshotSchedule> schedule, ScheduleStatus status, ScheduleInput input, DateTimeOffset now, CancellationToken token)
+    {
+        ScheduleSpec spec = input.Spec;
         ResourceType<StandardSnapshot>[] versions =
             spec.Group ? [.. SnapshotResources.GroupVersions.Select(SnapshotResources.GroupSnapshots)] : [SnapshotResources.Snapshots];
         if (await served.FindAsync(versions, token) is not { } type)
@@ -103,6 +144,7 @@ internal sealed class ScheduleController(
         ScheduledSnapshots snapshots = new(new(api, type, time), schedule);
         SortedDictionary<string, string> volumes = await SelectAsync(schedule, token);
         input = input with { Claims = [.. volumes.Keys], Snapshots = await snapshots.ListAsync(token) };
+        input = SchedulePlanner.SetAsideMisdated(input, status.MisdatedUntil, now);
 
         // Deletions come first, so that they make room in a quota. An unknown snapshot could make another one look expired.
         string? refusal = snapshots.Unknown is { } unknown
@@ -127,8 +169,34 @@ internal sealed class ScheduleController(
             }
         }
 
-        status = status with { LastSuccessTime = SchedulePlanner.LastSuccess(input) ?? status.LastSuccessTime };
-        return (Describe(status, input, refusal), SchedulePlanner.Overdue(input, now));
+        status = status with
+        {
+            LastSuccessTime = SchedulePlanner.LastSuccess(input) ?? status.LastSuccessTime,
+            MisdatedUntil = input.MisdatedUntil,
+            Conditions = [ScheduleCondition.Of(input, refusal, await ExceededLimitAsync(input, volumes, type.Version, token), now)],
+        };
+        return (status, SchedulePlanner.Overdue(input, now));
+    }
+
+    /// <summary>Returns the claim with the lowest limit of snapshots, if the schedule will leave no room there for a run.</summary>
+    private async Task<(string Claim, int MaxCount)?> ExceededLimitAsync(
+        ScheduleInput input, SortedDictionary<string, string> volumes, string version, CancellationToken token)
+    {
+        if (input.Claims.MinBy(LimitOf) is not { } claim || !RetentionForecast.Reaches(LimitOf(claim), input.Spec.Keep, input.Timetable))
+        {
+            return null;
+        }
+
+        // The operator may not list classes, so it does not know the default one.
+        ResourceClient<SnapshotClass> classes =
+            new(api, input.Spec.Group ? SnapshotResources.GroupClasses(version) : SnapshotResources.Classes, time);
+        Resource<SnapshotClass>? named = input.Spec.ClassName is { } className ? await classes.FindAsync(new("", className), token) : null;
+        return bool.TryParse(named?.Value.Parameters?.GetValueOrDefault("keepLocal"), out bool keepsLocal) && !keepsLocal
+            ? null
+            : (claim, LimitOf(claim));
+
+        int LimitOf(string name) =>
+            (driver.Cached(storage.PersistentVolume(volumes[name])?.Value.VolumeName() ?? "")?.Value.Spec.Snapshots ?? new()).MaxCount;
     }
 
     /// <summary>Returns the names of the selected claims, each with its PersistentVolume.</summary>
@@ -162,15 +230,6 @@ internal sealed class ScheduleController(
         return refusal;
     }
 
-    private static ScheduleStatus Describe(ScheduleStatus status, ScheduleInput input, string? refusal) =>
-        refusal is not null ? With(status, "WriteFailed", refusal)
-        : input.Claims.Count == 0 ? With(status, "NoClaims", "spec.selector matches no bound claim of this driver.")
-        : SchedulePlanner.Awaited(input).FirstOrDefault(s => s.Error is not null) is { } failed
-        ? With(status, "SnapshotFailed", $"{failed.Name}: {failed.Error}")
-        : With(status, "Scheduled", $"Selected claims: {input.Claims.Count}", isReady: true);
-
-    private static ScheduleStatus With(ScheduleStatus status, string reason, string message, bool isReady = false) => status with
-    {
-        Conditions = [new() { Type = ConditionType.Ready, Status = isReady ? "True" : "False", Reason = reason, Message = message }],
-    };
+    private static ScheduleStatus With(ScheduleStatus status, string reason, string message) =>
+        status with { Conditions = [ScheduleCondition.NotReady(reason, message)] };
 }

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Colo.Contracts;
+using Colo.Control;
 
 namespace Colo.Operator.Schedules;
 
@@ -17,6 +18,11 @@ internal sealed record ScheduleInput(
     ScheduleSpec Spec, Timetable Timetable, DateTimeOffset HandledUntil, IReadOnlyList<string> Claims,
     IReadOnlyList<ScheduledSnapshot> Snapshots)
 {
+    /// <summary>The snapshots that <see cref="SchedulePlanner.SetAsideMisdated"/> has removed from <see cref="Snapshots"/>.</summary>
+    public IReadOnlyList<ScheduledSnapshot> Misdated { get; init; } = [];
+
+    public DateTimeOffset? MisdatedUntil => Misdated.Max(snapshot => (DateTimeOffset?)snapshot.Due);
+
     public IReadOnlyList<string> Series => Spec.Group && Claims.Count > 0 ? [SchedulePlanner.GroupSeries] : Claims;
 }
 
@@ -26,6 +32,9 @@ internal static class SchedulePlanner
     public const string GroupSeries = "";
 
     private const int MaxNameLength = 253;
+
+    /// <summary>Ends the name of a snapshot whose usual name a misdated one may have.</summary>
+    private const string RepeatSuffix = "-2";
 
     /// <summary>At least so many snapshots stay that are not ready. The oldest stays too, because its upload may run.</summary>
     private const int NewestUnready = 2;
@@ -45,10 +54,34 @@ internal static class SchedulePlanner
         };
     }
 
+    /// <summary>A time in the future proves no run, so the last due one is made up.</summary>
+    public static DateTimeOffset HandledUntil(SnapshotSchedule schedule, DateTimeOffset now) =>
+        StoredTime.UnlessAhead(schedule.Status?.LastScheduleTime, now) ?? SucceededUntil(schedule, now);
+
+    public static DateTimeOffset SucceededUntil(SnapshotSchedule schedule, DateTimeOffset now) =>
+        StoredTime.UnlessAhead(schedule.Status?.LastSuccessTime, now)
+        ?? StoredTime.UnlessAhead(schedule.Metadata.CreationTimestamp ?? now, now)
+        ?? DateTimeOffset.UnixEpoch;
+
+    /// <summary>
+    /// A snapshot that was taken before its due time must neither displace newer data nor count as that run. It is not deleted for its
+    /// date, because the present clock may be the wrong one. It expires after the snapshot that repeats its run.
+    /// </summary>
+    /// <param name="until">The stored <see cref="ScheduleInput.MisdatedUntil"/>. It identifies them after their time has come.</param>
+    public static ScheduleInput SetAsideMisdated(ScheduleInput input, DateTimeOffset? until, DateTimeOffset now)
+    {
+        HashSet<(string, DateTimeOffset)> repeated = [.. input.Snapshots.Where(IsRepeat).Select(s => (s.Series, s.Due))];
+        ILookup<bool, ScheduledSnapshot> misdated = input.Snapshots.ToLookup(s => StoredTime.IsAhead(s.Due, now)
+            || (s.Due <= until && !IsRepeat(s) && (s.Due > input.HandledUntil || repeated.Contains((s.Series, s.Due)))));
+        return input with { Snapshots = [.. misdated[false]], Misdated = [.. misdated[true]] };
+
+        static bool IsRepeat(ScheduledSnapshot snapshot) => snapshot.Name.EndsWith(RepeatSuffix, StringComparison.Ordinal);
+    }
+
     /// <summary>The snapshots of the run that is due, including those that exist. Of several missed runs, the last is due.</summary>
     public static IReadOnlyList<ScheduledSnapshot> DueRun(string schedule, ScheduleInput input, DateTimeOffset now) =>
         input.Timetable.Latest(input.HandledUntil, now) is { } due
-            ? [.. input.Series.Select(series => new ScheduledSnapshot(NameOf(schedule, series, due), series, due))]
+            ? [.. input.Series.Select(series => new ScheduledSnapshot(NameOf(schedule, series, due, input.MisdatedUntil), series, due))]
             : [];
 
     public static IReadOnlyList<ScheduledSnapshot> Expired(ScheduleInput input) =>
@@ -78,6 +111,13 @@ internal static class SchedulePlanner
         return input.Series.Count > 0 && input.Series.All(ready.Contains) ? input.Series.Min(series => ready[series].Max()) : null;
     }
 
+    public static (int Count, Func<DateTime, (int, int)> Period)[] PeriodRules(Retention keep) =>
+    [
+        (keep.Daily, day => (day.Year, day.DayOfYear)),
+        (keep.Weekly, day => (ISOWeek.GetYear(day), ISOWeek.GetWeekOfYear(day))),
+        (keep.Monthly, day => (day.Year, day.Month)),
+    ];
+
     /// <summary>
     /// The rules apply separately to the snapshots of volumes that have left the series. A former group keeps only its newest, because
     /// it takes room on the volumes that have stayed.
@@ -101,19 +141,15 @@ internal static class SchedulePlanner
         return
         [
             .. awaited.Take(Math.Max(NewestUnready, keep.Last)), .. awaited.TakeLast(1), .. ready.Take(keep.Last),
-            .. NewestOfEach(keep.Daily, day => (day.Year, day.DayOfYear)),
-            .. NewestOfEach(keep.Weekly, day => (ISOWeek.GetYear(day), ISOWeek.GetWeekOfYear(day))),
-            .. NewestOfEach(keep.Monthly, day => (day.Year, day.Month)),
+            .. PeriodRules(keep)
+                .SelectMany(rule => ready.DistinctBy(s => rule.Period(input.Timetable.LocalTimeOf(s.Due))).Take(rule.Count)),
         ];
-
-        IEnumerable<ScheduledSnapshot> NewestOfEach(int count, Func<DateTime, (int, int)> period) =>
-            ready.DistinctBy(s => period(input.Timetable.LocalTimeOf(s.Due))).Take(count);
     }
 
     /// <summary>The name of a schedule has no dot, so two schedules never choose the same name.</summary>
-    private static string NameOf(string schedule, string series, DateTimeOffset due)
+    private static string NameOf(string schedule, string series, DateTimeOffset due, DateTimeOffset? misdatedUntil)
     {
-        string time = due.UtcDateTime.ToString("yyyyMMdd-HHmm", CultureInfo.InvariantCulture);
+        string time = due.UtcDateTime.ToString("yyyyMMdd-HHmm", CultureInfo.InvariantCulture) + (due <= misdatedUntil ? RepeatSuffix : "");
         string name = series == GroupSeries ? $"{schedule}.{time}" : $"{schedule}.{series}.{time}";
         return name.Length <= MaxNameLength ? name : $"{schedule}.{VolumeFill.IdOf(series)}.{time}";
     }

@@ -16,15 +16,26 @@ internal sealed class Timetable
 
     private Timetable(CronExpression cron, DateTimeZone zone) => (this.cron, this.zone) = (cron, zone);
 
+    /// <summary>A day must then match both fields. A CronJob would run if either matches.</summary>
+    public bool RestrictsBothDays { get; private init; }
+
     /// <exception cref="FormatException">The message names the field and what to do.</exception>
     public static Timetable Parse(string cron, string timeZone)
     {
-        DateTimeZone zone = DateTimeZoneProviders.Tzdb.GetZoneOrNull(timeZone)
+        DateTimeZone zone = DateTimeZoneProviders.Tzdb.GetZoneOrNull(timeZone.Trim())
             ?? throw new FormatException($"spec.timeZone: '{timeZone}' is unknown. Use an IANA name such as Europe/Berlin.");
+
+        // A YAML block scalar ends with a line break.
+        string[] fields = cron.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries);
+        if (cron.Contains("TZ=", StringComparison.Ordinal))
+        {
+            throw new FormatException("spec.cron must not name a time zone. Set spec.timeZone instead.");
+        }
+
         CronExpression expression;
         try
         {
-            expression = CronExpression.Parse(cron, CronFormat.Standard);
+            expression = CronExpression.Parse(string.Join(' ', fields), CronFormat.Standard);
         }
         catch (Exception e) when (e is FormatException or ArgumentException or MissingSeedException)
         {
@@ -35,7 +46,7 @@ internal sealed class Timetable
         {
             null => throw new FormatException("spec.cron names a date that does not exist."),
             { Second: not 0 } => throw new FormatException("spec.cron may be due at most once a minute."),
-            _ => new(expression, zone),
+            _ => new(expression, zone) { RestrictsBothDays = fields is [_, _, not ("*" or "?" or "*/1"), _, not ("*" or "?" or "*/1")] },
         };
     }
 
@@ -74,6 +85,21 @@ internal sealed class Timetable
         }
 
         return latest;
+    }
+
+    /// <summary>The local days since 1970 that have a run.</summary>
+    public IEnumerable<DateTime> DueDays()
+    {
+        for (DateTime from = DateTime.UnixEpoch; cron.GetNextOccurrence(from, inclusive: true) is { } due; from = due.Date.AddDays(1))
+        {
+            yield return due.Date;
+        }
+    }
+
+    public int RunsOnADueDay()
+    {
+        DateTime day = DueDays().First();
+        return cron.GetOccurrences(day, day.AddDays(1)).Count();
     }
 
     public DateTime LocalTimeOf(DateTimeOffset time) => Instant.FromDateTimeOffset(time).InZone(zone).ToDateTimeUnspecified();

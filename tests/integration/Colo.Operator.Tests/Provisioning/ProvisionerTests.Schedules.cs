@@ -42,6 +42,58 @@ public sealed partial class ProvisionerTests
         left.ShouldAllBe(snapshot => snapshot["metadata"]!["ownerReferences"] == null);
     }
 
+    [Fact]
+    public async Task A_schedule_runs_after_the_clock_was_ahead_and_its_condition_warns()
+    {
+        await using SnapshotController controller = await PrepareSnapshotsAsync(Block);
+        await CreateLabelledPairAsync();
+        await CreateSnapshotAsync($"{name}-ahead", $$"""
+            "metadata": {"name": "{{name}}-ahead", "labels": {"colo.dev/schedule": "{{name}}"},
+                         "annotations": {"colo.dev/scheduled-at": "{{Year + 5}}-01-01T00:00:00Z"} }
+            """);
+
+        await ResumeScheduleAsync(""" "keep": {"last": 64} """, lastRunInYears: 5);
+
+        JsonNode status = (await ScheduleSucceedsAsync())["status"]!;
+        ((DateTimeOffset)status["misdatedUntil"]!).UtcDateTime.Year.ShouldBe(Year + 5);
+        ((string?)status["conditions"]![0]!["reason"]).ShouldBe("KeepsTooMany");
+        ((string)status["conditions"]![0]!["message"]!).ShouldMatch($"holds at most 64.* {name}-ahead are dated in the future");
+
+        await cluster.DeleteAsync($"{VolumeSnapshots}/{name}-ahead");
+        await cluster.PatchAsync(Schedule, """{"spec": {"keep": {"last": 63} } }""");
+        await UntilAsync(
+            Schedule,
+            s => (string?)s["status"]!["conditions"]![0]!["message"] == "Selected claims: 2" && s["status"]!["misdatedUntil"] is null,
+            "the warnings end");
+        await cluster.DeleteAsync(Schedule);
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_schedule_may_keep_any_number_of_snapshots_that_leave_the_nodes()
+    {
+        await using SnapshotController controller =
+            await PrepareSnapshotsAsync(Block, """ "parameters": {"keepLocal": "false", "backupTarget": "offsite"} """);
+        await CreateLabelledPairAsync();
+
+        await ResumeScheduleAsync(""" "keep": {"last": 100} """, lastRunInYears: 0);
+
+        await UntilAsync(Schedule, s => (string?)s["status"]!["conditions"]![0]!["reason"] == "Scheduled", "it has no warning");
+        await cluster.DeleteAsync(Schedule);
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_schedule_that_is_too_large_to_read_is_overdue()
+    {
+        await using SnapshotController controller = await PrepareSnapshotsAsync(Block);
+        await cluster.CreateAsync(Schedules, $$"""
+            {"apiVersion": "colo.dev/v1alpha1", "kind": "SnapshotSchedule", "metadata": {"name": "{{name}}"},
+             "spec": {"cron": "@yearly", "keep": {"last": 1}, "selector": {"matchLabels": {"{{new string('a', 200_000)}}": "b"} } } }
+            """);
+
+        await Eventually.TrueAsync(async () => await OverdueSecondsAsync() > 0, "it is overdue");
+        await cluster.DeleteAsync(Schedule);
+    }
+
     [Fact, Trait("Run", "rare")]
     public async Task A_schedule_with_group_creates_one_group_snapshot()
     {
@@ -73,7 +125,7 @@ public sealed partial class ProvisionerTests
         await cluster.DeleteAsync(Schedule);
     }
 
-    private async Task ResumeScheduleAsync(string fields = "")
+    private async Task ResumeScheduleAsync(string fields = "", int lastRunInYears = -3)
     {
         string spec = $$"""
             {"selector": {"matchLabels": {"app": "{{name}}"} }, "cron": "@yearly", "className": "{{name}}", "keep": {"last": 2},
@@ -84,7 +136,10 @@ public sealed partial class ProvisionerTests
              "spec": {{With(spec, fields)}} }
             """);
         await UntilAsync(Schedule, s => (string?)s["status"]?["conditions"]?[0]?["reason"] == "Suspended", "it is suspended");
-        await cluster.PatchAsync($"{Schedule}/status", $$"""{"status": {"lastScheduleTime": "{{Year - 3}}-01-01T00:00:00Z"} }""");
+        await cluster.PatchAsync($"{Schedule}/status", $$"""
+            {"status": {"lastScheduleTime": "{{Year + lastRunInYears}}-01-01T00:00:00Z",
+                        "lastSuccessTime": "{{Year - 3}}-01-01T00:00:00Z"} }
+            """);
         await cluster.PatchAsync(Schedule, """{"spec": {"suspend": false} }""");
     }
 

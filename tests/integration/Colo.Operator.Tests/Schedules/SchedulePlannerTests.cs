@@ -15,6 +15,8 @@ public sealed class SchedulePlannerTests
     [InlineData("30 2 * * *", "Europe/Berlin", "2030-10-26T12:00Z", "2030-10-27T00:30Z")]
     [InlineData("30 2 * * *", "Europe/Berlin", "2030-10-27T01:10Z", "2030-10-28T01:30Z")]
     [InlineData("@hourly", "Asia/Kolkata", "2030-01-01T12:00Z", "2030-01-01T12:30Z")]
+    [InlineData(" 30\t2\u00a0*  * *\n", "Europe/Berlin\n", "2030-01-01T12:00Z", "2030-01-02T01:30Z")]
+    [InlineData("0 0 1-7 * MON", "UTC", "2030-01-01T12:00Z", "2030-01-07T00:00Z")]
     public void A_run_is_due_once_at_its_local_time(string cron, string zone, string after, string due) =>
         Timetable.Parse(cron, zone).Next(At(after)).ShouldBe(At(due));
 
@@ -26,6 +28,7 @@ public sealed class SchedulePlannerTests
     [InlineData("0 0 30 2 *", "UTC", "does not exist")]
     [InlineData("@every_second", "UTC", "once a minute")]
     [InlineData("@daily", "../etc/passwd", "spec.timeZone")]
+    [InlineData("CRON_TZ=Asia/Tokyo 0 0 * * *", "UTC", "spec.timeZone")]
     public void A_wrong_cron_or_zone_is_named(string cron, string zone, string text) =>
         Should.Throw<FormatException>(() => Timetable.Parse(cron, zone)).Message.ShouldContain(text);
 
@@ -124,6 +127,109 @@ public sealed class SchedulePlannerTests
         SchedulePlanner.Selects(
             new() { MatchExpressions = [new() { Key = "app", Operator = relation, Values = ["db"] }] },
             label is null ? null : new Dictionary<string, string> { ["app"] = label }).ShouldBe(isSelected);
+
+    [Theory]
+    [InlineData(-1000)]
+    [InlineData(5)]
+    public void After_the_clock_was_ahead_each_run_takes_new_data_and_is_overdue_until_that_is_ready(int createdInHours)
+    {
+        SnapshotSchedule schedule = new()
+        {
+            Metadata = new() { Name = "s", CreationTimestamp = Now.AddHours(createdInHours) },
+            Spec = Input(new() { Last = 2 }).Spec,
+            Status = new(),
+        };
+        List<ScheduledSnapshot> existing = [];
+        ScheduledSnapshot[] misdated = [Run(6), Run(7)];
+        ScheduledSnapshot previous = Run(0);
+
+        for (int hour = 1; hour < 12; hour++)
+        {
+            ScheduledSnapshot taken = Run(hour);
+            existing.Except(misdated).ShouldBe([previous, taken]);
+            misdated.Where(s => s.Due >= taken.Due).ShouldBeSubsetOf(existing);
+            previous = taken;
+        }
+
+        existing.Count.ShouldBe(2);
+        schedule.Status.MisdatedUntil.ShouldBeNull();
+
+        ScheduledSnapshot Run(int hour)
+        {
+            DateTimeOffset now = Now.AddHours(hour);
+            ScheduledSnapshot created = SchedulePlanner.DueRun("s", Observe(now), now).ShouldHaveSingleItem();
+            existing.ShouldNotContain(s => s.Name == created.Name);
+            existing.Add(created);
+            schedule = schedule with { Status = schedule.Status! with { LastScheduleTime = created.Due } };
+            SchedulePlanner.Overdue(Observe(now), now).ShouldBe(now - created.Due);
+            existing[^1] = created with { IsReady = true };
+            SchedulePlanner.LastSuccess(Observe(now)).ShouldBe(created.Due);
+            return existing[^1];
+        }
+
+        ScheduleInput Observe(DateTimeOffset now)
+        {
+            ScheduleInput input =
+                Input(schedule.Spec.Keep, [.. existing]) with { HandledUntil = SchedulePlanner.HandledUntil(schedule, now) };
+            input = SchedulePlanner.SetAsideMisdated(input, schedule.Status!.MisdatedUntil, now);
+            existing.RemoveAll(SchedulePlanner.Expired(input).Contains);
+            schedule = schedule with { Status = schedule.Status with { MisdatedUntil = input.MisdatedUntil } };
+            return input;
+        }
+    }
+
+    [Theory]
+    [InlineData("0 */6 * * *", 9, 7, 4, 3)]
+    [InlineData("@daily", 40, 40, 0, 0)]
+    [InlineData("0 1,2 * * 1-5", 0, 10, 5, 0)]
+    [InlineData("@weekly", 1, 9, 9, 12)]
+    [InlineData("@yearly", 0, 0, 0, 64)]
+    public void The_forecast_is_the_most_that_retention_keeps(string cron, int last, int daily, int weekly, int monthly)
+    {
+        Retention keep = new() { Last = last, Daily = daily, Weekly = weekly, Monthly = monthly };
+        ScheduleInput input = Input(keep) with { Timetable = Timetable.Parse(cron, "UTC") };
+        int most = 0;
+        DateTimeOffset due = Now;
+        for (int run = 0; run < 600 && due.Year < 2098; run++)
+        {
+            due = input.Timetable.Next(due);
+            input = input with { Snapshots = [.. input.Snapshots, Ready(0) with { Due = due }] };
+            input = input with { Snapshots = [.. input.Snapshots.Except(SchedulePlanner.Expired(input))] };
+            most = Math.Max(most, input.Snapshots.Count);
+        }
+
+        RetentionForecast.Reaches(most, keep, input.Timetable).ShouldBeTrue();
+        RetentionForecast.Reaches(most + 1, keep, input.Timetable).ShouldBeFalse();
+    }
+
+    [Theory]
+    [InlineData("0 0 1 * MON", true)]
+    [InlineData("0 0 */2 * 1", true)]
+    [InlineData("0 0 1 * *", false)]
+    [InlineData("0 0 ? * 1", false)]
+    [InlineData("@weekly", false)]
+    public void The_condition_says_if_a_day_must_match_both_fields(string cron, bool says)
+    {
+        VolumeCondition ready = ScheduleCondition.Of(Input(new()) with { Timetable = Timetable.Parse(cron, "UTC") }, null, null, Now);
+
+        (ready.Status, ready.Reason, ready.Message.Contains("must match both", StringComparison.Ordinal))
+            .ShouldBe(("True", "Scheduled", says));
+    }
+
+    [Theory]
+    [InlineData("shop.", true)]
+    [InlineData("shop, web", true)]
+    [InlineData("\uff53hop", true)]
+    [InlineData("Shop_1.a-b", false)]
+    [InlineData("", false)]
+    public void The_condition_names_a_value_that_no_label_can_have(string value, bool isNamed)
+    {
+        ClaimSelector selector = new() { MatchExpressions = [new() { Key = "app", Operator = LabelOperator.In, Values = ["db", value] }] };
+        ScheduleInput input = Input(new());
+
+        ScheduleCondition.Of(input with { Spec = input.Spec with { Selector = selector } }, null, null, Now)
+            .Message.Contains($"'{value}'", StringComparison.Ordinal).ShouldBe(isNamed);
+    }
 
     private static ScheduleInput Input(Retention keep, params ScheduledSnapshot[] snapshots) =>
         new(new() { Cron = "@hourly", Keep = keep }, Timetable.Parse("@hourly", "UTC"), Hour(0), ["a"], snapshots);
