@@ -20,6 +20,9 @@ public sealed class NodeMetrics
     private readonly Gauge poolHealthy;
     private readonly Gauge poolFree;
     private readonly Gauge poolTotal;
+    private readonly Gauge snapshots;
+    private readonly Gauge snapshotRoom;
+    private readonly Gauge snapshotHeadroom;
     private readonly Gauge leaseHeld;
     private readonly Gauge certificateEnd;
     private readonly Counter refused;
@@ -34,6 +37,10 @@ public sealed class NodeMetrics
         poolHealthy = make.CreateGauge("colo_pool_healthy", "1 if the last small write and fdatasync succeeded in time", pool);
         poolFree = make.CreateGauge("colo_pool_free_bytes", "free bytes of the pool's file system", pool);
         poolTotal = make.CreateGauge("colo_pool_total_bytes", "size of the pool's file system", pool);
+        snapshots = make.CreateGauge("colo_pool_snapshot_bytes", "space that snapshots take in the pool", pool);
+        snapshotRoom = make.CreateGauge(
+            "colo_pool_snapshot_room_bytes", "space by which snapshots can still grow, or 0 if the pool has none. Can be negative", pool);
+        snapshotHeadroom = make.CreateGauge("colo_pool_snapshot_headroom_bytes", "room below which new snapshots are refused", pool);
         leaseHeld = make.CreateGauge("colo_agent_lease_held", "1 if the node's Lease was renewed at the last attempt", Node);
         certificateEnd = make.CreateGauge("colo_certificate_expiry_timestamp_seconds", "when the agent's certificate expires", Node);
         refused = make.CreateCounter(
@@ -50,6 +57,9 @@ public sealed class NodeMetrics
             poolHealthy.WithLabels(labels).Set(pool.IsHealthy ? 1 : 0);
             poolFree.WithLabels(labels).Set(pool.FreeBytes);
             poolTotal.WithLabels(labels).Set(pool.TotalBytes);
+            snapshots.WithLabels(labels).Set(pool.Snapshots.UsedBytes);
+            snapshotRoom.WithLabels(labels).Set(pool.Snapshots.RoomBytes);
+            snapshotHeadroom.WithLabels(labels).Set(pool.Snapshots.HeadroomBytes);
         }
 
         if (lease.State != NodeLeaseState.None)

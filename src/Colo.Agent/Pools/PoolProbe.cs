@@ -11,7 +11,8 @@ namespace Colo.Agent.Pools;
 public sealed record PoolHealth(
     string Name, string Directory, bool IsHealthy, string Message, TimeSpan Latency, long FreeBytes, long TotalBytes,
     long MaxFileBytes = 0,
-    bool HasTimedOut = false);
+    bool HasTimedOut = false,
+    SnapshotSpace Snapshots = default);
 
 /// <summary>
 /// Periodically writes and syncs a few bytes in each pool, with a timeout, so that hung storage does not look healthy. A pool has at most
@@ -36,6 +37,10 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log, IHos
     private readonly Dictionary<string, PoolGuard> guards = options.Pools.Values.Where(_ => options.StateDirectory.Length > 0)
         .Distinct(StringComparer.Ordinal)
         .ToDictionary(path => path, path => new PoolGuard(options, path, () => lifetime?.StopApplication(), log), StringComparer.Ordinal);
+
+    /// <summary>By the name of the pool. Each probe measures it again.</summary>
+    internal IReadOnlyDictionary<string, PoolSpace> Spaces { get; } =
+        options.Pools.ToDictionary(pool => pool.Key, pool => new PoolSpace(pool.Key, pool.Value), StringComparer.Ordinal);
 
     public IReadOnlyCollection<PoolHealth> All => [.. health.Values.OrderBy(p => p.Name, StringComparer.Ordinal)];
 
@@ -215,7 +220,7 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log, IHos
             DriveInfo drive = new(directory);
             return new(
                 name, directory, true, "", Stopwatch.GetElapsedTime(start), drive.AvailableFreeSpace, drive.TotalSize,
-                FileSizeLimit.Of(Path.Combine(directory, FileName)));
+                FileSizeLimit.Of(Path.Combine(directory, FileName)), Snapshots: Spaces[name].Measure());
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -66,7 +66,9 @@ public sealed class NodeReport(
             FreeBytes = p.FreeBytes,
             TotalBytes = p.TotalBytes,
             MaxFileBytes = p.MaxFileBytes,
-            ProvisionedBytes = volumes.ProvisionedBytes(p.Name),
+            ProvisionedBytes = volumes.ProvisionedBytes(p.Name) + p.Snapshots.WithheldBytes,
+            SnapshotBytes = p.Snapshots.UsedBytes,
+            LacksSnapshotRoom = p.Snapshots.IsNearlyExhausted,
         }));
         return node;
     }

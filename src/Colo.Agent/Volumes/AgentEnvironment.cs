@@ -46,8 +46,11 @@ public sealed class AgentEnvironment(
 
     public string ReplicationAddress => addresses.Replication;
 
-    public IReplicaFiles FilesOf(string pool, string uid) =>
-        new ReplicaFiles(options, memory, pool, uid) { OnPoolDisk = change => pools.RequireDisk(options.Pools[pool], change) };
+    public IReplicaFiles FilesOf(string pool, string uid) => new ReplicaFiles(options, memory, pool, uid)
+    {
+        OnPoolDisk = change => pools.RequireDisk(options.Pools[pool], change),
+        LayerRoom = pools.Spaces[pool].RoomOf(uid),
+    };
 
     public Task WaitForPollTurnAsync(CancellationToken token) => polls.WaitAsync(token);
 

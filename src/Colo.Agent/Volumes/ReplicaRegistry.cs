@@ -45,6 +45,11 @@ public sealed class ReplicaRegistry(
     /// <summary>Does not wait for a pool that hangs or cannot be read. Its replicas are opened when it answers.</summary>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
+        foreach ((string name, PoolSpace space) in probe.Spaces)
+        {
+            space.Reservations = () => ReservationsIn(name);
+        }
+
         await listeners.StartAsync(guests.OverTcp, FindForSnapshots, cancellationToken);
         await guests.StartAsync(Find, cancellationToken);
         listings = options.Pools.ToDictionary(pool => pool.Key, pool => ListAsync(pool.Value), StringComparer.Ordinal);
@@ -179,8 +184,13 @@ public sealed class ReplicaRegistry(
 
     public StalledDisk? FindStall(string uid, long fencingToken) => guests.FindStall(uid, fencingToken);
 
-    public long ProvisionedBytes(string pool) =>
-        Replicas().Where(r => r.Pool == pool).Sum(r => r.SizeBytes + r.SnapshotBytes + BufferOnDisk(r));
+    public long ProvisionedBytes(string pool) => Replicas().Where(r => r.Pool == pool).Sum(r => r.SizeBytes + BufferOnDisk(r));
+
+    private Reservation[] ReservationsIn(string pool) =>
+    [
+        .. Replicas().Where(r => r.Pool == pool)
+            .Select(r => new Reservation(r.Uid, r.SizeBytes, BufferOnDisk(r), r.HasLayers, r.SnapshotBytes)),
+    ];
 
     /// <summary>Does no I/O, so that a hung pool cannot block the agent's reports.</summary>
     private long BufferOnDisk(Replica replica) =>

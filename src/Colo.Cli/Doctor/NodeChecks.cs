@@ -113,7 +113,7 @@ internal sealed class NodeChecks(Installation installation, PodAnswers answers, 
 
     private static Finding Pool(NodePool pool)
     {
-        const string MakeRoom = "Grow its filesystem, or delete volumes or orphans.";
+        const string MakeRoom = "Grow its filesystem, or delete snapshots, volumes or orphans.";
         string show = $"{CalledAs.Command} nodes -o wide";
         return pool switch
         {

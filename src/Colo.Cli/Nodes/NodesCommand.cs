@@ -19,6 +19,7 @@ internal static class NodesCommand
         new("ROOM", row => NodeOutput.Size(row.Pool.RoomBytes)),
         new("COPIES", row => row.Pool.Copies.ToString(CultureInfo.InvariantCulture)),
         new("ORPHANS", row => row.Node.Status.Orphans.Count(o => o.Pool == row.Pool.Name).ToString(CultureInfo.InvariantCulture)),
+        new("SNAPSHOTS", row => NodeOutput.Size(row.Pool.SnapshotBytes)),
     ];
 
     private static readonly TextColumn<Row>[] WideColumns =

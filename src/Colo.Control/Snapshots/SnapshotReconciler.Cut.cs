@@ -118,7 +118,7 @@ public sealed partial class SnapshotReconciler
         {
             snapshot.TimeUnixMilliseconds = time;
             bool isWanted = Record.SecondaryState == SecondaryState.InSync && input.CopyOn(Record.Secondary) is { IsTooOld: false };
-            Task<bool> secondary = isWanted ? TryAsync(StepAsync(Record.Secondary, CutStep.Prepare, token)) : Task.FromResult(false);
+            Task<bool> secondary = isWanted ? TryPrepareSecondaryAsync(token) : Task.FromResult(false);
             await Task.WhenAll(secondary, StepAsync(Record.Primary, CutStep.Prepare, token));
             withSecondary = await secondary;
         }
@@ -137,6 +137,20 @@ public sealed partial class SnapshotReconciler
         public Task<bool[]> DiscardAsync(CancellationToken token) =>
             Task.WhenAll(input.Copies.Select(
                 copy => TryAsync(volume.RemoveAsync(new(copy.Node, snapshot.Id, OnlyIfCutting: false), token))));
+
+        /// <summary>A lack of room fails the attempt, because the secondary could not fetch the snapshot either.</summary>
+        private async Task<bool> TryPrepareSecondaryAsync(CancellationToken token)
+        {
+            try
+            {
+                await StepAsync(Record.Secondary, CutStep.Prepare, token);
+                return true;
+            }
+            catch (SnapshotException e) when (e.Reason != SnapshotRefusal.NoSpace)
+            {
+                return false;
+            }
+        }
 
         private Task<CutSnapshotReply> StepAsync(string node, CutStep step, CancellationToken token, bool hold = false)
         {

@@ -31,6 +31,13 @@ internal static class ReplacementRules
                 $"The pool {pool.Name} of {primary!.Node} is full. Make {enough.ToDisplayString()} available there");
         }
 
+        if (pool is { LacksSnapshotRoom: true } && primary!.Volumes.Any(copy => copy.Uid == volume.DataUid && copy.Snapshots > 0))
+        {
+            return new(
+                MountDeadReason.PoolFull,
+                $"Snapshots have used up their room in the pool {pool.Name} of {primary.Node}. Delete snapshots, or grow the pool");
+        }
+
         return pool is null || volume.Status is null || !StatusEvents.IsServed(volume.Status)
             ? new(MountDeadReason.VolumeNotReady, "The volume must become Ready first")
             : null;

@@ -27,7 +27,8 @@ internal sealed class FailedResync(TimeProvider time)
     public string? ReasonToWait(string node) =>
         Of(node) is not { } failure || time.GetElapsedTime(failure.At) >= failure.Pause ? null
         : failure.Status is null ? $"{node} did not answer in time during the last resyncs. Check its disk. The resync is retried"
-        : failure.Status == BlockStatus.NoSpace ? $"the pool of {node} is full. Free some space there. The resync is retried"
+        : failure.Status == BlockStatus.NoSpace
+            ? $"the pool of {node} is full. Free some space there, or delete snapshots. The resync is retried"
         : $"the last resyncs failed ({failure.Reason}). If the disk of {node} is the cause, repair it, or exclude that node from "
             + "placement. The resync is retried";
 

@@ -13,6 +13,9 @@ public sealed partial class Replica
     /// <summary>True also after a release, because the current copies may still have to fetch them.</summary>
     public bool HoldsSnapshots => fault is null && metadata.Known is { } known && CountSnapshots(known) > 0;
 
+    /// <summary>Includes temporary and unfinished ones.</summary>
+    public bool HasLayers => metadata.Known is { Layers.Count: > 0 };
+
     /// <summary>The space of the layers that are open. Does no I/O.</summary>
     public long SnapshotBytes => Disk?.List().Sum(report => report.UsedBytes) ?? 0;
 

@@ -6,8 +6,8 @@ namespace Colo.Replication;
 /// <summary>The files of a replica's layers. Each call throws <see cref="IOException"/> if it fails.</summary>
 public interface ILayerFiles
 {
-    /// <summary>False if the pool has only the reserve left that its volumes need for their writes.</summary>
-    bool HasSpareRoom => true;
+    /// <summary>Null if only the file system limits the layers.</summary>
+    ILayerRoom? Room => null;
 
     /// <summary>Creates a sparse file, in place of an existing one. Its name is durable.</summary>
     Task<ILocalDisk> CreateAsync(string id, long lengthBytes);

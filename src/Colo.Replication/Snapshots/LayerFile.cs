@@ -162,6 +162,30 @@ internal sealed partial class LayerFile : IAsyncDisposable
         }
     }
 
+    /// <summary>Frees the slots of a layer that is being removed. Their entries stay. A failure only leaves a slot allocated.</summary>
+    /// <param name="unneeded">The grains that no snapshot reads from this layer. The others are kept.</param>
+    public async Task DiscardAsync(BlockRange[] runs, DirtyBitmap unneeded)
+    {
+        DirtyBitmap slots = NoSlots();
+        foreach (BlockRange run in runs)
+        {
+            byte[] table = new byte[(run.Length + GrainBytes - 1) / GrainBytes * LayerEntry.Bytes];
+            bool isRead = await file.ReadAsync(EntryAt(run.Offset / GrainBytes), table) == BlockStatus.Ok;
+            Visit(isRead ? table : [], run.Offset / GrainBytes, (grain, entry) =>
+            {
+                if (entry.Slot < layout.Slots && (grain >= unneeded.GrainCount || unneeded.IsSet(grain * GrainBytes)))
+                {
+                    slots.Set(new(entry.Slot * (long)GrainBytes, 1));
+                }
+            });
+        }
+
+        foreach (BlockRange range in slots.SetRanges())
+        {
+            await file.DiscardAsync(new(layout.SlotAt(0) + range.Offset, range.Length));
+        }
+    }
+
     /// <summary>Flushes the last header, so that later damage to those grains is not mistaken for an interrupted save.</summary>
     public async ValueTask DisposeAsync()
     {

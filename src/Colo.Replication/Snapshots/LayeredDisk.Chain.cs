@@ -26,6 +26,7 @@ public sealed partial class LayeredDisk
     /// <summary>The first step of a snapshot. It adds an empty layer, which gets no writes yet.</summary>
     public async Task PrepareAsync(SnapshotIdentity wanted)
     {
+        await ((wanted.IsTemporary ? room?.RequireForFetchAsync() : room?.RequireForSnapshotAsync()) ?? Task.CompletedTask);
         await ChangeAsync(async () =>
         {
             if (chain.Length >= MaxLayers || Find(wanted.Id) is not null || IsReadOnly)
@@ -205,7 +206,7 @@ public sealed partial class LayeredDisk
             {
                 await WithoutUsersAsync(() => target = target == layer ? heir : target);
                 (await FlushAsync(layer.File!)).Require($"a flush of the layer {layer.Id}");
-                await TakeOverAsync(heir, layer.File!.Durable, closing.Token);
+                await MoveGrainsAsync(layer.File!, heir);
             }
 
             await ChangeAsync(() => DropAsync([layer]));
@@ -218,28 +219,69 @@ public sealed partial class LayeredDisk
 
     private Layer? OlderThan(Layer layer) => chain is var layers && Array.IndexOf(layers, layer) is > 0 and var at ? layers[at - 1] : null;
 
-    /// <summary>Makes a layer independent of what the newer ones hold for these grains.</summary>
-    private async Task TakeOverAsync(Layer layer, DirtyBitmap wanted, CancellationToken token)
+    /// <summary>Frees each batch as soon as the heir has it. So a removal needs no room, however large its layer is.</summary>
+    private async Task MoveGrainsAsync(LayerFile removed, Layer heir)
     {
-        for (long at = 0; wanted.TryFindSet(at, out BlockRange run, LayerLayout.RunBytes); at = run.End)
+        BlockRange[] moved = [];
+        try
+        {
+            foreach (BlockRange[] batch in BatchesOf(removed.Durable))
+            {
+                await removed.DiscardAsync(moved, heir.File!.Durable);
+                await TakeOverAsync(heir, batch, limit: null, closing.Token);
+                moved = batch;
+            }
+        }
+        catch (VolumeFaultException e) when (e.Kind == VolumeFaultKind.Exhausted)
+        {
+            // The file system is full. The grains that both layers have make room for the next attempt.
+            await FlushAsync(heir.File!);
+            foreach (BlockRange[] batch in BatchesOf(removed.Durable))
+            {
+                closing.Token.ThrowIfCancellationRequested();
+                await removed.DiscardAsync(batch, heir.File!.Durable);
+            }
+
+            throw;
+        }
+    }
+
+    /// <summary>Groups the runs that share a flush. The last batch may be empty.</summary>
+    private static IEnumerable<BlockRange[]> BatchesOf(DirtyBitmap wanted)
+    {
+        List<BlockRange> batch = [];
+        for (long at = 0, bytes = 0; wanted.TryFindSet(at, out BlockRange run, LayerLayout.RunBytes); at = run.End)
+        {
+            batch.Add(run);
+            bytes += run.Length;
+            if (bytes >= GrainsPerFlush * LayerLayout.GrainBytes)
+            {
+                yield return [.. batch];
+                (batch, bytes) = ([], 0);
+            }
+        }
+
+        yield return [.. batch];
+    }
+
+    /// <summary>Makes a layer independent of what the newer ones hold for these grains.</summary>
+    private async Task TakeOverAsync(Layer layer, BlockRange[] batch, ILayerRoom? limit, CancellationToken token)
+    {
+        foreach (BlockRange run in batch)
         {
             token.ThrowIfCancellationRequested();
             await users.EnterAsync();
             try
             {
-                (await PreserveAsync(layer, run)).Require($"saving blocks in the layer {layer.Id}");
+                (await PreserveAsync(layer, run, limit)).Require($"saving blocks in the layer {layer.Id}");
             }
             finally
             {
                 users.Exit();
             }
-
-            await (layer.File!.UnflushedGrains >= GrainsPerFlush ? RequireFlushAsync() : Task.CompletedTask);
         }
 
-        await RequireFlushAsync();
-
-        async Task RequireFlushAsync() => (await FlushAsync(layer.File!)).Require($"a flush of the layer {layer.Id}");
+        (await FlushAsync(layer.File!)).Require($"a flush of the layer {layer.Id}");
     }
 
     /// <summary>No remaining layer may depend on these. The caller holds <see cref="changing"/>.</summary>

@@ -79,11 +79,7 @@ public sealed partial class LayeredDisk
             for (long at = 0; suspects.TryFindSet(at, out BlockRange run, RunBytes); at = run.End)
             {
                 token.ThrowIfCancellationRequested();
-                if (!files.HasSpareRoom)
-                {
-                    throw new IOException("the pool has no room for this snapshot. Free some space, or delete snapshots");
-                }
-
+                await (room?.RequireForFetchAsync() ?? Task.CompletedTask);
                 await CopyDifferencesAsync(layer.File, newer, remote, run);
             }
 
@@ -141,7 +137,7 @@ public sealed partial class LayeredDisk
             different |= ours.IsReadable(i) && ours.Exact(i, i + 1).Span.SequenceEqual(theirs.Exact(i, i + 1).Span) ? 0 : 1UL << i;
         }
 
-        (await SaveAsync(file, theirs, different)).Require("saving blocks in the new layer");
+        (await SaveAsync(file, theirs, different, room)).Require("saving blocks in the new layer");
         (file.UnflushedGrains >= GrainsPerFlush ? await file.FlushAsync() : BlockStatus.Ok).Require("a flush of the new layer");
     }
 
@@ -152,7 +148,15 @@ public sealed partial class LayeredDisk
         {
             await (OlderThan(newer) is { } unopened ? OpenLayersAsync(unopened) : Task.CompletedTask);
             await RequireCompleteAsync(newer.Id);
-            await (OlderThan(newer) is { } older ? TakeOverAsync(older, layer.File!.Durable, token) : Task.CompletedTask);
+            if (OlderThan(newer) is { } older)
+            {
+                foreach (BlockRange[] batch in BatchesOf(layer.File!.Durable))
+                {
+                    await (room?.RequireForFetchAsync() ?? Task.CompletedTask);
+                    await TakeOverAsync(older, batch, room, token);
+                }
+            }
+
             await ChangeAsync(async () =>
             {
                 token.ThrowIfCancellationRequested();
@@ -182,7 +186,7 @@ public sealed partial class LayeredDisk
             {
                 using RangeLock.Held held = await grains.AcquireAsync(range);
                 BlockStatus status = layer.Stage == SnapshotStage.Complete
-                    ? await SaveAsync(layer.File!, run, ulong.MaxValue, replaces: true)
+                    ? await SaveAsync(layer.File!, run, ulong.MaxValue, room, replaces: true)
                     : BlockStatus.Shutdown;
                 (status == BlockStatus.Ok ? await FlushAsync(layer.File!) : status).Require("the repair of the layer");
             }

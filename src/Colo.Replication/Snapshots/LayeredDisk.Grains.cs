@@ -35,6 +35,18 @@ public sealed partial class LayeredDisk
         public Memory<byte> Exact(int first, int end) =>
             Padded(first, end)[..(int)(Math.Min(OffsetOf(end), range.End) - OffsetOf(first))];
 
+        /// <summary>Zeroes and unreadable grains take no slot.</summary>
+        public long SlotBytesOf(ulong wanted)
+        {
+            long bytes = 0;
+            for (int i = 0; i < Count; i++)
+            {
+                bytes += (wanted >> i & 1) != 0 && IsReadable(i) && !Exact(i, i + 1).Span.IsAllZero() ? GrainBytes : 0;
+            }
+
+            return bytes;
+        }
+
         public void Pad() => buffer.AsSpan((int)range.Length, (Count * GrainBytes) - (int)range.Length).Clear();
 
         public void Dispose() => ArrayPool<byte>.Shared.Return(buffer);
@@ -49,7 +61,7 @@ public sealed partial class LayeredDisk
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<BlockStatus> SaveOldContentAsync(Change change)
+    private async ValueTask<BlockStatus> SaveOldContentAsync(Change change, ILayerRoom? limit)
     {
         await users.EnterAsync();
         try
@@ -62,7 +74,8 @@ public sealed partial class LayeredDisk
             long first = range.Offset / GrainBytes;
             bool isSequential = first >= 2 && layer.File!.Has(first - 1) && layer.File.Has(first - 2) && !layer.File.Has(first);
             long end = isSequential ? range.ExpandTo(SaveAheadBytes, layer.LengthBytes).End : range.End;
-            return await PreserveAsync(layer, BlockRange.FromTo(range.Offset, end), change);
+            BlockStatus status = await PreserveAsync(layer, BlockRange.FromTo(range.Offset, end), limit, change);
+            return status == BlockStatus.NoSpace && end > range.End ? await PreserveAsync(layer, range, limit, change) : status;
         }
         finally
         {
@@ -73,7 +86,7 @@ public sealed partial class LayeredDisk
     /// <summary>The caller is inside the gate. The grains are durable after the layer's next flush.</summary>
     /// <param name="change">If it is given, grains that it would not alter are skipped.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<BlockStatus> PreserveAsync(Layer layer, BlockRange range, Change? change = null)
+    private async ValueTask<BlockStatus> PreserveAsync(Layer layer, BlockRange range, ILayerRoom? limit, Change? change = null)
     {
         foreach (BlockRange part in RunsOf(Within(layer, range).ExpandTo(GrainBytes, layer.LengthBytes)))
         {
@@ -86,7 +99,7 @@ public sealed partial class LayeredDisk
             using Run run = new(lacking);
             BlockStatus status = await ReadRunAsync(layer, run);
             ulong wanted = status == BlockStatus.Ok ? GrainsToSave(layer.File!, run, change) : 0;
-            status = status == BlockStatus.Ok ? await SaveAsync(layer.File!, run, wanted) : status;
+            status = status == BlockStatus.Ok ? await SaveAsync(layer.File!, run, wanted, limit) : status;
             if (status != BlockStatus.Ok)
             {
                 return status;
@@ -125,10 +138,15 @@ public sealed partial class LayeredDisk
         return wanted;
     }
 
-    private static async ValueTask<BlockStatus> SaveAsync(LayerFile file, Run run, ulong wanted, bool replaces = false)
+    private static async ValueTask<BlockStatus> SaveAsync(LayerFile file, Run run, ulong wanted, ILayerRoom? limit, bool replaces = false)
     {
         BlockStatus status = BlockStatus.Ok;
         run.Pad();
+        if (limit is not null && run.SlotBytesOf(wanted) is > 0 and var bytes && !await limit.TryTakeAsync(bytes))
+        {
+            return BlockStatus.NoSpace;
+        }
+
         for (int first = 0, end; first < run.Count && status == BlockStatus.Ok; first = end + 1)
         {
             for (end = first; end < run.Count && (wanted >> end & 1) != 0;)

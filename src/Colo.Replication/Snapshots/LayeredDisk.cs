@@ -12,6 +12,7 @@ public sealed partial class LayeredDisk : ILocalDisk
 {
     private readonly ILocalDisk disk;
     private readonly ILayerFiles files;
+    private readonly ILayerRoom? room;
     private readonly ILayerList list;
     private readonly TimeProvider time;
     private readonly DeferredWrites deferred;
@@ -32,7 +33,7 @@ public sealed partial class LayeredDisk : ILocalDisk
 
     private LayeredDisk(ILocalDisk disk, ILayerFiles files, ILayerList list, TimeProvider time)
     {
-        (this.disk, this.files, this.list, this.time) = (disk, files, list, time);
+        (this.disk, this.files, this.list, this.time, room) = (disk, files, list, time, files.Room);
         deferred = new(disk, files.OpenLog(), FlushLayersAsync);
         chain = [.. list.Layers.Select(each =>
             new Layer(each.ToIdentity(), each.IsComplete ? SnapshotStage.Complete : SnapshotStage.Removing))];
@@ -144,11 +145,12 @@ public sealed partial class LayeredDisk : ILocalDisk
         target = chain.LastOrDefault();
         await files.DeleteAllExceptAsync([.. chain.Select(layer => layer.Id)]);
 
-        // The pool may have lost its cache, and with it the old content that was saved for these writes.
+        // The pool may have lost its cache, and with it the old content that was saved for these writes. They are acknowledged, so
+        // a lack of room must not reject them.
         IReadOnlyList<DeferredWrites.Write> logged = deferred.ReadLog();
         foreach (DeferredWrites.Write write in logged)
         {
-            (await SaveOldContentAsync(new(write.Range, write.Data))).Require("saving the old content of a logged write");
+            (await SaveOldContentAsync(new(write.Range, write.Data), limit: null)).Require("saving the old content of a logged write");
         }
 
         deferred.Adopt(logged);
@@ -165,7 +167,7 @@ public sealed partial class LayeredDisk : ILocalDisk
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<BlockStatus> WriteSlowAsync(Change change, RequestFlags flags)
     {
-        BlockStatus status = await SaveOldContentAsync(change);
+        BlockStatus status = await SaveOldContentAsync(change, room);
         bool mayDefer = (flags & RequestFlags.ForceUnitAccess) == 0 && change.Range.Length <= DeferredWrites.MaxWriteBytes;
         if (status != BlockStatus.Ok || (mayDefer && await deferred.TryAddAsync(change.Range.Offset, change.Data)))
         {
@@ -183,7 +185,7 @@ public sealed partial class LayeredDisk : ILocalDisk
         {
             await foreach (BlockRange data in this.DataRangesAsync(range))
             {
-                if (await SaveOldContentAsync(new(data, default)) is not BlockStatus.Ok and var failure)
+                if (await SaveOldContentAsync(new(data, default), room) is not BlockStatus.Ok and var failure)
                 {
                     return failure;
                 }

@@ -36,6 +36,8 @@ public sealed class ReplicaFiles : IReplicaFiles
     /// <summary>Runs a change, or throws if the pool is on the wrong disk.</summary>
     internal Action<Action> OnPoolDisk { get; init; } = change => change();
 
+    internal ILayerRoom? LayerRoom { get; init; }
+
     public string Directory { get; }
 
     public string Disk => DiskIn(Directory);
@@ -51,6 +53,8 @@ public sealed class ReplicaFiles : IReplicaFiles
         [Path.Combine(Buffer(BufferMedium.Memory), GuardFileName), Path.Combine(Directory, GuardFileName)];
 
     public static string DiskIn(string directory) => Path.Combine(directory, DiskFileName);
+
+    public static string BufferIn(string directory) => Path.Combine(directory, BufferDirectoryName);
 
     /// <summary>Also true after an I/O error. The replica then reports it, and the rest of the pool is not affected.</summary>
     public static bool IsReplica(string directory)
@@ -75,12 +79,12 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     public string Buffer(BufferMedium medium) =>
         medium == BufferMedium.Disk
-            ? Path.Combine(Directory, BufferDirectoryName)
+            ? BufferIn(Directory)
             : Path.Combine(AgentDirectories.Memory(options), uid);
 
     public bool HasDisk => Paths.Exists(Disk);
 
-    internal LayerFiles Layers => new(Directory, Buffer(BufferMedium.Memory));
+    internal LayerFiles Layers => new(Directory, Buffer(BufferMedium.Memory)) { Room = LayerRoom };
 
     ILayerFiles IReplicaFiles.Layers => Layers;
 

@@ -11,10 +11,8 @@ internal sealed class LayerFiles(string replicaDirectory, string memoryDirectory
 {
     private const string Prefix = "snapshot-";
     private const string Suffix = ".layer";
-    private const long ReservedPoolBytes = 1 << 30;
 
-    public bool HasSpareRoom =>
-        new DriveInfo(replicaDirectory) is var pool && pool.AvailableFreeSpace >= Math.Min(ReservedPoolBytes, pool.TotalSize / 20);
+    public ILayerRoom? Room { get; init; }
 
     private string LogPath => Path.Combine(memoryDirectory, "deferred.log");
 
