@@ -61,7 +61,9 @@ internal static class SnapshotPlanner
                    where report.Failure.Length > 0
                    select $"snapshot {report.Snapshot.Id} on {copy.Node}: {ReportCheck.Cut(ExportTicket.RemoveFrom(report.Failure))}",
             ],
-            IsBusy = reports.Any(report => report.Stage != SnapshotStage.Complete),
+
+            // A fetch that can continue is planned again, which counts as busy. Any other may wait for a long time.
+            IsBusy = reports.Any(report => report.Stage is not (SnapshotStage.Complete or SnapshotStage.Fetching)),
         };
     }
 
@@ -83,7 +85,8 @@ internal static class SnapshotPlanner
     /// <summary>The volume's planner deletes a former copy only when it has no snapshot left.</summary>
     private static bool IsUnneeded(SnapshotInput input, SnapshotCopy copy, SnapshotReport report)
     {
-        if (report.Stage == SnapshotStage.Cutting || input.IsGivenUp(report.Snapshot))
+        bool isNeedlessFetch = report.Stage == SnapshotStage.Fetching && !input.IsKept(report.Snapshot);
+        if (report.Stage == SnapshotStage.Cutting || isNeedlessFetch || input.IsGivenUp(report.Snapshot))
         {
             return true;
         }

@@ -29,7 +29,7 @@ public sealed partial class LayeredDisk
         await ((wanted.IsTemporary ? room?.RequireForFetchAsync() : room?.RequireForSnapshotAsync()) ?? Task.CompletedTask);
         await ChangeAsync(async () =>
         {
-            if (chain.Length >= MaxLayers || Find(wanted.Id) is not null || IsReadOnly)
+            if (chain.Length >= MaxLayers || Find(wanted.Id) is not null || unfinishedFetch?.Layer.Id == wanted.Id || IsReadOnly)
             {
                 throw new VolumeFaultException(
                     VolumeFaultKind.Precondition, $"this copy cannot add the layer {wanted.Id} to its {chain.Length} layers now");

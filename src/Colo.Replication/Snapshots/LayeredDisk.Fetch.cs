@@ -15,6 +15,9 @@ public sealed partial class LayeredDisk
     private volatile Layer? fetched;
     private CancellationTokenSource? fetchStop;
 
+    /// <summary>No fetch starts while a removal may delete the file of an unfinished one.</summary>
+    private int removals;
+
     /// <summary>Completes when the last fetch has ended, with or without success.</summary>
     internal Task Fetched => fetching;
 
@@ -24,7 +27,7 @@ public sealed partial class LayeredDisk
     {
         lock (guard)
         {
-            if (fetched is null && !IsReadOnly && !closing.IsCancellationRequested)
+            if (fetched is null && removals == 0 && !IsReadOnly && !closing.IsCancellationRequested)
             {
                 Layer layer = fetched = Find(snapshot.Id) ?? new(snapshot, SnapshotStage.Fetching);
                 CancellationTokenSource stop = fetchStop = CancellationTokenSource.CreateLinkedTokenSource(closing.Token);
@@ -33,11 +36,28 @@ public sealed partial class LayeredDisk
         }
     }
 
-    private Task CancelFetchOfAsync(string id)
+    private async Task CancelFetchOfAsync(string id)
     {
+        Task stopped;
         lock (guard)
         {
-            return fetched?.Id == id ? Task.WhenAll(fetchStop!.CancelAsync(), fetching) : Task.CompletedTask;
+            if (fetched?.Id != id && unfinishedFetch?.Layer.Id != id)
+            {
+                return;
+            }
+
+            Interlocked.Increment(ref removals);
+            stopped = fetched?.Id == id ? Task.WhenAll(fetchStop!.CancelAsync(), fetching) : Task.CompletedTask;
+        }
+
+        try
+        {
+            await stopped;
+            await ChangeAsync(() => unfinishedFetch?.Layer.Id == id ? DiscardUnfinishedFetchAsync() : Task.CompletedTask);
+        }
+        finally
+        {
+            Interlocked.Decrement(ref removals);
         }
     }
 
@@ -68,15 +88,19 @@ public sealed partial class LayeredDisk
         Layer newer = await RequireCompleteAsync(
             Array.Find(chain, each => each.Stage == SnapshotStage.Complete && each.Snapshot.IsNewerThan(layer.Snapshot))?.Id
             ?? throw new VolumeFaultException(VolumeFaultKind.Precondition, "this copy has no newer snapshot"));
+        await (room?.RequireForFetchAsync() ?? Task.CompletedTask);
         await using IBlockDevice remote = await OpenSourceAsync(source, layer, changesSince: null, token);
         DirtyBitmap suspects = await SuspectsAsync(layer, newer, commonId, source, remote, token);
-
-        // A former attempt may have stored the layer as complete before it failed. Its file is about to be emptied.
-        await ChangeAsync(() => StoreAsync(chain));
-        layer.File = await LayerFile.CreateAsync(files, layer.Snapshot);
+        long at = 0;
         try
         {
-            for (long at = 0; suspects.TryFindSet(at, out BlockRange run, RunBytes); at = run.End)
+            at = await ResumeFetchAsync(layer, newer);
+            foreach (BlockRange stored in layer.File!.Durable.SetRanges())
+            {
+                suspects.Clear(stored);
+            }
+
+            for (; suspects.TryFindSet(at, out BlockRange run, RunBytes); at = run.End)
             {
                 token.ThrowIfCancellationRequested();
                 await (room?.RequireForFetchAsync() ?? Task.CompletedTask);
@@ -86,10 +110,9 @@ public sealed partial class LayeredDisk
             (await layer.File.FlushAsync()).Require("a flush of the new layer");
             await InsertAsync(layer, newer, token);
         }
-        catch when (layer.File is { } unlisted && !chain.Contains(layer))
+        catch when (layer.File is not null && !chain.Contains(layer))
         {
-            await unlisted.AbandonAsync();
-            await files.DeleteAsync(layer.Id);
+            await SuspendFetchAsync(new(layer, newer.Id, at));
             throw;
         }
     }
@@ -162,6 +185,7 @@ public sealed partial class LayeredDisk
                 token.ThrowIfCancellationRequested();
                 int at = chain.Length < MaxLayers ? Array.IndexOf(chain, newer)
                     : throw new IOException($"this copy has {MaxLayers} layers");
+                await ForgetUnfinishedFetchAsync();
                 await AddAsync(layer, [.. chain[..at], layer, .. chain[at..]], isComplete: true);
                 layer.Stage = SnapshotStage.Complete;
             });

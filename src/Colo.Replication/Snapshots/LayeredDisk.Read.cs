@@ -19,7 +19,9 @@ public sealed partial class LayeredDisk
             reports[i] = ReportOf(layers[i], damaged.Length > 0);
         }
 
-        return fetched is { } running && !layers.Any(layer => layer.Id == running.Id) ? [.. reports, ReportOf(running, false)] : reports;
+        IEnumerable<Layer> unlisted = new[] { fetched, unfinishedFetch?.Layer }.OfType<Layer>()
+            .ExceptBy(layers.Select(layer => layer.Id), layer => layer.Id, StringComparer.Ordinal);
+        return [.. reports, .. unlisted.Select(layer => ReportOf(layer, isDamaged: false))];
     }
 
     /// <summary>Returns the snapshot as a read-only disk. Its reads fail once the snapshot is removed, or this disk is closed.</summary>

@@ -143,7 +143,7 @@ public sealed partial class LayeredDisk : ILocalDisk
         }
 
         target = chain.LastOrDefault();
-        await files.DeleteAllExceptAsync([.. chain.Select(layer => layer.Id)]);
+        await files.DeleteAllExceptAsync([.. chain.Select(layer => layer.Id), .. await FindUnfinishedFetchAsync()]);
 
         // The pool may have lost its cache, and with it the old content that was saved for these writes. They are acknowledged, so
         // a lack of room must not reject them.
