@@ -58,6 +58,9 @@ public interface IReplicationLink : IBlockDevice
     /// </summary>
     ValueTask<IBlockDevice?> OpenRepairsAsync(CancellationToken token) => new((IBlockDevice?)null);
 
+    /// <summary>Opens a snapshot for a verify. The caller disposes it. Null if the secondary lacks it, or is an older agent.</summary>
+    ValueTask<IBlockDevice?> OpenSnapshotCheckAsync(string id, CancellationToken token) => new((IBlockDevice?)null);
+
     private static class NeverLost
     {
         public static readonly Task<string> Instance = new TaskCompletionSource<string>().Task;

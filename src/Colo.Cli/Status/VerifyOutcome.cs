@@ -14,6 +14,8 @@ internal static class VerifyOutcome
         {
             VerifyState.Running => string.Create(
                 CultureInfo.InvariantCulture, $"{verify.Percent:0} % compared{(different.Length > 0 ? ", " : "")}{different}"),
+            VerifyState.Completed when verify.Message.Length > 0 =>
+                different.Length > 0 ? $"{different} and were copied from the primary, and {verify.Message}" : verify.Message,
             VerifyState.Completed => different.Length > 0 ? $"{different} and were copied from the primary" : "both copies are equal",
             _ => $"{verify.State} at {verify.Percent.ToString("0", CultureInfo.InvariantCulture)} %: "
                 + $"{verify.Message}{(different.Length > 0 ? ". " : "")}{different}",
@@ -28,7 +30,7 @@ internal static class VerifyOutcome
         }
 
         Console.WriteLine(Printable.Of($"verify of {volume}: {Describe(ended)}"));
-        return ended.DifferentBytes.Bytes == 0 ? ExitCode.Ok : ExitCode.Different;
+        return ended.DifferentBytes.Bytes == 0 && ended.Message.Length == 0 ? ExitCode.Ok : ExitCode.Different;
     }
 }
 

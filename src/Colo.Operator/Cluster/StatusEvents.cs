@@ -173,6 +173,11 @@ public static class StatusEvents
                 IsWarning: true);
         }
 
+        if (hasEnded && verify is { State: VerifyState.Completed, Message.Length: > 0 })
+        {
+            yield return new(EventReason.CopiesDiffered, verify.Message, IsWarning: true);
+        }
+
         if (hasEnded && verify.State == VerifyState.Failed)
         {
             yield return new(EventReason.VerifyFailed, verify.Message, IsWarning: true);

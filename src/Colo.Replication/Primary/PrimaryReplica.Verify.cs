@@ -84,16 +84,13 @@ public sealed partial class PrimaryReplica
                     VerifyState.NotSupported,
                     $"{run.Secondary.Link.PeerNode} offers no checksums of its disk. It is not an agent, or an older one");
             }
-            else if (run.FirstLost is { } lost)
-            {
-                run.End(
-                    VerifyState.Failed,
-                    $"neither disk can read {run.LostBytes} bytes, the first at offset {lost}. Everything else was compared. "
-                    + "Write to this place in the guest (restore the file that it belongs to)");
-            }
             else
             {
-                run.End(VerifyState.Completed);
+                SnapshotComparison? snapshots = await CompareSnapshotsAsync(run);
+                string? failure = run.FirstLost is not { } lost ? snapshots?.Failure
+                    : $"neither disk can read {run.LostBytes} bytes, the first at offset {lost}. Everything else was compared. "
+                        + "Write to this place in the guest (restore the file that it belongs to)";
+                run.End(failure is null ? VerifyState.Completed : VerifyState.Failed, failure ?? snapshots?.Repairs);
             }
 
             hasEnded = true;
@@ -165,6 +162,19 @@ public sealed partial class PrimaryReplica
         }
 
         return true;
+    }
+
+    private async Task<SnapshotComparison?> CompareSnapshotsAsync(VerifyRun run)
+    {
+        if (options.Disk is not LayeredDisk layers)
+        {
+            return null;
+        }
+
+        SnapshotComparison comparison =
+            new(layers, run.Secondary.Link.OpenSnapshotCheckAsync, new(() => quorum.Requests, run.Limit, time), time);
+        await comparison.RunAsync(run.Secondary.Stopped);
+        return comparison;
     }
 
     /// <summary>

@@ -34,7 +34,7 @@ internal sealed partial class LayerFile
     {
         // The former process may have died before or in a flush. Only what the medium has counts.
         Require(await file.FlushAsync(), "flush");
-        Require(await file.DropCacheAsync(new(0, file.LengthBytes)), "read");
+        Require(await DropCacheAsync(), "read");
         if (await ReadHeaderAsync() is not { } header)
         {
             return false;

@@ -193,6 +193,8 @@ internal sealed partial class LayerFile : IAsyncDisposable
         await file.DisposeAsync();
     }
 
+    public ValueTask<BlockStatus> DropCacheAsync() => file.DropCacheAsync(new(0, file.LengthBytes));
+
     /// <summary>Closes a file that is about to be deleted.</summary>
     public ValueTask AbandonAsync() => file.DisposeAsync();
 

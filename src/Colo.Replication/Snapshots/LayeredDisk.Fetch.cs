@@ -205,19 +205,25 @@ public sealed partial class LayeredDisk
         {
             using Run run = new(range);
             (await remote.ReadAsync(range.Offset, run.Exact(0, run.Count))).Require("a read from the other copy");
-            await users.EnterAsync();
-            try
-            {
-                using RangeLock.Held held = await grains.AcquireAsync(range);
-                BlockStatus status = layer.Stage == SnapshotStage.Complete
-                    ? await SaveAsync(layer.File!, run, ulong.MaxValue, room, replaces: true)
-                    : BlockStatus.Shutdown;
-                (status == BlockStatus.Ok ? await FlushAsync(layer.File!) : status).Require("the repair of the layer");
-            }
-            finally
-            {
-                users.Exit();
-            }
+            (await ReplaceAsync(layer, run)).Require("the repair of the layer");
+        }
+    }
+
+    /// <summary>Durably stores other content for these grains. The older snapshots that lack them read it too.</summary>
+    private async ValueTask<BlockStatus> ReplaceAsync(Layer layer, Run run)
+    {
+        await users.EnterAsync();
+        try
+        {
+            using RangeLock.Held held = await grains.AcquireAsync(run.Range);
+            BlockStatus status = layer.Stage == SnapshotStage.Complete && !closing.IsCancellationRequested
+                ? await SaveAsync(layer.File!, run, ulong.MaxValue, room, replaces: true)
+                : BlockStatus.Shutdown;
+            return status == BlockStatus.Ok ? await FlushAsync(layer.File!) : status;
+        }
+        finally
+        {
+            users.Exit();
         }
     }
 }

@@ -2,17 +2,17 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>A read-only device whose content is computed at each read.</summary>
+/// <summary>A device whose content is computed at each read. It is read-only by default.</summary>
 public abstract class ComputedDevice : IBlockDevice
 {
     public abstract long LengthBytes { get; }
 
-    public DeviceCapabilities Capabilities { get; } = new(IsReadOnly: true, CanDiscard: false, CanZeroFast: false);
+    public virtual DeviceCapabilities Capabilities { get; } = new(IsReadOnly: true, CanDiscard: false, CanZeroFast: false);
 
     public abstract ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination);
 
-    public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
-        new(BlockStatus.NotPermitted);
+    public virtual ValueTask<BlockStatus> WriteAsync(
+        long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) => new(BlockStatus.NotPermitted);
 
     public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
         new(BlockStatus.NotPermitted);

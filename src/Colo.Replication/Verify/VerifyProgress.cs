@@ -4,7 +4,8 @@ namespace Colo.Replication;
 
 /// <summary>
 /// DifferentBytes counts whole blocks (<see cref="ChecksumDevice.BlockBytes"/>). RepairedBytes counts the sectors that only one disk could
-/// read. FirstDifference is an offset. Ended is null while the verify runs.
+/// read. FirstDifference is an offset. Ended is null while the verify runs. After a completed one, Failure describes damage in snapshots
+/// that it has repaired.
 /// </summary>
 public sealed record VerifyProgress(
     string Id,

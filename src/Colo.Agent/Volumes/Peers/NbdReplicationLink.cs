@@ -153,6 +153,9 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
 
     public ValueTask<IBlockDevice?> OpenRepairsAsync(CancellationToken token) => OpenAsync(ReplicationExports.RepairsOf(""), token);
 
+    public ValueTask<IBlockDevice?> OpenSnapshotCheckAsync(string id, CancellationToken token) =>
+        OpenAsync(ReplicationExports.SnapshotCheckInfix + id, token);
+
     private async ValueTask<IBlockDevice?> OpenAsync(string suffix, CancellationToken token)
     {
         try

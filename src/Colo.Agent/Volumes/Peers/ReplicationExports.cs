@@ -15,6 +15,9 @@ namespace Colo.Agent.Volumes;
 public sealed class ReplicationExports(PeerNames peers, TimeProvider time, ILogger<ReplicationExports> log)
     : INbdExportProvider, IReplicationExports
 {
+    /// <summary>The ID of a snapshot follows it.</summary>
+    internal const string SnapshotCheckInfix = "/snapshot-check/";
+
     /// <summary>A peer may send names of 4,096 characters, and they are logged.</summary>
     private const int MaxTextLength = 256;
 
@@ -107,7 +110,8 @@ public sealed class ReplicationExports(PeerNames peers, TimeProvider time, ILogg
 
     private async ValueTask<NbdExportAnswer> FindForAgentAsync(string name, NbdPeer peer, CancellationToken token)
     {
-        string suffix = new[] { LineageExport.NameOf(""), ChecksumsOf(""), DigestsOf(""), RepairsOf("") }
+        string lastPart = name[(name.LastIndexOf('/') + 1)..];
+        string suffix = new[] { LineageExport.NameOf(""), ChecksumsOf(""), DigestsOf(""), RepairsOf(""), SnapshotCheckInfix + lastPart }
             .FirstOrDefault(ending => name.EndsWith(ending, StringComparison.Ordinal)) ?? "";
         name = name[..^suffix.Length];
         int at = name.LastIndexOf('@');
@@ -137,9 +141,28 @@ public sealed class ReplicationExports(PeerNames peers, TimeProvider time, ILogg
         }
 
         string wanted = target.Exports!.Target.Name + suffix;
+        if (suffix.StartsWith(SnapshotCheckInfix, StringComparison.Ordinal))
+        {
+            return await OpenSnapshotCheckAsync(target.Exports, wanted, lastPart);
+        }
+
         return target.Exports.All.FirstOrDefault(export => export.Name == wanted) is { } found
             ? NbdExportAnswer.Serve(found)
             : NbdExportAnswer.Unknown($"the secondary of volume {uid} has no export '{wanted}'");
+    }
+
+    private static async ValueTask<NbdExportAnswer> OpenSnapshotCheckAsync(SecondaryExports exports, string name, string id)
+    {
+        try
+        {
+            return await exports.OpenSnapshotCheck(id) is { } device
+                ? NbdExportAnswer.Serve(new(name, device))
+                : NbdExportAnswer.Unknown("the secondary lacks this snapshot");
+        }
+        catch (Exception e) when (FaultMapping.IsExpected(e))
+        {
+            return NbdExportAnswer.RefusedByPolicy(e.Message);
+        }
     }
 
     private async ValueTask<NbdExportAnswer> FindPlainAsync(string name, NbdPeer peer, CancellationToken token)

@@ -21,6 +21,9 @@ public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExp
 
     public NbdExport? Repairs { get; init; }
 
+    /// <summary>Takes a snapshot's ID. The device serves only as long as <see cref="Repairs"/> does.</summary>
+    public Func<string, Task<IBlockDevice?>> OpenSnapshotCheck { get; init; } = _ => Task.FromResult<IBlockDevice?>(null);
+
     public IEnumerable<NbdExport> All => new[] { Target, Plain, Lineage, Checksums, Digests, Repairs }.OfType<NbdExport>();
 
     public static SecondaryExports Of(SecondaryOffer secondary, Func<ReplicationTarget, IBlockDevice>? expose)
@@ -28,6 +31,7 @@ public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExp
         ReplicaSpec spec = secondary.State.Spec;
         string name = ReplicationExports.NameOf(spec.Uid, spec.Term);
         ExclusiveAccess access = new();
+        ReplicationTarget repairs = secondary.Replica.OpenTarget(new(spec.Term), isForRepairs: true);
         return new(
             Target(name),
             spec.PlainExportName.Length > 0 ? Target(spec.PlainExportName) : null,
@@ -49,11 +53,12 @@ public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExp
             },
 
             // After a restart it rejects requests until the next attach. The primary may not have noticed the restart yet.
-            Repairs = new NbdExport(ReplicationExports.RepairsOf(name), secondary.Replica.OpenTarget(new(spec.Term), isForRepairs: true))
+            Repairs = new NbdExport(ReplicationExports.RepairsOf(name), repairs)
             {
                 Access = access,
                 TakesOver = false,
             },
+            OpenSnapshotCheck = id => secondary.Replica.OpenSnapshotCheckAsync(repairs, id),
         };
 
         NbdExport Target(string name)

@@ -66,6 +66,8 @@ internal abstract class WrappedLink(IReplicationLink inner) : WrappedDevice(inne
     public virtual ValueTask<IBlockDevice?> OpenDigestsAsync(CancellationToken token) => inner.OpenDigestsAsync(token);
 
     public virtual ValueTask<IBlockDevice?> OpenRepairsAsync(CancellationToken token) => inner.OpenRepairsAsync(token);
+
+    public ValueTask<IBlockDevice?> OpenSnapshotCheckAsync(string id, CancellationToken token) => inner.OpenSnapshotCheckAsync(id, token);
 }
 
 internal abstract class WrappedOverlay(IOverlayDevice inner) : WrappedDevice(inner), IOverlayDevice
