@@ -139,6 +139,54 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
         });
     }
 
+    [Fact]
+    public async Task A_snapshot_is_repaired_on_both_copies_from_the_blocks_that_are_intact()
+    {
+        string uid = await Pair.CreateAsync("layers");
+        (await Guest.IoAsync(A.GuestUri(uid), "write -P 16 0 1M", "write -P 32 1M 2M")).EnsureSuccess();
+        await Pair.CutAsync(uid, 1);
+        await Pair.CutAsync(uid, 2);
+        await Guest.WriteAsync(A.GuestUri(uid), 48, "0", "2M");
+        await Pair.CutAsync(uid, 3);
+        await Pair.CutAsync(uid, 4, withSecondary: false);
+        await A.FlipInLayerAsync(uid, 2, 16);
+        await Pair.B.FlipInLayerAsync(uid, 2, 32);
+
+        // All snapshots share this block with the disk.
+        await ChangeBehindAsync(Pair.B.DiskPath(uid), 2 << 20, 1);
+        VerifyReport done = await VerifyAsync(uid, "first");
+
+        done.State.ShouldBe(VerifyState.Completed, done.Message);
+        done.Message.ShouldMatch("repaired.*16.* on the primary, 32.* on the secondary");
+        foreach (AgentUnderTest agent in new[] { A, Pair.B })
+        {
+            await Guest.ExpectAsync(await agent.SnapshotUriAsync(uid, 1), 16, "0", "1M");
+            await Guest.ExpectAsync(await agent.SnapshotUriAsync(uid, 1), 32, "1M", "2M");
+        }
+
+        (await VerifyAsync(uid, "second")).Message.ShouldBeEmpty();
+    }
+
+    [Fact]
+    public async Task A_snapshot_whose_right_content_is_unknown_fails_the_verify_until_it_is_deleted()
+    {
+        string uid = await Pair.CreateAsync("unknown");
+        await Guest.WriteAsync(A.GuestUri(uid), 16, "0", "16k");
+        await Pair.CutAsync(uid, 1);
+        await ChangeBehindAsync(A.DiskPath(uid), 0, 1);
+        await Guest.WriteAsync(A.GuestUri(uid), 32, "0", "16k");
+
+        VerifyReport done = await VerifyAsync(uid, "differs");
+
+        done.State.ShouldBe(VerifyState.Failed);
+        done.Message.ShouldContain($"{SnapshotIdentity.IdOf(1)} differs");
+        await Guest.ExpectAsync(await Pair.B.SnapshotUriAsync(uid, 1), 16, "0", "16k");
+        await Task.WhenAll(A.FlipInLayerAsync(uid, 1, 16), Pair.B.FlipInLayerAsync(uid, 1, 16));
+        (await VerifyAsync(uid, "damaged")).Message.ShouldContain("damaged on both copies");
+        await Task.WhenAll(A.RemoveSnapshotAsync(uid, 1), Pair.B.RemoveSnapshotAsync(uid, 1));
+        (await VerifyAsync(uid, "deleted")).State.ShouldBe(VerifyState.Completed);
+    }
+
     private async Task<VerifyReport> VerifyAsync(string uid, string id, AgentUnderTest? primary = null)
     {
         await (primary ?? A).Client.VerifyAsync(new VerifyRequest { Volume = Ref(uid, 1), Id = id });

@@ -61,7 +61,8 @@ public sealed class NodeTests(ColoCluster kube) : IAsyncLifetime
         File.Exists(cluster["a"].DiskPath(uid)).ShouldBeFalse();
         (await cluster.StatusAsync("v", "secondaryState")).ShouldBe("InSync");
         await guest.VerifyAsync();
-        (await RunAsync("nodes")).EnsureSuccess().ShouldMatch($"{A} +Excluded +default .* 0 +0\n{B} +Ready +default .*iB +1 +0\n");
+        (await RunAsync("nodes")).EnsureSuccess()
+            .ShouldMatch($"{A} +Excluded +default .* 0 +0 +0 B\n{B} +Ready +default .*iB +1 +0 +0 B\n");
         (await RunAsync("evacuate", A, "--undo")).EnsureSuccess();
         (await kube.Server.SendAsync(HttpMethod.Get, $"/api/v1/nodes/{A}")).Body["metadata"]!["labels"]!["colo.dev/excluded"]
             .ShouldBeNull();

@@ -20,7 +20,7 @@ public sealed class PodReplacementTests
     {
         ReplicatedVolume volume = new()
         {
-            Metadata = new() { Name = "db" },
+            Metadata = new() { Name = "db", Uid = "db" },
             Spec = new() { Size = new(16 << 20) },
             Status = new() { Conditions = [new() { Type = ConditionType.Ready, Status = ready, Reason = "Any" }] },
         };
@@ -29,6 +29,9 @@ public sealed class PodReplacementTests
 
         ReasonWith(primary).ShouldBe(reason);
         ReasonWith(primary with { Answers = false }).ShouldBe("VolumeNotReady");
+        pool.LacksSnapshotRoom = true;
+        ReasonWith(primary with { Volumes = [new() { Uid = "other", Snapshots = 1 }] }).ShouldBe(reason);
+        ReasonWith(primary with { Volumes = [new() { Uid = "db", Snapshots = 1 }] }).ShouldBe("PoolFull");
 
         string? ReasonWith(AgentNode node) =>
             ReplacementRules.OfPod(Pod, ReplacementRules.OfVolume(volume, node), mayDelete: true, isBackingOff: false)?.Reason;
