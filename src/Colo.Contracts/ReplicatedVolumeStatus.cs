@@ -287,7 +287,7 @@ public sealed record VerifyStatus
     /// <summary>End time. Absent while the verify runs.</summary>
     public DateTimeOffset? Ended { get; init; }
 
-    /// <summary>The reason why the verify did not complete.</summary>
+    /// <summary>The reason why the verify did not complete, or the damage in snapshots that it has repaired.</summary>
     public string Message { get; init; } = "";
 
     /// <summary>End time of the last complete verify.</summary>
