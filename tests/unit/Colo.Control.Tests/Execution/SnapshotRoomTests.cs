@@ -10,6 +10,8 @@ public sealed class SnapshotRoomTests
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         string node = volume.Record.Secondary;
+        new VolumeRecordFile(Path.GetDirectoryName(volume.Records.Path)!, "neighbour")
+            .TryCreate(new("neighbour", 1, volume.Record.Primary, node, SecondaryState.Syncing)).Done.ShouldBeTrue();
         await volume[node].Client.PrepareAsync(new()
         {
             Volume = new() { Uid = "neighbour", Term = 1 },
