@@ -10,7 +10,7 @@ internal sealed class UploadProgress(TimeProvider time)
 
     private readonly Lock gate = new();
     private (long Time, long Done) older, newer;
-    private long total, done, stored;
+    private long begunAt, total, done, stored;
 
     public long StoredBytes => Interlocked.Read(ref stored);
 
@@ -20,8 +20,8 @@ internal sealed class UploadProgress(TimeProvider time)
     {
         lock (gate)
         {
-            total = totalBytes;
-            older = newer = (time.GetTimestamp(), 0);
+            (begunAt, total) = (time.GetTimestamp(), totalBytes);
+            older = newer = (begunAt, 0);
         }
     }
 
@@ -40,12 +40,13 @@ internal sealed class UploadProgress(TimeProvider time)
             }
 
             double rate = (now - older.Done) / Math.Max(time.GetElapsedTime(older.Time).TotalSeconds, 0.001);
+            TimeSpan? remaining = Estimate.Remaining(total - now, rate, time.GetElapsedTime(begunAt).TotalSeconds);
             return new()
             {
                 DoneBytes = now,
                 TotalBytes = total,
                 BytesPerSecond = (long)rate,
-                RemainingMilliseconds = rate >= 1 ? (long)((total - now) / rate * 1000) : 0,
+                RemainingMilliseconds = (long)(remaining?.TotalMilliseconds ?? 0),
                 StoredBytes = StoredBytes,
             };
         }

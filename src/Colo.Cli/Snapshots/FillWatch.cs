@@ -13,7 +13,7 @@ internal sealed class FillWatch(string volume, Func<CancellationToken, Task<Repl
     private static readonly TimeSpan FailureTolerance = TimeSpan.FromSeconds(20);
 
     private readonly ProgressLines lines = new(volume);
-    private (FillStatus Fill, long At)? first;
+    private (long Bytes, long At)? first, latest;
     private long mostBytes;
     private long? failedAt;
 
@@ -50,17 +50,31 @@ internal sealed class FillWatch(string volume, Func<CancellationToken, Task<Repl
             throw new CommandException(ExitCode.Failed, $"{volume} cannot be filled. {fill.Message}{Environment.NewLine}{Afterwards}");
         }
 
-        if (fill.Step != FillStep.Copying)
+        if (fill.Step != FillStep.Copying || fill.Done.Bytes < latest?.Bytes)
         {
-            first = null;
-            return $"{fill.Step}. {fill.Message}".TrimEnd();
+            first = latest = null;
         }
 
-        (FillStatus since, long at) = first ??= (fill, now);
-        TimeSpan elapsed = Stopwatch.GetElapsedTime(at, now);
-        return fill.Percent <= since.Percent ? ProgressLines.Describe(fill.Percent, 0, null) : ProgressLines.Describe(
-            fill.Percent,
-            (long)((fill.Done.Bytes - since.Done.Bytes) / elapsed.TotalSeconds),
-            elapsed * ((100 - fill.Percent) / (fill.Percent - since.Percent)));
+        return fill.Step == FillStep.Copying ? Measure(fill, now) : $"{fill.Step}. {fill.Message}".TrimEnd();
+    }
+
+    /// <summary>Measures from one change of the status to another, because it is written only now and then.</summary>
+    private string Measure(FillStatus fill, long now)
+    {
+        long done = fill.Done.Bytes;
+        if (latest?.Bytes != done)
+        {
+            first ??= latest is null ? null : (done, now);
+            latest = (done, now);
+        }
+
+        if (first is not { } since || since.Bytes == done)
+        {
+            return ProgressLines.Describe(fill.Percent, 0, null);
+        }
+
+        double seconds = Stopwatch.GetElapsedTime(since.At, latest!.Value.At).TotalSeconds, rate = (done - since.Bytes) / seconds;
+        double left = done * (100 - fill.Percent) / fill.Percent;
+        return ProgressLines.Describe(fill.Percent, (long)rate, Estimate.Remaining(left, rate, seconds));
     }
 }

@@ -50,7 +50,7 @@ public static class StatusView
 
         if (status.Resync is { } resync)
         {
-            string finish = resync.EstimatedFinish is { } at ? $", {Age.Span(at - now)} to go" : "";
+            string finish = resync.EstimatedFinish is { } at && at > now ? $", {Age.Span(at - now)} to go" : "";
             Section(console, "Resync", Bar(resync.Percent / 100, $"{resync.BytesRemaining.ToDisplayString()} left{finish}", warnAbove: 2));
         }
 

@@ -146,13 +146,15 @@ public static class VolumeStatusBuilder
     internal static ResyncStatus Resync(ResyncReport progress)
     {
         long remaining = Math.Max(0, progress.TotalBytes - progress.DoneBytes);
+
+        // The rate is the average since the start.
+        double observedSeconds = (double)progress.DoneBytes / progress.BytesPerSecond;
         return new ResyncStatus
         {
             Percent = progress.TotalBytes == 0 ? 100 : Math.Round(100.0 * progress.DoneBytes / progress.TotalBytes, 1),
             BytesRemaining = new(remaining),
-            EstimatedFinish = progress.BytesPerSecond > 0 && remaining / progress.BytesPerSecond < int.MaxValue
-                ? DateTimeOffset.UtcNow.AddSeconds((double)remaining / progress.BytesPerSecond)
-                : null,
+            EstimatedFinish = DateTimeOffset.UtcNow
+                + Estimate.Remaining(remaining, progress.BytesPerSecond, observedSeconds, mayBeHoles: progress.Mode == ResyncMode.Full),
         };
     }
 

@@ -167,7 +167,7 @@ public sealed class FaultTests : IAsyncDisposable
             both.Sources.Insert(0, dying.Serve(1, failing).Sources[0]);
             UploadBackupReply half = await target.UploadAsync(both, reply => reply.DoneBytes == 16 * MiB);
             half.BytesPerSecond.ShouldBePositive();
-            half.RemainingMilliseconds.ShouldBePositive();
+            await target.UploadAsync(both, reply => reply.RemainingMilliseconds > 0);
             release.SetResult(BlockStatus.Shutdown);
         }
 

@@ -15,6 +15,9 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
     /// <summary>Limits the work of one query or erase. Only a hole is followed further.</summary>
     private const int QueryBytes = 1 << 30;
 
+    /// <summary>Limits the memory for counting the data of a source.</summary>
+    private const int QueryExtents = 4096;
+
     /// <summary>Each save costs a flush and a write to the API server.</summary>
     private static readonly TimeSpan SaveInterval = TimeSpan.FromSeconds(5);
 
@@ -101,7 +104,10 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
 
     /// <summary>Writes the next chunk. All earlier chunks must have been written.</summary>
     /// <param name="totalBytes">0 if unknown.</param>
-    public async Task WriteAsync(long offsetBytes, ReadOnlyMemory<byte> chunk, long totalBytes, CancellationToken token)
+    public Task WriteAsync(long offsetBytes, ReadOnlyMemory<byte> chunk, long totalBytes, CancellationToken token) =>
+        WriteAsync(offsetBytes, chunk, offsetBytes + chunk.Length, totalBytes, token);
+
+    private async Task WriteAsync(long offsetBytes, ReadOnlyMemory<byte> chunk, long doneBytes, long totalBytes, CancellationToken token)
     {
         RequireFits(offsetBytes + chunk.Length);
         for (int start = 0, end; start < chunk.Length; start = end + PieceBytes)
@@ -115,7 +121,7 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
             Require(end > start ? await disk.WriteAsync(offsetBytes + start, chunk[start..end]) : BlockStatus.Ok);
         }
 
-        Show(FillStep.Copying, offsetBytes + chunk.Length, totalBytes);
+        Show(FillStep.Copying, doneBytes, totalBytes);
         if (savedAt is null || time.GetElapsedTime(savedAt.Value) >= SaveInterval)
         {
             await SaveProgressAsync(offsetBytes + chunk.Length, token);
@@ -136,6 +142,10 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
         RequireFits(source.LengthBytes);
         long offset = ResumeOffset(version);
         await BeginAsync(version, offset, token);
+
+        // Holes take no time, so they are no progress.
+        long doneBytes = await CountDataAsync(source, 0, Math.Min(offset, source.LengthBytes), token);
+        long totalBytes = doneBytes + await CountDataAsync(source, offset, source.LengthBytes, token);
         byte[] buffer = new byte[ChunkBytes];
         for (long dataEnd = 0; offset < source.LengthBytes;)
         {
@@ -146,7 +156,7 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
                 if (kind.HasFlag(ExtentKind.Zero) && range.Length >= ChunkBytes)
                 {
                     offset += range.Length / ChunkBytes * ChunkBytes;
-                    Show(FillStep.Copying, offset, source.LengthBytes);
+                    Show(FillStep.Copying, doneBytes, totalBytes);
                     continue;
                 }
 
@@ -160,7 +170,8 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
                 throw unreadable(offset);
             }
 
-            await WriteAsync(offset, chunk, source.LengthBytes, token);
+            doneBytes = Math.Min(doneBytes + chunk.Length, totalBytes);
+            await WriteAsync(offset, chunk, doneBytes, totalBytes, token);
             offset += chunk.Length;
         }
     }
@@ -277,6 +288,30 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
     private bool IsWanted(VolumeRecord record) =>
         record.Term == request.Volume.Term && record.Fill is { State: FillState.Pending } fill
         && (fill.Source, fill.SourceUid) == (request.Source, request.SourceUid);
+
+    /// <summary>Returns the size of the chunks that a copy reads. It lists many extents at a time.</summary>
+    private static async Task<long> CountDataAsync(IBlockDevice source, long fromBytes, long toBytes, CancellationToken token)
+    {
+        static long NextChunk(long offset) => (offset + ChunkBytes - 1) / ChunkBytes * ChunkBytes;
+
+        long dataBytes = Math.Max(0, toBytes - fromBytes);
+        for (long at = fromBytes; at < toBytes;)
+        {
+            token.ThrowIfCancellationRequested();
+            List<BlockExtent> extents = [await ExtentAtAsync(source, at)];
+            if (extents[0].Range.End is var next && next < toBytes
+                && await source.GetExtentsAsync(new(next, Math.Min(QueryBytes, toBytes - next)), extents, QueryExtents) != BlockStatus.Ok)
+            {
+                break;
+            }
+
+            dataBytes -= extents.Where(extent => extent.Kind.HasFlag(ExtentKind.Zero))
+                .Sum(hole => Math.Max(0, Math.Min(hole.Range.End, toBytes) - NextChunk(hole.Range.Offset)) / ChunkBytes * ChunkBytes);
+            at = Math.Max(at + ChunkBytes, extents[^1].Range.End / ChunkBytes * ChunkBytes);
+        }
+
+        return dataBytes;
+    }
 
     /// <summary>If the device cannot list its extents, everything counts as data.</summary>
     private static async Task<BlockExtent> ExtentAtAsync(IBlockDevice device, long offsetBytes)
