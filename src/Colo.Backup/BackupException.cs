@@ -7,6 +7,8 @@ internal enum FailureReason
 {
     WrongPassword,
     AccessDenied,
+    ClockSkew,
+    ObjectArchived,
     NoSuchBucket,
     StoreUnavailable,
     StoreFull,

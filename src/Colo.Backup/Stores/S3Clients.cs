@@ -3,6 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 using Amazon;
 using Amazon.Runtime;
 using Amazon.S3;
+using Amazon.SecurityToken;
 using Colo.Contracts;
 using Colo.Hosting;
 
@@ -11,42 +12,46 @@ namespace Colo.Backup.Stores;
 /// <summary>Configures the AWS SDK so that it contacts only the configured endpoint, and works with other vendors' stores.</summary>
 internal static class S3Clients
 {
-    private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(10);
-
     /// <summary>New connections follow a change in DNS.</summary>
     private static readonly TimeSpan ConnectionLifetime = TimeSpan.FromMinutes(5);
 
-    public static AmazonS3Client Create(S3Options options)
+    /// <param name="dated">Receives the store's time from each answer.</param>
+    public static AmazonS3Client Create(S3Options options, AWSCredentials credentials, Action<DateTimeOffset> dated)
     {
-        if (!options.AmbientCredentials)
+        AmazonS3Config config = Configure<AmazonS3Config>(options, options.Endpoint, new(options, dated));
+        config.ForcePathStyle = options.UsesPathStyle;
+
+        // Many stores reject the SDK's newer checksums.
+        config.RequestChecksumCalculation = RequestChecksumCalculation.WHEN_REQUIRED;
+        config.ResponseChecksumValidation = ResponseChecksumValidation.WHEN_REQUIRED;
+        return new(credentials, config);
+    }
+
+    public static AmazonSecurityTokenServiceClient CreateSts(S3Options options) => new(
+        new AnonymousAWSCredentials(),
+        Configure<AmazonSecurityTokenServiceConfig>(options, options.StsEndpoint, new(options, dated: null)));
+
+    private static T Configure<T>(S3Options options, string endpoint, Transport transport)
+        where T : ClientConfig, new()
+    {
+        if (!options.AmbientCredentials || options.UsesWebIdentity)
         {
             // The SDK also asks the metadata service for defaults, such as the region.
             Environment.SetEnvironmentVariable("AWS_EC2_METADATA_DISABLED", "true");
         }
 
-        AmazonS3Config config = new()
+        // S3Store retries, because the SDK does not if a body breaks off.
+        T config = new() { IgnoreConfiguredEndpointUrls = true, HttpClientFactory = new Connections(transport), MaxErrorRetry = 0 };
+        if (endpoint.Length > 0)
         {
-            ForcePathStyle = options.UsesPathStyle,
-            IgnoreConfiguredEndpointUrls = true,
-            HttpClientFactory = new Connections(options.CaFile.Length > 0 ? TrustOnly(options.CaFile) : null),
-
-            // S3Store retries, because the SDK does not if a body breaks off.
-            MaxErrorRetry = 0,
-
-            // Many stores reject the SDK's newer checksums.
-            RequestChecksumCalculation = RequestChecksumCalculation.WHEN_REQUIRED,
-            ResponseChecksumValidation = ResponseChecksumValidation.WHEN_REQUIRED,
-        };
-        if (options.Endpoint.Length > 0)
-        {
-            (config.ServiceURL, config.AuthenticationRegion) = (options.Endpoint, options.Region);
+            (config.ServiceURL, config.AuthenticationRegion) = (endpoint, options.Region);
         }
         else
         {
             config.RegionEndpoint = RegionEndpoint.GetBySystemName(options.Region);
         }
 
-        return options.AmbientCredentials ? new(config) : new(new KeyFiles(options), config);
+        return config;
     }
 
     private static X509ChainPolicy TrustOnly(string caFile)
@@ -64,25 +69,49 @@ internal static class S3Clients
         return policy.CustomTrustStore.Count > 0 ? policy : throw new OptionsException("--s3-ca-file: it contains no certificate (PEM)");
     }
 
-    /// <summary>Reads the files for each request, so that new keys need no restart.</summary>
-    private sealed class KeyFiles(S3Options options) : AWSCredentials
+    private sealed class Transport : DelegatingHandler
     {
-        public override ImmutableCredentials GetCredentials() =>
-            new(SecretFile.ReadKey(options.AccessKeyFile).Reveal(), SecretFile.ReadKey(options.SecretKeyFile).Reveal(), token: null);
+        private readonly S3Proxy? proxy;
+        private readonly Action<DateTimeOffset>? dated;
+
+        public Transport(S3Options options, Action<DateTimeOffset>? dated)
+        {
+            (proxy, this.dated) = (S3Proxy.Of(options), dated);
+            InnerHandler = new SocketsHttpHandler
+            {
+                AllowAutoRedirect = false,
+                Proxy = proxy?.ToWebProxy(),
+                ConnectTimeout = options.IdleTimeout,
+                ConnectCallback = (context, token) => WatchedConnection.OpenAsync(context.DnsEndPoint, options.IdleTimeout, token),
+
+                // An unused connection leaves the pool before its watch closes it.
+                PooledConnectionIdleTimeout = options.IdleTimeout / 2,
+                PooledConnectionLifetime = ConnectionLifetime,
+                SslOptions = { CertificateChainPolicy = options.CaFile.Length > 0 ? TrustOnly(options.CaFile) : null },
+            };
+        }
+
+        protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        {
+            // Without a tunnel, HttpClient would first send each request without the password.
+            if (request.RequestUri!.Scheme == Uri.UriSchemeHttp && proxy?.Authorization is { } basic)
+            {
+                request.Headers.ProxyAuthorization = new("Basic", basic.Reveal());
+            }
+
+            HttpResponseMessage response = await base.SendAsync(request, cancellationToken);
+            if (response.Headers.Date is { } date)
+            {
+                dated?.Invoke(date);
+            }
+
+            return response;
+        }
     }
 
-    private sealed class Connections(X509ChainPolicy? trust) : HttpClientFactory
+    private sealed class Connections(Transport transport) : HttpClientFactory
     {
-        private readonly HttpClient client = new(new SocketsHttpHandler
-        {
-            AllowAutoRedirect = false,
-            ConnectTimeout = ConnectTimeout,
-            PooledConnectionLifetime = ConnectionLifetime,
-            SslOptions = { CertificateChainPolicy = trust },
-        })
-        {
-            Timeout = Timeout.InfiniteTimeSpan,
-        };
+        private readonly HttpClient client = new(transport) { Timeout = Timeout.InfiniteTimeSpan };
 
         public override HttpClient CreateHttpClient(IClientConfig clientConfig) => client;
 

@@ -1,14 +1,12 @@
 using System.Diagnostics;
 using System.Net;
-using System.Security.Authentication;
 using System.Security.Cryptography;
-using Amazon.Runtime;
 using Amazon.S3;
 using Amazon.S3.Model;
 
 namespace Colo.Backup.Stores;
 
-internal sealed class S3Store(S3Options options, TimeProvider time) : IObjectStore, IDisposable
+internal sealed class S3Store : IObjectStore, IDisposable
 {
     /// <summary>The pauses add up to half a minute.</summary>
     private const int TransferAttempts = 8;
@@ -16,16 +14,26 @@ internal sealed class S3Store(S3Options options, TimeProvider time) : IObjectSto
     /// <summary>Each operation begins with a listing. So a store that is down is reported after seconds.</summary>
     private const int ListAttempts = 5;
 
-    /// <summary>A slower transfer counts as stalled.</summary>
-    private const int SlowestBytesPerSecond = 32 << 10;
+    /// <summary>One connection may die silently. A store that is silent twice is reported, by default within a minute.</summary>
+    private const int SilentAttempts = 2;
 
     /// <summary>Sorts after the names in a repository, and after those of repositories.</summary>
     private const string AfterAllNames = "~";
 
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(250);
-    private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(30);
 
-    private readonly AmazonS3Client client = S3Clients.Create(options);
+    private readonly S3Options options;
+    private readonly TimeProvider time;
+    private readonly S3Proxy? proxy;
+    private readonly S3Credentials credentials;
+    private readonly AmazonS3Client client;
+    private TimeSpan storeAhead;
+
+    public S3Store(S3Options options, TimeProvider time)
+    {
+        (this.options, this.time, proxy, credentials) = (options, time, S3Proxy.Of(options), new(options, time));
+        client = S3Clients.Create(options, credentials, date => storeAhead = date - time.GetUtcNow());
+    }
 
     public async Task<Listing> ListAsync(string folder, bool recursive, CancellationToken token)
     {
@@ -39,7 +47,7 @@ internal sealed class S3Store(S3Options options, TimeProvider time) : IObjectSto
         while (true)
         {
             ListObjectsV2Response page =
-                await SendAsync($"list {folder}/", ListAttempts, 0, limit => client.ListObjectsV2Async(request, limit), token);
+                await SendAsync($"list {folder}/", ListAttempts, () => client.ListObjectsV2Async(request, token), token);
             listing.Files.AddRange((page.S3Objects ?? []).Select(file => new StoredFile(
                 LastPart(file.Key), file.Size ?? 0, new(file.LastModified?.ToUniversalTime() ?? DateTime.UnixEpoch))));
             listing.Folders.AddRange((page.CommonPrefixes ?? []).Select(prefix => LastPart(prefix.TrimEnd('/'))));
@@ -56,8 +64,7 @@ internal sealed class S3Store(S3Options options, TimeProvider time) : IObjectSto
     public Task<bool> TryReadAsync(string path, long offsetBytes, Memory<byte> destination, CancellationToken token) => SendAsync(
         $"read {path}",
         TransferAttempts,
-        destination.Length,
-        async limit =>
+        async () =>
         {
             GetObjectRequest request = new()
             {
@@ -67,14 +74,11 @@ internal sealed class S3Store(S3Options options, TimeProvider time) : IObjectSto
             };
             try
             {
-                using GetObjectResponse response = await client.GetObjectAsync(request, limit);
-                if (response.ContentLength >= 0 && response.ContentLength < destination.Length)
-                {
-                    return false;
-                }
+                using GetObjectResponse response = await client.GetObjectAsync(request, token);
 
-                await response.ResponseStream.ReadExactlyAsync(destination, limit);
-                return true;
+                // The SDK reports the length of a chunked answer as 0. An answer that breaks off throws.
+                return await response.ResponseStream.ReadAtLeastAsync(destination, destination.Length, throwOnEndOfStream: false, token)
+                    == destination.Length;
             }
             catch (AmazonS3Exception e) when (e.ErrorCode == "NoSuchKey" || e.StatusCode == HttpStatusCode.RequestedRangeNotSatisfiable)
             {
@@ -90,8 +94,7 @@ internal sealed class S3Store(S3Options options, TimeProvider time) : IObjectSto
         return SendAsync(
             $"write {path}",
             TransferAttempts,
-            content.Count,
-            limit => client.PutObjectAsync(
+            () => client.PutObjectAsync(
                 new()
                 {
                     BucketName = options.Bucket,
@@ -103,19 +106,18 @@ internal sealed class S3Store(S3Options options, TimeProvider time) : IObjectSto
                     // The SDK signs this hash instead of computing it again.
                     Headers = { ["x-amz-content-sha256"] = Convert.ToHexStringLower(sha256), ContentType = "application/octet-stream" },
                 },
-                limit),
+                token),
             token);
     }
 
     public Task DeleteAsync(string path, CancellationToken token) => SendAsync(
         $"delete {path}",
         TransferAttempts,
-        0,
-        async limit =>
+        async () =>
         {
             try
             {
-                return await client.DeleteObjectAsync(options.Bucket, options.Folder + path, limit);
+                return await client.DeleteObjectAsync(options.Bucket, options.Folder + path, token);
             }
             catch (AmazonS3Exception e) when (e.ErrorCode == "NoSuchKey")
             {
@@ -139,15 +141,15 @@ internal sealed class S3Store(S3Options options, TimeProvider time) : IObjectSto
             restic.ArgumentList.Add($"--cacert={options.CaFile}");
         }
 
-        if (!options.AmbientCredentials)
-        {
-            restic.Environment.Remove("AWS_SESSION_TOKEN");
-            restic.Environment["AWS_ACCESS_KEY_ID"] = SecretFile.ReadKey(options.AccessKeyFile).Reveal();
-            restic.Environment["AWS_SECRET_ACCESS_KEY"] = SecretFile.ReadKey(options.SecretKeyFile).Reveal();
-        }
+        credentials.Direct(restic);
+        proxy?.Direct(restic);
     }
 
-    public void Dispose() => client.Dispose();
+    public void Dispose()
+    {
+        client.Dispose();
+        credentials.Dispose();
+    }
 
     /// <summary>Some stores, such as older Ceph, truncate a page without a token. Its last key then continues the listing.</summary>
     private void Continue(ListObjectsV2Request request, ListObjectsV2Response page)
@@ -168,38 +170,26 @@ internal sealed class S3Store(S3Options options, TimeProvider time) : IObjectSto
 
     private static string LastPart(string key) => key[(key.LastIndexOf('/') + 1)..];
 
-    private static FailureReason ReasonOf(Exception e) => e switch
+    private async Task<T> SendAsync<T>(string what, int attempts, Func<Task<T>> send, CancellationToken token)
     {
-        AmazonServiceException { ErrorCode: "NoSuchBucket" } => FailureReason.NoSuchBucket,
-        AmazonServiceException { StatusCode: HttpStatusCode.InsufficientStorage } => FailureReason.StoreFull,
-        AmazonServiceException { ErrorCode: { } code } when code.Contains("Quota", StringComparison.Ordinal) => FailureReason.StoreFull,
-        AmazonServiceException { StatusCode: HttpStatusCode.Forbidden or HttpStatusCode.Unauthorized } => FailureReason.AccessDenied,
-        AmazonServiceException { ErrorCode: "RequestTimeout" or "BadDigest" or "IncompleteBody" or "XAmzContentSHA256Mismatch" }
-            or AmazonServiceException { StatusCode: HttpStatusCode.RequestTimeout or HttpStatusCode.TooManyRequests }
-            or AmazonServiceException { StatusCode: HttpStatusCode.Conflict } => FailureReason.StoreUnavailable,
-        AmazonServiceException { StatusCode: >= HttpStatusCode.Ambiguous and < HttpStatusCode.InternalServerError }
-            or HttpRequestException { InnerException: AuthenticationException } => FailureReason.InvalidTarget,
-        _ => FailureReason.StoreUnavailable,
-    };
-
-    private async Task<T> SendAsync<T>(
-        string what, int attempts, int lengthBytes, Func<CancellationToken, Task<T>> send, CancellationToken token)
-    {
-        for (int attempt = 1; ; attempt++)
+        for (int attempt = 1, silences = 0; ; attempt++)
         {
-            using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
-            limit.CancelAfter(AnswerTimeout + TimeSpan.FromSeconds(lengthBytes / SlowestBytesPerSecond));
+            bool hasKeys = false;
             try
             {
-                return await send(limit.Token);
+                await credentials.RefreshAsync(token);
+                hasKeys = true;
+                return await send();
             }
             catch (Exception e) when (e is not (BackupException or OutOfMemoryException))
             {
                 token.ThrowIfCancellationRequested();
-                FailureReason reason = ReasonOf(e);
-                if (reason != FailureReason.StoreUnavailable || attempt == attempts)
+                S3Failure failure = new(e, hasKeys ? storeAhead : TimeSpan.Zero);
+                bool mayPass = failure.Reason == FailureReason.StoreUnavailable
+                    || (failure.HasExpiredKeys && credentials.TryDiscard() && attempt == 1);
+                if (!mayPass || attempt == attempts || (failure.IsSilence && ++silences == SilentAttempts))
                 {
-                    throw new BackupException(reason, $"cannot {what} in bucket {options.Bucket}: {Explain(e)}");
+                    throw Describe(failure, hasKeys ? $"{what} in" : options.UsesWebIdentity ? "get keys from STS for" : "find keys for");
                 }
             }
 
@@ -207,17 +197,9 @@ internal sealed class S3Store(S3Options options, TimeProvider time) : IObjectSto
         }
     }
 
-    private string Explain(Exception e)
+    private BackupException Describe(S3Failure failure, string what)
     {
-        string text = e switch
-        {
-            OperationCanceledException => "the store did not answer in time",
-            AmazonServiceException { ErrorCode.Length: > 0 } answer => $"{answer.ErrorCode}: {answer.Message}",
-            _ => e.GetBaseException().Message,
-        };
-
-        // Some stores quote the key that they reject.
-        return options.AmbientCredentials ? text
-            : SecretFile.ReadKey(options.AccessKeyFile).RemoveFrom(SecretFile.ReadKey(options.SecretKeyFile).RemoveFrom(text));
+        string cause = credentials.RemoveFrom(failure.Explain(options.IdleTimeout));
+        return new(failure.Reason, $"cannot {what} bucket {options.Bucket}: {proxy?.RemovePasswordFrom(cause) ?? cause}");
     }
 }
