@@ -3,6 +3,14 @@
 {{- $hasTls := include "colo-operator.hasTls" . }}
 {{- range $target, $values := (default dict .Values.backup).targets }}
 {{- $name := include "colo-operator.backupName" (list $ $target) }}
+{{- $proxy := default "" $values.proxy }}
+{{- /* The schema does not check this, because its error would print a password. */}}
+{{- if not (regexMatch `^(https?://([^\s@$?#/:]+@)?[^\s@$?#/]+/?)?$` $proxy) }}
+{{- fail (printf "backup.targets.%s.proxy: use http://[USER@]HOST:PORT. Put a password into the Secret's key proxyPassword" $target) }}
+{{- end }}
+{{- if and $values.sessionToken $values.ambientCredentials }}
+{{- fail (printf "backup.targets.%s: sessionToken excludes ambientCredentials" $target) }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -73,6 +81,18 @@ spec:
             - --s3-access-key-file=/etc/colo/target/accessKeyId
             - --s3-secret-key-file=/etc/colo/target/secretAccessKey
             {{- end }}
+            {{- if $values.sessionToken }}
+            - --s3-session-token-file=/etc/colo/target/sessionToken
+            {{- end }}
+            {{- with $values.stsEndpoint }}
+            - {{ printf "--s3-sts-endpoint=%s" . | quote }}
+            {{- end }}
+            {{- with $proxy }}
+            - {{ printf "--s3-proxy=%s" . | quote }}
+            {{- end }}
+            {{- if contains "@" $proxy }}
+            - --s3-proxy-password-file=/etc/colo/target/proxyPassword
+            {{- end }}
             - --password-file=/etc/colo/target/password
             - --grpc-listen=0.0.0.0:9550
             - --nbd-listen=0.0.0.0:9551
@@ -138,6 +158,12 @@ spec:
               {{- if not $values.ambientCredentials }}
               - {key: accessKeyId, path: accessKeyId}
               - {key: secretAccessKey, path: secretAccessKey}
+              {{- end }}
+              {{- if $values.sessionToken }}
+              - {key: sessionToken, path: sessionToken}
+              {{- end }}
+              {{- if contains "@" $proxy }}
+              - {key: proxyPassword, path: proxyPassword}
               {{- end }}
         {{- with $values.caConfigMap }}
         - name: s3-ca

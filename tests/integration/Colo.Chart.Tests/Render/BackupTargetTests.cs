@@ -33,7 +33,8 @@ public sealed class BackupTargetTests
     {
         const string Key = "backup.targets.offsite";
         string values = $"{Key}.endpoint=https://127.0.0.1:{LoopbackPort.FindFree()},{Key}.caConfigMap=ca,{Key}.pathStyle=true,"
-            + $"{Key}.prefix=a/b,{Key}.region=eu";
+            + $"{Key}.prefix=a/b,{Key}.region=eu,{Key}.sessionToken=true,{Key}.proxy=http://user@127.0.0.1:{LoopbackPort.FindFree()},"
+            + $"{Key}.stsEndpoint=https://127.0.0.1:{LoopbackPort.FindFree()}";
         IReadOnlyList<Manifest> all = await ColoChart.TemplateAsync(ColoChart.Newest, "--set", $"{Offsite},{values}");
         TlsSecret tls = TlsSecret.Of(all, "backup");
         using TempDirectory root = new();
@@ -48,6 +49,12 @@ public sealed class BackupTargetTests
         }
 
         Manifest backup = all.Single(m => m.Id == "Deployment/colo-operator-backup-offsite");
+        foreach (string key in new[] { "sessionToken", "proxyPassword" })
+        {
+            backup.Arguments.ShouldContain(argument => argument.EndsWith($"=/etc/colo/target/{key}", StringComparison.Ordinal));
+            backup.Spec.ToJsonString().ShouldContain($"\"path\":\"{key}\"");
+        }
+
         string metrics = $"127.0.0.1:{LoopbackPort.FindFree()}";
         await using RunningTool program = RunningTool.Start(
             Built.Program("Colo.Backup", "colo-backup"),
@@ -65,6 +72,16 @@ public sealed class BackupTargetTests
                     : (await Tool.RunAsync("curl", "--fail", "--silent", "--noproxy", "*", url)).ExitCode == 0,
                 probe);
         }
+    }
+
+    [Fact]
+    public async Task A_password_in_the_address_of_a_proxy_is_refused_and_not_printed()
+    {
+        ToolResult refused = await ColoChart.TryTemplateAsync(
+            ColoChart.Newest, "--set", $"{Offsite},backup.targets.offsite.proxy=http://user:sesame@proxy.example:3128");
+
+        refused.Error.ShouldContain("proxyPassword");
+        refused.Error.ShouldNotContain("sesame");
     }
 
     [Theory]
