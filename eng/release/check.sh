@@ -9,10 +9,11 @@
 #   git        the same from a clone of HEAD
 #   emulated   the same with the agents of the other architecture, under qemu-user
 #   images     the programs of each image start, on each architecture
+#   identity   colo-backup and restic of the agent's image back up and prune with a web identity, against mocks of STS and S3
 # shellcheck source=eng/release/lib.sh
 . "$(dirname "$0")/lib.sh"
 native=$(dpkg --print-architecture)
-readonly checkout=$PWD native all=(files archive tool git emulated images)
+readonly checkout=$PWD native all=(files archive tool git emulated images identity)
 
 # fail_over COMMAND...: the command is coloctl.
 fail_over() (
@@ -90,8 +91,24 @@ check_images() {
   done
 }
 
-start_image() {
-  local root=$PWD/root layer config run entrypoint environment
+check_identity() {
+  local root=$PWD/root config entrypoint environment
+  unpack_image agent "$native"
+  # The test and the program share their files and sockets at the same path.
+  mkdir -p tmp "$root$PWD/tmp"
+  mount --bind tmp "$root$PWD/tmp"
+  cp -a /dev/{null,urandom} "$root/dev"
+  printf '#!/bin/bash\nexec chroot %q /usr/bin/env %s dotnet /app/colo-backup.dll "$@"\n' "$root" "${environment[*]@Q}" >colo-backup
+  chmod +x colo-backup
+  dotnet build "$checkout/tests/integration/Colo.Backup.Tests" -c Release -v quiet -nologo --disable-build-servers
+  COLO_BACKUP=$PWD/colo-backup TMPDIR=$PWD/tmp "$checkout/tests/integration/Colo.Backup.Tests/bin/Release/net10.0/Colo.Backup.Tests" \
+    -noColor -method '*.The_program_backs_up_and_prunes_with_a_web_identity*' | tee result
+  grep -q 'Total: 1,' result
+}
+
+# unpack_image ROLE ARCHITECTURE fills the caller's $root, and sets its config, entrypoint and environment.
+unpack_image() {
+  local layer
   skopeo --override-arch "$2" copy --quiet "oci-archive:$out/colo-$1-$version.oci.tar" dir:image
   config=$(skopeo inspect --config dir:image)
   mapfile -t entrypoint < <(jq -r '.config.Entrypoint[]' <<<"$config")
@@ -99,6 +116,11 @@ start_image() {
   mkdir "$root"
   for layer in $(jq -r '.layers[].digest' image/manifest.json); do tar -I pigz -xf "image/${layer#*:}" -C "$root"; done
   mount -t proc proc "$root/proc"
+}
+
+start_image() {
+  local root=$PWD/root config run entrypoint environment
+  unpack_image "$1" "$2"
   run=(env -i "${environment[@]}" chroot --userspec "$(jq -r .config.User <<<"$config")" "$root")
   if [[ $2 != "$native" ]]; then
     cp "$(emulator "$2")" "$root/emulator"

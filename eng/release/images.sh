@@ -73,7 +73,7 @@ add_image() {
 }
 
 for architecture in "${architectures[@]}"; do require_programs "$architecture"; done
-for role in operator agent vm; do
+for role in ${ROLES:-operator agent vm}; do
   say "building the image of the $role"
   mkdir -p "$layout/blobs/sha256"
   manifests=$(for architecture in "${architectures[@]}"; do add_image "$role" "$architecture"; done)
