@@ -1,3 +1,6 @@
+using Colo.Testing;
+using Colo.Testing.Local;
+
 namespace Colo.Backup.Tests;
 
 /// <summary>A real S3 server on the loopback interface, with one bucket.</summary>
@@ -11,9 +14,13 @@ public sealed class SeaweedFs : IAsyncLifetime
 
     public int Port { get; } = LoopbackPort.FindFree();
 
+    /// <summary>More options of `weed server`.</summary>
+    public string[] Arguments { get; init; } = [];
+
     public async ValueTask InitializeAsync()
     {
-        string weed = await TestTarget.InstallAsync("weed");
+        string weed = (await Tool.RunAsync(Path.Combine(Built.Repository, "eng/conda-tool.sh"), ["weed"], TimeSpan.FromMinutes(10)))
+            .EnsureSuccess().Trim();
         await File.WriteAllTextAsync(data.File("s3.json"), $$"""
             {"identities": [
               {"name": "writer", "credentials": [{"accessKey": "{{AccessKey}}", "secretKey": "{{SecretKey}}"}], "actions": ["Admin"]},
@@ -28,7 +35,7 @@ public sealed class SeaweedFs : IAsyncLifetime
             "-master.electionTimeout=500ms", "-master.volumeSizeLimitMB=256", "-volume.max=100",
             "-s3", $"-s3.port={Port}", "-s3.port.iceberg=0", $"-s3.config={data.File("s3.json")}",
             $"-filer.localSocket={data.File("filer")}", $"-s3.localSocket={data.File("s3")}",
-            .. ports.Select(port => $"-{port}={LoopbackPort.FindFree()}"),
+            .. ports.Select(port => $"-{port}={LoopbackPort.FindFree()}"), .. Arguments,
         ]);
         await Eventually.TrueAsync(
             () => server.Process.HasExited ? throw new InvalidOperationException(server.Error) : TryPutAsync(Bucket),

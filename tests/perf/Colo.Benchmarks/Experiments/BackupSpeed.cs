@@ -12,7 +12,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Benchmarks.Experiments;
 
-/// <summary>Compares colo-backup with restic on the same disk, each with a repository in a directory. Also measures its memory.</summary>
+/// <summary>Compares colo-backup with restic on the same disk, in a directory or in a distant bucket. Also measures its memory.</summary>
 internal static class BackupSpeed
 {
     private const int MiB = 1 << 20;
@@ -22,19 +22,23 @@ internal static class BackupSpeed
 
     public static Command Create()
     {
-        Option<int> size =
-            new("--gib") { Description = "size of the disk. The run needs three times the space", DefaultValueFactory = _ => 32 };
-        Option<int> large = new("--memory-gib") { Description = "size of the disk for the peak memory", DefaultValueFactory = _ => 1024 };
-        Command command = new("backup", "Time a full backup, an incremental one and a restore against restic") { size, large };
+        Option<double> size =
+            new("--gib") { Description = "size of the disk. The run needs 2.3 times the space", DefaultValueFactory = _ => 32 };
+        Option<int?> latency = new("--s3-latency-ms") { Description = "use SeaweedFS over TLS with this round-trip time, not a directory" };
+        Option<int> large =
+            new("--memory-gib") { Description = "size of the disk for the peak memory. 0 skips it", DefaultValueFactory = _ => 1024 };
+        Command command = new("backup", "Time a full backup, an incremental one and a restore against restic") { size, latency, large };
         command.SetAction(async (parsed, _) =>
         {
-            bool isFast = await CompareAsync((long)parsed.GetValue(size) << 30);
-            return await MeasureMemoryAsync((long)parsed.GetValue(large) << 30) && isFast ? 0 : 1;
+            await using DistantBucket? bucket = parsed.GetValue(latency) is int ms ? new(TimeSpan.FromMilliseconds(ms)) : null;
+            await (bucket?.StartAsync() ?? Task.CompletedTask);
+            bool isFast = await CompareAsync((long)(parsed.GetValue(size) * 1024) * MiB, bucket);
+            return (parsed.GetValue(large) == 0 || await MeasureMemoryAsync((long)parsed.GetValue(large) << 30)) && isFast ? 0 : 1;
         });
         return command;
     }
 
-    private static async Task<bool> CompareAsync(long sizeBytes)
+    private static async Task<bool> CompareAsync(long sizeBytes, DistantBucket? bucket)
     {
         string program =
             (await Tool.RunAsync(Path.Combine(Built.Repository, "eng/conda-tool.sh"), ["restic"], Longest)).EnsureSuccess().Trim();
@@ -42,34 +46,45 @@ internal static class BackupSpeed
         string diskPath = folder.File("disk.raw"), restored = folder.File("restored");
         using SafeFileHandle file = File.OpenHandle(diskPath, FileMode.CreateNew, FileAccess.ReadWrite, FileShare.ReadWrite);
         long[] pieces = [.. Enumerable.Range(0, (int)(sizeBytes / MiB)).Select(i => (long)i * MiB)];
-        Overwrite(file, pieces);
+        byte[][] hashes = new byte[pieces.Length][];
+        Overwrite(file, pieces, hashes);
         ComputedDisk disk = new(sizeBytes, (at, to) => RandomAccess.Read(file, to.Span, at));
         await using SnapshotServer agent = new();
-        await using BackupServer ours = await BackupServer.StartAsync(folder);
-        async Task<string> ResticAsync(params string[] arguments) => (await Tool.RunAsync(
-            program,
-            ["--repo", folder.File("stock"), "--cache-dir", folder.File("cache"), "--password-file", ours.PasswordFile, .. arguments],
-            Longest)).EnsureSuccess();
+        await using BackupServer ours = await BackupServer.StartAsync(folder, bucket);
+        string[] common =
+        [
+            .. bucket?.ResticArguments ?? ["--repo", folder.File("stock")],
+            "--cache-dir", folder.File("cache"), "--password-file", ours.PasswordFile,
+        ];
+        async Task<string> ResticAsync(params string[] arguments)
+        {
+            await using RunningTool restic = RunningTool.Start(program, [.. common, .. arguments], DistantBucket.ResticKeys);
+            return (await restic.WaitAsync(Longest)).EnsureSuccess();
+        }
 
         await ResticAsync("init");
-        Console.Write($"{sizeBytes >> 30} GiB that compress to half, {await ResticAsync("version")}");
+        Console.WriteLine($"{sizeBytes / MiB / 1024.0} GiB that compress to half, in {bucket?.Description ?? "a directory"}");
+        Console.Write(await ResticAsync("version"));
         Console.WriteLine("             colo-backup    restic   ratio  goal");
         bool isFull =
             await RaceAsync("full backup", 1, () => ours.UploadAsync(agent.Serve(1, disk)), () => ResticAsync("backup", diskPath));
 
         new Random(1).Shuffle(pieces);
         long[] changed = pieces[..(pieces.Length / 100)];
-        Overwrite(file, changed);
+        Overwrite(file, changed, hashes);
         UploadBackupRequest second = agent.Serve(2, disk, (1, [.. changed.Select(at => new BlockRange(at, MiB))]));
         string reference = "";
         bool isIncremental = await RaceAsync(
             "incremental", 20, async () => reference = await ours.UploadAsync(second), () => ResticAsync("backup", diskPath));
 
+        // Each restored disk takes the space of the original.
+        RandomAccess.SetLength(file, 0);
         double seconds = await TimeAsync(() => RestoreAsync(ours, reference, restored));
-        (await Tool.RunAsync("cmp", [diskPath, restored], Longest)).EnsureSuccess();
-        File.Delete(restored);
-        return Report("restore", 1, seconds, await TimeAsync(() => ResticAsync("restore", "latest", "--target", restored)))
-            && isFull && isIncremental;
+        VerifyAndDelete(restored, hashes);
+        bool isRestore = Report("restore", 1, seconds, await TimeAsync(() => ResticAsync("restore", "latest", "--target", restored)));
+        VerifyAndDelete(restored + diskPath, hashes);
+        Console.WriteLine($"Both restored disks equal the original. Peak memory of colo-backup: {ours.PeakBytes / MiB} MiB");
+        return isFull && isIncremental && isRestore;
     }
 
     /// <summary>An incremental backup needs the most memory, because it holds the whole index and two lists of blobs.</summary>
@@ -105,17 +120,36 @@ internal static class BackupSpeed
         }
     }
 
-    private static void Overwrite(SafeFileHandle file, long[] offsets)
+    /// <param name="hashes">One for each MiB of the disk.</param>
+    private static void Overwrite(SafeFileHandle file, long[] offsets, byte[][] hashes)
     {
-        (byte[] random, byte[] digits) = (new byte[MiB / 2], new byte[MiB]);
-        foreach (long at in offsets)
+        ForEachPiece(offsets, (at, digits) =>
         {
-            RandomNumberGenerator.Fill(random);
-            Convert.TryToHexString(random, digits, out _);
-            RandomAccess.Write(file, digits, at);
-        }
+            Span<byte> random = stackalloc byte[16 << 10];
+            for (int filled = 0; filled < MiB; filled += 2 * random.Length)
+            {
+                Random.Shared.NextBytes(random);
+                Convert.TryToHexString(random, digits.AsSpan(filled), out _);
+            }
 
+            hashes[at / MiB] = SHA256.HashData(digits);
+            RandomAccess.Write(file, digits, at);
+        });
         RandomAccess.FlushToDisk(file);
+    }
+
+    private static void VerifyAndDelete(string path, byte[][] hashes)
+    {
+        using SafeFileHandle file = File.OpenHandle(path, options: FileOptions.DeleteOnClose);
+        RandomAccess.GetLength(file).ShouldBe((long)hashes.Length * MiB);
+        ForEachPiece([.. Enumerable.Range(0, hashes.Length).Select(i => (long)i * MiB)], (at, piece) =>
+            SHA256.HashData(piece.AsSpan(0, RandomAccess.Read(file, piece, at))).ShouldBe(hashes[at / MiB], $"{path} at offset {at}"));
+    }
+
+    private static void ForEachPiece(long[] offsets, Action<long, byte[]> use)
+    {
+        using ThreadLocal<byte[]> buffer = new(() => new byte[MiB]);
+        Parallel.ForEach(offsets, new() { MaxDegreeOfParallelism = Environment.ProcessorCount }, at => use(at, buffer.Value!));
     }
 
     private static async Task<bool> RaceAsync(string name, double goal, Func<Task> ours, Func<Task> restic) =>
@@ -129,6 +163,8 @@ internal static class BackupSpeed
 
     private static async Task<double> TimeAsync(Func<Task> run)
     {
+        // A run must not pay for the writeback of the one before.
+        (await Tool.RunAsync("sync", ["--file-system", Path.GetTempPath()], Longest)).EnsureSuccess();
         long start = Stopwatch.GetTimestamp();
         await run();
         return Stopwatch.GetElapsedTime(start).TotalSeconds;

@@ -7,7 +7,7 @@ using Grpc.Net.Client;
 
 namespace Colo.Benchmarks.Stacks;
 
-/// <summary>A colo-backup process with a directory as its target.</summary>
+/// <summary>A colo-backup process with a bucket or else a directory as its target.</summary>
 internal sealed class BackupServer : IAsyncDisposable
 {
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(50);
@@ -16,14 +16,14 @@ internal sealed class BackupServer : IAsyncDisposable
     private readonly GrpcChannel channel;
     private readonly BackupService.BackupServiceClient api;
 
-    private BackupServer(TempDirectory folder)
+    private BackupServer(TempDirectory folder, DistantBucket? bucket)
     {
         (PasswordFile, Target) = (folder.File("password"), Directory.CreateDirectory(folder.File("target")).FullName);
         File.WriteAllText(PasswordFile, "benchmark");
         program = RunningTool.Start(
             Built.Program("Colo.Backup", "colo-backup"),
             [
-                "--directory", Target, "--password-file", PasswordFile,
+                .. bucket?.Arguments ?? ["--directory", Target], "--password-file", PasswordFile,
                 "--grpc-listen", "unix:" + folder.File("grpc"), "--nbd-listen", "unix:" + folder.File("nbd"),
             ]);
         channel = SnapshotServer.Connect(folder.File("grpc"));
@@ -43,9 +43,9 @@ internal sealed class BackupServer : IAsyncDisposable
         }
     }
 
-    public static async Task<BackupServer> StartAsync(TempDirectory folder)
+    public static async Task<BackupServer> StartAsync(TempDirectory folder, DistantBucket? bucket = null)
     {
-        BackupServer server = new(folder);
+        BackupServer server = new(folder, bucket);
         await Eventually.TrueAsync(() => File.Exists(folder.File("grpc")), "colo-backup listens");
         await server.api.ListAsync(new(), new Grpc.Core.CallOptions().WithWaitForReady());
         return server;
