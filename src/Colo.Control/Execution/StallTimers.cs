@@ -30,6 +30,9 @@ public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, 
     /// <summary>The only consumer is on the node of the secondary, which is reachable and in sync.</summary>
     public TimeSpan ConsumerOnSecondary { get; init; }
 
+    /// <summary>The only consumer is on a node that the record does not name. Null: there is no such consumer.</summary>
+    public TimeSpan? ConsumerWithoutCopy { get; init; }
+
     /// <summary>Time since the last attempt to move the primary to this consumer began. Null: there was none.</summary>
     public TimeSpan? SinceFollowAttempt { get; init; }
 
@@ -57,7 +60,7 @@ internal sealed class StallTimers(TimeProvider time)
     private enum Stall
     {
         Lost, Held, Attached, Unfilled, Unreachable, PrimaryUnreachable, DiskSilent, BothDisksSilent, ConsumerAway, Follow, Pair,
-        NextUnreachable,
+        NextUnreachable, ConsumerWithoutCopy,
     }
 
     /// <param name="record">Null if it is unreadable or in doubt.</param>
@@ -97,6 +100,7 @@ internal sealed class StallTimers(TimeProvider time)
             PrimaryDiskSilent = timer.Measure(Stall.DiskSilent, awaitsDisk, primary?.Node),
             CheckpointDelayedByDisk = MeasureCheckpointDelay(isAwaited, secondary),
             ConsumerOnSecondary = timer.Measure(Stall.ConsumerAway, isOnSecondary, (record?.Term, only)),
+            ConsumerWithoutCopy = MeasureWithoutCopy(only is null || record!.Names(only.Node) ? null : only),
             SinceFollowAttempt = SinceFollowAttempt(only),
         };
     }
@@ -129,6 +133,12 @@ internal sealed class StallTimers(TimeProvider time)
 
     private TimeSpan? SinceFollowAttempt(VolumeConsumer? consumer) =>
         Equals(timer.Subject(Stall.Follow), consumer?.Token) ? timer.Elapsed(Stall.Follow) : null;
+
+    private TimeSpan? MeasureWithoutCopy(VolumeConsumer? consumer)
+    {
+        timer.Measure(Stall.ConsumerWithoutCopy, consumer is not null, consumer);
+        return timer.Elapsed(Stall.ConsumerWithoutCopy);
+    }
 
     private TimeSpan MeasureAlone(ObservedReplica? primary, ObservedReplica? secondary)
     {

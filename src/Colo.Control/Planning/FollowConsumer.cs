@@ -40,6 +40,23 @@ internal static class FollowConsumer
         return new[] { TimeSpan.Zero, Delay - input.Stalls.ConsumerOnSecondary, untilRetry }.Max();
     }
 
+    /// <summary>
+    /// The node to which a single copy should move, or null. The scheduler keeps the members of a database apart, and their copies follow.
+    /// A move that has begun needs only the grant, so it outlasts a restart of the operator or an agent.
+    /// </summary>
+    public static string? NodeForSingleCopy(VolumeInput input, VolumeRecord record)
+    {
+        if (record.Consumers is not [var only] || only.Token <= ChosenAtRevision(input, record) || input.Intent.Delete)
+        {
+            return null;
+        }
+
+        bool hasStayed = input.Stalls.ConsumerWithoutCopy >= Delay && input.Fronts.Any(f => f.Node == only.Node && f.Uses(only));
+        bool isAvoided = input.Facts(only.Node) is { IsAvoided: true } && input.Facts(record.Primary) is { IsAvoided: false }
+            && only.Node != input.Spec.Placement.PrimaryNode;
+        return !isAvoided && (record.Secondary.Length == 0 ? hasStayed : record.Secondary == only.Node) ? only.Node : null;
+    }
+
     /// <summary>See <see cref="ReplicatedVolumeStatus.PrimaryChosenAtRevision"/>.</summary>
     public static long? ChosenAtRevision(VolumeInput input, VolumeRecord record)
     {

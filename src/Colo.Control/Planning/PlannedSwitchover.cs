@@ -30,7 +30,10 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
 
         if (input.WantsSingleCopy)
         {
-            return Relocation.Of(input, record) is { Target: { } node } move ? new(node, false, move.Reason) : null;
+            return Relocation.Of(input, record) is { Target: { } node } move
+                && (!move.FollowsConsumer || FollowConsumer.DueIn(input, record) == TimeSpan.Zero)
+                ? new(node, false, move.Reason) { FollowsConsumer = move.FollowsConsumer }
+                : null;
         }
 
         if (input.Facts(record.Secondary) is { Schedulable: false })

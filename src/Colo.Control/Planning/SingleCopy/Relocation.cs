@@ -6,10 +6,12 @@ namespace Colo.Control;
 /// <param name="Target">Null: no node fits, and the reason says why.</param>
 internal sealed record Relocation(string? Target, string Reason)
 {
+    public bool FollowsConsumer { get; private init; }
+
     /// <summary>Null if the copy should stay. A move whose cause has ended is abandoned.</summary>
     public static Relocation? Of(VolumeInput input, VolumeRecord record)
     {
-        Relocation?[] moves = [Requested(input, record), Specified(input, record), Evacuating(input, record)];
+        Relocation?[] moves = [Requested(input, record), Specified(input, record), Evacuating(input, record), Following(input, record)];
         return moves.OfType<Relocation>().OrderBy(move => move.Target is null).FirstOrDefault();
     }
 
@@ -28,6 +30,13 @@ internal sealed record Relocation(string? Target, string Reason)
         { Schedulable: false } => To(node: null, input, record, $"{record.Primary} is cordoned"),
         _ => null,
     };
+
+    /// <summary>The spec does not require this move. So a node that does not fit is no obstacle to report.</summary>
+    private static Relocation? Following(VolumeInput input, VolumeRecord record) =>
+        FollowConsumer.NodeForSingleCopy(input, record) is { } node
+        && To(node, input, record, $"the volume is used on {node}") is { Target: not null } move
+            ? move with { FollowsConsumer = true }
+            : null;
 
     /// <param name="node">Null: any other node.</param>
     private static Relocation? To(string? node, VolumeInput input, VolumeRecord record, string cause)

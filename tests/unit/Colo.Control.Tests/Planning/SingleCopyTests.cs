@@ -13,6 +13,12 @@ public sealed class SingleCopyTests
         Given.Input(Given.Record(), Given.Primary(), Given.Secondary(), Spec) with { Candidates = [A, B] };
     private static readonly VolumeInput Alone =
         Pair with { Record = Given.Record(SecondaryState.None) with { Secondary = "" }, Nodes = [Detached] };
+    private static readonly VolumeInput UsedOnB = Alone with
+    {
+        Record = Alone.Record! with { Revision = 5, Consumers = [new("node-b", 5, ConsumerAccess.Exclusive)] },
+        Fronts = [new("node-b", TimeSpan.Zero, ConsumerAccess.Exclusive, 5)],
+        Stalls = new() { ConsumerWithoutCopy = FollowConsumer.Delay },
+    };
 
     [Fact]
     public void One_node_is_enough_only_for_one_copy()
@@ -70,6 +76,32 @@ public sealed class SingleCopyTests
         Step<VolumeAction.ReplaceRecord>(Alone with { Candidates = [cordoned, B] }).Next.Secondary.ShouldBe("node-b");
         VolumePlanner.Plan(Pair with { Candidates = [cordoned, B] }).State.ShouldBe(VolumeState.SwitchingOver);
         VolumePlanner.Plan(Alone with { Candidates = [cordoned] }).Unapplied!.Message.ShouldContain("there is no other node");
+    }
+
+    [Fact]
+    public void The_copy_follows_its_pod_and_a_new_leader_continues_that_move()
+    {
+        VolumeRecord begun = Step<VolumeAction.ReplaceRecord>(UsedOnB).Next;
+        VolumeInput copied = Pair with { Record = begun with { SecondaryState = SecondaryState.InSync }, Fronts = UsedOnB.Fronts };
+
+        begun.Secondary.ShouldBe("node-b");
+        VolumePlanner.Plan(copied).Actions.ShouldBeEmpty();
+        VolumePlanner.Plan(copied with { Stalls = new() { ConsumerOnSecondary = FollowConsumer.Delay } }).FollowsConsumer.ShouldBeTrue();
+    }
+
+    [Fact]
+    public void The_copy_follows_neither_a_new_pod_nor_to_an_unfit_node_nor_against_the_user()
+    {
+        VolumeInput[] inputs =
+        [
+            UsedOnB with { Stalls = new() { ConsumerWithoutCopy = TimeSpan.Zero } },
+            UsedOnB with { Candidates = [A, B with { Schedulable = false }] },
+            UsedOnB with { Candidates = [A, B with { IsAvoided = true }] },
+            UsedOnB with { Intent = new() { SwitchOverTo = "node-a" } },
+            UsedOnB with { PrimaryChosenAtRevision = 5 },
+        ];
+
+        inputs.Select(VolumePlanner.Plan).ShouldAllBe(plan => plan.Actions.Count == 0 && plan.Unapplied == null);
     }
 
     [Fact]
