@@ -124,12 +124,17 @@ public sealed record VolumeRecord
     [JsonIgnore]
     public bool AwaitsRevert => AwaitsFill && Fill!.Revert is not null;
 
+    /// <summary>No guest has ever used the disk, so the source still has all its content.</summary>
+    [JsonIgnore]
+    public bool AwaitsFirstFill => AwaitsFill && !AwaitsRevert;
+
     /// <summary>
     /// A primary must not be created empty. Older versions do not write <see cref="Initialized"/>, but a second term or a secondary that
-    /// was in sync implies it.
+    /// was in sync implies it. Only a first fill can start again on an empty disk, in a later term.
     /// </summary>
     [JsonIgnore]
-    public bool MayHoldData => Initialized || Term > 1 || SecondaryState is SecondaryState.InSync or SecondaryState.Stale;
+    public bool MayHoldData =>
+        Initialized || (Term > 1 && !AwaitsFirstFill) || SecondaryState is SecondaryState.InSync or SecondaryState.Stale;
 
     public static string NewRecordId() => Guid.NewGuid().ToString("N");
 

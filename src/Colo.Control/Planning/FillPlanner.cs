@@ -155,7 +155,7 @@ internal static class FillPlanner
         return primary?.FillReport is { } report && (report.Source, report.SourceUid) == wanted ? report : null;
     }
 
-    private static string? SourceFault(VolumeInput input) => input.Spec.Source switch
+    internal static string? SourceFault(VolumeInput input) => input.Spec.Source switch
     {
         { IsEmpty: true } => "spec.source is empty. Set it again, or delete the volume.",
         { Snapshot: not null } => input.SourceSnapshot is { Location: not null } ? null

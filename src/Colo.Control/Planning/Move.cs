@@ -131,7 +131,8 @@ internal sealed record Move(string Message, params VolumeAction[] Actions)
 
         TimeSpan unfilled = Replacement.IsAttached(input.Replica(record.Primary)!) ? TimeSpan.Zero : input.Stalls.SecondaryUnfilled;
         TimeSpan?[] outages = [secondary.PoolFailingFor, secondary.SilentFor, input.Stalls.SecondaryUnreachable, unfilled];
-        return record.SecondaryState != SecondaryState.InSync && outages.Max() >= Replacement.GoneGrace;
+        return record.SecondaryState != SecondaryState.InSync
+            && (outages.Max() >= Replacement.GoneGrace || FillRecovery.GivesUpSecondary(input, record, secondary));
     }
 
     private static bool AreAgentsAble(VolumeInput input, VolumeRecord record, string target) =>

@@ -60,7 +60,7 @@ internal static class NewVolume
     public static bool WasNeverServed(VolumeInput input, VolumeRecord record, ObservedReplica? secondary)
     {
         bool hasSecondCopy = secondary is { State: not ReplicaState.Absent } || input.Holders.Contains(record.Secondary);
-        return input.Candidates is not null && record is { RecordId.Length: > 0, MayHoldData: false } && !hasSecondCopy;
+        return input.Candidates is not null && record is { RecordId.Length: > 0, Term: 1, MayHoldData: false } && !hasSecondCopy;
     }
 
     /// <summary>

@@ -33,6 +33,7 @@ public static class Replacement
                     $"neither {record.Primary} nor {record.Secondary} is schedulable",
                 null when secondary is { Answers: false } && secondary.SilentFor >= GoneGrace => $"the node {record.Secondary} is gone",
                 _ when primary.Connected && record.SecondaryState == SecondaryState.InSync => null, // Only its agent's calls fail.
+                _ when FillRecovery.GivesUpSecondary(input, record, secondary) => $"{record.Secondary} does not answer during the fill",
                 _ when StaysAway(secondary, input.Stalls, input.Spec.Failover.ReplaceAfter) =>
                     $"{record.Secondary} has been unavailable for {input.Spec.Failover.ReplaceAfter} (spec.failover.replaceAfter)",
                 _ when StaysUnfilled(input, primary, secondary) && Leftovers(input, record).Count() < MaxFailedMoves =>
@@ -118,6 +119,7 @@ public static class Replacement
         IsAttached(primary) ? new VolumeAction.DetachSecondary(primary.Node, record.Term)
             : Leftovers(input, record).FirstOrDefault(
                 l => l.MayHaveOwnWrites && l.Node == target && input.TrustedNodes.Contains(target)) is { } setAside ? setAside
+            : FillRecovery.IsAbandoned(record, input.Replica(target)) ? new VolumeAction.DeleteReplica(target, record.Term, record)
             : new VolumeAction.ReplaceRecord(
                 record, record with { Secondary = target, SecondaryState = SecondaryState.Syncing, Initialized = true }, reason);
 

@@ -97,7 +97,7 @@ public static class VolumePlanner
             VolumeState.PrimaryLost when NewVolume.WasNeverServed(input, record, secondary) =>
                 NewVolume.PlaceAgain(input, record, failover.Verdict, steps),
             _ when lostCheckpoint is not null => steps.WithoutCheckpoint(state, lostCheckpoint, givesUpCheckpoint),
-            VolumeState.PrimaryLost => steps.Lost(),
+            VolumeState.PrimaryLost => FillRecovery.Restart(input, record, primary) ?? steps.Lost(),
             VolumeState.Promoting => steps.Promote(),
             VolumeState.PrimaryUnprepared => steps.Prepare(),
             VolumeState.PrimaryWaiting => Wait(

@@ -201,11 +201,11 @@ public sealed class ClusterWatch : IDisposable
 
     private void NoteRestoreSign(ResourceChange<ReplicatedVolume> change)
     {
-        if (change.New is not { Value.Status: null or { Initialized: not true } } unused)
+        if (change.New is not { } unused || MayHaveServed(unused.Value.Status))
         {
             restoreSigns.TryRemove((change.New ?? change.Old)!.Uid, out _);
         }
-        else if (change.Old is { Value.Status.Initialized: true } served && served.Uid == unused.Uid)
+        else if (change.Old is { } served && MayHaveServed(served.Value.Status) && served.Uid == unused.Uid)
         {
             restoreSigns[unused.Uid] = RestoreSign.HasServed;
         }
@@ -214,6 +214,9 @@ public sealed class ClusterWatch : IDisposable
             restoreSigns.TryAdd(unused.Uid, RestoreSign.FoundAtStart);
         }
     }
+
+    private static bool MayHaveServed(ReplicatedVolumeStatus? status) =>
+        status is { Initialized: true, RecordFill: null or { State: FillState.Complete } or { Round: > 0 } };
 
     /// <summary>A standby may take over after a restore of etcd. It must know what the record said before.</summary>
     private void NoteRestoredRecord(ResourceChange<ReplicatedVolume> change)
