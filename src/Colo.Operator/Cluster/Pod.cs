@@ -14,6 +14,8 @@ internal sealed record PodStatus(string? Phase);
 
 internal sealed record PodSpec
 {
+    public string? NodeName { get; init; }
+
     /// <summary>Each has a name, and one member that is named after its source.</summary>
     public IReadOnlyList<JsonObject> Volumes { get; init; } = [];
 

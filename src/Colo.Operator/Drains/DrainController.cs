@@ -9,10 +9,10 @@ namespace Colo.Operator.Drains;
 
 /// <summary>Creates and removes the guards that <see cref="DrainPlanner"/> wants. The volumes' own planner moves the copies.</summary>
 internal sealed partial class DrainController(
-    ClusterWatch cluster, SnapshotWatch snapshots, DrainGuards guards, EventRecorder events, OperatorOptions options, TimeProvider time,
-    ILogger<DrainController> log) : IControllerSource, IReconciler
+    ClusterWatch cluster, SnapshotWatch snapshots, DrainGuards guards, OperatorPods operatorPods, EventRecorder events,
+    OperatorOptions options, TimeProvider time, ILogger<DrainController> log) : IControllerSource, IReconciler
 {
-    /// <summary>A pass makes no API call unless a guard must change.</summary>
+    /// <summary>A pass makes no API call unless a guard must change, or the last one is gone in a drain.</summary>
     private static readonly TimeSpan PassInterval = TimeSpan.FromMilliseconds(500);
 
     private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(5);
@@ -54,6 +54,11 @@ internal sealed partial class DrainController(
 
         ReportWaits(plans);
         failures.ThrowIfAny();
+        if (guarded.Length == 0 && !guards.Names.Any())
+        {
+            await operatorPods.LeaveIfStrandedAsync([.. nodes.Values.Where(node => node.IsDraining).Select(node => node.Name)], token);
+        }
+
         return ReconcileResult.After(PassInterval);
     }
 

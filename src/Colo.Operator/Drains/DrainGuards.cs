@@ -111,6 +111,6 @@ internal sealed class DrainGuards(IKubernetes api, OperatorOptions options, Time
 
     private TimeSpan? AgeOf(Resource<Pod> pod) => time.GetUtcNow().UtcDateTime - pod.Metadata.CreationTimestamp?.ToUniversalTime();
 
-    private Task<Resource<JsonObject>> TemplateAsync(CancellationToken token) =>
+    internal Task<Resource<JsonObject>> TemplateAsync(CancellationToken token) =>
         templates.GetAsync(new(options.Namespace, options.DrainGuard), token);
 }

@@ -40,6 +40,39 @@ public sealed class DrainGuardTests(KubeApiServerFixture kube) : ClusterTest(kub
         await guest.VerifyAsync();
     }
 
+    [Fact, Trait("Run", "rare")]
+    public async Task The_last_pod_of_the_operator_leaves_a_drained_node_only_after_the_last_guard()
+    {
+        await Cluster.InstallAsync(["drain-guard.yaml"]);
+        await HostNodesAsync("a");
+        await CreateOperatorPodAsync("last", Cluster.Namespace, Cluster.Node("a"));
+        await CreateOperatorPodAsync("replacement", Cluster.Namespace, node: "");
+        await CreateOperatorPodAsync("foreign", "other-release", Cluster.Node("a"));
+        await HostOperatorAsync($"--drain-guard={Cluster.Namespace}-colo-operator-drain-guard");
+        await Cluster.CreateVolumeAsync("v", "size: 16Mi, replicas: 1");
+        await StartGuardAsync("a");
+        await PatchNodeAsync("a", """{"spec": {"unschedulable": true}}""");
+        await Cluster.EventAsync($"colo-drain-guard-{Cluster.Node("a")}", "DrainWaits");
+        (await IsDeletedAsync("last")).ShouldBeFalse();
+
+        await PatchNodeAsync("a", """{"metadata": {"annotations": {"colo.dev/allow-drain": "true"}}}""");
+
+        await Eventually.TrueAsync(() => IsDeletedAsync("last"), "the operator's pod is deleted");
+        (await Cluster.Server.SendAsync(HttpMethod.Get, GuardOn("a"))).Code.ShouldBe(HttpStatusCode.NotFound);
+        (await IsDeletedAsync("foreign")).ShouldBeFalse();
+    }
+
+    private Task CreateOperatorPodAsync(string name, string release, string node) => Cluster.CreateAsync(
+        $"/api/v1/namespaces/{Cluster.Namespace}/pods",
+        $$"""
+        {"metadata": {"name": "{{name}}", "labels": {"app.kubernetes.io/name": "colo-operator",
+          "app.kubernetes.io/instance": "{{release}}", "app.kubernetes.io/component": "operator"} },
+          "spec": {"nodeName": "{{node}}", "serviceAccountName": "colo-agent", "containers": [{"name": "c", "image": "none"}]} }
+        """);
+
+    private async Task<bool> IsDeletedAsync(string pod) =>
+        (await Cluster.Server.SendAsync(HttpMethod.Get, Cluster.PodPath(pod))).Body["metadata"]!["deletionTimestamp"] is not null;
+
     private string GuardOn(string letter) => $"/api/v1/namespaces/{Cluster.Namespace}/pods/colo-drain-guard-{Cluster.Node(letter)}";
 
     private Task StartGuardAsync(string letter) =>
