@@ -6,6 +6,8 @@ internal sealed class KeyedTimer<TKey>(TimeProvider time)
 {
     private readonly Dictionary<TKey, (long At, object? Subject, TimeSpan Sum)> timers = [];
 
+    public IEnumerable<TKey> Keys => timers.Keys;
+
     /// <summary>Time since the start or the last step. Null: the timer is stopped.</summary>
     public TimeSpan? Elapsed(TKey key) => timers.ContainsKey(key) ? time.GetElapsedTime(timers[key].At) : null;
 

@@ -13,7 +13,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     private const long MaxWithoutRecord = 1L << 40;
 
     /// <summary>Failed calls are retried within this time. A longer pause does not show that the fault has lasted.</summary>
-    private static readonly TimeSpan LongestRetryPause = TimeSpan.FromSeconds(6);
+    internal static readonly TimeSpan LongestRetryPause = TimeSpan.FromSeconds(6);
 
     private readonly KeyedTimer<(Timed What, string Node)> timer = new(time);
     private readonly Dictionary<string, long> reportedRevisions = new(StringComparer.Ordinal);

@@ -35,6 +35,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     private static readonly TimeSpan SilenceCheck = TimeSpan.FromMilliseconds(200);
 
     private readonly VolumeObserver observer = new(uid, agents, store, time);
+    private readonly MoveFailures moveFailures = new(time);
     private readonly DateTimeOffset observedSince = time.GetUtcNow();
     private (string Actions, TimeSpan Wait, long Since)? backoff;
     private string? lastFailure;
@@ -171,6 +172,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             DeletionAwaits = request.DeletionAwaits,
             Group = request.Group,
             Stalls = observer.Stalls,
+            FailedTargets = moveFailures.Update(seen.Record, seen.Replicas),
             NewestRecord = observer.NewestRecord,
             IsRecordConfirmed = observer.IsRecordConfirmed,
             TrustedNodes = ReportTrust.Parse(
@@ -309,6 +311,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         }
 
         observer.Timers.NoteAttempt(plan.State);
+        moveFailures.NoteAttempt(plan);
         if (failure is null)
         {
             Succeeded(plan);

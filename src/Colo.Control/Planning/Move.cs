@@ -117,6 +117,7 @@ internal sealed record Move(string Message, params VolumeAction[] Actions)
             { IsAvailable: false } when outages.Max() >= Replacement.GoneGrace => "that node is unavailable",
             { Answers: true } when !AreAgentsAble(input, record, next.Node) => "an agent is too old",
             _ when IsSecondaryLost(input, record) => $"the copy on {record.Secondary} is lost",
+            _ when (primary.Move is null || !next.IsUsable) && Replacement.GivesUpTarget(input, record) => "the copy keeps failing",
             _ => null,
         };
     }

@@ -69,7 +69,25 @@ public static class Replacement
         && new[] { secondary.PoolFailingFor, secondary.SilentFor, stalls.SecondaryUnreachable }.Max() >= replaceAfter;
 
     public static string? Target(VolumeInput input, VolumeRecord record, out string refusal) =>
-        Target(input, record, Gathering.Successor(input, record) ?? input.Spec.Placement.SecondaryNode, out refusal);
+        Target(input, record, Gathering.Successor(input, record) ?? input.Spec.Placement.SecondaryNode, out refusal) is { } best
+            ? AlternativeTo(best, input, record) ?? best
+            : null;
+
+    /// <summary>True if the move keeps failing, and should begin again on another node.</summary>
+    internal static bool GivesUpTarget(VolumeInput input, VolumeRecord record) =>
+        AlternativeTo(record.NextSecondary, input, record) is not null && Leftovers(input, record).Count() < MaxFailedMoves;
+
+    /// <summary>Null unless moves to the node keep failing. The disks of a VM must not choose different nodes.</summary>
+    private static string? AlternativeTo(string node, VolumeInput input, VolumeRecord record)
+    {
+        if (!input.FailedTargets.Contains(node) || input.Group is not null)
+        {
+            return null;
+        }
+
+        NodeFacts[] others = [.. input.Candidates!.Where(n => n.Name == record.Primary || !input.FailedTargets.Contains(n.Name))];
+        return Target(input with { Candidates = others }, record, input.Spec.Placement.SecondaryNode, out _);
+    }
 
     /// <summary>If the preferred node does not fit, returns another one. A second copy matters more than its place.</summary>
     /// <remarks>A volume without a second copy also takes a node that has no room for its snapshots.</remarks>

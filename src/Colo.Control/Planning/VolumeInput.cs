@@ -83,6 +83,9 @@ public sealed record VolumeInput(
 
     public Stalls Stalls { get; init; }
 
+    /// <summary>Nodes to which a <see cref="Move"/> keeps failing.</summary>
+    public IReadOnlyCollection<string> FailedTargets { get; init; } = [];
+
     public VerifyStatus? Verify { get; init; }
 
     public DateTimeOffset Now { get; init; }

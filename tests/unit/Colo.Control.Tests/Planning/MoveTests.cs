@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Microsoft.Extensions.Time.Testing;
 
 namespace Colo.Control.Tests.Planning;
 
@@ -162,6 +163,28 @@ public sealed class MoveTests
     [Fact]
     public void A_copy_does_not_move_to_a_node_that_has_no_room_for_its_snapshots() =>
         Written(Plan(Input(Given.Record(), Given.Primary() with { SnapshotBytes = 1L << 40 }, Given.Secondary()))).ShouldBeNull();
+
+    [Theory]
+    [InlineData(13, 5, true)]
+    [InlineData(3, 3600, false)]
+    public void A_move_that_keeps_failing_tries_another_node_if_one_fits(int attempts, int secondsEach, bool isGivenUp)
+    {
+        FakeTimeProvider time = new();
+        MoveFailures failures = new(time);
+        VolumeInput input = Input(Moving, Given.Primary(), Given.Secondary(), Given.Empty("node-c"));
+        for (int attempt = 0; attempt < attempts; attempt++)
+        {
+            failures.NoteAttempt(Plan(input));
+            time.Advance(TimeSpan.FromSeconds(secondsEach));
+        }
+
+        input = input with { FailedTargets = failures.Update(Moving, input.Nodes) };
+        Plan(input).Actions.ShouldContain(Step(MoveStep.Copy));
+
+        input = input with { Candidates = [A, B, C, PlacementTests.Node("node-d") with { CanMove = true, IsAvoided = true }] };
+        Written(Plan(input)).ShouldBe(isGivenUp ? Given.Record() : null);
+        Plan(input with { Record = Given.Record() }).NewCopies.ShouldBe([isGivenUp ? "node-d" : "node-c"]);
+    }
 
     private static ObservedReplica Primary(MoveState state) =>
         Given.Primary() with { PeerNode = "node-b", Move = new() { Node = "node-c", State = state } };
