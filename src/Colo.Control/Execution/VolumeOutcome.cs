@@ -78,13 +78,16 @@ public sealed record ReconcileDecision(
         ? new[] { record.Primary, record.Secondary }.Where(node => node.Length > 0)
         : [];
 
-    /// <summary>The state as a log entry. It omits messages that keep changing while the state lasts.</summary>
+    /// <summary>The state as a log entry. A fixed text replaces messages that keep changing while the state lasts.</summary>
     public VolumeEvent StateEvent => Plan switch
     {
         null => new("RecordUnreadable", Seen.RecordFault!, IsWarning: true),
-        { State: VolumeState.PrimarySuspect or VolumeState.SecondaryLost or VolumeState.PrimaryLost or VolumeState.Syncing } =>
-            new(Plan.State.ToString(), ""),
-        { Fill: { } fill, HasCompleteCopies: true } => new(fill.Step == FillStep.Failed ? "FillFailed" : "Filling", fill.Message),
+        { State: VolumeState.PrimarySuspect } => new(Plan.State.ToString(), "the primary may have failed"),
+        { State: VolumeState.PrimaryLost } => new(Plan.State.ToString(), "the primary has failed, and no copy may take over"),
+        { State: VolumeState.SecondaryLost } => new(Plan.State.ToString(), "no secondary is available"),
+        { State: VolumeState.Syncing } => new(Plan.State.ToString(), "the secondary is being resynced"),
+        { Fill: { } fill, HasCompleteCopies: true } => new(
+            fill.Step == FillStep.Failed ? "FillFailed" : "Filling", fill.Message.Length > 0 ? fill.Message : "the volume is being filled"),
         _ => new(Plan.State.ToString(), Plan.Message),
     };
 
