@@ -117,6 +117,7 @@ internal sealed record Move(string Message, params VolumeAction[] Actions)
             { IsAvailable: false } when outages.Max() >= Replacement.GoneGrace => "that node is unavailable",
             { Answers: true } when !AreAgentsAble(input, record, next.Node) => "an agent is too old",
             _ when IsSecondaryLost(input, record) => $"the copy on {record.Secondary} is lost",
+            _ when (primary.Move is null || !next.IsUsable) && Replacement.GivesUpTarget(input, record) => "the copy keeps failing",
             _ => null,
         };
     }
@@ -131,7 +132,8 @@ internal sealed record Move(string Message, params VolumeAction[] Actions)
 
         TimeSpan unfilled = Replacement.IsAttached(input.Replica(record.Primary)!) ? TimeSpan.Zero : input.Stalls.SecondaryUnfilled;
         TimeSpan?[] outages = [secondary.PoolFailingFor, secondary.SilentFor, input.Stalls.SecondaryUnreachable, unfilled];
-        return record.SecondaryState != SecondaryState.InSync && outages.Max() >= Replacement.GoneGrace;
+        return record.SecondaryState != SecondaryState.InSync
+            && (outages.Max() >= Replacement.GoneGrace || FillRecovery.GivesUpSecondary(input, record, secondary));
     }
 
     private static bool AreAgentsAble(VolumeInput input, VolumeRecord record, string target) =>
