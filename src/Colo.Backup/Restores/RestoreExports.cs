@@ -15,8 +15,8 @@ internal sealed class RestoreExports(TlsOptions tls, TimeProvider time, ILogger<
 
     private static readonly TimeSpan IdleLifetime = TimeSpan.FromMinutes(10);
 
-    /// <summary>The cause of a failed read is reported for this long.</summary>
-    private static readonly TimeSpan FailureLifetime = TimeSpan.FromSeconds(30);
+    /// <summary>The cause of a failed read is reported for this long. The next read of a silent store fails within that time.</summary>
+    private static readonly TimeSpan FailureLifetime = TimeSpan.FromMinutes(1);
 
     private readonly ConcurrentDictionary<(string Reference, bool SkipsDamaged), Entry> byReference = new();
     private int connections;

@@ -58,6 +58,7 @@ internal sealed class Pruner(
             }
             catch (BackupException e)
             {
+                failures.Inc();
                 log.Report("searching for repositories to prune", e);
             }
         }
@@ -93,8 +94,9 @@ internal sealed class Pruner(
         }
     }
 
+    /// <summary>A note that was written while a clock was ahead must not wait for its date.</summary>
     private bool IsDue(StoredFile note) =>
-        options.PruneInterval == TimeSpan.Zero || time.GetUtcNow() - note.Written >= options.PruneInterval;
+        options.PruneInterval == TimeSpan.Zero || (time.GetUtcNow() - note.Written).Duration() >= options.PruneInterval;
 
     private async Task<bool> PruneAsync(Repository repository, CancellationToken token)
     {

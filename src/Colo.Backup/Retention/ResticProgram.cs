@@ -16,7 +16,8 @@ internal sealed class ResticProgram(BackupOptions options, IObjectStore store)
     private const int MaxErrorLength = 400;
 
     /// <summary>restic prints the store's answer, which may quote these.</summary>
-    private static readonly string[] KeyVariables = ["AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_ACCESS_KEY_ID"];
+    private static readonly string[] KeyVariables =
+        ["HTTPS_PROXY", "AWS_CONTAINER_AUTHORIZATION_TOKEN", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_ACCESS_KEY_ID"];
 
     public async Task PruneAsync(Repository repository, CancellationToken token)
     {

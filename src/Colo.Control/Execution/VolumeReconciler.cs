@@ -36,7 +36,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
 
     private readonly VolumeObserver observer = new(uid, agents, store, time);
     private readonly MoveFailures moveFailures = new(time);
-    private readonly DateTimeOffset observedSince = time.GetUtcNow();
+    private readonly long observedSince = time.GetTimestamp();
     private (string Actions, TimeSpan Wait, long Since)? backoff;
     private string? lastFailure;
 
@@ -177,9 +177,11 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             IsRecordConfirmed = observer.IsRecordConfirmed,
             TrustedNodes = ReportTrust.Parse(
                 request.Volume.Metadata.Annotations?.GetValueOrDefault(ReportTrust.Annotation), observer.NewestRecord),
-            Verify = VolumeStatusBuilder.Verify(request.Volume.Status?.Verify, primary, time.GetUtcNow()),
+            Verify = VerifySchedule.WithoutFutureEnd(
+                VolumeStatusBuilder.Verify(request.Volume.Status?.Verify, primary, time.GetUtcNow()), request.Volume.Status?.Verify,
+                time.GetUtcNow()),
             Now = time.GetUtcNow(),
-            ObservedSince = observedSince,
+            ObservedSince = time.GetUtcNow() - time.GetElapsedTime(observedSince),
         };
     }
 

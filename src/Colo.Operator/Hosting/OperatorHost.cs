@@ -214,10 +214,12 @@ public static class OperatorHost
             services.AddSingleton<NamespaceLimit>();
             services.AddSingleton<DriverVolumes>();
             services.AddSingleton<StorageWatch>();
+            services.AddSingleton<ReleasedSources>();
             services.AddSingleton<Provisioner>();
             services.AddSingleton<Resizer>();
             services.AddSingleton<ClassPublisher>();
             services.AddSingleton<IControllerSource, FormerProvisioner>();
+            services.AddSingleton<IControllerSource, DeletedClaims>();
             services.AddSingleton<IControllerSource, DriverLabels>();
             services.AddSingleton<IControllerSource, StorageControllers>();
         }
@@ -239,6 +241,7 @@ public static class OperatorHost
         if (options.Csi)
         {
             services.AddSingleton<ServedTypes>().AddSingleton<DriverSnapshots>();
+            services.AddSingleton<PendingRestores>().AddSingleton<IPendingRestores>(s => s.GetRequiredService<PendingRestores>());
             services.AddSingleton<SnapshotCalls>().AddSingleton<GroupControllerService>();
             services.AddSingleton<CloneSnapshots>().AddSingleton<IControllerSource>(s => s.GetRequiredService<CloneSnapshots>());
             services.AddSingleton<IControllerSource, ScheduleController>();

@@ -96,6 +96,7 @@ public sealed class TenantPolicyTests(AdmissionPolicies policies) : IAsyncLifeti
     [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/snapshot-id': '1'}}}", "delete replicatedvolumesnapshots.colo.dev")]
     [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/group-ids': 'a=1'}}}", "delete replicatedvolumesnapshots.colo.dev")]
     [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/keep-backup': 'true', 'example.com/note': 'a'}}}")]
+    [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/check-backup': 'repair-1'}}}")]
     [InlineData(Schedule, "{'spec': {'keep': {'last': 1}}}",
         "create volumesnapshots.snapshot.storage.k8s.io", "delete volumesnapshots.snapshot.storage.k8s.io")]
     [InlineData(Schedule, "{'spec': {'group': true}}",

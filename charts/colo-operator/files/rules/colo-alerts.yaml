@@ -69,14 +69,22 @@ groups:
           runbook: Check that the node reaches the API server, and that its pool accepts writes.
           runbook_url: http://localhost:4173/runbooks/ColoVolumeSuspended.html
       - alert: ColoPoolNearlyFull
-        expr: min by (node, pool) (colo_pool_free_bytes / (colo_pool_total_bytes > 0)) < 0.15
+        expr: |-
+          min by (node, pool) (colo_pool_free_bytes / (colo_pool_total_bytes > 0)) < 0.15
+          or min by (node, pool) (
+            clamp_min(colo_pool_snapshot_room_bytes < colo_pool_snapshot_headroom_bytes, 0) / (colo_pool_total_bytes > 0))
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: >-
-            Only {{ $value | humanizePercentage }} of pool {{ $labels.pool }} on {{ $labels.node }} is free
-          description: If this pool runs full, its volumes lose their protection. If their other pool is full too, writes fail.
-          runbook: Grow the pool's filesystem, delete unused claims, or remove the files of other programs.
+            Only {{ $value | humanizePercentage }} of pool {{ $labels.pool }} on {{ $labels.node }} is left
+            {{- $pool := printf "{node=%q,pool=%q}" $labels.node $labels.pool }}
+            {{- with printf "colo_pool_snapshot_bytes%s / colo_pool_total_bytes > 0" $pool | query -}}
+            , and snapshots take {{ . | first | value | humanizePercentage }}{{ end }}
+          description: >-
+            If this pool runs full, its volumes lose their protection. If their other pool is full too, writes fail.
+            Snapshots cannot use the space that volumes have reserved.
+          runbook: Grow the pool's filesystem, delete snapshots or unused claims, or remove the files of other programs.
           runbook_url: http://localhost:4173/runbooks/ColoPoolNearlyFull.html
       # Processes can share a certificate, so each job has one alert.
       - alert: ColoCertificateExpiresSoon

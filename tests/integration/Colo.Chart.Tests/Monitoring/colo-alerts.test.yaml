@@ -536,6 +536,32 @@ tests:
         exp_samples:
           - labels: 'ALERTS{alertname="ColoPoolNearlyFull",alertstate="firing",node="a",pool="default",severity="warning"}'
             value: 1
+  - name: ColoPoolNearlyFull names the share of snapshots that lack their headroom, although half of the pool is free
+    interval: 30s
+    input_series:
+      - series: 'colo_pool_free_bytes{node="a",pool="default"}'
+        values: '500x20'
+      - series: 'colo_pool_total_bytes{node="a",pool="default"}'
+        values: '1000x20'
+      - series: 'colo_pool_snapshot_bytes{node="a",pool="default"}'
+        values: '400x20'
+      - series: 'colo_pool_snapshot_room_bytes{node="a",pool="default"}'
+        values: '100x9 50x10'
+      - series: 'colo_pool_snapshot_headroom_bytes{node="a",pool="default"}'
+        values: '100x20'
+    alert_rule_test:
+      - {alertname: ColoPoolNearlyFull, eval_time: 4m, exp_alerts: []}
+      - alertname: ColoPoolNearlyFull
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {node: a, pool: default, severity: warning}
+            exp_annotations:
+              summary: Only 5% of pool default on a is left, and snapshots take 40%
+              description: >-
+                If this pool runs full, its volumes lose their protection. If their other pool is full too, writes fail.
+                Snapshots cannot use the space that volumes have reserved.
+              runbook: Grow the pool's filesystem, delete snapshots or unused claims, or remove the files of other programs.
+              runbook_url: http://localhost:4173/runbooks/ColoPoolNearlyFull.html
   - name: ColoPoolNearlyFull does not fire for a pool with room, nor for one that has failed
     interval: 30s
     input_series:
