@@ -30,6 +30,9 @@ internal sealed class PoolSpace(string name, string directory)
     private long limitBytes;
     private long headroomBytes;
 
+    /// <summary>By UID, the room that a replica must leave to the snapshots of the others.</summary>
+    private Dictionary<string, long> withheldBytes = [];
+
     public Func<IReadOnlyList<Reservation>> Reservations { get; set; } = () => [];
 
     public ILayerRoom RoomOf(string uid) => new Room(this, uid);
@@ -42,19 +45,39 @@ internal sealed class PoolSpace(string name, string directory)
         {
             long takenBefore = Volatile.Read(ref takenBytes);
             Reservation[] copies = [.. Reservations().Select(copy => copy.Uid == candidate ? copy with { HasLayers = true } : copy)];
-            SnapshotSpace space = Array.Exists(copies, copy => copy.HasLayers) ? SpaceBeside(copies) : default;
+            List<(Reservation Copy, long DataBytes)> layered = [];
+            SnapshotSpace space = Array.Exists(copies, copy => copy.HasLayers) ? SpaceBeside(copies, layered) : default;
+            Dictionary<string, long> withheld = Withhold(space, layered);
             lock (guard)
             {
-                (limitBytes, headroomBytes) = (takenBefore + space.RoomBytes, space.HeadroomBytes);
+                (limitBytes, headroomBytes, withheldBytes) = (takenBefore + space.RoomBytes, space.HeadroomBytes, withheld);
             }
 
             return space;
         }
     }
 
-    private SnapshotSpace SpaceBeside(Reservation[] copies)
+    /// <summary>
+    /// Each replica keeps its part of the headroom while its snapshots are below their share of the space. So the volume that has taken
+    /// the room runs out first.
+    /// </summary>
+    private static Dictionary<string, long> Withhold(SnapshotSpace space, List<(Reservation Copy, long DataBytes)> layered)
     {
-        long unwrittenBytes = 0, growthBytes = 0;
+        double allData = Math.Max(1, layered.Sum(one => one.DataBytes)), allDisks = Math.Max(1, layered.Sum(one => one.Copy.DiskBytes));
+        long KeptFor((Reservation Copy, long DataBytes) one) => (long)Math.Clamp(
+            ((space.RoomBytes + space.UsedBytes) * (one.Copy.DiskBytes / allDisks)) - one.Copy.SnapshotBytes,
+            0,
+            space.HeadroomBytes * (one.DataBytes / allData));
+
+        long allKept = Math.Min(layered.Sum(KeptFor), space.RoomBytes);
+        return layered.DistinctBy(one => one.Copy.Uid, StringComparer.Ordinal)
+            .ToDictionary(one => one.Copy.Uid, one => Math.Max(0, allKept - KeptFor(one)), StringComparer.Ordinal);
+    }
+
+    /// <param name="layered">Receives the replicas that have snapshots.</param>
+    private SnapshotSpace SpaceBeside(Reservation[] copies, List<(Reservation Copy, long DataBytes)> layered)
+    {
+        long unwrittenBytes = 0;
         foreach (Reservation copy in copies)
         {
             (long diskBytes, long bufferBytes) = WrittenBy(copy);
@@ -62,14 +85,14 @@ internal sealed class PoolSpace(string name, string directory)
             unwrittenBytes += copy.HasLayers ? copy.DiskBytes / TableDivisor : 0;
 
             // Only the newest layer grows, and holes take no space in it.
-            growthBytes += copy.HasLayers ? diskBytes : 0;
+            layered.AddRange(copy.HasLayers ? [(copy, diskBytes)] : []);
         }
 
         // The free space is read last, so that a write in between makes the room smaller and not larger.
         DriveInfo drive = new(directory);
         long total = drive.TotalSize;
         long room = drive.AvailableFreeSpace - unwrittenBytes - Math.Min(MaxMarginBytes, total / MarginDivisor);
-        long headroom = Math.Min(growthBytes, total / HeadroomDivisor);
+        long headroom = Math.Min(layered.Sum(one => one.DataBytes), total / HeadroomDivisor);
         long reserved = copies.Sum(copy => copy.DiskBytes + copy.BufferBytes);
         return new(copies.Sum(copy => copy.SnapshotBytes), room, headroom, total - reserved - (room - headroom));
     }
@@ -89,11 +112,11 @@ internal sealed class PoolSpace(string name, string directory)
         }
     }
 
-    private bool TryTake(long bytes)
+    private bool TryTake(string uid, long bytes)
     {
         lock (guard)
         {
-            bool fits = takenBytes + bytes <= limitBytes;
+            bool fits = takenBytes + bytes <= limitBytes - withheldBytes.GetValueOrDefault(uid);
             takenBytes += fits ? bytes : 0;
             return fits;
         }
@@ -111,7 +134,7 @@ internal sealed class PoolSpace(string name, string directory)
         await refreshed.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
         // If the pool has failed, the write itself returns the right error.
-        return refreshed.IsFaulted || TryTake(bytes);
+        return refreshed.IsFaulted || TryTake(uid, bytes);
     }
 
     /// <summary>A fetch may use half of the headroom, so that an equal pool can take the snapshots that another one has accepted.</summary>
@@ -138,7 +161,7 @@ internal sealed class PoolSpace(string name, string directory)
 
     private sealed class Room(PoolSpace pool, string uid) : ILayerRoom
     {
-        public ValueTask<bool> TryTakeAsync(long bytes) => pool.TryTake(bytes) ? new(true) : pool.MeasureAndTryTakeAsync(uid, bytes);
+        public ValueTask<bool> TryTakeAsync(long bytes) => pool.TryTake(uid, bytes) ? new(true) : pool.MeasureAndTryTakeAsync(uid, bytes);
 
         public Task RequireForSnapshotAsync() => pool.RequireAsync(uid, headroomDivisor: 1);
 

@@ -40,6 +40,35 @@ public class SnapshotSpaceTests
         }
     }
 
+    [Fact]
+    public async Task The_snapshots_of_a_busy_volume_leave_headroom_for_that_of_its_neighbour()
+    {
+        await using AgentPair pair = await AgentPair.StartOnFaultyDisksAsync();
+        (string busy, string quiet) = (await pair.CreateAsync("busy"), await pair.CreateAsync("quiet"));
+        foreach (string uid in new[] { busy, quiet })
+        {
+            await Guest.WriteAsync(pair.A.GuestUri(uid), 1, "0", "16M");
+            await pair.CutAsync(uid, 1);
+        }
+
+        await Guest.WriteAsync(pair.A.GuestUri(busy), 2, "12M", "4M");
+        await pair.CutAsync(busy, 2);
+        await Guest.WriteAsync(pair.A.GuestUri(busy), 3, "0", "16M");
+        await pair.CutAsync(busy, 3);
+        await Task.WhenAll(LeaveAsync(pair.DiskOfA!.Below, 24 << 20), LeaveAsync(pair.DiskOfB!.Below, 24 << 20));
+        await Task.WhenAll(ShouldRefuseSnapshotAsync(pair.A, busy), ShouldRefuseSnapshotAsync(pair.B, busy));
+        int written = 0;
+        while ((await Guest.IoAsync(pair.A.GuestUri(busy), $"write -P 4 {written}M 1M")).ExitCode == 0)
+        {
+            (++written).ShouldBeLessThan(16);
+        }
+
+        await Guest.WriteAsync(pair.A.GuestUri(quiet), 9, "0", "8M");
+
+        await Guest.ExpectDiskAsync(pair.B.DiskPath(quiet), 9, "0", "8M");
+        await Guest.ExpectAsync(await pair.A.SnapshotUriAsync(quiet, 1), 1, "0", "16M");
+    }
+
     private static async Task LeaveAsync(string pool, long freeBytes) =>
         (await Tool.RunAsync("fallocate", "-l", $"{new DriveInfo(pool).AvailableFreeSpace - freeBytes}", Path.Combine(pool, "other")))
             .EnsureSuccess();
