@@ -74,13 +74,16 @@ spec:
         || oldObject.metadata.annotations['volume.kubernetes.io/storage-provisioner'] == 'csi.colo.dev'
       reason: Forbidden
       message: the operator writes no claim of another provisioner
-    # A write of the status can also change the metadata. The operator removes a finalizer that the stock provisioner has left.
+    # A write of the status can also change the metadata. The operator removes a finalizer that the stock provisioner has left, and that of
+    # the snapshot-controller from a deleted claim.
     - expression: >-
         object.status.?phase == oldObject.status.?phase && object.status.?accessModes == oldObject.status.?accessModes
         && dyn(object.status).?capacity == dyn(oldObject.status).?capacity
         && object.metadata.?annotations == oldObject.metadata.?annotations && object.metadata.?labels == oldObject.metadata.?labels
         && (object.metadata.?finalizers == oldObject.metadata.?finalizers || object.metadata.?finalizers.orValue([])
-        == oldObject.metadata.?finalizers.orValue([]).filter(f, f != 'provisioner.storage.kubernetes.io/cloning-protection'))
+        == oldObject.metadata.?finalizers.orValue([]).filter(f, f != 'provisioner.storage.kubernetes.io/cloning-protection')
+        || has(dyn(oldObject.metadata).deletionTimestamp) && object.metadata.?finalizers.orValue([])
+        == oldObject.metadata.?finalizers.orValue([]).filter(f, f != 'snapshot.storage.kubernetes.io/pvc-as-source-protection'))
         && dyn(object.metadata).?ownerReferences == dyn(oldObject.metadata).?ownerReferences
       reason: Forbidden
       message: the operator changes only the conditions and the allocated resources of a claim

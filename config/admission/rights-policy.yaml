@@ -35,7 +35,8 @@ spec:
     - name: setsOperatorsAnnotation
       expression: >-
         variables.newAnnotations.exists(key, key.startsWith('colo.dev/')
-        && !(key.substring(9) in ['revert', 'keep-backup', 'claim', 'volume-mode', 'filesystem']))
+        && !(key.substring(9)
+        in ['revert', 'keep-backup', 'check-backup', 'claim', 'volume-mode', 'filesystem', 'storage-class', 'access-modes', 'claim-labels']))
     - name: newDisks
       expression: variables.spec.?disks.orValue([]).filter(disk, !(disk in variables.old.?disks.orValue([])))
     - name: newSources

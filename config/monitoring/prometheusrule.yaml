@@ -70,22 +70,29 @@ spec:
             runbook: Check that the node reaches the API server, and that its pool accepts
               writes.
             runbook_url: http://localhost:4173/runbooks/ColoVolumeSuspended.html
-            summary: '{{ $labels.node }} holds all writes of {{ $value }} of its volumes'
-          expr: count by (node) (colo_volume_suspended == 1)
+            summary: '{{ $labels.node }} holds all writes of volume {{ $labels.namespace }}/{{
+              $labels.volume }}'
+          expr: group by (namespace, volume, node) (colo_volume_suspended == 1)
           for: 30s
           labels:
             severity: critical
         - alert: ColoPoolNearlyFull
           annotations:
             description: If this pool runs full, its volumes lose their protection. If their
-              other pool is full too, writes fail.
-            runbook: Grow the pool's filesystem, delete unused claims, or remove the files
-              of other programs.
+              other pool is full too, writes fail. Snapshots cannot use the space that volumes
+              have reserved.
+            runbook: Grow the pool's filesystem, delete snapshots or unused claims, or remove
+              the files of other programs.
             runbook_url: http://localhost:4173/runbooks/ColoPoolNearlyFull.html
             summary: Only {{ $value | humanizePercentage }} of pool {{ $labels.pool }} on
-              {{ $labels.node }} is free
-          expr: min by (node, pool) (colo_pool_free_bytes / (colo_pool_total_bytes > 0)) <
-            0.15
+              {{ $labels.node }} is left {{- $pool := printf "{node=%q,pool=%q}" $labels.node
+              $labels.pool }} {{- with printf "colo_pool_snapshot_bytes%s / colo_pool_total_bytes
+              > 0" $pool | query -}} , and snapshots take {{ . | first | value | humanizePercentage
+              }}{{ end }}
+          expr: |-
+            min by (node, pool) (colo_pool_free_bytes / (colo_pool_total_bytes > 0)) < 0.15
+            or min by (node, pool) (
+              clamp_min(colo_pool_snapshot_room_bytes < colo_pool_snapshot_headroom_bytes, 0) / (colo_pool_total_bytes > 0))
           for: 1m
           labels:
             severity: warning
@@ -172,10 +179,12 @@ spec:
               ten minutes.
             runbook: Read the agent's log (event 1404) and the kernel's log on that node.
             runbook_url: http://localhost:4173/runbooks/ColoReplicationError.html
-            summary: '{{ $labels.node }} has errors of a disk, a buffer or a replication link'
+            summary: '{{ $labels.node }} has errors of a disk, a buffer or a replication link
+              {{- with $labels.volume }} ({{ $labels.error }} of volume {{ $labels.namespace
+              }}/{{ . }}){{ end }}'
           expr: |-
-            group by (node) (
-              colo_pool_healthy == 0
+            group by (namespace, volume, node, error) (
+              group by (node) (colo_pool_healthy == 0)
               or colo:replica:failing{error!="Forward"}
               or (colo:replica:failing unless on (namespace, volume) colo:replica:failing{error!="Forward"}))
             unless on (node) ALERTS{alertname="ColoAgentDown", alertstate="firing"}
@@ -214,7 +223,7 @@ spec:
             summary: '{{ with $labels.claim }}Claim {{ . }}{{ else }}Volume {{ $labels.namespace
               }}/{{ $labels.volume }}{{ end }} has a resync that makes no progress'
           expr: |-
-            max by (namespace, volume) (
+            max by (namespace, volume, node) (
               colo_resync_bytes_remaining >= (colo_resync_bytes_remaining offset 2m > 0))
             * on (namespace, volume) group_left (claim) colo:volume:claim
             unless on (namespace, volume) colo:volume:cause_reported
@@ -252,7 +261,7 @@ spec:
               }}/{{ $labels.volume }}{{ end }} uses {{ $value | humanizePercentage }} of its
               checkpoint buffer'
           expr: |-
-            (max by (namespace, volume) (colo_buffer_bytes / (colo_buffer_limit_bytes > 0)) > 0.85)
+            (max by (namespace, volume, node) (colo_buffer_bytes / (colo_buffer_limit_bytes > 0)) > 0.85)
             * on (namespace, volume) group_left (claim) colo:volume:claim
             unless on (namespace, volume) colo:volume:repair_reported
           for: 1m
@@ -346,5 +355,41 @@ spec:
               | humanizeDuration }} late
           expr: max by (namespace, schedule) (colo_snapshot_schedule_overdue_seconds) > 3600
           for: 5m
+          labels:
+            severity: warning
+        - alert: ColoBackupPruneFailing
+          annotations:
+            description: Deleted backups keep their space in the bucket. The prune is retried
+              every hour.
+            runbook: Search the log of the target's pod for "prun", which names the repository
+              and the error.
+            runbook_url: http://localhost:4173/runbooks/ColoBackupPruneFailing.html
+            summary: A prune of the backup target {{ $labels.target }} has failed
+          expr: |-
+            group by (target) (
+              increase(colo_backup_prune_failures_total[2h]) > 0
+              or (colo_backup_prune_failures_total > 0 unless last_over_time(colo_backup_prune_failures_total[1h] offset 2h)))
+          labels:
+            severity: warning
+        - alert: ColoBackupDamaged
+          annotations:
+            description: Their data is missing or corrupt, so they cannot be restored completely.
+            runbook: Repair the repository as the runbook describes. Do not run `restic repair
+              snapshots`.
+            runbook_url: http://localhost:4173/runbooks/ColoBackupDamaged.html
+            summary: 'Volume {{ $labels.namespace }}/{{ $labels.volume }} has damaged backups
+              in the target {{ $labels.target }}: {{ $value }}'
+          expr: max by (namespace, volume, target) (colo_backup_damaged_snapshots) > 0
+          labels:
+            severity: critical
+        - alert: ColoBackupCheckFailing
+          annotations:
+            description: Damage to these backups would not be noticed.
+            runbook: Read the log of the target's pod, and status.backup of the volume's ReplicatedVolumeSnapshots.
+            runbook_url: http://localhost:4173/runbooks/ColoBackupCheckFailing.html
+            summary: The backups of volume {{ $labels.namespace }}/{{ $labels.volume }} in
+              the target {{ $labels.target }} cannot be checked
+          expr: group by (namespace, volume, target) (colo_backup_check_failing == 1)
+          for: 1h
           labels:
             severity: warning

@@ -60,9 +60,13 @@ internal sealed class WebIdentity(S3Options options, TimeProvider time) : IDispo
         }
         catch (AmazonServiceException e) when (e.ErrorCode is { Length: > 0 })
         {
-            throw new AmazonServiceException(identity.RemoveFrom(e.Message), e.ErrorType, e.ErrorCode, e.RequestId, e.StatusCode);
+            throw Without(identity, e);
         }
     }
+
+    /// <summary>It has no inner exception, because that would still quote the token.</summary>
+    private static AmazonServiceException Without(Secret identity, AmazonServiceException e) =>
+        new(identity.RemoveFrom(e.Message), e.ErrorType, e.ErrorCode, e.RequestId, e.StatusCode);
 
     private sealed record Session(ImmutableCredentials Keys, long IssuedAt, double LifetimeSeconds);
 }

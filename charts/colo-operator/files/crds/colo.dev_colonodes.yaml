@@ -58,7 +58,8 @@ spec:
                     name: {type: string, description: Name of the pool.}
                     totalBytes: {type: integer, format: int64, description: Size of the filesystem.}
                     freeBytes: {type: integer, format: int64, description: Free space of the filesystem.}
-                    roomBytes: {type: integer, format: int64, description: Free space that is not promised to a copy.}
+                    roomBytes: {type: integer, format: int64, description: Free space that is not promised to a copy or kept for snapshots.}
+                    snapshotBytes: {type: integer, format: int64, description: Space that snapshots take.}
                     copies: {type: integer, format: int32, description: Number of all copies in the pool.}
                     fault: {type: string, description: The reason why the pool cannot be used.}
               orphans:

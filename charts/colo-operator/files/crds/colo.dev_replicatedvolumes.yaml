@@ -716,7 +716,7 @@ spec:
                     type: string
                     format: date-time
                   message:
-                    description: The reason why the verify did not complete.
+                    description: The reason why the verify did not complete, or the damage in snapshots that it has repaired.
                     type: string
                   lastCompleted:
                     description: End time of the last complete verify.

@@ -142,6 +142,10 @@ spec:
                 description: Each selected claim has had a ready snapshot that was due at this time or later.
                 type: string
                 format: date-time
+              misdatedUntil:
+                description: Newest due time of the snapshots taken while a clock was ahead. Runs up to this time get names that end in `-2`.
+                type: string
+                format: date-time
               conditions:
                 description: The condition Ready. It is False if the schedule is suspended or invalid, or if a run fails.
                 type: array
