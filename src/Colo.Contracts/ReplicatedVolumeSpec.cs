@@ -166,6 +166,7 @@ public sealed record FailoverSpec
     /// <summary>
     /// Time for which the secondary's node may be unreachable before the operator rebuilds the replica on another node. If the node returns
     /// earlier, only changed blocks are copied. A replica stays on a node that answers while an NBD guest needs it there.
+    /// A fill or revert waits at most 30 seconds.
     /// </summary>
     [Bounds(Min = "30s", Zero = "never")] // A restart of an agent must not cause a full copy.
     public Duration ReplaceAfter { get; init; } = new(TimeSpan.FromMinutes(10));
