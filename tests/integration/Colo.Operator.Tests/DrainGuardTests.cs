@@ -1,8 +1,10 @@
 using System.Net;
 using System.Text.Json.Nodes;
+using Colo.Operator.Drains;
 using Colo.Operator.Tests.Kit;
 using Colo.Testing;
 using Colo.Testing.Kube;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace Colo.Operator.Tests;
 
@@ -48,7 +50,9 @@ public sealed class DrainGuardTests(KubeApiServerFixture kube) : ClusterTest(kub
         await CreateOperatorPodAsync("last", Cluster.Namespace, Cluster.Node("a"));
         await CreateOperatorPodAsync("replacement", Cluster.Namespace, node: "");
         await CreateOperatorPodAsync("foreign", "other-release", Cluster.Node("a"));
-        await HostOperatorAsync($"--drain-guard={Cluster.Namespace}-colo-operator-drain-guard");
+        await HostOperatorAsync(
+            services => services.AddSingleton(all => ActivatorUtilities.CreateInstance<OperatorPods>(all, new ClockAhead())),
+            $"--drain-guard={Cluster.Namespace}-colo-operator-drain-guard");
         await Cluster.CreateVolumeAsync("v", "size: 16Mi, replicas: 1");
         await StartGuardAsync("a");
         await PatchNodeAsync("a", """{"spec": {"unschedulable": true}}""");
@@ -87,4 +91,10 @@ public sealed class DrainGuardTests(KubeApiServerFixture kube) : ClusterTest(kub
 
     private async Task<bool> TryPatchAsync(string path, string json) =>
         (await Cluster.Server.SendAsync(HttpMethod.Patch, path, JsonNode.Parse(json), "application/merge-patch+json")).IsSuccess;
+
+    /// <summary>Makes a new pod look as if it had waited long for a node.</summary>
+    private sealed class ClockAhead : TimeProvider
+    {
+        public override DateTimeOffset GetUtcNow() => base.GetUtcNow().AddHours(1);
+    }
 }

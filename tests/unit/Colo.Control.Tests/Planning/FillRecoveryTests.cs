@@ -38,7 +38,8 @@ public sealed class FillRecoveryTests
     [Fact]
     public void A_fill_without_a_successor_starts_again_on_an_empty_node_in_a_new_term()
     {
-        VolumeRecord next = VolumePlanner.Plan(PrimaryLost).Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.ReplaceRecord>().Next;
+        VolumeRecord next =
+            VolumePlanner.Plan(PrimaryLost).Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.ReplaceRecord>().Next;
 
         (next.Primary, next.Term, next.Fill!.Bytes, next.MayHoldData).ShouldBe(("node-c", 8, 0, false));
     }

@@ -15,7 +15,10 @@ public sealed class SingleCopyTests
         Pair with { Record = Given.Record(SecondaryState.None) with { Secondary = "" }, Nodes = [Detached] };
     private static readonly VolumeInput UsedOnB = Alone with
     {
-        Record = Alone.Record! with { Revision = 5, Consumers = [new("node-b", 5, ConsumerAccess.Exclusive)] },
+        Record = Alone.Record! with
+        {
+            Revision = 5, RecordId = "id", Initialized = true, Consumers = [new("node-b", 5, ConsumerAccess.Exclusive)],
+        },
         Fronts = [new("node-b", TimeSpan.Zero, ConsumerAccess.Exclusive, 5)],
         Stalls = new() { ConsumerWithoutCopy = FollowConsumer.Delay },
     };
