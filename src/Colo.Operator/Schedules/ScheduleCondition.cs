@@ -15,15 +15,15 @@ internal static class ScheduleCondition
     /// <param name="exceeded">A claim whose volume holds fewer snapshots than the schedule needs.</param>
     public static VolumeCondition Of(ScheduleInput input, string? refusal, (string Claim, int MaxCount)? exceeded, DateTimeOffset now)
     {
-        VolumeCondition state = refusal is not null ? NotReady("WriteFailed", refusal)
-            : input.Claims.Count == 0 ? NotReady("NoClaims", "spec.selector matches no bound claim of this driver.")
+        VolumeCondition state = refusal is not null ? NotReady(ScheduleReason.WriteFailed, refusal)
+            : input.Claims.Count == 0 ? NotReady(ScheduleReason.NoClaims, "spec.selector matches no bound claim of this driver.")
             : SchedulePlanner.Awaited(input).FirstOrDefault(s => s.Error is not null) is { } failed
-            ? NotReady("SnapshotFailed", $"{failed.Name}: {failed.Error}")
+            ? NotReady(ScheduleReason.SnapshotFailed, $"{failed.Name}: {failed.Error}")
             : new()
             {
                 Type = ConditionType.Ready,
                 Status = "True",
-                Reason = exceeded is null ? "Scheduled" : "KeepsTooMany",
+                Reason = exceeded is null ? ScheduleReason.Scheduled : ScheduleReason.KeepsTooMany,
                 Message = $"Selected claims: {input.Claims.Count}",
             };
         string message = Warnings(input, exceeded, now).Aggregate(state.Message, (text, warning) => $"{text.TrimEnd('.')}. {warning}.");

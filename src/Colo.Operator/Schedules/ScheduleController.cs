@@ -100,7 +100,7 @@ internal sealed class ScheduleController(
         DateTimeOffset handled = SchedulePlanner.HandledUntil(schedule.Value, now);
         if (spec.Suspend)
         {
-            return (With(status, "Suspended", "spec.suspend is set."), TimeSpan.Zero);
+            return (With(status, ScheduleReason.Suspended, "spec.suspend is set."), TimeSpan.Zero);
         }
 
         ScheduleInput input;
@@ -113,7 +113,7 @@ internal sealed class ScheduleController(
         catch (FormatException e)
         {
             // Its owner expects snapshots, so it counts as late.
-            return (With(status, "InvalidSpec", e.Message), now > handled ? now - handled : TimeSpan.Zero);
+            return (With(status, ScheduleReason.InvalidSpec, e.Message), now > handled ? now - handled : TimeSpan.Zero);
         }
 
         try
@@ -138,7 +138,7 @@ internal sealed class ScheduleController(
         if (await served.FindAsync(versions, token) is not { } type)
         {
             string advice = $"The cluster has no {versions[0].Kind} API. Install the snapshot-controller and its CRDs.";
-            return (With(status, "SnapshotApiMissing", advice), SchedulePlanner.Overdue(input, now));
+            return (With(status, ScheduleReason.SnapshotApiMissing, advice), SchedulePlanner.Overdue(input, now));
         }
 
         ScheduledSnapshots snapshots = new(new(api, type, time), schedule);

@@ -42,7 +42,9 @@ internal static class StatusPages
             `Ready` is True if the VM runs and its keeper answers. `Protected` is True in the phase Protected.
             Both conditions and `status.reason` use these reasons.
             """)
-        .List("reason", "VmStatusReason");
+        .List("reason", "VmStatusReason")
+        .Add("## The condition Ready of a schedule", "[Schedule snapshots](../tasks/schedule-snapshots.md#check-it) names the remedies.")
+        .List("reason", "ScheduleReason");
 
     private static Page List(this Page page, string what, string type) =>
         page.Table([what, "meaning"], ProductSource.ConstantsOf(type).Select(c => new[] { Page.Code(c.Value), Page.Prose(c.Summary) }));
