@@ -8,7 +8,7 @@ using Colo.Contracts;
 
 namespace Colo.Backup.Checks;
 
-/// <summary>Checks the repositories about which a caller asks: a share of the packs in each period, and all on demand. Thread-safe.</summary>
+/// <summary>Checks the repositories that callers name: a share of the packs in each period, and all on demand. Thread-safe.</summary>
 internal sealed class Checker
 {
     private static readonly TimeSpan IdleLifetime = TimeSpan.FromDays(1);
@@ -85,7 +85,7 @@ internal sealed class Checker
         }
     }
 
-    /// <summary>The share follows from the time, so it needs no stored state. The periods of the repositories begin at different times.</summary>
+    /// <summary>The share follows from the time, so it needs no stored state. Each repository has its own time of day.</summary>
     private long PeriodOf(string path) =>
         (time.GetUtcNow().UtcTicks + (long)(BlobId.Of(Encoding.UTF8.GetBytes(path)).A >> 8)) / options.CheckInterval.Ticks;
 

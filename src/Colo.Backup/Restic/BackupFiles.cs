@@ -52,7 +52,7 @@ internal sealed class BackupFiles
     public async Task<List<BackupFile>> ListAsync(Repository repository, Action<BackupException>? damaged, CancellationToken token) =>
         await ReadAsync(repository, await repository.ListAsync(Repository.Snapshots, token), (_, e) => damaged?.Invoke(e), token);
 
-    /// <summary>Returns at least the newest backups, and all that were completed since a snapshot was taken. The oldest comes first.</summary>
+    /// <summary>Returns at least the newest backups, and all that were completed since a snapshot was taken, oldest first.</summary>
     public async Task<(List<BackupFile> Backups, StoredFile[] Damaged)> ListRecentAsync(
         Repository repository, SnapshotIdentity snapshot, CancellationToken token)
     {
@@ -64,8 +64,8 @@ internal sealed class BackupFiles
             // The files of a copied repository were written in any order.
             List<BackupFile> read = await ReadAsync(repository, batch, (file, _) => damaged.Add(file), token);
             found.AddRange(read);
-            if (read.Count > 0 && read.TrueForAll(backup => backup.Stored.CompletedUnixMilliseconds < snapshot.TimeUnixMilliseconds)
-                && read.Max(backup => backup.Stored.CompletedUnixMilliseconds) > (batch[0].Written - MaxWriteDelay).ToUnixTimeMilliseconds())
+            long? newest = read.Max(backup => (long?)backup.Stored.CompletedUnixMilliseconds);
+            if (newest < snapshot.TimeUnixMilliseconds && newest > (batch[0].Written - MaxWriteDelay).ToUnixTimeMilliseconds())
             {
                 break;
             }

@@ -27,7 +27,8 @@ internal static class LostBlocks
         }
 
         string cause = content.Index.Inventory.DescribeDamage().FirstOrDefault() is { } first ? $" ({first})" : "";
-        damage.Cause = BackupException.Describe(BackupException.Damaged($"the backup has lost {new ByteQuantity(damage.LostBytes)}{cause}"));
+        damage.Cause =
+            BackupException.Describe(BackupException.Damaged($"the backup has lost {new ByteQuantity(damage.LostBytes)}{cause}"));
         return damage.LostBytes > 0 ? damage : null;
     }
 }

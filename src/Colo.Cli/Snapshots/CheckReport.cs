@@ -44,7 +44,8 @@ internal static class CheckReport
             string[] failures = [.. volume.Select(backup => backup.Failure).OfType<string>().Distinct(StringComparer.Ordinal)];
             CheckedBackup[] damaged = [.. volume.Where(backup => backup.Damage is not null)];
             int count = volume.Count(backup => backup.Name is not null);
-            string summary = damaged.Length > 0 ? $"damage in {damaged.Length} of" : failures.Length > 0 ? "a problem with" : "no damage in";
+            string summary =
+                damaged.Length > 0 ? $"damage in {damaged.Length} of" : failures.Length > 0 ? "a problem with" : "no damage in";
             Console.WriteLine(Printable.Of($"{volume.Key}: {summary} {count} {(count == 1 ? "backup" : "backups")}"));
             foreach (string line in damaged.Select(Describe).Concat(failures))
             {

@@ -3,7 +3,7 @@ using Colo.Contracts;
 
 namespace Colo.Cli.Snapshots;
 
-/// <summary>Imports a damaged backup again with spec.skipDamaged. So no other restore of the original snapshot gets zeroes unasked.</summary>
+/// <summary>Imports a damaged backup again with spec.skipDamaged. So no restore of the original snapshot gets zeroes.</summary>
 internal static class SalvagedSnapshots
 {
     private const string Suffix = "-salvaged";

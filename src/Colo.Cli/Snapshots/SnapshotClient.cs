@@ -193,7 +193,8 @@ internal sealed class SnapshotClient(ClusterConnection cluster)
         { Phase: SnapshotPhase.Uploading, Backup: { Reason: { } reason } failed } => $"{reason}: {failed.Message}",
         { Phase: SnapshotPhase.Uploading, Backup: { } upload } =>
             "uploading, " + ProgressLines.Describe(upload.Percent, upload.BytesPerSecond, upload.Remaining?.Value),
-        { Backup.Check: { Percent: { } percent } check } => $"checking, {ProgressLines.Describe(percent, 0, null)} {check.Reason}".TrimEnd(),
+        { Backup.Check: { Percent: { } percent } check } =>
+            $"checking, {ProgressLines.Describe(percent, 0, null)} {check.Reason}".TrimEnd(),
         _ => status.Message,
     };
 

@@ -53,7 +53,8 @@ internal static class TakeCommand
             throw new CommandException(ExitCode.Usage, "name either volumes and claims, or a VM with --vm");
         }
 
-        SnapshotSpec backup = new() { BackupTarget = parsed.GetValue(Target), FullBackup = parsed.GetValue(CheckReport.Full) ? true : null };
+        SnapshotSpec backup =
+            new() { BackupTarget = parsed.GetValue(Target), FullBackup = parsed.GetValue(CheckReport.Full) ? true : null };
         if (backup is { FullBackup: true, BackupTarget: null })
         {
             throw new CommandException(ExitCode.Usage, "--full needs --backup-target");

@@ -52,7 +52,7 @@ public sealed class SeededDamageTests : IAsyncDisposable
         }
     }
 
-    /// <summary>A restore fails with the cause or is right. One that skips differs exactly in the ranges that it and a check list.</summary>
+    /// <summary>A restore fails with the cause or is right. One that skips differs exactly in the ranges that it lists.</summary>
     private async Task ShouldNotDeceiveAsync(string reference, byte[] bytes, Random random, bool mayLose)
     {
         bool skips = random.Next(2) == 0;

@@ -112,7 +112,8 @@ internal static class LocalCheckCommands
     {
         string? volume = parsed.GetValue(CheckReport.Volume);
         ListBackupsReply all = await process.ListAllAsync(token);
-        ILookup<string, StoredBackup> byPath = all.Backups.ToLookup(one => StoredBackup.RepositoryIn(one.Reference), StringComparer.Ordinal);
+        ILookup<string, StoredBackup> byPath =
+            all.Backups.ToLookup(one => StoredBackup.RepositoryIn(one.Reference), StringComparer.Ordinal);
         Repository[] chosen =
         [
             .. byPath.Select(group => group.Key).Union(all.Skipped.Keys, StringComparer.Ordinal)
