@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
-using Colo.Operator.Backups;
 
 namespace Colo.Operator.Snapshots;
 
@@ -23,9 +22,6 @@ internal sealed class SnapshotWorker(
     private const double RefreshesPerSecond = 2;
 
     private static readonly TimeSpan BusyRecheck = TimeSpan.FromSeconds(1);
-
-    private static readonly BackupFailure WithoutTarget =
-        new() { Reason = SnapshotReason.NoTarget, Message = "the chart's values define no backup target" };
 
     private readonly ConcurrentDictionary<ObjectKey, SnapshotSession> sessions = new();
 
@@ -122,10 +118,8 @@ internal sealed class SnapshotWorker(
         {
             facts = facts with
             {
-                Progress = backups is not null ? await backups.AdvanceAsync(snapshot, volume?.Volume, facts.Local, token)
-                    : snapshot.Value.Status?.Backup is { Reference: not null } stored
-                    ? new(BackupChecks.Apply(stored, new() { Failure = WithoutTarget }, snapshot.RequestedCheck()))
-                    : new(new() { Reason = WithoutTarget.Reason, Message = WithoutTarget.Message }),
+                Progress = backups is null ? new(WithoutTarget(snapshot))
+                    : await backups.AdvanceAsync(snapshot, volume?.Volume, facts.Local, token),
             };
         }
 
@@ -141,6 +135,21 @@ internal sealed class SnapshotWorker(
         }
 
         return latest;
+    }
+
+    private static BackupStatus WithoutTarget(Resource<ReplicatedVolumeSnapshot> snapshot)
+    {
+        const string Message = "the chart's values define no backup target";
+        if (snapshot.Value.Status?.Backup is not { Reference: not null } stored)
+        {
+            return new() { Reason = SnapshotReason.NoTarget, Message = Message };
+        }
+
+        string? request = snapshot.RequestedCheck() ?? stored.Check?.Request;
+        return stored with
+        {
+            Check = new() { Time = stored.Check?.Time, Request = request, Reason = SnapshotReason.NoTarget, Message = Message },
+        };
     }
 
     private TimeSpan NextDelay(SnapshotSession session, VolumeSnapshots seen)
