@@ -13,6 +13,7 @@ internal enum FailureReason
     StoreUnavailable,
     StoreFull,
     DamagedRepository,
+    MixedRepository,
     RepositoryLocked,
     NoSuchBackup,
     OtherNamespace,
@@ -29,6 +30,9 @@ internal sealed class BackupException(FailureReason reason, string message) : Ex
 
     public FailureReason Reason { get; } = reason;
 
+    /// <summary>One file cannot be used, and the others may be.</summary>
+    public bool IsBadFile => Reason is FailureReason.DamagedRepository or FailureReason.MixedRepository;
+
     /// <summary>The message of <see cref="Damaged"/> without its advice.</summary>
     public string? Damage { get; private init; }
 
@@ -39,6 +43,10 @@ internal sealed class BackupException(FailureReason reason, string message) : Ex
         {
             Damage = what,
         };
+
+    /// <summary>A file matches its name, but has another key. It is intact, so nothing may delete it.</summary>
+    public static BackupException Mixed(string repository) => new(
+        FailureReason.MixedRepository, $"{repository} has the files of two repositories. See 'Undelete a repository' in the manual");
 
     /// <summary>It does not name the owner, because a tenant reads it.</summary>
     public static BackupException OtherNamespace(string what, string asker) =>

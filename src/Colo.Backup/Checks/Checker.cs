@@ -176,7 +176,8 @@ internal sealed class Checker
         {
             Repository? repository = await repositories.TryOpenAsync(path, token);
             string what = repository is null ? $"the repository {path}" : "the backup";
-            return (repository, new(FailureReason.NoSuchBackup, $"{what} is no longer in the target"));
+            const string Advice = "If it is back, run `kubectl colo backup check --quick`";
+            return (repository, new(FailureReason.NoSuchBackup, $"{what} is no longer in the target. {Advice}"));
         }
         catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository)
         {

@@ -19,6 +19,13 @@ internal sealed class Repair(Repository repository, RepositoryLock held, BlobInd
 
     public async Task RunAsync(CancellationToken token)
     {
+        if (inventory.IsMixed)
+        {
+            throw BackupException.Mixed(repository.Path);
+        }
+
+        await repository.RequireDeletionAsync(token);
+
         // The sound packs come first, so that their blobs are not salvaged again from a damaged one.
         ILookup<bool, BlobId> unlisted = inventory.Unlisted.ToLookup(inventory.Noted.Contains);
         await Parallel.ForEachAsync(unlisted[false], Repository.InParallel(token), ExamineAsync);

@@ -111,7 +111,8 @@ internal sealed class RepositoryHealth
             {
                 CheckedUnixMilliseconds = judgedAt.ToUnixTimeMilliseconds(),
                 Damage = damage,
-                Failure = verdict.Defects is [string first, .. { Count: int more }]
+                Failure = verdict.Mixed is { } mixed ? BackupException.Describe(mixed)
+                    : verdict.Defects is [string first, .. { Count: int more }]
                     ? BackupException.Describe(BackupException.Damaged(more > 0 ? $"{first}, and {more} more files" : first))
                     : null,
             };

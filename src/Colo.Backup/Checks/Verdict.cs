@@ -17,6 +17,8 @@ internal sealed class Verdict
     /// <summary>The faults that a repair removes. They can stop restic, even if they cost no backup.</summary>
     public List<string> Defects { get; } = [];
 
+    public BackupException? Mixed { get; private init; }
+
     /// <summary>There is nothing that a repair or an upload could heal.</summary>
     public bool IsClean =>
         Defects.Count == 0 && Backups.Values.All(damage => damage?.Cause.Reason != nameof(FailureReason.DamagedRepository));
@@ -28,7 +30,7 @@ internal sealed class Verdict
             // A backup is written after its index file, so this order misses no blob.
             List<StoredFile> backups = await repository.ListAsync(Repository.Snapshots, token);
             BlobIndex index = await BlobIndex.LoadAsync(repository, token);
-            Verdict verdict = new();
+            Verdict verdict = new() { Mixed = index.Inventory.IsMixed ? BackupException.Mixed(repository.Path) : null };
             verdict.Defects.AddRange(index.Inventory.DescribeDamage().Append(repository.Defect).OfType<string>());
             foreach (StoredFile file in backups)
             {
@@ -64,10 +66,10 @@ internal sealed class Verdict
                 }
             }
         }
-        catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository)
+        catch (BackupException e) when (e.IsBadFile)
         {
             Backups[file.Name] = Lost(e);
-            Defects.AddRange(backup is null ? [$"the snapshot file {file.Name} is damaged"] : []);
+            Defects.AddRange(backup is null && e.Damage is not null ? [$"the snapshot file {file.Name} is damaged"] : []);
         }
     }
 }

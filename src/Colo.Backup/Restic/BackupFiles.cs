@@ -82,7 +82,7 @@ internal sealed class BackupFiles
             {
                 await TryReadAgainAsync(repository, file, token);
             }
-            catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository)
+            catch (BackupException e) when (e.IsBadFile)
             {
                 await repository.SetAsideAsync(Repository.Snapshots, file, token);
             }
@@ -126,7 +126,7 @@ internal sealed class BackupFiles
             {
                 found.Add(await TryReadAsync(repository, file, reading));
             }
-            catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository)
+            catch (BackupException e) when (e.IsBadFile)
             {
                 damaged(file, e);
             }

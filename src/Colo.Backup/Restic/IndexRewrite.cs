@@ -14,10 +14,11 @@ internal static class IndexRewrite
     public static async Task MergeSmallAsync(Repository repository, RepositoryLock held, Inventory inventory, CancellationToken token)
     {
         // restic fails if an index file vanishes while it starts.
-        if (held.WasAlone && inventory.Files.FindAll(file => file.LengthBytes < SmallBytes) is { Count: > MaxSmallFiles } small)
+        if (held.WasAlone && !inventory.IsMixed
+            && inventory.Files.FindAll(file => file.LengthBytes < SmallBytes) is { Count: > MaxSmallFiles } small)
         {
-            // No file has this name. If the keys may not delete, each merge would only add another copy of the index.
-            await repository.DeleteAsync(Repository.Indexes, default(BlobId).ToString(), token);
+            // If the keys may not delete, each merge would only add another copy of the index.
+            await repository.RequireDeletionAsync(token);
             await ReplaceAsync(repository, held, small, added: [], dropped: [], token);
         }
     }

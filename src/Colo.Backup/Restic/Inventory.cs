@@ -28,6 +28,9 @@ internal sealed class Inventory
     /// <summary>The packs of a lost index file, those of a running or killed upload, and damaged ones that await a prune.</summary>
     public IEnumerable<BlobId> Unlisted => Lengths.Keys.Where(pack => !listed.Contains(pack));
 
+    /// <summary>An index file has another key. Its packs look unlisted and damaged.</summary>
+    public bool IsMixed { get; private set; }
+
     public bool HasDamage => DamagedFiles.Count > 0 || Suspects.Count > 0;
 
     /// <param name="sound">Receives each pack that is no suspect once, and one at a time.</param>
@@ -50,6 +53,10 @@ internal sealed class Inventory
                 {
                     inventory.DamagedFiles.Add(file);
                 }
+            }
+            catch (BackupException e) when (e.Reason == FailureReason.MixedRepository)
+            {
+                inventory.IsMixed = true;
             }
         });
         return inventory;

@@ -79,11 +79,19 @@ internal sealed class Repositories(IObjectStore store, KeyFiles keys)
         {
             return await OpenAsync(path, (path, top), $"{path}/{Repository.Keys}", token);
         }
-        catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository && HasSpares(top))
+        catch (BackupException e) when (e.Reason is FailureReason.DamagedRepository or FailureReason.WrongPassword && HasSpares(top))
         {
             string spares = $"{path}/{SpareFiles.Folder}";
             Repository repository = await OpenAsync(path, (spares, await store.ListAsync(spares, recursive: false, token)), spares, token);
-            repository.Defect = e.Damage ?? e.Message;
+
+            // If only files of other passwords are left, this key was removed on purpose.
+            if (e.Reason == FailureReason.WrongPassword
+                && !(await repository.ListAsync(Repository.Keys, token)).Exists(file => file.Name == repository.KeyName))
+            {
+                throw;
+            }
+
+            repository.Defect = e.Damage ?? $"{path}/{Repository.Keys} has no usable key file";
             return repository;
         }
     }

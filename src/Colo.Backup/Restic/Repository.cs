@@ -63,6 +63,9 @@ internal sealed class Repository(IObjectStore store, DamageNotes notes, string p
 
     public Task DeleteAsync(string kind, string name, CancellationToken token) => store.DeleteAsync(PathOf(kind, name), token);
 
+    /// <summary>Throws if the keys may not delete index files. No file has this name.</summary>
+    public Task RequireDeletionAsync(CancellationToken token) => DeleteAsync(Indexes, default(BlobId).ToString(), token);
+
     /// <returns>False if the pack is missing or too short.</returns>
     public Task<bool> TryReadPackAsync(BlobId pack, long offsetBytes, Memory<byte> destination, CancellationToken token) =>
         store.TryReadAsync(PathOf(Packs, pack.ToString()), offsetBytes, destination, token);
@@ -87,9 +90,14 @@ internal sealed class Repository(IObjectStore store, DamageNotes notes, string p
             return null;
         }
 
-        if (BlobId.Of(content) != BlobId.Parse(file.Name) || !key.TryOpen(content))
+        if (BlobId.Of(content) != BlobId.Parse(file.Name))
         {
             throw BackupException.Damaged($"{name} is damaged");
+        }
+
+        if (!key.TryOpen(content))
+        {
+            throw BackupException.Mixed(path);
         }
 
         try

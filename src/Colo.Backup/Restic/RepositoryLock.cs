@@ -122,7 +122,7 @@ internal sealed class RepositoryLock : IAsyncDisposable
         {
             return await repository.TryReadDocumentAsync(Repository.Locks, file, ResticJson.Read<LockFile>, token);
         }
-        catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository)
+        catch (BackupException e) when (e.IsBadFile)
         {
             return new(file.Written, Exclusive: true, "an unknown host", "", 0);
         }

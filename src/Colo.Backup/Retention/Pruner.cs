@@ -25,7 +25,6 @@ internal sealed class Pruner(
     private const string Forgotten = "forgotten";
 
     private static readonly TimeSpan FirstSweep = TimeSpan.FromMinutes(1), SweepInterval = TimeSpan.FromHours(1);
-    private static readonly TimeSpan UnlockTimeout = TimeSpan.FromSeconds(5);
 
     private readonly ResticProgram restic = new(options, store);
     private readonly SemaphoreSlim pruning = new(1, 1);
@@ -114,14 +113,6 @@ internal sealed class Pruner(
             await restic.PruneAsync(repository, token);
             log.Pruned(repository.Path);
             return true;
-        }
-        catch (OperationCanceledException)
-        {
-            // The next pod has another host name, so it would respect the killed restic's lock for half an hour.
-            using CancellationTokenSource limit = new(UnlockTimeout);
-            await ((Task)RepositoryLock.RemoveStaleAsync(repository, time, own: null, limit.Token))
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            throw;
         }
         finally
         {

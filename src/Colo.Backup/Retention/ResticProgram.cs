@@ -15,6 +15,8 @@ internal sealed class ResticProgram(BackupOptions options, IObjectStore store)
 
     private const int MaxErrorLength = 400;
 
+    private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(10);
+
     /// <summary>restic prints the store's answer, which may quote these.</summary>
     private static readonly string[] KeyVariables =
         ["HTTPS_PROXY", "AWS_CONTAINER_AUTHORIZATION_TOKEN", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_ACCESS_KEY_ID"];
@@ -45,11 +47,9 @@ internal sealed class ResticProgram(BackupOptions options, IObjectStore store)
         restic.StandardInput.Close();
         Task<string> error = restic.StandardError.ReadToEndAsync(CancellationToken.None);
         Task output = restic.StandardOutput.BaseStream.CopyToAsync(Stream.Null, CancellationToken.None);
-        await using (token.Register(restic.Kill))
-        {
-            await Task.WhenAll(error, output, restic.WaitForExitAsync(CancellationToken.None));
-        }
-
+        await restic.WaitForExitAsync(token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await (restic.HasExited ? Task.CompletedTask : StopAsync(restic));
+        await Task.WhenAll(error, output, restic.WaitForExitAsync(CancellationToken.None));
         token.ThrowIfCancellationRequested();
         if (restic.ExitCode != 0)
         {
@@ -59,6 +59,15 @@ internal sealed class ResticProgram(BackupOptions options, IObjectStore store)
                 text.Contains("already locked", StringComparison.Ordinal) ? FailureReason.RepositoryLocked : FailureReason.StoreUnavailable,
                 $"restic ended with status {restic.ExitCode}: {text[Math.Max(0, text.Length - MaxErrorLength)..]}");
         }
+    }
+
+    /// <summary>On SIGINT, restic removes its lock. That of a killed one blocks the repository's uploads for half an hour.</summary>
+    private static async Task StopAsync(Process restic)
+    {
+        using Process signal = Process.Start("/bin/sh", ["-c", $"kill -INT {restic.Id}"]);
+        using CancellationTokenSource limit = new(StopTimeout);
+        await restic.WaitForExitAsync(limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        restic.Kill();
     }
 
     private static Process Start(ProcessStartInfo start)

@@ -165,6 +165,10 @@ internal sealed class BackupApi(
         {
             return StoredBackup.NamespaceIn(repository.Path) == asker;
         }
+        catch (BackupException e) when (e.Reason == FailureReason.MixedRepository)
+        {
+            return false;
+        }
     }
 
     /// <summary>Namespaces must not share a job, because its result depends on the namespace.</summary>

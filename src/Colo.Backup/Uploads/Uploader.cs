@@ -96,7 +96,7 @@ internal sealed class Uploader(
     {
         await using RepositoryLock held = await RepositoryLock.TakeAsync(repository, time, token);
         (List<BackupFile> backups, StoredFile[] damaged) = await ListOwnAsync(repository, request, token);
-        await files.SetDamagedAsideAsync(repository, damaged, token);
+        await TryMaintainAsync(repository, files.SetDamagedAsideAsync(repository, damaged, token));
         DiskContent content = new(await PrepareAsync(repository, held, token), source.SizeBytes);
 
         // The same snapshot gives the same tree, so storing the lost blobs makes an incomplete backup whole.
@@ -156,26 +156,37 @@ internal sealed class Uploader(
     /// <summary>Repairs the known damage, so that the upload neither reuses it nor leaves a prune the choice between two copies.</summary>
     private async Task<BlobIndex> PrepareAsync(Repository repository, RepositoryLock held, CancellationToken token)
     {
-        await repositories.RenewSparesAsync(repository, token);
+        await TryMaintainAsync(repository, repositories.RenewSparesAsync(repository, token));
         BlobIndex index = await BlobIndex.LoadAsync(repository, token);
-        if (new Repair(repository, held, index) is { IsNeeded: true } repair)
+        if (new Repair(repository, held, index) is not { IsNeeded: true } repair)
         {
-            await repair.RunAsync(token);
+            await TryMaintainAsync(repository, IndexRewrite.MergeSmallAsync(repository, held, index.Inventory, token));
+            return index;
+        }
+
+        if (await TryMaintainAsync(repository, repair.RunAsync(token)))
+        {
             log.Repaired(repository.Path);
             return index;
         }
 
+        // The repair may have added blobs that no index file lists.
+        return await BlobIndex.LoadAsync(repository, token);
+    }
+
+    /// <summary>A backup must not depend on a step that is impossible, for example because the keys may delete only locks.</summary>
+    private async Task<bool> TryMaintainAsync(Repository repository, Task step)
+    {
         try
         {
-            await IndexRewrite.MergeSmallAsync(repository, held, index.Inventory, token);
+            await step;
+            return true;
         }
-        catch (BackupException e) when (e.Reason == FailureReason.AccessDenied)
+        catch (BackupException e) when (e.Reason is FailureReason.AccessDenied or FailureReason.MixedRepository)
         {
-            // A policy may allow deleting only locks. The backup does not depend on the merge.
-            log.Report($"merging the index files of {repository.Path}", e);
+            log.Report($"maintenance of {repository.Path}", e);
+            return false;
         }
-
-        return index;
     }
 
     private static async Task<StoredBackup> CommitAsync(

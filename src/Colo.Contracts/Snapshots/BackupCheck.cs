@@ -40,7 +40,7 @@ public sealed record BackupCheck
 
 public sealed record BackupLoss
 {
-    /// <summary>DamagedRepository or NoSuchBackup.</summary>
+    /// <summary>DamagedRepository, MixedRepository or NoSuchBackup.</summary>
     public string Reason { get; init; } = "";
 
     /// <summary>Explanation of the reason.</summary>

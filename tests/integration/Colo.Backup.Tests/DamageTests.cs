@@ -118,6 +118,43 @@ public sealed class DamageTests : IAsyncLifetime
         await target.ShouldHoldAsync(next, bytes);
     }
 
+    [Fact]
+    public async Task The_files_of_an_undeleted_repository_are_named_and_kept_and_the_manual_separates_them()
+    {
+        string folder = Path.Combine(target.Folder, Repository), former = target.Temp.File("former");
+        FileInfo index = target.Files("index")[0];
+        Directory.Move(folder, former);
+        await target.UploadAsync(first);
+        (await Tool.RunAsync("cp", "-au", former + "/.", folder)).EnsureSuccess();
+
+        string next = (await target.UploadAsync(Unchanged())).Reference;
+
+        (await target.CheckAsync(reference)).Damage.Cause.Reason.ShouldBe("MixedRepository");
+        (await target.CheckAsync(next, repairs: true)).Failure.Reason.ShouldBe("MixedRepository");
+        File.Exists(index.FullName).ShouldBeTrue();
+        target.Files("damaged").ShouldBeEmpty();
+
+        Directory.Move(folder, folder + "-new");
+        Directory.Move(former, folder);
+        (await target.CheckAsync(reference, repairs: true)).Failure.ShouldBeNull();
+        (await target.RestoreAsync(reference)).ShouldBe(bytes);
+        (await target.RestoreAsync($"{Repository}-new{next[Repository.Length..]}")).ShouldBe(bytes);
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task The_spare_replaces_a_damaged_key_beside_that_of_a_former_password()
+    {
+        await File.WriteAllTextAsync(target.Temp.File("new"), "battery staple");
+        await target.ResticAsync("key", "add", "--new-password-file", target.Temp.File("new"));
+        File.Move(target.Temp.File("new"), target.PasswordFile, overwrite: true);
+        await target.UploadAsync(Unchanged());
+        Flip(target.Files("keys").MaxBy(file => file.LastWriteTimeUtc)!, 200);
+
+        (await target.CheckAsync(reference, repairs: true)).Failure.ShouldBeNull();
+
+        await target.ShouldHoldAsync(reference, bytes);
+    }
+
     private UploadBackupRequest Unchanged() => target.Agent.Serve(2, ComputedDisk.Of(bytes), (1, []));
 
     private FileInfo DamageThirdBlob()

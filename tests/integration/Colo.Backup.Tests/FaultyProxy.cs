@@ -17,6 +17,8 @@ internal enum StoreFault
 
     /// <summary>The store gets the request, and the client gets half of the answer.</summary>
     CutAnswer,
+    AccessDenied,
+    NoSuchKey,
 }
 
 /// <summary>Stands in front of an S3 server, optionally with TLS, and spoils the requests that a test chooses.</summary>
@@ -57,6 +59,13 @@ internal sealed class FaultyProxy : IAsyncDisposable
         if (fault == StoreFault.Disconnect)
         {
             context.Abort();
+            return;
+        }
+
+        if (fault is StoreFault.AccessDenied or StoreFault.NoSuchKey)
+        {
+            context.Response.StatusCode = fault == StoreFault.AccessDenied ? 403 : 404;
+            await context.Response.WriteAsync($"<Error><Code>{fault}</Code><Message>{fault}</Message></Error>");
             return;
         }
 

@@ -107,6 +107,45 @@ public sealed class S3Tests(SeaweedFs store) : IClassFixture<SeaweedFs>, IAsyncL
     }
 
     [Fact]
+    public async Task Keys_that_may_delete_only_locks_still_replace_a_lost_pack()
+    {
+        await target.StartAsync();
+        byte[] bytes = RandomBytes(2 * MiB);
+        string? lost = null;
+        proxy.Fault = request =>
+        {
+            lost ??= request.ContentLength > MiB ? request.Path.Value : null;
+            return request.Method == "GET" && request.Path.Value == lost ? StoreFault.NoSuchKey
+                : request.Method == "DELETE" && !request.Path.Value!.Contains("/locks/", StringComparison.Ordinal) ? StoreFault.AccessDenied
+                : StoreFault.None;
+        };
+        string reference = (await target.UploadAsync(target.Agent.Serve(1, ComputedDisk.Of(bytes)))).Reference;
+        (await target.CheckAsync(reference)).Damage.LostBytes.ShouldBe(bytes.Length);
+
+        string next = (await target.UploadAsync(target.Agent.Serve(2, ComputedDisk.Of(bytes), (1, [])))).Reference;
+
+        (await target.RestoreAsync(next)).ShouldBe(bytes);
+    }
+
+    [Fact]
+    public async Task A_prune_that_is_stopped_leaves_no_lock()
+    {
+        await target.StartAsync("--prune-interval", "0s");
+        string reference = (await target.UploadAsync(target.Agent.Serve(1, ComputedDisk.Of(RandomBytes(MiB))))).Reference;
+        int held = 0;
+        proxy.Fault = request => request.Path.Value!.Contains("/index/", StringComparison.Ordinal) && Interlocked.Increment(ref held) > 0
+            ? StoreFault.Throttle
+            : StoreFault.None;
+        await target.Api.ForgetAsync(new() { Reference = reference });
+        await Eventually.TrueAsync(() => Volatile.Read(ref held) > 0, "restic reads the index");
+        (await target.ResticAsync("list", "locks", "--no-lock")).ShouldNotBeEmpty();
+
+        await target.StopAsync();
+
+        (await target.ResticAsync("list", "locks", "--no-lock")).ShouldBeEmpty();
+    }
+
+    [Fact]
     public async Task A_store_that_spoils_every_third_request_causes_no_failure()
     {
         int requests = 0;
