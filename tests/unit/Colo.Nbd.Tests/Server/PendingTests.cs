@@ -109,10 +109,11 @@ public sealed class PendingTests
         int started = 0;
         MemoryDisk disk = new(Size)
         {
-            Gate = (_, _) =>
+            Gate = (operation, _) =>
             {
+                // A server that stops before it sees the disconnect flushes the disk.
                 Interlocked.Increment(ref started);
-                return gate.WaitAsync();
+                return operation == "flush" ? Task.CompletedTask : gate.WaitAsync();
             },
         };
         await using ServerFixture server = await ServerFixture.StartAsync(disk, new NbdServerOptions { MaxRequestsInFlight = 4 });
