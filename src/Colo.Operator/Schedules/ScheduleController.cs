@@ -15,7 +15,7 @@ namespace Colo.Operator.Schedules;
 /// </summary>
 internal sealed class ScheduleController(
     IKubernetes api, ServedTypes served, StorageWatch storage, DriverVolumes driver, ScheduleMetrics metrics, TimeProvider time,
-    ILogger<ScheduleController> log) : IControllerSource, IReconciler
+    SnapshotWatch watch, ILogger<ScheduleController> log) : IControllerSource, IReconciler
 {
     // Snapshots and claims are not watched. A run is polled, less often the longer it takes.
     private static readonly TimeSpan ShortestPoll = TimeSpan.FromSeconds(1);
@@ -41,7 +41,12 @@ internal sealed class ScheduleController(
     private readonly ConcurrentDictionary<ObjectKey, long> unreadableSince = [];
 
     public IEnumerable<ControllerDefinition> DefineControllers() =>
-        [new("snapshotschedule", this) { Watches = [WatchAsync], Synced = storage.Synced, Retries = new() { MaxDelay = LongestPoll } }];
+    [
+        new("snapshotschedule", this)
+        {
+            Watches = [WatchAsync], Synced = Task.WhenAll(storage.Synced, watch.Synced), Retries = new() { MaxDelay = LongestPoll },
+        },
+    ];
 
     public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
@@ -141,7 +146,7 @@ internal sealed class ScheduleController(
             return (With(status, ScheduleReason.SnapshotApiMissing, advice), SchedulePlanner.Overdue(input, now));
         }
 
-        ScheduledSnapshots snapshots = new(new(api, type, time), schedule);
+        ScheduledSnapshots snapshots = new(new(api, type, time), schedule, watch, driver.Namespace);
         SortedDictionary<string, string> volumes = await SelectAsync(schedule, token);
         input = input with { Claims = [.. volumes.Keys], Snapshots = await snapshots.ListAsync(token) };
         input = SchedulePlanner.SetAsideMisdated(input, status.MisdatedUntil, now);

@@ -10,6 +10,9 @@ internal sealed record ScheduledSnapshot(string Name, string Series, DateTimeOff
 {
     /// <summary>The PersistentVolumes, with commas. A claim that was created again must not displace the former one's.</summary>
     public string? Volumes { get; init; }
+
+    /// <summary>Its backup, or that of a member, has lost data. Kubernetes still shows it as ready.</summary>
+    public bool IsDamaged { get; init; }
 }
 
 /// <param name="HandledUntil">The runs up to this time need no more snapshots.</param>
@@ -84,11 +87,14 @@ internal static class SchedulePlanner
             ? [.. input.Series.Select(series => new ScheduledSnapshot(NameOf(schedule, series, due, input.MisdatedUntil), series, due))]
             : [];
 
-    public static IReadOnlyList<ScheduledSnapshot> Expired(ScheduleInput input) =>
-    [
-        .. input.Snapshots.GroupBy(snapshot => snapshot.Series)
-            .SelectMany(series => series.Except(KeptOfSeries([.. series.OrderByDescending(snapshot => snapshot.Due)], input))),
-    ];
+    /// <summary>A damaged snapshot displaces no intact one. It expires at its usual time, because it may be repaired.</summary>
+    public static IReadOnlyList<ScheduledSnapshot> Expired(ScheduleInput input)
+    {
+        return [.. input.Snapshots.Except(KeptOf(input.Snapshots)).Except(KeptOf(input.Snapshots.Where(s => !s.IsDamaged)))];
+
+        IEnumerable<ScheduledSnapshot> KeptOf(IEnumerable<ScheduledSnapshot> snapshots) =>
+            snapshots.OrderByDescending(s => s.Due).GroupBy(s => s.Series).SelectMany(series => KeptOfSeries([.. series], input));
+    }
 
     /// <summary>The snapshots of selected claims that no ready one has superseded, oldest first.</summary>
     public static IReadOnlyList<ScheduledSnapshot> Awaited(ScheduleInput input)

@@ -9,7 +9,8 @@ using Colo.Operator.Csi.Snapshots;
 namespace Colo.Operator.Schedules;
 
 /// <summary>Reads and writes the VolumeSnapshots or VolumeGroupSnapshots of one schedule during one reconcile.</summary>
-internal sealed class ScheduledSnapshots(ResourceClient<StandardSnapshot> client, Resource<SnapshotSchedule> schedule)
+internal sealed class ScheduledSnapshots(
+    ResourceClient<StandardSnapshot> client, Resource<SnapshotSchedule> schedule, SnapshotWatch watch, string driverNamespace)
 {
     /// <summary>Label on a VolumeSnapshot. The name of the schedule that deletes it. Remove the label to keep the snapshot.</summary>
     public const string ScheduleLabel = "colo.dev/schedule";
@@ -46,6 +47,7 @@ internal sealed class ScheduledSnapshots(ResourceClient<StandardSnapshot> client
                 found.Add(new(snapshot.Key.Name, series, due, status?.ReadyToUse == true, status?.Error?.Message)
                 {
                     Volumes = snapshot.Metadata.Annotation(VolumesAnnotation),
+                    IsDamaged = TakenFor(snapshot.Uid).Any(taken => taken.Value.Status?.Backup?.Damage is not null),
                 });
             }
         }
@@ -92,4 +94,9 @@ internal sealed class ScheduledSnapshots(ResourceClient<StandardSnapshot> client
 
     public Task DeleteAsync(ScheduledSnapshot snapshot, CancellationToken token) =>
         client.DeleteAsync(new(schedule.Key.Namespace, snapshot.Name), uids.GetValueOrDefault(snapshot.Name), token);
+
+    private IReadOnlyList<Resource<ReplicatedVolumeSnapshot>> TakenFor(string uid) =>
+        Spec.Group ? watch.OfGroup(new(driverNamespace, GroupContents.HandleFor(uid)))
+        : watch.Get(new(driverNamespace, SingleContents.HandleFor(uid))) is { } single ? [single]
+        : [];
 }

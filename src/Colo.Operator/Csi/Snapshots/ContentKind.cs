@@ -64,6 +64,9 @@ internal sealed class SingleContents()
     /// <summary>The snapshot-controller creates such a content for each member of a group, and then writes its handle.</summary>
     private const string MemberAnnotation = "groupsnapshot.storage.k8s.io/volumeGroupSnapshotHandle";
 
+    /// <summary>The name of the ReplicatedVolumeSnapshot that is taken for a VolumeSnapshot, also by the stock snapshotter.</summary>
+    public static string HandleFor(string ownerUid) => VolumeOrder.ToObjectName("snapshot-" + ownerUid);
+
     public override IReadOnlyList<string> SnapshotsOf(Resource<Content> content) =>
         (content.Value.SnapshotHandle ?? content.Value.Spec.Source.SnapshotHandle) is { } handle ? [handle]
         : AwaitsCreation(content) ? [NameOf(content)]
@@ -91,13 +94,16 @@ internal sealed class SingleContents()
         return status;
     }
 
-    private static string NameOf(Resource<Content> content) => VolumeOrder.ToObjectName("snapshot-" + content.Value.Spec.OwnerUid);
+    private static string NameOf(Resource<Content> content) => HandleFor(content.Value.Spec.OwnerUid);
 }
 
 internal sealed class GroupContents(string version) : ContentKind(
     SnapshotResources.GroupContents(version), SnapshotResources.GroupClasses(version),
     "groupsnapshot.storage.kubernetes.io/volumegroupsnapshot")
 {
+    /// <summary>The spec.group of the snapshots that are taken for a VolumeGroupSnapshot.</summary>
+    public static string HandleFor(string ownerUid) => VolumeOrder.ToObjectName("groupsnapshot-" + ownerUid);
+
     public override IReadOnlyList<string> SnapshotsOf(Resource<Content> content) =>
         content.Value.Spec.Source.GroupSnapshotHandles?.VolumeSnapshotHandles
         ?? [.. VolumesOf(content).Select(volume => SnapshotRequest.MemberName(HandleOf(content), volume))];
@@ -139,5 +145,5 @@ internal sealed class GroupContents(string version) : ContentKind(
 
     private static string HandleOf(Resource<Content> content) =>
         content.Value.GroupHandle ?? content.Value.Spec.Source.GroupSnapshotHandles?.VolumeGroupSnapshotHandle
-        ?? VolumeOrder.ToObjectName("groupsnapshot-" + content.Value.Spec.OwnerUid);
+        ?? HandleFor(content.Value.Spec.OwnerUid);
 }

@@ -19,14 +19,7 @@ public sealed partial class ProvisionerTests
     {
         await using SnapshotController controller = await PrepareSnapshotsAsync(Block);
         await CreateLabelledPairAsync();
-        foreach (int year in new[] { Year - 4, Year - 3 })
-        {
-            await CreateSnapshotAsync($"{name}-{year}", $$"""
-                "metadata": {"name": "{{name}}-{{year}}", "labels": {"colo.dev/schedule": "{{name}}"},
-                             "annotations": {"colo.dev/scheduled-at": "{{year}}-01-01T00:00:00Z"} }
-                """);
-            await ReadyContentAsync($"{name}-{year}");
-        }
+        await CreatePastRunsAsync(Year - 4, Year - 3);
 
         await ResumeScheduleAsync();
 
@@ -40,6 +33,27 @@ public sealed partial class ProvisionerTests
         left.Select(snapshot => (string?)snapshot["metadata"]!["name"]).ShouldBe(
             [$"{name}-{Year - 3}", $"{name}.{name}.{Year}0101-0000", $"{name}.{name}-b.{Year}0101-0000"], ignoreOrder: true);
         left.ShouldAllBe(snapshot => snapshot["metadata"]!["ownerReferences"] == null);
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_schedule_keeps_an_intact_snapshot_beside_a_newer_one_with_a_damaged_backup()
+    {
+        await using SnapshotController controller = await PrepareSnapshotsAsync(Block);
+        await CreateLabelledPairAsync();
+        await CreatePastRunsAsync(Year - 1);
+        JsonNode newest = (await OwnSnapshotsAsync()).ShouldHaveSingleItem()["metadata"]!;
+        await CreatePastRunsAsync(Year - 3, Year - 2);
+        await cluster.PatchAsync(
+            $"/apis/colo.dev/v1alpha1/namespaces/{newest["namespace"]}/replicatedvolumesnapshots/{newest["name"]}/status",
+            """{"status": {"backup": {"damage": {"reason": "NoSuchBackup", "message": "gone"} } } }""");
+
+        await ResumeScheduleAsync(""" "keep": {"last": 1} """, lastRunInYears: 0);
+
+        await UntilAsync(Schedule, s => (string?)s["status"]!["conditions"]![0]!["reason"] == "Scheduled", "it has run");
+        (await ItemsAsync($"{VolumeSnapshots}?labelSelector=colo.dev/schedule%3D{name}")).Select(snapshot => snapshot["metadata"]!)
+            .Where(metadata => metadata["deletionTimestamp"] is null).Select(metadata => (string?)metadata["name"])
+            .ShouldBe([$"{name}-{Year - 2}", $"{name}-{Year - 1}"]);
+        await cluster.DeleteAsync(Schedule);
     }
 
     [Fact]
@@ -123,6 +137,18 @@ public sealed partial class ProvisionerTests
         await UntilAsync(Schedule, s => (string?)s["status"]?["conditions"]?[0]?["reason"] == reason, reason);
         (await OverdueSecondsAsync()).ShouldNotBeNull().ShouldBeGreaterThan(0);
         await cluster.DeleteAsync(Schedule);
+    }
+
+    private async Task CreatePastRunsAsync(params int[] years)
+    {
+        foreach (int year in years)
+        {
+            await CreateSnapshotAsync($"{name}-{year}", $$"""
+                "metadata": {"name": "{{name}}-{{year}}", "labels": {"colo.dev/schedule": "{{name}}"},
+                             "annotations": {"colo.dev/scheduled-at": "{{year}}-01-01T00:00:00Z"} }
+                """);
+            await ReadyContentAsync($"{name}-{year}");
+        }
     }
 
     private async Task ResumeScheduleAsync(string fields = "", int lastRunInYears = -3)

@@ -74,6 +74,14 @@ public sealed class SchedulePlannerTests
         input.Snapshots.Except(SchedulePlanner.Expired(input)).Last().Due.ShouldBe(At("2030-03-12T14:00Z"));
     }
 
+    [Theory]
+    [InlineData(1, 0)]
+    [InlineData(0, 1)]
+    public void A_damaged_snapshot_displaces_no_intact_one_and_expires_at_its_usual_time(int last, int weekly) =>
+        SchedulePlanner.Expired(Input(
+            new() { Last = last, Weekly = weekly }, [.. Enumerable.Range(0, 4).Select(age => Ready(age) with { IsDamaged = age < 2 })]))
+            .Select(s => s.Name).ShouldBe(["1", "3"]);
+
     [Fact]
     public void A_claim_that_was_created_again_displaces_no_snapshot_of_the_former_one() =>
         SchedulePlanner.Expired(Input(new() { Last = 1 }, Ready(0), Ready(1), Ready(2) with { Volumes = "former" })).ShouldBe([Ready(1)]);
