@@ -23,6 +23,15 @@ internal sealed partial class OperatorPods(
     private readonly ResourceClient<Pod> pods = new(api, Pods.Type, time);
     private long checkedAt = time.GetTimestamp();
 
+    /// <summary>A cordon alone leaves no pod without a node. An upgrade does, but its pods belong to a new ReplicaSet.</summary>
+    public static bool ReplacesEvicted(Resource<Pod> pending, IEnumerable<Resource<Pod>> scheduled)
+    {
+        return scheduled.Any(pod => ReplicaSetOf(pod) == ReplicaSetOf(pending));
+
+        static string? ReplicaSetOf(Resource<Pod> pod) =>
+            pod.Metadata.OwnerReferences?.FirstOrDefault(owner => owner.Controller == true)?.Uid;
+    }
+
     /// <summary>Call this only while no node has or needs a guard.</summary>
     public async Task LeaveIfStrandedAsync(IReadOnlyCollection<string> drainingNodes, CancellationToken token)
     {
@@ -35,8 +44,8 @@ internal sealed partial class OperatorPods(
         Resource<Pod>[] all = await ListAsync(token);
         Resource<Pod>[] scheduled = [.. all.Where(pod => pod.Value.Spec.NodeName is not null)];
 
-        // A cordon alone leaves no pod without a node. Such a pod replaces one that was evicted.
-        if (all.Any(FindsNoNode) && scheduled.All(pod => drainingNodes.Contains(pod.Value.Spec.NodeName!, StringComparer.Ordinal)))
+        if (all.Any(pod => FindsNoNode(pod) && ReplacesEvicted(pod, scheduled))
+            && scheduled.All(pod => drainingNodes.Contains(pod.Value.Spec.NodeName!, StringComparer.Ordinal)))
         {
             foreach (Resource<Pod> pod in scheduled)
             {
