@@ -51,6 +51,12 @@ internal static class FollowConsumer
             return null;
         }
 
+        // The CSI driver sets the field to the node of the first pod, which is no choice of the user.
+        if (input.Spec.Placement.PrimaryNode is { Length: > 0 } named && named != only.Node && !input.Metadata.IsProvisioned())
+        {
+            return null;
+        }
+
         bool hasStayed = input.Stalls.ConsumerWithoutCopy >= Delay && input.Fronts.Any(f => f.Node == only.Node && f.Uses(only));
         bool isAvoided = input.Facts(only.Node) is { IsAvoided: true } && input.Facts(record.Primary) is { IsAvoided: false }
             && only.Node != input.Spec.Placement.PrimaryNode;

@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Csi;
 using Colo.Kubernetes;
 
@@ -7,9 +8,6 @@ namespace Colo.Operator.Cluster;
 /// <summary>The name, labels and annotation that the CSI driver gives to the volume of a claim.</summary>
 internal static class DriverMarks
 {
-    /// <summary>Label on a volume. The CSI driver has created it. The driver deletes only volumes with this label.</summary>
-    public const string CreatorLabel = "colo.dev/provisioned-by";
-
     /// <summary>Annotation on a volume. <c>NAMESPACE/NAME</c> of its claim.</summary>
     public const string ClaimAnnotation = "colo.dev/claim";
 
@@ -25,7 +23,7 @@ internal static class DriverMarks
             : null;
 
     public static bool IsCreatedByDriver(ReplicatedVolume volume) =>
-        volume.Metadata.Labels?.GetValueOrDefault(CreatorLabel) == CsiDriver.Name;
+        volume.Metadata.Labels?.GetValueOrDefault(ProvisionedVolume.Label) == CsiDriver.Name;
 
     public static bool IsProvisioning(Resource<ReplicatedVolume> volume) => volume.Metadata.Labels?.ContainsKey(ProvisioningLabel) == true;
 }

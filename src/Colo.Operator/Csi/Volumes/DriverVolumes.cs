@@ -66,7 +66,7 @@ internal sealed class DriverVolumes(
         }
 
         metadata["name"] = name;
-        labels[DriverMarks.CreatorLabel] = CsiDriver.Name;
+        labels[ProvisionedVolume.Label] = CsiDriver.Name;
         return metadata;
     }
 

@@ -107,6 +107,22 @@ public sealed class SingleCopyTests
         inputs.Select(VolumePlanner.Plan).ShouldAllBe(plan => plan.Actions.Count == 0 && plan.Unapplied == null);
     }
 
+    [Theory]
+    [InlineData("node-a", "app", false)]
+    [InlineData("node-b", "app", true)]
+    [InlineData("node-a", ProvisionedVolume.Label, true)]
+    public void Only_the_copy_of_a_provisioned_volume_follows_its_pod_away_from_the_specs_node(string node, string label, bool follows)
+    {
+        VolumeInput input = UsedOnB with
+        {
+            Metadata = new() { Name = "v", Labels = new Dictionary<string, string>(StringComparer.Ordinal) { [label] = "csi.colo.dev" } },
+            Spec = Spec with { Placement = Spec.Placement with { PrimaryNode = node } },
+            PrimaryNodeBefore = node,
+        };
+
+        VolumePlanner.Plan(input).Actions.OfType<VolumeAction.ReplaceRecord>().Any().ShouldBe(follows);
+    }
+
     [Fact]
     public void A_requested_move_outlasts_its_request_until_another_names_the_primary()
     {
