@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Snapshots;
@@ -13,7 +14,11 @@ internal sealed class BackupMetrics : IControllerSource, IReconciler
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(10);
 
+    /// <summary>Whether a snapshot's time is in the future changes without a change of the object.</summary>
+    private static readonly TimeSpan RefreshInterval = TimeSpan.FromMinutes(1);
+
     private readonly SnapshotWatch snapshots;
+    private readonly TimeProvider time;
     private readonly ObjectSeries lastSuccess;
     private readonly ObjectSeries failing;
     private readonly ObjectSeries progress;
@@ -24,10 +29,11 @@ internal sealed class BackupMetrics : IControllerSource, IReconciler
     private HashSet<ObjectKey> shown = [];
     private volatile bool hasChanged = true;
     private bool hasFailed;
+    private long updatedAt;
 
-    public BackupMetrics(SnapshotWatch snapshots, CollectorRegistry registry)
+    public BackupMetrics(SnapshotWatch snapshots, CollectorRegistry registry, TimeProvider time)
     {
-        this.snapshots = snapshots;
+        (this.snapshots, this.time) = (snapshots, time);
         MetricFactory make = Prometheus.Metrics.WithCustomRegistry(registry);
         lastSuccess = new(make.CreateGauge(
             "colo_backup_last_success_timestamp_seconds", "time of the newest snapshot whose backup is complete", Labels));
@@ -47,9 +53,9 @@ internal sealed class BackupMetrics : IControllerSource, IReconciler
 
     public ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
-        if (hasChanged || hasFailed)
+        if (hasChanged || hasFailed || time.GetElapsedTime(updatedAt) > RefreshInterval)
         {
-            (hasChanged, hasFailed) = (false, true);
+            (hasChanged, hasFailed, updatedAt) = (false, true, time.GetTimestamp());
             Update(new(token));
             hasFailed = false;
         }
@@ -78,7 +84,8 @@ internal sealed class BackupMetrics : IControllerSource, IReconciler
 
         // An import is not a success of this cluster, and never becomes late.
         Backup[] own = [.. backups.Where(b => !b.IsImported)];
-        Backup[] newest = OneForEachTarget(own.Where(b => b.Status.IsWhole()).OrderByDescending(b => b.Time));
+        Backup[] newest = OneForEachTarget(
+            own.Where(b => b.Status.IsWhole() && !StoredTime.IsAhead(b.Time, time.GetUtcNow())).OrderByDescending(b => b.Time));
         Backup[] open = [.. own.Where(b => b.Status.Reference is null || b.Status.Reason is not null)];
         Backup[] running = OneForEachTarget(open.Where(b => b.Status.Reason is null).OrderByDescending(b => b.Status.Percent));
         lastSuccess.Show(volume, newest.Select(b => b.Sample(b.Time.ToUnixTimeSeconds())));

@@ -38,12 +38,13 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
     /// <summary>A failure without any snapshot may mean that the volume's record was unavailable.</summary>
     private bool AllHaveAnswered => Seen.SilentNodes.Count == 0 && (Seen.All.Count > 0 || Seen.Failures.Count == 0);
 
-    /// <summary>True if keepLocal lets the nodes give up the snapshot.</summary>
+    /// <summary>True if keepLocal lets the nodes give up the snapshot. Times in the future are compared only with each other.</summary>
     public static bool IsSuperseded(
-        Resource<ReplicatedVolumeSnapshot> snapshot, IEnumerable<Resource<ReplicatedVolumeSnapshot>> ofVolume) =>
+        Resource<ReplicatedVolumeSnapshot> snapshot, IEnumerable<Resource<ReplicatedVolumeSnapshot>> ofVolume, DateTimeOffset now) =>
         !snapshot.Value.Spec.KeepLocal && snapshot.HasCompleteBackup() && ofVolume.Any(
             other => other.HasCompleteBackup() && !other.IsBeingDeleted && other.Value.Spec.BackupTarget == snapshot.Value.Spec.BackupTarget
-                && other.Value.Status!.Time > snapshot.Value.Status!.Time);
+                && other.Value.Status!.Time > snapshot.Value.Status!.Time
+                && StoredTime.IsAhead(other.Value.Status.Time, now) == StoredTime.IsAhead(snapshot.Value.Status.Time, now));
 
     public SnapshotStatus ToStatus()
     {

@@ -31,6 +31,14 @@ internal static class SnapshotObjects
     public static bool IsSalvaged(this SnapshotSpec spec, BackupStatus? backup) =>
         spec.SkipDamaged == true && backup is { Damage.LostBytes: > 0 } && backup.Target == spec.BackupTarget;
 
+    /// <summary>True if it names the backup that <paramref name="original"/> owns, and may read it.</summary>
+    public static bool IsImportOf(
+        this Resource<ReplicatedVolumeSnapshot> snapshot, Resource<ReplicatedVolumeSnapshot> original, string operatorNamespace) =>
+        original.Value is { Spec.Backup: null, Status.Backup: { Reference: { } reference, Target: var target } }
+        && (snapshot.Value.Spec.Backup, snapshot.Value.Spec.BackupTarget) == (reference, target)
+        && StoredBackup.NamespaceIn(reference) == original.Key.Namespace
+        && (snapshot.Key.Namespace == original.Key.Namespace || snapshot.Key.Namespace == operatorNamespace);
+
     /// <summary>The request for a check that has no answer yet.</summary>
     public static string? RequestedCheck(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
         snapshot.AnnotatedWith(BackupCheck.RequestAnnotation) is [_, ..] text

@@ -2,6 +2,7 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
+using Colo.Operator.Options;
 using Colo.Operator.Volumes;
 
 namespace Colo.Operator.Snapshots;
@@ -11,15 +12,17 @@ internal sealed class SnapshotSources : IVolumeInput
 {
     private readonly SnapshotWatch watch;
     private readonly SnapshotVolumes volumes;
+    private readonly string operatorNamespace;
     private readonly ISnapshotBackups? backups;
     private readonly IPendingRestores? restores;
     private readonly KeyIndex<ReplicatedVolume> readers = new(volume => SourceOf(volume) is { } source ? [source] : []);
 
     public SnapshotSources(
-        SnapshotWatch watch, ClusterWatch cluster, SnapshotVolumes volumes, ISnapshotBackups? backups = null,
+        SnapshotWatch watch, ClusterWatch cluster, SnapshotVolumes volumes, OperatorOptions options, ISnapshotBackups? backups = null,
         IPendingRestores? restores = null)
     {
         (this.watch, this.volumes, this.backups, this.restores) = (watch, volumes, backups, restores);
+        operatorNamespace = options.Namespace;
         cluster.VolumeChanged += readers.Apply;
     }
 
@@ -30,11 +33,29 @@ internal sealed class SnapshotSources : IVolumeInput
     /// <summary>Names the claim or volume for which the deletion of the snapshot waits. Null if there is none, or no deletion.</summary>
     public async Task<string?> AwaitedByDeletionAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token) =>
         !snapshot.IsBeingDeleted || snapshot.IsBeingRemoved() ? null
-        : restores is not null && await restores.ClaimOfAsync(snapshot, token) is { } claim ? $"the claim {claim}"
-        : ReaderOf(snapshot);
+        : await ClaimOrVolumeOfAsync(snapshot, token) ?? await ReaderOfImportAsync(snapshot, token);
 
     public async ValueTask<ReconcileRequest> AddAsync(ReconcileRequest request, VolumeSession session, CancellationToken token) =>
         request with { SourceSnapshot = await LocateAsync(session, token) };
+
+    private async Task<string?> ClaimOrVolumeOfAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token) =>
+        restores is not null && await restores.ClaimOfAsync(snapshot, token) is { } claim ? $"the claim {claim}" : ReaderOf(snapshot);
+
+    /// <summary>The result appears in the status of the original, so it hides the names of other tenants.</summary>
+    private async Task<string?> ReaderOfImportAsync(Resource<ReplicatedVolumeSnapshot> original, CancellationToken token)
+    {
+        foreach (Resource<ReplicatedVolumeSnapshot> import in watch.All.Where(other => other.IsImportOf(original, operatorNamespace)))
+        {
+            if (!import.IsBeingRemoved() && await ClaimOrVolumeOfAsync(import, token) is { } reader)
+            {
+                return import.Key.Namespace == original.Key.Namespace
+                    ? $"{reader} through the import {import.Key.Name}"
+                    : $"a claim or volume through an import in {operatorNamespace}";
+            }
+        }
+
+        return null;
+    }
 
     /// <summary>Null if the volume needs no snapshot. It asks the agents each time, because an export ends with its agent.</summary>
     private async Task<SourceSnapshot?> LocateAsync(VolumeSession session, CancellationToken token)

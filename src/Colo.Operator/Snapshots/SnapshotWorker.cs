@@ -90,7 +90,7 @@ internal sealed class SnapshotWorker(
         return await volume.Reconciler.ReconcileAsync(wanted, volume.Holders, token);
 
         bool LeavesNodes(Resource<ReplicatedVolumeSnapshot> snapshot) => (snapshot.IsBeingRemoved() && !cutter.MayBeCutting(snapshot))
-            || (SnapshotFacts.IsSuperseded(snapshot, snapshots) && sources.ReaderOf(snapshot) is null);
+            || (SnapshotFacts.IsSuperseded(snapshot, snapshots, time.GetUtcNow()) && sources.ReaderOf(snapshot) is null);
     }
 
     private async Task<Resource<ReplicatedVolumeSnapshot>?> ReconcileObjectAsync(

@@ -64,6 +64,37 @@ public sealed class BackupCheckTests(KubeApiServerFixture kube) : BackupClusterT
         await DeleteAsync("old");
     }
 
+    [Fact, Trait("Run", "rare")]
+    public async Task A_deleted_snapshot_keeps_its_backup_until_the_restore_from_an_import_is_complete()
+    {
+        await CreateAsync("imported", $"backupTarget: {Target}, backup: {(await BackUpAsync("first")).Reference}");
+        await Cluster.CreateVolumeAsync("restored", "size: 16Mi, source: {snapshot: imported}, placement: {primaryNode: absent}");
+        await Cluster.PhaseAsync("restored", "Pending");
+
+        await Cluster.Server.SendAsync(HttpMethod.Delete, PathOf("first"));
+
+        await StatusAsync("first", status => status.Message.Contains("restored through the import imported", StringComparison.Ordinal));
+        await Cluster.Admin.OutputAsync(
+            "patch", "rvol", "restored", "-n", Cluster.Namespace, "--type=merge", "-p", """{"spec": {"placement": {"primaryNode": ""}}}""");
+        await ShouldHoldExpectedAsync("restored");
+        await GoneAsync("first");
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_backup_that_is_dated_in_the_future_is_not_the_last_success()
+    {
+        await LeaveOnlyInBackupAsync();
+        await Cluster.Admin.OutputAsync(
+            "patch", "replicatedvolumesnapshots", "old", "-n", Cluster.Namespace, "--subresource=status", "--type=merge",
+            "-p", """{"status": {"time": "2999-01-01T00:00:00Z"}}""");
+
+        await BackUpAsync("later");
+
+        DateTimeOffset taken = (await StatusAsync("later", status => status.Time is not null)).Time!.Value;
+        await MetricAsync($$"""colo_backup_last_success_timestamp_seconds{{{Labels}}} {{taken.ToUnixTimeSeconds()}}""");
+        await StatusAsync("old", status => status.Time?.Year == 2999);
+    }
+
     private async Task LeaveOnlyInBackupAsync()
     {
         await CreateAsync("old", $"volume: v, backupTarget: {Target}, keepLocal: false");

@@ -13,19 +13,35 @@ public sealed class SnapshotRuleTests
     [InlineData(false, "other", true, 1, false)]
     [InlineData(false, "t", false, 1, false)]
     [InlineData(false, "t", true, -1, false)]
+    [InlineData(false, "t", true, 2, false)]
+    [InlineData(false, "t", true, 2, true, -1)]
     public void Only_a_newer_complete_backup_in_the_same_target_lets_the_nodes_give_up_a_snapshot(
-        bool keepLocal, string target, bool isComplete, int hoursLater, bool isGivenUp)
+        bool keepLocal, string target, bool isComplete, int hoursLater, bool isGivenUp, int presentHour = 1)
     {
         Resource<ReplicatedVolumeSnapshot> own = Of("own", new() { BackupTarget = "t", KeepLocal = keepLocal }, Uploaded("t", true, 0));
         Resource<ReplicatedVolumeSnapshot> other = Of("other", new() { BackupTarget = target }, Uploaded(target, isComplete, hoursLater));
 
-        SnapshotFacts.IsSuperseded(own, [own, other]).ShouldBe(isGivenUp);
+        SnapshotFacts.IsSuperseded(own, [own, other], DateTimeOffset.UnixEpoch.AddHours(presentHour)).ShouldBe(isGivenUp);
 
         static SnapshotStatus Uploaded(string target, bool isComplete, int hours) => new()
         {
             Time = DateTimeOffset.UnixEpoch.AddHours(hours),
             Backup = new() { Target = target, Reference = isComplete ? "a/b" : null },
         };
+    }
+
+    [Theory]
+    [InlineData("a", "t", "a/b", true)]
+    [InlineData("operator", "t", "a/b", true)]
+    [InlineData("stranger", "t", "a/b", false)]
+    [InlineData("a", "other", "a/b", false)]
+    [InlineData("a", "t", "a/c", false)]
+    public void An_import_counts_only_for_the_backup_that_it_names_and_may_read(string space, string target, string backup, bool counts)
+    {
+        Resource<ReplicatedVolumeSnapshot> original =
+            Of("s", new() { Volume = "v", BackupTarget = "t" }, new() { Backup = new() { Target = "t", Reference = "a/b" } }, "a");
+
+        Of("i", new() { BackupTarget = target, Backup = backup }, space: space).IsImportOf(original, "operator").ShouldBe(counts);
     }
 
     [Theory]
@@ -68,6 +84,9 @@ public sealed class SnapshotRuleTests
         (plan.WaitReason ?? "").Contains("its snapshot monday", StringComparison.Ordinal).ShouldBe(waits);
     }
 
-    private static Resource<ReplicatedVolumeSnapshot> Of(string name, SnapshotSpec spec, SnapshotStatus? status = null) =>
-        new(new() { Name = name, Uid = name }, new() { Metadata = new() { Name = name }, Spec = spec, Status = status });
+    private static Resource<ReplicatedVolumeSnapshot> Of(
+        string name, SnapshotSpec spec, SnapshotStatus? status = null, string space = "") =>
+        new(
+            new() { Name = name, Uid = name, NamespaceProperty = space },
+            new() { Metadata = new() { Name = name }, Spec = spec, Status = status });
 }
