@@ -1,5 +1,19 @@
 namespace Colo.Agent.Pools;
 
-/// <summary>What one replica may take in its pool.</summary>
+/// <summary>What one replica may take in its pool, and what it has taken.</summary>
 /// <param name="BufferBytes">0 if its buffer is in memory.</param>
-internal sealed record Reservation(string Uid, long DiskBytes, long BufferBytes, bool HasLayers, long SnapshotBytes);
+internal sealed record Reservation(string Uid, long DiskBytes, long BufferBytes, bool HasLayers)
+{
+    /// <summary>The space of the layer that gets the old content of each write.</summary>
+    public long GrowingBytes { get; init; }
+
+    public bool IsGrowingTemporary { get; init; }
+
+    public long SnapshotBytes { get; init; }
+
+    public long DataBytes { get; init; }
+
+    public long BufferedBytes { get; init; }
+
+    public long UnwrittenBytes => Math.Max(0, DiskBytes - DataBytes) + Math.Max(0, BufferBytes - BufferedBytes);
+}

@@ -7,10 +7,10 @@ namespace Colo.Agent.Pools;
 
 /// <summary>
 /// Keeps damaged or replaced replicas for <see cref="Retention"/>, so that a user can recover data. They are deleted earlier
-/// only if the pool is nearly full and its replicas may need the space.
+/// only if the pool is nearly full and its replicas may need the space, or if a write would fail because snapshots have no room.
 /// </summary>
-public sealed class SetAsideReplicas(AgentOptions options, IReplicaRegistry replicas, TimeProvider time, ILogger<SetAsideReplicas> log)
-    : BackgroundService
+public sealed class SetAsideReplicas(
+    AgentOptions options, IReplicaRegistry replicas, PoolProbe probe, TimeProvider time, ILogger<SetAsideReplicas> log) : BackgroundService
 {
     /// <summary>Long enough to be noticed after a holiday.</summary>
     public static readonly TimeSpan Retention = TimeSpan.FromDays(7);
@@ -73,23 +73,33 @@ public sealed class SetAsideReplicas(AgentOptions options, IReplicaRegistry repl
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
+        foreach ((string name, string pool) in options.Pools)
+        {
+            probe.Spaces[name].Reclaim = needsSpace => CleanAndLog(pool, needsSpace);
+        }
+
         using PeriodicTimer timer = new(Interval, time);
         while (await timer.WaitForNextTickAsync(stoppingToken))
         {
             foreach ((string name, string pool) in options.Pools)
             {
-                try
-                {
-                    foreach (string deleted in Clean(pool, time.GetUtcNow(), () => NeedsSpace(name, pool)))
-                    {
-                        log.SetAsideDeleted(deleted);
-                    }
-                }
-                catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-                {
-                    // The probe of the pool reports its faults.
-                }
+                CleanAndLog(pool, () => NeedsSpace(name, pool));
             }
+        }
+    }
+
+    private void CleanAndLog(string pool, Func<bool> needsSpace)
+    {
+        try
+        {
+            foreach (string deleted in Clean(pool, time.GetUtcNow(), needsSpace))
+            {
+                log.SetAsideDeleted(deleted);
+            }
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // The probe of the pool reports its faults.
         }
     }
 

@@ -69,6 +69,7 @@ public sealed class NodeReport(
             ProvisionedBytes = volumes.ProvisionedBytes(p.Name) + p.Snapshots.WithheldBytes,
             SnapshotBytes = p.Snapshots.UsedBytes,
             LacksSnapshotRoom = p.Snapshots.IsNearlyExhausted,
+            Overcommitted = p.Snapshots.IsOvercommitted,
         }));
         return node;
     }

@@ -188,8 +188,11 @@ public sealed class ReplicaRegistry(
 
     private Reservation[] ReservationsIn(string pool) =>
     [
-        .. Replicas().Where(r => r.Pool == pool)
-            .Select(r => new Reservation(r.Uid, r.SizeBytes, BufferOnDisk(r), r.HasLayers, r.SnapshotBytes)),
+        .. Replicas().Where(r => r.Pool == pool).Select(r => new Reservation(r.Uid, r.SizeBytes, BufferOnDisk(r), r.HasLayers)
+        {
+            GrowingBytes = r.GrowingLayer.UsedBytes,
+            IsGrowingTemporary = r.GrowingLayer.IsTemporary,
+        }),
     ];
 
     /// <summary>Does no I/O, so that a hung pool cannot block the agent's reports.</summary>

@@ -45,6 +45,11 @@ internal static class NodesCommand
             {
                 Row[] rows = [.. nodes.SelectMany(n => n.Status.Pools.DefaultIfEmpty(UnknownPool), (node, pool) => new Row(node, pool))];
                 Terminal.Output.Write(TextTable.Of(rows, format == ClusterOutput.Wide ? WideColumns : Columns));
+                foreach (Row row in rows.Where(row => row.Pool.Overcommitted))
+                {
+                    await Console.Error.WriteLineAsync(Printable.Of(
+                        $"The pool {row.Pool.Name} of {row.Node.Metadata.Name} is overcommitted: it can run full before its volumes do"));
+                }
             }
 
             return ExitCode.Ok;

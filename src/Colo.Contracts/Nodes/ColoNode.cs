@@ -54,7 +54,8 @@ public sealed record ColoNodeStatus
 /// <param name="RoomBytes">The space that placement may give to new copies.</param>
 /// <param name="Copies">Includes orphans and copies that were set aside.</param>
 public sealed record NodePool(
-    string Name, long TotalBytes, long FreeBytes, long RoomBytes, int Copies, string? Fault = null, long SnapshotBytes = 0);
+    string Name, long TotalBytes, long FreeBytes, long RoomBytes, int Copies, string? Fault = null, long SnapshotBytes = 0,
+    bool Overcommitted = false);
 
 /// <summary>A copy whose UID is not the <see cref="ReplicatedVolume.DataUid"/> of any volume. Namespace and name may be empty.</summary>
 public sealed record Orphan(string Uid, string Namespace, string Name, string Pool, long SizeBytes, CopyState State);

@@ -53,7 +53,7 @@ internal static class ReportDiff
         foreach (PoolStatus pool in rest.Pools)
         {
             (pool.FreeBytes, pool.TotalBytes, pool.ProvisionedBytes, pool.ProbeLatency) = (0, 0, 0, null);
-            (pool.SnapshotBytes, pool.LacksSnapshotRoom) = (0, false);
+            (pool.SnapshotBytes, pool.LacksSnapshotRoom, pool.Overcommitted) = (0, false, false);
         }
 
         return rest;

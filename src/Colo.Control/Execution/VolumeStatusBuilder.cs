@@ -183,6 +183,12 @@ public static class VolumeStatusBuilder
             };
         }
 
+        if (status.LacksSnapshotRoom)
+        {
+            string message = $"overwrites fail because snapshots have no room in the pool of {node}. Delete snapshots, or grow the pool";
+            yield return new VolumeError { Node = node, Name = "NoSnapshotRoom", Message = message };
+        }
+
         if (status.DroppedOlder)
         {
             yield return new VolumeError

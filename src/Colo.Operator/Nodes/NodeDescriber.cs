@@ -49,11 +49,12 @@ internal sealed class NodeDescriber(ClusterWatch cluster, CopyLists lists, Orpha
             Math.Max(0, facts?.Pools.GetValueOrDefault(pool.Name)?.FreeBytes ?? 0),
             copies.Count(c => c.Pool == pool.Name),
             pool.Healthy ? null : Printable.Of(pool.Message, VolumeStatus.MaxTextLength),
-            Math.Max(0, pool.SnapshotBytes));
+            Math.Max(0, pool.SnapshotBytes),
+            pool.Overcommitted);
         bool IsClose(long left, long right) => Math.Abs(left - right) <= now.TotalBytes * MinChangeRatio;
         return before.Pools.FirstOrDefault(old => (old.Name, old.Copies, old.Fault) == (now.Name, now.Copies, now.Fault)
             && IsClose(old.TotalBytes, now.TotalBytes) && IsClose(old.FreeBytes, now.FreeBytes) && IsClose(old.RoomBytes, now.RoomBytes)
-            && IsClose(old.SnapshotBytes, now.SnapshotBytes))
+            && IsClose(old.SnapshotBytes, now.SnapshotBytes) && old.Overcommitted == now.Overcommitted)
             ?? now;
     }
 }

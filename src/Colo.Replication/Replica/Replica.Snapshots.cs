@@ -16,8 +16,8 @@ public sealed partial class Replica
     /// <summary>Includes temporary and unfinished ones.</summary>
     public bool HasLayers => metadata.Known is { Layers.Count: > 0 };
 
-    /// <summary>The space of the layers that are open. Does no I/O.</summary>
-    public long SnapshotBytes => Disk?.List().Sum(report => report.UsedBytes) ?? 0;
+    /// <inheritdoc cref="LayeredDisk.GrowingLayer"/>
+    public (long UsedBytes, bool IsTemporary) GrowingLayer => Disk?.GrowingLayer ?? default;
 
     internal LayeredDisk? Disk => primary?.Disk ?? secondary?.Disk ?? closedDisk;
 
@@ -81,6 +81,7 @@ public sealed partial class Replica
         {
             string state = string.Join(' ', reports.Select(r => $"{r.Snapshot.Id}{r.Stage}{r.Damaged}{r.Failure}"));
             status.SnapshotsVersion = FormattableString.Invariant($"{known.Layers.Count}-{Crc32C.Of(Encoding.UTF8.GetBytes(state)):x8}");
+            status.LacksSnapshotRoom = Disk is { LacksRoom: true };
             status.SnapshotsUsedBytes = reports.Sum(report => report.UsedBytes);
         }
     }

@@ -48,6 +48,12 @@ public sealed partial class LayeredDisk : ILocalDisk
     /// <summary>A write may have to copy as many bytes as it changes.</summary>
     public bool SavesOldContent => target is not null;
 
+    /// <summary>The layer that gets the old content of each write. Does no I/O.</summary>
+    public (long UsedBytes, bool IsTemporary) GrowingLayer =>
+        target is { File: { } file } layer ? (file.UsedBytes, layer.Snapshot.IsTemporary) : default;
+
+    public bool LacksRoom => room is { IsExhausted: true };
+
     private Action<string>? Lost { get; init; }
 
     private bool IsReadOnly => disk.Capabilities.IsReadOnly;

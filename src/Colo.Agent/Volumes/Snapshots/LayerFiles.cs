@@ -19,6 +19,8 @@ internal sealed class LayerFiles(string replicaDirectory, string memoryDirectory
     /// <summary>A crashed process has left writes that are not in the disk's page cache yet.</summary>
     public bool HasDeferredWrites => Paths.Exists(LogPath) && new FileInfo(LogPath).Length > 0;
 
+    public static long AllocatedBytesIn(string replica) => Directory.GetFiles(replica, $"{Prefix}*{Suffix}").Sum(Paths.AllocatedBytes);
+
     /// <summary>Call this when another disk takes the place of the one to which they were written.</summary>
     public void DropDeferredWrites() => Directories.DeleteFile(LogPath);
 
