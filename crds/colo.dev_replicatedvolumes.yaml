@@ -224,7 +224,7 @@ spec:
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                     default: "3s"
                   replaceAfter:
-                    description: Time for which the secondary's node may be unreachable before the operator rebuilds the replica on another node. If the node returns earlier, only changed blocks are copied. A replica stays on a node that answers while an NBD guest needs it there. This field must be 0 (never) or at least 30s.
+                    description: Time for which the secondary's node may be unreachable before the operator rebuilds the replica on another node. If the node returns earlier, only changed blocks are copied. A replica stays on a node that answers while an NBD guest needs it there. A fill or revert waits at most 30 seconds. This field must be 0 (never) or at least 30s.
                     type: string
                     maxLength: 64
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"

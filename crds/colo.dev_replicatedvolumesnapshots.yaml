@@ -236,7 +236,7 @@ spec:
                     type: object
                     properties:
                       reason:
-                        description: DamagedRepository or NoSuchBackup.
+                        description: DamagedRepository, MixedRepository or NoSuchBackup.
                         type: string
                       message:
                         description: Explanation of the reason.

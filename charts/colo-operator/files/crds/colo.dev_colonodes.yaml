@@ -60,6 +60,7 @@ spec:
                     freeBytes: {type: integer, format: int64, description: Free space of the filesystem.}
                     roomBytes: {type: integer, format: int64, description: Free space that is not promised to a copy or kept for snapshots.}
                     snapshotBytes: {type: integer, format: int64, description: Space that snapshots take.}
+                    overcommitted: {type: boolean, description: The reserved space would not fit even without snapshots.}
                     copies: {type: integer, format: int32, description: Number of all copies in the pool.}
                     fault: {type: string, description: The reason why the pool cannot be used.}
               orphans:
