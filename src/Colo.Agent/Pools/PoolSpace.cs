@@ -29,9 +29,6 @@ internal sealed class PoolSpace(string name, string directory)
 
     public Func<IReadOnlyList<Reservation>> Reservations { get; set; } = () => [];
 
-    /// <summary>Deletes dispensable files for as long as its argument returns true.</summary>
-    public Action<Func<bool>> Reclaim { get; set; } = _ => { };
-
     public ILayerRoom RoomOf(string uid) => new Room(this, uid);
 
     /// <summary>Blocks while the disk hangs.</summary>
@@ -55,9 +52,11 @@ internal sealed class PoolSpace(string name, string directory)
             bool isAmple = !Array.Exists(copies, copy => copy.HasLayers)
                 && copies.Sum(copy => copy.UnwrittenBytes) <= drive.AvailableFreeSpace;
             copies = isAmple ? [] : [.. copies.Select(WithUsage)];
+            long expiringBytes = isAmple ? 0 : SetAsideReplicas.ExpiringBytes(directory);
 
             // The free space is read last, so that a write in between makes the room smaller and not larger.
-            SnapshotBudget budget = new(copies, drive.TotalSize, drive.AvailableFreeSpace, drive.TotalSize - drive.TotalFreeSpace);
+            SnapshotBudget budget =
+                new(copies, drive.TotalSize, drive.AvailableFreeSpace, drive.TotalSize - drive.TotalFreeSpace, expiringBytes);
             lock (guard)
             {
                 (limitBytes, hardLimitBytes) = (takenBefore + budget.Space.RoomBytes, takenBefore + budget.UsableBytes);
@@ -138,7 +137,7 @@ internal sealed class PoolSpace(string name, string directory)
         Task refreshed;
         lock (guard)
         {
-            refreshed = refreshing = refreshing.IsCompleted ? FileThread.RunAsync(() => MakeRoom(uid, bytes)) : refreshing;
+            refreshed = refreshing = refreshing.IsCompleted ? FileThread.RunAsync(() => MeasureFor(uid)) : refreshing;
         }
 
         await refreshed.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -146,16 +145,6 @@ internal sealed class PoolSpace(string name, string directory)
         // If the pool has failed, the write itself returns the right error.
         return refreshed.IsFaulted || TryTake(uid, bytes, isLastTry)
             || (!isLastTry && await MeasureAndTryTakeAsync(uid, bytes, isLastTry: true));
-    }
-
-    private void MakeRoom(string uid, long bytes)
-    {
-        Reclaim(() =>
-        {
-            MeasureFor(uid);
-            return !Fits(uid, bytes);
-        });
-        MeasureFor(uid);
     }
 
     /// <summary>A fetch may use half of the headroom, so that an equal pool can take the snapshots that another one has accepted.</summary>

@@ -7,10 +7,10 @@ namespace Colo.Agent.Pools;
 
 /// <summary>
 /// Keeps damaged or replaced replicas for <see cref="Retention"/>, so that a user can recover data. They are deleted earlier
-/// only if the pool is nearly full and its replicas may need the space, or if a write would fail because snapshots have no room.
+/// only if the pool is nearly full and its replicas may need the space.
 /// </summary>
-public sealed class SetAsideReplicas(
-    AgentOptions options, IReplicaRegistry replicas, PoolProbe probe, TimeProvider time, ILogger<SetAsideReplicas> log) : BackgroundService
+public sealed class SetAsideReplicas(AgentOptions options, IReplicaRegistry replicas, TimeProvider time, ILogger<SetAsideReplicas> log)
+    : BackgroundService
 {
     /// <summary>Long enough to be noticed after a holiday.</summary>
     public static readonly TimeSpan Retention = TimeSpan.FromDays(7);
@@ -62,6 +62,23 @@ public sealed class SetAsideReplicas(
         }
     }
 
+    /// <summary>The space of the copies that <see cref="Clean"/> may delete.</summary>
+    public static long ExpiringBytes(string pool)
+    {
+        string folder = Path.Combine(pool, Folder);
+        try
+        {
+            return !Directory.Exists(folder) ? 0 : Directory.GetDirectories(folder)
+                .Where(kept => char.IsAsciiDigit(Path.GetFileName(kept)[0]))
+                .SelectMany(kept => Directory.GetFiles(kept, "*", SearchOption.AllDirectories)).Sum(Paths.AllocatedBytes);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // One is being deleted, or is damaged.
+            return 0;
+        }
+    }
+
     /// <summary>True if the pool is nearly full, and its replicas may still grow by more than is free.</summary>
     /// <param name="provisionedBytes">See <see cref="IReplicaRegistry.ProvisionedBytes"/>.</param>
     public static bool NeedsSpace(string pool, long provisionedBytes, long freeBytes, long totalBytes) =>
@@ -73,33 +90,23 @@ public sealed class SetAsideReplicas(
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        foreach ((string name, string pool) in options.Pools)
-        {
-            probe.Spaces[name].Reclaim = needsSpace => CleanAndLog(pool, needsSpace);
-        }
-
         using PeriodicTimer timer = new(Interval, time);
         while (await timer.WaitForNextTickAsync(stoppingToken))
         {
             foreach ((string name, string pool) in options.Pools)
             {
-                CleanAndLog(pool, () => NeedsSpace(name, pool));
+                try
+                {
+                    foreach (string deleted in Clean(pool, time.GetUtcNow(), () => NeedsSpace(name, pool)))
+                    {
+                        log.SetAsideDeleted(deleted);
+                    }
+                }
+                catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+                {
+                    // The probe of the pool reports its faults.
+                }
             }
-        }
-    }
-
-    private void CleanAndLog(string pool, Func<bool> needsSpace)
-    {
-        try
-        {
-            foreach (string deleted in Clean(pool, time.GetUtcNow(), needsSpace))
-            {
-                log.SetAsideDeleted(deleted);
-            }
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            // The probe of the pool reports its faults.
         }
     }
 

@@ -21,14 +21,16 @@ internal sealed class SnapshotBudget
     private readonly string usage;
 
     /// <param name="occupiedBytes">The space of all files, also those of other programs.</param>
-    public SnapshotBudget(IReadOnlyList<Reservation> copies, long totalBytes, long freeBytes, long occupiedBytes)
+    /// <param name="expiringBytes">Set-aside copies. They are deleted when the volumes need their space.</param>
+    public SnapshotBudget(IReadOnlyList<Reservation> copies, long totalBytes, long freeBytes, long occupiedBytes, long expiringBytes = 0)
     {
         Reservation[] layered = [.. copies.Where(copy => copy.HasLayers)];
         long used = copies.Sum(copy => copy.SnapshotBytes), data = layered.Sum(copy => copy.DataBytes);
         long reserved = copies.Sum(copy => copy.DiskBytes + copy.BufferBytes), unwritten = copies.Sum(copy => copy.UnwrittenBytes);
-        long other = Math.Max(0, occupiedBytes - used - (reserved - unwritten));
+        long other = Math.Max(0, occupiedBytes - expiringBytes - used - (reserved - unwritten));
         UsableBytes = freeBytes - Math.Min(MaxMarginBytes, totalBytes / MarginDivisor);
-        long room = UsableBytes - unwritten - layered.Sum(copy => copy.DiskBytes / TableDivisor);
+        long uncovered = Math.Max(0, unwritten - expiringBytes);
+        long room = UsableBytes - uncovered - layered.Sum(copy => copy.DiskBytes / TableDivisor);
 
         // Only the newest layer grows, and holes take no space in it.
         long maxHeadroom = totalBytes / HeadroomDivisor, headroom = Math.Min(data, maxHeadroom);
@@ -40,7 +42,7 @@ internal sealed class SnapshotBudget
         }
 
         // Neither sum changes when snapshots grow, so they cannot overcommit a pool.
-        bool isOvercommitted = freeBytes + used < unwritten || (other > totalBytes / SharedDivisor && room + used < headroom);
+        bool isOvercommitted = freeBytes + used < uncovered || (other > totalBytes / SharedDivisor && room + used < headroom);
         long withheld = isOvercommitted ? used + headroom : totalBytes - reserved - (room - headroom);
         room = isOvercommitted ? Math.Max(room, (UsableBytes - used) / 2) : room;
         SnapshotSpace space = layered.Length > 0 ? new(used, room, headroom, withheld) : default;

@@ -33,7 +33,7 @@ public class SnapshotSpaceTests
         await Task.WhenAll(LeaveAsync(pair.DiskOfA!.Below, 26 << 20), LeaveAsync(pair.DiskOfB!.Below, 26 << 20));
         await Task.WhenAll(ShouldRefuseSnapshotAsync(pair.A, busy), ShouldRefuseSnapshotAsync(pair.B, busy));
         (await Guest.IoAsync(pair.A.GuestUri(busy), "write -P 4 0 6M")).Output.ShouldContain("No space left");
-        Directory.Exists(aside).ShouldBeFalse();
+        Directory.Exists(aside).ShouldBeTrue();
         (await LackingRoomAsync(pair.A)).ShouldBe([busy]);
 
         await Guest.WriteAsync(pair.A.GuestUri(quiet), 9, "0", "16M");
@@ -127,6 +127,17 @@ public class SnapshotSpaceTests
 
         budget.Space.IsOvercommitted.ShouldBe(overcommitted);
         (budget.Shortage(budget.Space.HeadroomBytes) ?? "accepted").ShouldContain(remedy ?? "accepted");
+    }
+
+    [Fact]
+    public void The_room_is_the_same_before_and_after_a_set_aside_copy_expires()
+    {
+        const long gib = 1L << 30;
+        Reservation copy = new("a", 85 * gib, 0, HasLayers: true) { DataBytes = 30 * gib };
+
+        SnapshotBudget before = new([copy], 100 * gib, 62 * gib, 38 * gib, expiringBytes: 8 * gib);
+
+        before.Space.ShouldBe(new SnapshotBudget([copy], 100 * gib, 70 * gib, 30 * gib).Space);
     }
 
     private static async Task<string[]> LackingRoomAsync(AgentUnderTest agent) =>
