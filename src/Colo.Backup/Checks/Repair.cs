@@ -24,7 +24,7 @@ internal sealed class Repair(Repository repository, RepositoryLock held, BlobInd
             throw BackupException.Mixed(repository.Path);
         }
 
-        await repository.RequireDeletionAsync(token);
+        await (inventory.HasDamage ? repository.RequireDeletionAsync(token) : Task.CompletedTask);
 
         // The sound packs come first, so that their blobs are not salvaged again from a damaged one.
         ILookup<bool, BlobId> unlisted = inventory.Unlisted.ToLookup(inventory.Noted.Contains);

@@ -154,6 +154,7 @@ internal sealed class ScheduleController(
         // Deletions come first, so that they make room in a quota. An unknown snapshot could make another one look expired.
         string? refusal = snapshots.Unknown is { } unknown
             ? $"No snapshot is deleted, because the operator cannot read {unknown.Key.Name}: {unknown.Reason}"
+            : !watch.IsInstalled ? $"No snapshot is deleted, because the operator cannot list {ReplicatedVolumeSnapshot.Plural}."
             : await ForEachAsync(SchedulePlanner.Expired(input), snapshots.DeleteAsync, token);
         if (SchedulePlanner.DueRun(schedule.Key.Name, input, now) is [{ Due: var due }, ..] run)
         {
