@@ -17,7 +17,10 @@ public sealed class SingleCopyTests
     {
         Record = Alone.Record! with
         {
-            Revision = 5, RecordId = "id", Initialized = true, Consumers = [new("node-b", 5, ConsumerAccess.Exclusive)],
+            Revision = 5,
+            RecordId = "id",
+            Initialized = true,
+            Consumers = [new("node-b", 5, ConsumerAccess.Exclusive)],
         },
         Fronts = [new("node-b", TimeSpan.Zero, ConsumerAccess.Exclusive, 5)],
         Stalls = new() { ConsumerWithoutCopy = FollowConsumer.Delay },
