@@ -8,7 +8,10 @@ public sealed class FollowingCopyTests
     public async Task After_a_drain_a_single_copy_returns_to_the_node_of_its_pod_with_its_data()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
-        volume.Volume = volume.Volume with { Spec = new() { Size = volume.Volume.Spec.Size, Replicas = 1 } };
+
+        // If the agent notices the NBD client below, the copy on that node stays for this time.
+        FailoverSpec failover = new() { ReplaceAfter = Duration.FromSeconds(0) };
+        volume.Volume = volume.Volume with { Spec = new() { Size = volume.Volume.Spec.Size, Replicas = 1, Failover = failover } };
         await volume.UntilAsync(IsSettled, "the copy serves");
         string drained = volume.Record.Primary;
         volume.Cordoned.Add(drained);
