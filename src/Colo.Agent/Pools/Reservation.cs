@@ -1,6 +1,6 @@
 namespace Colo.Agent.Pools;
 
-/// <summary>What one replica may take in its pool, and what it has taken.</summary>
+/// <summary>The reserved and the used space of one replica in its pool.</summary>
 /// <param name="BufferBytes">0 if its buffer is in memory.</param>
 internal sealed record Reservation(string Uid, long DiskBytes, long BufferBytes, bool HasLayers)
 {

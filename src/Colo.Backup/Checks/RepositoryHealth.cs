@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Backup.Checks;
 
-/// <summary>What this process has found out about one repository. After a restart, it is checked again. Thread-safe.</summary>
+/// <summary>The results of one repository's checks, in memory. After a restart, it is checked again. Thread-safe.</summary>
 internal sealed class RepositoryHealth
 {
     /// <summary>All snapshots of a volume repeat a demand until each has its answer.</summary>

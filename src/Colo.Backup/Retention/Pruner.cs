@@ -104,7 +104,7 @@ internal sealed class Pruner(
         {
             if ((await repository.Notes.ListAsync(repository, token)).Count > 0)
             {
-                // Of two copies of a blob, restic might keep the damaged one.
+                // restic might keep the damaged one of two copies of a blob.
                 await using RepositoryLock held = await RepositoryLock.TakeAsync(repository, time, token);
                 await new Repair(repository, held, await BlobIndex.LoadAsync(repository, token)).RunAsync(token);
             }

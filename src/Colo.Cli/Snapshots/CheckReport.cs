@@ -8,7 +8,7 @@ namespace Colo.Cli.Snapshots;
 /// <param name="Failure">Concerns the whole repository.</param>
 internal sealed record CheckedBackup(string Volume, string? Name, BackupLoss? Damage, string? Failure);
 
-/// <summary>What the commands for damaged backups share on a cluster and locally.</summary>
+/// <summary>The options and the output of the commands for damaged backups, on a cluster and locally.</summary>
 internal static class CheckReport
 {
     public const string CheckHelp = "Read backups back, and report those that cannot be restored. Exits with 1 if it finds damage";

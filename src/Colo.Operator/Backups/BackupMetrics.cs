@@ -14,7 +14,7 @@ internal sealed class BackupMetrics : IControllerSource, IReconciler
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(10);
 
-    /// <summary>Whether a snapshot's time is in the future changes without a change of the object.</summary>
+    /// <summary>A snapshot's time in the future passes without a change of the object.</summary>
     private static readonly TimeSpan RefreshInterval = TimeSpan.FromMinutes(1);
 
     private readonly SnapshotWatch snapshots;
