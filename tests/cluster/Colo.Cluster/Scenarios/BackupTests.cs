@@ -41,6 +41,10 @@ public sealed class BackupTests(KubeCluster cluster) : Scenario(cluster)
         await Cluster.Kubectl.OutputAsync("wait", "--for=delete", $"pod/{claim.Pod}", "--timeout=90s");
         await client.VerifyAsync(await RestoreAsync(target, Snapshot, fromSnapshot), committed);
 
+        string home = $"NAMESPACE={ClusterSettings.Namespace}";
+        await target.RunAsync("../runbooks/ColoBackupCheckFailing.md", "Check", home);
+        (await target.RunAsync("../runbooks/ColoBackupDamaged.md", "Check", home)).ShouldContain("no damage in 1 backup");
+        (await target.RunAsync("../runbooks/ColoBackupDamaged.md", "Remedy", home)).ShouldContain("no damage in 1 backup");
         await target.ResticAsync("Check a repository", reference);
         await target.ResticAsync("Restore the disk", reference);
         new FileInfo(Path.Combine(target.Restored, "disk.raw")).Length.ShouldBe(256 << 20);
