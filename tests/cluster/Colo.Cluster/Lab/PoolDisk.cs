@@ -19,6 +19,13 @@ internal sealed class PoolDisk(KubeCluster cluster, Node node) : IAsyncDisposabl
         // An earlier scenario may have left an orphan in the pool.
         await RunAsync(Accept);
         await RestartAgentAsync();
+
+        // The pod is Ready before the operator has connected to it. A volume would then be placed on another node.
+        await Poll.UntilAsync($"the operator sees the disk of {node.Name}", async () =>
+            (await cluster.Kubectl.JsonAsync("-n", ClusterSettings.Namespace, "get", "colonodes", node.Name))["status"] is var status
+            && (bool?)status?["online"] == true && (long?)status["pools"]?.AsArray().FirstOrDefault()?["totalBytes"] is > 0 and <= 8L << 30
+                ? null
+                : $"{status}");
     }
 
     /// <summary>All writes block in the kernel while the action runs.</summary>

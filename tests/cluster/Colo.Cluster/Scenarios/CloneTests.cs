@@ -15,16 +15,10 @@ public sealed class CloneTests(KubeCluster cluster) : Scenario(cluster)
         Claim clone = new(Cluster, source.Name + "-clone");
         try
         {
-            Task applied = clone.ApplyAsync("cd /data; sha256sum --check sum; exec sleep infinity", source: source);
-            await Poll.UntilAsync("the clone waits for the source's pod", async () =>
-                await Cluster.Kubectl.OutputAsync("get", "events", $"--field-selector=involvedObject.name={clone.Name}") is var events
-                && events.Contains("it is in use", StringComparison.Ordinal) ? null : events);
-
             long start = Stopwatch.GetTimestamp();
-            await Cluster.Kubectl.OutputAsync("scale", "statefulset", source.Name, "--replicas=0");
-            await applied;
+            await clone.ApplyAsync("cd /data; sha256sum --check sum; exec sleep infinity", source: source);
             await LoggedAsync(clone, "file: OK");
-            Measurements.Add("stop of the source's pod to a checked clone", Stopwatch.GetElapsedTime(start));
+            Measurements.Add("request to a checked clone of a claim in use", Stopwatch.GetElapsedTime(start));
         }
         finally
         {
