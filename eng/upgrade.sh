@@ -111,7 +111,7 @@ adopt_checkpoint() {
   local_ down
 }
 
-# A snapshot copies nothing. The old agents would overwrite what it needs, so they must not serve the volume until it is deleted.
+# A snapshot copies nothing. Agents without snapshots would overwrite what it needs, so they must not serve the volume.
 adopt_for_snapshot() {
   coloctl=$new
   local_ up --timeout 2m -f "$(manifest)"
@@ -121,15 +121,22 @@ adopt_for_snapshot() {
   write 0x11 8M 4M
   local_ down --keep-data
   # The oldest release cannot read this version's state.json, so it starts no agent.
-  if [[ $commit != 320686eb* ]]; then
+  if [[ $commit == 3640cc10* ]]; then
     coloctl=$old
     if local_ up --timeout 8s -f "$(manifest)"; then return 1; fi
     grep -i 'version 2' "$directory"/state/*.log "$directory"/state/node-?/agent.log
+    local_ down --keep-data
+  elif [[ $commit != 320686eb* ]]; then
+    coloctl=$old
+    local_ up --timeout 2m -f "$(manifest)"
+    local_ snapshot create --name by-the-release
+    write 0x22 10M 4M
     local_ down --keep-data
   fi
   coloctl=$new
   local_ up --timeout 2m -f "$(manifest)"
   expect expected
+  local_ verify
   local_ snapshot revert before
   expect before
   local_ down
