@@ -90,7 +90,8 @@ public sealed partial class ForgetfulPool : IAsyncDisposable
         await MountAsync();
     }
 
-    public async ValueTask DisposeAsync() => await Tool.RunAsync("umount", Directory);
+    /// <summary>A process that another test is starting holds our open files until its exec, so the pool may be busy.</summary>
+    public async ValueTask DisposeAsync() => await Tool.RunAsync("umount", "--lazy", Directory);
 
     private async Task MountAsync()
     {
