@@ -162,21 +162,22 @@ public sealed class ApiTransportTests(KubeApiServerFixture kube) : IAsyncLifetim
     [Fact]
     public async Task A_server_that_is_always_slow_gets_no_second_attempts()
     {
-        for (int i = 0; i < 10; i++)
+        // The latency rises in steps. After a jump, a second attempt could win without any latency, and would lower the average.
+        foreach (double seconds in (double[])[0.9, 1.2, 2])
         {
-            await SlowReadAsync();
+            for (int i = 0; i < 15; i++)
+            {
+                await SlowReadAsync(seconds);
+            }
         }
 
-        int connections = proxy.Connections;
-        await SlowReadAsync();
+        proxy.Connections.ShouldBe(1);
 
-        proxy.Connections.ShouldBe(connections);
-
-        async Task SlowReadAsync()
+        async Task SlowReadAsync(double seconds)
         {
             proxy.Silence();
             Task read = maps.GetAsync(map.Key, default);
-            time.Advance(2 * Second);
+            time.Advance(seconds * Second);
             proxy.Heal();
             await read;
         }
