@@ -10,7 +10,7 @@ namespace Colo.Keeper;
 /// From then on the agent sends: the descriptors replace those that the keeper has under this name. An empty list removes them. The end
 /// of the connection means that all threads of the agent have left the kernel. Only then may the next one have the descriptors, so agents
 /// are served one after another. An agent that is about to stop sends a message without a name. The keeper repeats it, and so promises to
-/// wait for the next agent.
+/// wait for the next agent. If the node shuts down, it promises nothing and exits, so the agent serves the ending pods a little longer.
 /// </remarks>
 internal sealed class DescriptorKeeper(string path, KubeletWatch? kubelet) : IDisposable
 {
@@ -52,6 +52,13 @@ internal sealed class DescriptorKeeper(string path, KubeletWatch? kubelet) : IDi
     /// <param name="toolsPath">Socket of the pod's tools. No other keeper can start until they have ended, so this one stays.</param>
     public void ExitWhenSafe(string? toolsPath)
     {
+        // No agent will come. Pods and tools that wait for one cannot be killed, and would delay the shutdown.
+        if (kubelet?.HasStopped() == true)
+        {
+            Console.Error.WriteLine("exits at once, because the kubelet has stopped");
+            Environment.Exit(0);
+        }
+
         while (!string.IsNullOrEmpty(toolsPath) && Listener.IsServed(toolsPath))
         {
             Thread.Sleep(Termination.CheckInterval);
@@ -112,24 +119,31 @@ internal sealed class DescriptorKeeper(string path, KubeletWatch? kubelet) : IDi
                     return;
                 }
 
+                if (received.IsEnd)
+                {
+                    received.Dispose();
+                    Promise(agent);
+                    continue;
+                }
+
                 lock (gate)
                 {
-                    if (received.IsEnd)
-                    {
-                        received.Dispose();
-                        hasStayingAgent = false;
-                        agent.Send(NamedDescriptors.End);
-                    }
-                    else
-                    {
-                        Replace(received);
-                    }
+                    Replace(received);
                 }
             }
             catch (IOException e)
             {
                 Console.Error.WriteLine($"cannot receive the descriptors of a device: {e.Message}");
             }
+        }
+    }
+
+    private void Promise(DescriptorSocket agent)
+    {
+        SetStayingAgent(false);
+        if (kubelet?.HasStopped() != true)
+        {
+            agent.Send(NamedDescriptors.End);
         }
     }
 

@@ -5,8 +5,8 @@ using System.Net.Sockets;
 namespace Colo.Keeper;
 
 /// <summary>
-/// Detects a kubelet that cannot exit, because one of its threads waits for a device. It keeps its ports, so no new kubelet can start. The
-/// device waits for an agent, and only a kubelet can start one.
+/// Detects a kubelet that will start no agent. It has stopped with its node, or it cannot exit, because one of its threads waits for a
+/// device. In that case it keeps its ports, so no new kubelet can start.
 /// </summary>
 /// <param name="healthzPort">The kubelet's health port on the loopback address.</param>
 /// <param name="timeout">How long that port must be open without an answer.</param>
@@ -15,8 +15,17 @@ internal sealed class KubeletWatch(int healthzPort, TimeSpan timeout)
     /// <summary>A running kubelet answers in milliseconds.</summary>
     private const double MaxProbeSeconds = 5;
 
+    /// <summary>The kernel accepts or refuses a connection at once, unless a hung kubelet's backlog is full.</summary>
+    private static readonly TimeSpan ConnectTimeout = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>The kubelet has just started this process. If the port is closed now, it is not the kubelet's.</summary>
+    private readonly bool isKubeletsPort = !IsClosed(healthzPort);
+
     /// <summary>The pause between two probes, and the time limit of each.</summary>
     private readonly TimeSpan interval = TimeSpan.FromSeconds(Math.Min(MaxProbeSeconds, timeout.TotalSeconds / 2));
+
+    /// <summary>Without a kubelet, only a shutdown of the node stops containers.</summary>
+    public bool HasStopped() => isKubeletsPort && IsClosed(healthzPort);
 
     /// <returns>True when an agent connects to the listener. False if the kubelet hangs.</returns>
     public bool WaitForAgent(Socket listener)
@@ -39,6 +48,21 @@ internal sealed class KubeletWatch(int healthzPort, TimeSpan timeout)
         }
 
         return true;
+    }
+
+    private static bool IsClosed(int port)
+    {
+        using CancellationTokenSource limit = new(ConnectTimeout);
+        using Socket kubelet = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+        try
+        {
+            kubelet.ConnectAsync(IPAddress.Loopback, port, limit.Token).AsTask().GetAwaiter().GetResult();
+            return false;
+        }
+        catch (Exception e) when (e is SocketException or OperationCanceledException)
+        {
+            return e is SocketException { SocketErrorCode: SocketError.ConnectionRefused };
+        }
     }
 
     private async Task<bool> IsOpenButSilentAsync()

@@ -1,3 +1,5 @@
+using System.Net;
+using System.Net.Sockets;
 using Colo.Testing;
 
 namespace Colo.CsiNode.Tests;
@@ -22,6 +24,35 @@ public sealed partial class RestartTests
         await cluster.Agent.WaitForExitAsync();
         await cluster.Agent.StartAsync();
         await claim.WriteAsync("resumed");
+        await claim.StopPodAsync();
+    }
+
+    /// <summary>A listener plays the kubelet's health port.</summary>
+    [Fact, Trait("Run", "rare")]
+    public async Task A_node_that_shuts_down_serves_the_last_writes_of_its_pods_and_then_blocks_no_process()
+    {
+        Claim claim = await cluster.CreateAsync("block", primary: "b");
+        await claim.StartPodAsync();
+        using (TcpListener kubelet = new(IPAddress.Loopback, 0))
+        {
+            kubelet.Start();
+            await Node.Keeper.DisposeAsync();
+            await Node.StartKeeperAsync($"{((IPEndPoint)kubelet.LocalEndpoint).Port}", "360");
+            await Eventually.TrueAsync(() => Node.Keeper.Error.Contains($"holds {claim.Name}"), "the keeper holds the device");
+        }
+
+        (await Tool.RunAsync("/bin/kill", $"{cluster.Agent.Pid}", $"{Node.Keeper.Pid}")).EnsureSuccess();
+
+        (await Node.Keeper.WaitAsync()).Error.ShouldContain("the kubelet has stopped");
+        await claim.WriteAsync("saved at the end");
+        await cluster.Agent.WaitForExitAsync();
+        (await claim.TryWriteAsync("too late")).Error.ShouldContain("Input/output error");
+
+        await Node.StartKeeperAsync();
+        await cluster.Agent.StartAsync();
+        await claim.StopPodAsync();
+        await claim.StartPodAsync();
+        (await claim.ReadAsync()).ShouldBe("saved at the end");
         await claim.StopPodAsync();
     }
 

@@ -67,7 +67,8 @@ internal sealed class TestNode : IAsyncDisposable
         await ListensAsync(tools);
     }
 
-    public Task StartKeeperAsync() => ListensAsync(keeper = RunningTool.Start(KeeperProgram, [Options.KeeperSocket]));
+    public Task StartKeeperAsync(params string[] arguments) =>
+        ListensAsync(keeper = RunningTool.Start(KeeperProgram, [Options.KeeperSocket, .. arguments]));
 
     /// <summary>Replaces a program of the keeper by a script, in which $real names the program. Null removes the program.</summary>
     public void Replace(string program, string? script)

@@ -70,5 +70,36 @@ public sealed class HungKubeletTests : IAsyncLifetime
         }
     }
 
+    [Fact]
+    public async Task Waiting_requests_fail_if_the_keeper_is_stopped_after_the_kubelet()
+    {
+        await disk.KillServerAsync();
+        Task<ToolResult> write = WriteAsync();
+        kubelet.Stop();
+
+        await disk.SignalKeeperAsync("TERM");
+
+        await disk.KeeperSaysAsync("the kubelet has stopped");
+        (await write).Error.ShouldContain("Input/output error");
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_stopped_keeper_waits_for_an_agent_if_the_kubelet_runs_or_has_another_port(bool isPortOpen)
+    {
+        string port = $"{((IPEndPoint)kubelet.LocalEndpoint).Port}";
+        await disk.KillKeeperAsync();
+        await disk.StartKeeperAsync(isPortOpen ? port : $"{LoopbackPort.FindFree()}", "360");
+        await disk.KeeperSaysAsync("holds disk");
+        await disk.KillServerAsync();
+
+        await disk.SignalKeeperAsync("TERM");
+
+        await disk.KeeperSaysAsync("waits for the next agent");
+        await disk.StartNextServerAsync();
+        (await WriteAsync()).EnsureSuccess();
+    }
+
     private Task<ToolResult> WriteAsync() => Tool.RunAsync("dd", "if=/dev/zero", $"of={disk.Device}", "bs=4k", "count=1", "oflag=direct");
 }

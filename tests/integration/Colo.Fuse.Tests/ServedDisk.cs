@@ -42,6 +42,8 @@ internal sealed class ServedDisk(string directory) : IAsyncDisposable
 
     public async Task KillKeeperAsync() => await keeper!.DisposeAsync();
 
+    public Task SignalKeeperAsync(string signal) => Tool.SignalAsync($"{keeper!.Pid}", signal);
+
     public async Task KillServerAsync() => await server!.DisposeAsync();
 
     /// <summary>Returns when the next process serves the disk.</summary>
