@@ -22,8 +22,6 @@ if [[ ${1:-} != --inside ]]; then
   COLO_QEMU=$COLO_QEMU exec unshare "${namespaces[@]}" eng/demo-vm.sh --inside
 fi
 
-# Some machines have a /dev/kvm that cannot run a guest.
-export COLO_VM_ACCELERATOR=${COLO_VM_ACCELERATOR:-tcg}
 work=$(mktemp -d "${TMPDIR:-/var/tmp}/colo-vm.XXXX")
 readonly work rounds=${ROUNDS:-1} guest=10.77.0.10 coloctl=src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl
 # The waits below end by progress, so coloctl needs no limit of its own.
@@ -33,6 +31,7 @@ current=Start records=0 table=()
 local_() { "$coloctl" local "$@" --dir "$work/state"; }
 vm() { local_ vm status -o json | jq -r ".status.$1"; }
 uri_of() { local_ status "$1" -o json | jq -r .status.endpoint.uri; }
+accelerator() { pgrep -af -- '-accel ' | grep -oP -m 1 -- '-accel \K\w+'; }
 now_ms() { local t=${EPOCHREALTIME/[.,]/}; echo $((t / 1000)); }
 fail() { current="$current: $*"; exit 1; }
 
@@ -210,7 +209,7 @@ done_ "$records records, each answered after an fsync in the guest"
 if [[ ${MEASURE:-} != 0 ]]; then
   step "Measure the pair"
   measure
-  done_ "with $COLO_VM_ACCELERATOR and 128 MiB"
+  done_ "with $(accelerator) and 128 MiB"
 fi
 
 for ((round = 1; round <= rounds; round++)); do

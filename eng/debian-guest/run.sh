@@ -20,7 +20,7 @@
 #   TMPDIR=DIR      parent of the working directory (default /var/tmp)
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-export PATH=$PATH:/usr/sbin:/sbin LC_ALL=C COLO_VM_ACCELERATOR=${COLO_VM_ACCELERATOR:-tcg}
+export PATH=$PATH:/usr/sbin:/sbin LC_ALL=C
 readonly self=eng/debian-guest/run.sh coloctl=src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl
 readonly address=10.77.0.10 mac=52:54:00:77:00:10 image_server=10.77.0.1:8077 duration=${DURATION:-10}
 readonly database="host=$address user=postgres sslmode=disable connect_timeout=30"
@@ -34,6 +34,7 @@ holds() { [[ $(vm "$1") == true ]]; }
 guest() { ssh -F "$work/ssh_config" debian "$@"; }
 boot_id() { guest cat /proc/sys/kernel/random/boot_id; }
 sql() { psql -XqAt "$database" -c "$1"; }
+accelerator() { pgrep -af -- '-accel ' | grep -oP -m 1 -- '-accel \K\w+'; }
 now_ms() { echo $((${EPOCHREALTIME/./} / 1000)); }
 step() { printf '\n\033[1m%s\033[0m (at %d s)\n' "$1" $SECONDS; }
 fail() { echo "error: $*" >&2; exit 1; }
@@ -151,7 +152,7 @@ figures_of() {
 part_measure() {
   local mode pair download instances='.status.record | [.primary.token, .secondary.token]'
   mode=$(vm .spec.protection.mode)
-  step "Measure mode $mode"
+  step "Measure mode $mode, with $(accelerator)"
   sql 'SET client_min_messages = warning; CREATE TABLE IF NOT EXISTS load (n int)'
 
   # The emulator translates the servers' code first.

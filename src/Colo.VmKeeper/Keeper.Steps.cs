@@ -33,6 +33,8 @@ internal sealed partial class Keeper
 
     private VmNetworks Networks => new(Machine, options, qemu.ConnectAsync);
 
+    private string Accelerator => options.Accelerator != "auto" ? options.Accelerator : own.KvmFault is null ? "kvm" : "tcg";
+
     private async Task RunStepAsync(KeeperStep step, VmOrder current, CancellationToken token)
     {
         switch (step)
@@ -66,7 +68,7 @@ internal sealed partial class Keeper
         KeepDirectory(step);
         if (own.State == VmState.Starting)
         {
-            qemu.Start(QemuArguments.Of(Machine, own.IsSecondary, options.Token, Networks), own.IsSecondary);
+            qemu.Start(QemuArguments.Of(Machine, own.IsSecondary, options.Token, Networks), Accelerator, own.IsSecondary);
         }
 
         Lockstep lockstep = new(await qemu.ConnectAsync(token), Machine, directory);
@@ -115,7 +117,13 @@ internal sealed partial class Keeper
             Disks.CreateScratchImages();
         }
 
-        Enter(VmState.Starting, change: state => state with { IsSecondary = isSecondary, WasInLockstep = isSecondary });
+        string? fault = options.Accelerator == "auto" ? await KvmProbe.FindFaultAsync(options.Qemu, directory.Root, token) : null;
+        if (fault is not null)
+        {
+            log.Emulates(fault);
+        }
+
+        Enter(VmState.Starting, change: state => state with { IsSecondary = isSecondary, WasInLockstep = isSecondary, KvmFault = fault });
     }
 
     private async Task SuperviseAsync(QmpClient monitor, CancellationToken token)
@@ -148,12 +156,12 @@ internal sealed partial class Keeper
 
     /// <summary>Resumes a VM that is paused. QEMU also pauses it if a disk fails. Only a full pool is worth waiting for.</summary>
     /// <returns>Why the VM may pause again, or null.</returns>
-    private static async Task<string?> KeepRunningAsync(QmpClient monitor, CancellationToken token)
+    private async Task<string?> KeepRunningAsync(QmpClient monitor, CancellationToken token)
     {
         string status = (await monitor.RunAsync("query-status", null, token))["status"].Text;
         if (status is "internal-error" or "guest-panicked")
         {
-            throw new IOException($"QEMU reports {status}");
+            throw new IOException(status == "internal-error" ? qemu.DescribeInternalError() : $"QEMU reports {status}");
         }
 
         if (status is "paused" or "postmigrate" or "colo")

@@ -235,6 +235,7 @@ internal sealed partial class Keeper
                 Message = own.Message,
                 Qemu = qemu.Build,
                 Processor = qemu.Processor,
+                KvmFault = own.KvmFault ?? "",
                 Addresses = { addresses },
                 Endpoint = own.State == VmState.Listening ? VmEndpoint.Parser.ParseFrom(own.Endpoint) : null,
                 SecondaryToken = own.SecondaryToken,

@@ -28,7 +28,7 @@ public sealed class KeeperOptions : IProgramOptions
     [Option("FILE", "The QEMU program. Mode Lockstep needs version 11 or later", PodVariable = "COLO_QEMU")]
     public string Qemu { get; set; } = "qemu-system-x86_64";
 
-    [Option("auto|kvm|tcg", "The accelerator. auto selects kvm if /dev/kvm can be opened", PodVariable = "COLO_VM_ACCELERATOR")]
+    [Option("auto|kvm|tcg", "The accelerator. auto selects kvm if that can run a test guest", PodVariable = "COLO_VM_ACCELERATOR")]
     public string Accelerator { get; set; } = "auto";
 
     [Option("text|json", "Format of the log")]

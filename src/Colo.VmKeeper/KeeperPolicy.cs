@@ -24,6 +24,9 @@ internal sealed record KeeperState
     /// <summary>The setting with which that lockstep began. Null if an older keeper began it.</summary>
     public bool? ComparesPackets { get; init; }
 
+    /// <summary>The reason for which the accelerator auto has chosen the emulator.</summary>
+    public string? KvmFault { get; init; }
+
     /// <summary>The endpoint of this secondary in protobuf's encoding.</summary>
     public byte[]? Endpoint { get; init; }
 }

@@ -10,9 +10,15 @@ if (args is ["console", var directory])
 }
 
 PrivateFile.MakeDefault();
+if (args is [KvmProbe.Verb])
+{
+    return await KvmProbe.RunCommandAsync(Environment.GetEnvironmentVariable("COLO_QEMU") is [_, ..] qemu ? qemu : new KeeperOptions().Qemu);
+}
+
 return await new ProgramCommand<KeeperOptions>(
     "colo-vm-keeper",
-    "Supervises the QEMU of one instance of a protected VM. `colo-vm-keeper console DIRECTORY` connects to its serial port.")
+    "Supervises the QEMU of one instance of a protected VM. `colo-vm-keeper console DIRECTORY` connects to its serial port. "
+        + $"`colo-vm-keeper {KvmProbe.Verb}` exits with 0 if this machine's KVM can run a guest.")
     .RunAsync(args, async options =>
     {
         using CancellationTokenSource stop = new();

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Net.Sockets;
-using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
@@ -32,7 +31,7 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     /// <summary>The script writes the exit code a moment after QEMU has closed its monitor.</summary>
     private static readonly TimeSpan ExitCodeTimeout = TimeSpan.FromMilliseconds(200);
 
-    private readonly string accelerator = options.Accelerator == "auto" ? FindAccelerator() : options.Accelerator;
+    private volatile bool usesKvm;
     private volatile string version = "";
     private TaskCompletionSource news = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private QmpClient? monitor;
@@ -43,7 +42,7 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     private volatile bool hasPanicked;
 
     /// <summary>Two instances can run in lockstep only if this is equal. Empty until the monitor is connected.</summary>
-    public string Build => version.Length == 0 ? "" : $"{version} with {accelerator}";
+    public string Build => version.Length == 0 ? "" : $"{version} with {(usesKvm ? "kvm" : "tcg")}";
 
     /// <summary>KVM takes the vendor from the node, and QEMU drops the features that the node lacks.</summary>
     public string Processor { get; private set; } = "";
@@ -82,7 +81,7 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     }
 
     /// <summary>Does nothing if the script has already taken a command line.</summary>
-    public void Start(IEnumerable<string> arguments, bool isSecondary)
+    public void Start(IEnumerable<string> arguments, string accelerator, bool isSecondary)
     {
         if (Paths.Exists(PathOf("command")) || Paths.Exists(PathOf("started")))
         {
@@ -133,6 +132,11 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
             + (error.Length > 0 ? $" ({error})" : "");
     }
 
+    public string DescribeInternalError() =>
+        ReadEnd(PathOf("errors"), maxBytes: 8 << 10).Split('\n').LastOrDefault(KvmProbe.ReportsFailure) is { } line
+            ? $"the node's KVM cannot run the guest ({line})"
+            : "QEMU reports internal-error";
+
     public void NoteDiskError() => HasDiskError = true;
 
     public void ForgetLockstep() => (hasLostLockstep, HasDiskError, Checkpoints, LastPause) = (false, false, 0, null);
@@ -175,25 +179,6 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
             client.RunAsync("qom-get", new() { ["path"] = path, ["property"] = name }, CancellationToken.None);
     }
 
-    private static string FindAccelerator()
-    {
-        // The KVM of another architecture cannot run an x86 guest.
-        if (RuntimeInformation.OSArchitecture != Architecture.X64)
-        {
-            return "tcg";
-        }
-
-        try
-        {
-            File.OpenHandle("/dev/kvm", FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite).Dispose();
-            return "kvm";
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            return "tcg";
-        }
-    }
-
     private string ReadEnd(string name) => Printable.Of(ReadEnd(PathOf(name), maxBytes: 400)).Trim();
 
     private string PathOf(string name) => Path.Combine(directory.Qemu, name);
@@ -216,11 +201,12 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
         return true;
     }
 
-    /// <summary>The version comes from the running QEMU, because an upgraded keeper's image may have another one.</summary>
+    /// <summary>The build comes from the running QEMU, because an upgraded keeper might start another one.</summary>
     private async Task NegotiateAsync(QmpClient client)
     {
         await client.RunAsync("qmp_capabilities", new() { ["enable"] = new JsonArray("oob") }, CancellationToken.None);
         Processor = await ReadProcessorAsync(client);
+        usesKvm = (await client.RunAsync("query-kvm", null, CancellationToken.None))["enabled"].IsTrue;
         QmpValue reply = await client.RunAsync("query-version", null, CancellationToken.None);
         QmpValue number = reply["qemu"];
         version = Printable.Of(

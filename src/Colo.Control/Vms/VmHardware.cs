@@ -37,6 +37,11 @@ internal static class VmHardware
             : null;
     }
 
+    /// <summary>A sentence to append to the status, or nothing.</summary>
+    public static string EmulationNote(VmInput input) => input.Primary.Report?.KvmFault is [_, ..] fault
+        ? $". The VM is emulated, because KVM cannot run a guest on {input.Record.Primary?.Node}: {fault}"
+        : "";
+
     /// <summary>The first byte marks a locally administered unicast address.</summary>
     private static string MacOf(string uid, string network) =>
         "52" + string.Concat(SHA256.HashData(Encoding.UTF8.GetBytes($"{uid}/{network}")).Take(5).Select(b => $":{b:x2}"));

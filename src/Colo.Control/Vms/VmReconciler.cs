@@ -211,7 +211,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         {
             Phase = plan.Phase,
             Reason = plan.Reason.Name,
-            Message = plan.Reason.Message,
+            Message = plan.Reason.Message + VmHardware.EmulationNote(input),
             Record = input.Record,
             Checkpoint = input.Record.Secondary is not null
                 && input.Primary.Report is { State: VmState.Protected, LastPause: { } pause } seen

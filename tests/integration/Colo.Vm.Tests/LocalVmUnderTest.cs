@@ -8,10 +8,7 @@ using Colo.Testing.Local;
 
 namespace Colo.Vm.Tests;
 
-/// <param name="Source">The assembler file of a boot sector.</param>
-internal sealed record TestGuest(string Source = "counter.s", int HardwareVersion = 1, DiskDevice Device = DiskDevice.Virtio);
-
-/// <summary>A VM of `coloctl local` with real agents, keepers and QEMUs. Its guest is a boot sector.</summary>
+/// <summary>A VM of `coloctl local` with real agents, keepers and QEMUs.</summary>
 internal sealed class LocalVmUnderTest : IAsyncDisposable
 {
     private static readonly Lazy<Task<string>> Qemu = new(async () =>
@@ -53,16 +50,17 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
     /// <summary>Does not wait for the VM. A secondary VM that is killed is noticed at once, so its timeout can be long.</summary>
     public async Task ApplyAsync(string protection, string networks = "[]", string? heartbeatTimeout = null)
     {
-        heartbeatTimeout ??= protection.Contains("Lockstep", StringComparison.Ordinal) ? "30s" : "3s";
+        heartbeatTimeout ??= protection.Contains("Lockstep", StringComparison.Ordinal) ? "30s" : guest.NodeTimeout;
         await File.WriteAllTextAsync(PathOf("vm.yaml"),
             $$"""
             apiVersion: colo.dev/v1alpha1
             kind: ProtectedVirtualMachine
             metadata: {name: counter}
             spec:
-              memory: 16Mi
+              memory: {{guest.Memory}}
+              {{guest.Spec}}
               {{(guest.HardwareVersion > 1 ? $"hardwareVersion: {guest.HardwareVersion}" : "")}}
-              disks: [{name: boot, volume: boot, device: {{guest.Device}} }]
+              disks: [{{string.Join(", ", guest.Disks.Select(disk => $"{{name: {disk}, volume: {disk}, device: {guest.Device}}}"))}}]
               networks: {{networks}}
               protection: {heartbeatTimeout: {{heartbeatTimeout}}, {{protection}}}
             """);
@@ -152,25 +150,24 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
     private async Task CreateAsync(string changeArguments, FailoverMode policy)
     {
         await File.WriteAllTextAsync(PathOf("qemu"), $"#!/bin/bash\necho $$ >pid\n{changeArguments}\nexec '{await Qemu.Value}' \"$@\"\n");
-        await File.WriteAllTextAsync(PathOf("volume.yaml"),
+        await File.WriteAllLinesAsync(PathOf("volume.yaml"), guest.Disks.Select(disk =>
             $$"""
+            ---
             apiVersion: colo.dev/v1alpha1
             kind: ReplicatedVolume
-            metadata: {name: boot}
+            metadata: {name: {{disk}}}
             spec:
-              size: 1Mi
-              buffer: {sizeLimit: 8Mi}
-              failover:
-                policy: {{policy}}
-            """);
-        await RunAsync("up", "-f", PathOf("volume.yaml"));
-        (await Tool.BashAsync(
-            $"""
-            cd '{directory.Path}' && chmod +x qemu
-            as --32 -o counter.o '{Built.Repository}/tests/integration/Colo.Vm.Tests/{guest.Source}'
-            ld -m elf_i386 -Ttext 0x7c00 -e 0x7c00 --oformat binary -o counter.img counter.o
-            nbdcopy --flush counter.img 'nbd+unix:///?socket={layout.GuestSocket("boot")}'
-            """)).EnsureSuccess();
+              size: {{guest.DiskMebibytes}}Mi
+              buffer: {sizeLimit: {{8 * guest.DiskMebibytes}}Mi}
+              failover: {policy: {{policy}}, heartbeatTimeout: {{guest.NodeTimeout}}}
+            """));
+        await RunAsync("up", "-f", PathOf("volume.yaml"), "--timeout", $"{Eventually.Bound.TotalSeconds}s");
+        (await Tool.BashAsync($"cd '{directory.Path}' && chmod +x qemu && {guest.Script}")).EnsureSuccess();
+        foreach (string disk in guest.Disks)
+        {
+            (await Tool.RunAsync("nbdcopy", "--flush", PathOf($"{disk}.img"), $"nbd+unix:///?socket={layout.GuestSocket(disk)}"))
+                .EnsureSuccess();
+        }
     }
 
     private VmProcesses ProcessesOf(VmInstance instance) => new(layout, instance.Node, uid, instance.Token);
@@ -180,5 +177,9 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
     public RunningTool Start(params string[] arguments) => RunningTool.Start(
         Built.Program("Colo.Cli", "coloctl"),
         ["local", .. arguments, "--dir", layout.Root],
-        new Dictionary<string, string>(StringComparer.Ordinal) { ["COLO_QEMU"] = PathOf("qemu"), ["COLO_VM_ACCELERATOR"] = "tcg" });
+        new Dictionary<string, string>(StringComparer.Ordinal)
+        {
+            ["COLO_QEMU"] = PathOf("qemu"),
+            ["COLO_VM_ACCELERATOR"] = guest.Accelerator,
+        });
 }

@@ -63,6 +63,7 @@ internal static class ScriptedQemu
             (string reply, string? happened) = ((string)(request["execute"] ?? request["exec-oob"])!) switch
             {
                 "query-cpus-fast" => (""" "return": [{"qom-path": "cpu"}] """, null),
+                "query-kvm" => (""" "return": {"enabled": false} """, null),
                 "qom-get" => ((string?)request["arguments"]!["property"] == "vendor" ? """ "return": "AMD" """ : """ "return": [] """, null),
                 var command => answer(command),
             };
