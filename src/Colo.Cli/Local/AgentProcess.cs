@@ -6,7 +6,8 @@ namespace Colo.Cli.Local;
 
 public sealed class AgentProcess
 {
-    private static readonly TimeSpan StartTimeout = TimeSpan.FromSeconds(30);
+    /// <summary>Only detects a hang. An agent on an emulated machine needs up to a minute.</summary>
+    private static readonly TimeSpan StartTimeout = TimeSpan.FromMinutes(2);
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(25);
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(50);
 

@@ -134,7 +134,7 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
     public async Task<string> RunAsync(params string[] arguments)
     {
         await using RunningTool tool = Start(arguments);
-        ToolResult result = await tool.WaitAsync();
+        ToolResult result = await tool.WaitAsync(2 * Eventually.Bound);
         return (result.ExitCode == 0 ? result : result with { Error = $"{result.Error}\n{Logs()}" }).EnsureSuccess();
     }
 
