@@ -8,6 +8,7 @@
 #   faults          Run=faults: random kills and long series of faults; also all of tests/faults
 #   seeds           Run=faults in the simulator
 #   sample          Sample=ci: the part of rare and faults that CI runs
+#   share           a tenth of the other rare tests. SHARE (0 to 9) selects it, and by default follows from the number of commits
 #   sample-seeds    Sample=ci in the simulator
 #
 # Without TESTS, FOLDERS limits the run to these folders of tests/, and still leaves the long tests out.
@@ -23,12 +24,17 @@ filter=${FILTER:-}
 results=artifacts/test
 selection=${TESTS:-${FOLDERS:-integration simulation unit}} trait=""
 case $selection in
-  rare) selection="integration unit" trait=Run=rare ;;
+  rare | share) selection="integration unit" trait=Run=rare ;;
   faults) selection="faults integration unit" trait=Run=faults ;;
   seeds) selection=simulation trait=Run=faults ;;
   sample) selection="faults integration unit" trait=Sample=ci ;;
   sample-seeds) selection=simulation trait=Sample=ci ;;
 esac
+if [[ ${TESTS:-} == share ]]; then
+  SHARE=${SHARE:-$(($(git rev-list --count HEAD) % 10))}
+  [[ $SHARE == [0-9] ]] || { echo "error: SHARE must be 0 to 9, not '$SHARE'" >&2; exit 2; }
+  echo "the rare tests of SHARE=$SHARE"
+fi
 # These may run beside other tests.
 [[ -z $trait ]] || results+=/$TESTS
 # The tests start hundreds of processes that live for seconds. These settings save the CPU time that their runtimes would spend
@@ -49,7 +55,20 @@ readonly slowest=(Colo.{Operator,Agent,Control,Cli,EndToEnd,Kubernetes,Kubectl,C
 # needs_trait PROJECT: succeeds if only its tests with $trait run.
 needs_trait() { [[ -n $trait ]] && ! [[ $TESTS == faults && -d tests/faults/$1 ]]; }
 
-has_tests() { ! needs_trait "$1" || grep -rqF --include='*.cs' "Trait(\"${trait/=/\", \"}\")" tests/*/"$1"; }
+has_tests() {
+  needs_trait "$1" || return 0
+  grep -rqF --include='*.cs' "Trait(\"${trait/=/\", \"}\")" tests/*/"$1" || return 1
+  # A project that cannot list its tests stays selected, and fails.
+  [[ $TESTS != share ]] || ! select_share "$1" >"$results/$1.share" || [[ -s $results/$1.share ]]
+}
+
+# Prints the arguments that select this share of a project. A test's name decides, so new tests move no others.
+select_share() {
+  local method
+  "$(executable_of "$1")" -noColor -noLogo -list methods -trait "$trait" -trait- Sample=ci | while read -r method; do
+    if [[ $method == Colo.* ]] && (($(cksum <<<"$method" | cut -d ' ' -f 1) % 10 == SHARE)); then printf '%s\n' -method "$method"; fi
+  done
+}
 
 select_projects() {
   local name project selected=()
@@ -82,6 +101,7 @@ name_timeouts() {
 run_project() {
   local name=$1 limit=$2 arguments=() start=$SECONDS code=0 passed=0 failed=0 skipped=0 note=""
   ((limit > 0)) || limit=1
+  [[ ${TESTS:-} != share ]] || mapfile -t arguments <"$results/$name.share"
   [[ -n $filter ]] && arguments=(-method "$filter")
   [[ -n ${TESTS:-}$filter ]] || arguments+=(-trait- 'Run=*')
   ! needs_trait "$name" || arguments+=(-trait "$trait")
