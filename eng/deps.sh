@@ -8,6 +8,7 @@
 #   eng/deps.sh [test]     everything that `make test` needs
 #   eng/deps.sh bench      also PostgreSQL and the C headers for `make bench`
 #   eng/deps.sh memory     also the two kernels of `make memory`
+#   eng/deps.sh machine    also the system of the emulated machine in tests/machine
 #   eng/deps.sh guest      also the tools that build the Debian guest, and its clients
 #   eng/deps.sh cluster    also the container runtime for `make e2e`
 #   eng/deps.sh release    the tools of `make release`
@@ -86,6 +87,16 @@ memory_requirements() {
   test_requirements
   echo "linux-image-cloud-amd64 /boot/vmlinuz-6.1.*"
   echo "linux-image-6.12-cloud-amd64 /boot/vmlinuz-6.12.*"
+}
+
+machine_requirements() {
+  memory_requirements
+  cat <<'LIST'
+systemd           /lib/systemd/systemd
+udev              udevadm
+dbus              /lib/systemd/system/dbus.service
+systemd-boot-efi  /usr/lib/systemd/boot/efi/systemd-boot*.efi
+LIST
 }
 
 guest_requirements() {
@@ -186,8 +197,8 @@ main() {
   require_dotnet
   case $purpose in
     build) return ;;
-    demo | recording | lint | test | bench | memory | guest | cluster | release) ;;
-    *) echo "usage: eng/deps.sh [build|demo|recording|lint|test|bench|memory|guest|cluster|release]" >&2; exit 2 ;;
+    demo | recording | lint | test | bench | memory | machine | guest | cluster | release) ;;
+    *) echo "usage: eng/deps.sh [build|demo|recording|lint|test|bench|memory|machine|guest|cluster|release]" >&2; exit 2 ;;
   esac
   mapfile -t missing < <(missing_packages)
   if [[ ${#missing[@]} -gt 0 ]]; then

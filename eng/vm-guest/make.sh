@@ -5,20 +5,34 @@
 #
 # GUEST_ADDRESS is the address on its first network (default 10.77.0.10/24), or dhcp. The file `serve` describes its protocol.
 # GUEST_ARGUMENTS extends its kernel command line: gateway=ADDRESS adds a default route, and hotplug=1 waits for the second disk.
+# GUEST_FULL=1 adds the guest agent, the watchdog's driver and a loader for UEFI. That needs 256 MiB, and `eng/deps.sh machine`.
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
 readonly source=${0%/*} target=${1:?usage: eng/vm-guest/make.sh DIR}
 kernel=$(printf '%s\n' /boot/vmlinuz-*-cloud-* | sort -V | head -n 1)
+drivers=(virtio_pci virtio_blk virtio_net ext4 button evdev)
+arguments="console=ttyS0 quiet no_timer_check panic=1 address=${GUEST_ADDRESS:-10.77.0.10/24} ${GUEST_ARGUMENTS:-}"
 root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 
 mkdir -p "$target" "$root"/{bin,data,dev,modules,proc,sys}
 cp /bin/busybox "$root/bin"
 install -m 755 "$source"/{init,serve} "$root"
+if [[ ${GUEST_FULL:-} == 1 ]]; then
+  # The older kernel has no driver for the watchdog.
+  kernel=$(printf '%s\n' /boot/vmlinuz-*-cloud-* | sort -V | tail -n 1)
+  drivers+=(i6300esb virtio_console)
+  # An installed agent would also serve the hypervisor of this machine.
+  (cd "$root" && apt-get -qq -o APT::Sandbox::User=root download qemu-guest-agent)
+  dpkg --fsys-tarfile "$root"/*.deb | tar -x -C "$root/bin" --strip-components 3 ./usr/sbin/qemu-ga
+  rm "$root"/*.deb
+  ldd "$root/bin/qemu-ga" | grep -o '/[^ ]*' | xargs cp --parents --dereference -t "$root"
+fi
 number=10
-for module in $(modprobe --set-version "${kernel#/boot/vmlinuz-}" --show-depends --all virtio_pci virtio_blk virtio_net ext4 button evdev |
+for module in $(modprobe --set-version "${kernel#/boot/vmlinuz-}" --show-depends --all "${drivers[@]}" |
   awk '$1 == "insmod" && !seen[$2]++ { print $2 }'); do
-  cp "$module" "$root/modules/$((number++))-${module##*/}"
+  xz -dcf "$module" >"$root/modules/$number"
+  number=$((number + 1))
 done
 
 rm -f "$target"/{boot,data}.img
@@ -27,7 +41,10 @@ syslinux --install "$target/boot.img"
 mcopy -i "$target/boot.img" "$kernel" ::linux
 (cd "$root" && find . | cpio --quiet --create --format newc --owner 0:0) | mcopy -i "$target/boot.img" - ::initrd
 
-echo "DEFAULT linux initrd=initrd console=ttyS0 quiet no_timer_check panic=1 address=${GUEST_ADDRESS:-10.77.0.10/24}" \
-  "${GUEST_ARGUMENTS:-}" |
-  mcopy -i "$target/boot.img" - ::syslinux.cfg
+echo "DEFAULT linux initrd=initrd $arguments" | mcopy -i "$target/boot.img" - ::syslinux.cfg
+if [[ ${GUEST_FULL:-} == 1 ]]; then
+  mmd -i "$target/boot.img" ::EFI ::EFI/BOOT ::loader ::loader/entries
+  mcopy -i "$target/boot.img" /usr/lib/systemd/boot/efi/systemd-bootx64.efi ::EFI/BOOT/BOOTX64.EFI
+  printf '%s\n' 'linux /linux' 'initrd /initrd' "options $arguments" | mcopy -i "$target/boot.img" - ::loader/entries/guest.conf
+fi
 mke2fs -q -t ext4 "$target/data.img" 32M >/dev/null

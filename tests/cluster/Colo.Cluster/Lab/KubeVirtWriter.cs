@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Net.Sockets;
 using System.Text;
+using Colo.Testing;
 
 namespace Colo.Cluster.Lab;
 

@@ -1,12 +1,11 @@
 using System.Diagnostics;
-using System.Globalization;
 using System.Net.Sockets;
 using System.Text;
 
-namespace Colo.Cluster.Lab;
+namespace Colo.Testing;
 
 /// <summary>Sends numbered records to the guest of eng/vm-guest over one TCP connection. It never reconnects.</summary>
-internal sealed class RecordClient : IAsyncDisposable
+public sealed class RecordClient : IAsyncDisposable
 {
     /// <summary>The guest stores the records in a file of this name.</summary>
     public const string FileName = "records";
@@ -17,7 +16,10 @@ internal sealed class RecordClient : IAsyncDisposable
     private static readonly TimeSpan ThinkTime = TimeSpan.FromMilliseconds(50);
 
     /// <summary>A guest that boots does not answer. A short timeout avoids TCP's growing pauses between attempts.</summary>
-    private static readonly TimeSpan QuestionTimeout = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(2);
+
+    /// <summary>Only detects a hang. It includes a takeover on an emulated node, and TCP's pause after it.</summary>
+    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(3);
 
     private readonly CancellationTokenSource stop = new();
     private readonly List<long> answers = [];
@@ -42,13 +44,14 @@ internal sealed class RecordClient : IAsyncDisposable
     public static string Record(int number) => FormattableString.Invariant($"{FileName} {number}");
 
     /// <summary>Sends one line over a connection of its own. Returns null if the guest does not answer.</summary>
-    public static async Task<string?> AskAsync(string line)
+    public static async Task<string?> AskAsync(string line, TimeSpan? answerTimeout = null)
     {
-        using CancellationTokenSource timeout = new(QuestionTimeout);
+        using CancellationTokenSource timeout = new(ConnectTimeout);
         try
         {
             using TcpClient client = new();
             await client.ConnectAsync(GuestAddress, Port, timeout.Token);
+            timeout.CancelAfter(answerTimeout ?? ConnectTimeout);
             using StreamReader reader = new(client.GetStream());
             return await ExchangeAsync(reader, line, timeout.Token);
         }
@@ -71,14 +74,12 @@ internal sealed class RecordClient : IAsyncDisposable
     }
 
     /// <summary>Waits for 20 further answers. Throws if the connection has ended.</summary>
-    public Task WaitForRecordsAsync()
+    public async Task WaitForRecordsAsync()
     {
         int wanted = Acknowledged + 20;
-        return Poll.UntilAsync($"{wanted} records are answered", async () =>
-        {
-            await (loop.IsCompleted ? loop : Task.CompletedTask);
-            return Acknowledged >= wanted ? null : Acknowledged.ToString(CultureInfo.InvariantCulture);
-        });
+        Eventually.Bound = Patience;
+        await Eventually.TrueAsync(() => loop.IsCompleted || Acknowledged >= wanted, $"{wanted} records are answered");
+        await (loop.IsCompleted ? loop : Task.CompletedTask);
     }
 
     public async ValueTask DisposeAsync()
@@ -100,7 +101,11 @@ internal sealed class RecordClient : IAsyncDisposable
         using StreamReader reader = new(client.GetStream());
         for (int number = 0; ; number++)
         {
-            (await ExchangeAsync(reader, Record(number), stop.Token)).ShouldBe(Record(number));
+            if (await ExchangeAsync(reader, Record(number), stop.Token) is var answer && answer != Record(number))
+            {
+                throw new IOException($"the guest has answered '{answer}' to record {number}");
+            }
+
             lock (answers)
             {
                 answers.Add(Stopwatch.GetTimestamp());
