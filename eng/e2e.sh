@@ -17,6 +17,7 @@
 #   RELEASE=FOLDER        uses the chart, images and kubectl-colo of `make release`. With FROM, it starts with that commit's chart too
 #   INSTALL=manifest      with RELEASE, applies install.yaml instead. Scenarios that need Helm or other values then fail
 #   COLO_STACKED=1        each node runs an etcd member and an API server, so only one node may be down at a time
+#   COLO_MACHINE=node3    that node is an emulated machine, and only MachineTests run
 #   KEEP=1                leaves the cluster as it is at the end (tests/cluster/down.sh removes it)
 #   PRECOMPILED=1         fills the images with the output of eng/build.sh and eng/precompile.sh, which saves minutes after `make test`
 #   CONFIGURATION         Release (default) or Debug
@@ -41,14 +42,19 @@ if [[ -n ${RELEASE:-} ]]; then
   export COLO_CHART COLO_PLUGIN=$results/archive/kubectl-colo
 fi
 
-selection=()
+selection=(-class- '*.MachineTests')
+if [[ -n ${COLO_MACHINE:-} ]]; then
+  selection=(-class '*.MachineTests')
+  # QEMU emulates no newer processor.
+  export COLO_PATIENCE=${COLO_PATIENCE:-5} INSTRUCTION_SET=x86-64-v3
+fi
 read -ra patterns <<<"${SCENARIO:-}"
 for pattern in "${patterns[@]}"; do
   if [[ $pattern == -* ]]; then selection+=(-method- "${pattern#-}"); else selection+=(-method "$pattern"); fi
 done
 
 # The VMs' image is large, so only the scenarios that need it pay for it.
-needs_vms() { [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *.Scenarios.Vm* ]]; }
+needs_vms() { [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *@(.Scenarios.Vm|_a_vm_)* ]]; }
 
 quiet_dotnet() {
   dotnet "$@" -c "$configuration" -v quiet -nologo -clp:NoSummary >"$results/build.log" 2>&1 || { cat "$results/build.log" >&2; exit 1; }
@@ -128,15 +134,26 @@ load_older_images() {
 
 # The chart as it is, but for where the images are, and for a deletion that does not wait five minutes for a dead node.
 install_chart() {
-  local chart=${COLO_CHART:-charts/colo-operator}
+  local chart=${COLO_CHART:-charts/colo-operator} slow=() timeout=$((180 * ${COLO_PATIENCE:-1}))s
+  [[ -z ${COLO_PATIENCE:-} ]] || slow=(--set "csi.storageClass.parameters.failover\.heartbeatTimeout=$((3 * COLO_PATIENCE))s"
+    --set "agent.extraArgs={$(printf -- "--%s-timeout=$((4 * COLO_PATIENCE))s," peer probe kubernetes)--csi-device-reuse-delay=30s}"
+    --set "operator.leaderLease=$((6 * COLO_PATIENCE))s")
+  [[ -z ${COLO_MACHINE:-} ]] || slow+=(--set vm.accelerator=auto,operator.nodeSelector.speed=native)
   [[ -z ${RELEASE:-} || -z ${FROM:-} ]] || chart=artifacts/upgrade/$FROM/charts/colo-operator
   in_cluster "$COLO_PROGRAMS/helm" install "$release" "$chart" --kubeconfig "$COLO_STATE/admin.kubeconfig" \
-    --namespace "$namespace" --create-namespace --wait --timeout 3m \
+    --namespace "$namespace" --create-namespace --wait --timeout "$timeout" \
     --set image.repository=localhost/colo,image.tag=e2e,image.pullPolicy=Never --set operator.deletionGrace=20s \
     --set csi.freePodsOfLostNodes=true --set "vm.enabled=$with_vms,vm.accelerator=tcg,vm.allowedBridges={br-vm}" \
-    --set "agent.extraArgs={--csi-device-reuse-delay=30s}" >"$results/helm.log" 2>&1 ||
+    --set "agent.extraArgs={--csi-device-reuse-delay=30s}" "${slow[@]}" >"$results/helm.log" 2>&1 ||
     { cat "$results/helm.log" >&2; kubectl -n "$namespace" get pods -o wide >&2; return 1; }
-  kubectl -n "$namespace" rollout status "daemonset/$release-agent" --timeout=120s >/dev/null
+  kubectl -n "$namespace" rollout status "daemonset/$release-agent" --timeout="$timeout" >/dev/null
+}
+
+# The machine registers again, without this label.
+emulate_node() {
+  eng/deps.sh machine
+  kubectl label nodes --all speed=native >/dev/null
+  tests/cluster/node.sh emulate "$COLO_MACHINE"
 }
 
 install_manifest() {
@@ -251,6 +268,7 @@ run() {
   wait "$images"
   echo "3 nodes Ready after $((SECONDS - start)) s"
   load_images 2>>"$results/cluster.log"
+  [[ -z ${COLO_MACHINE:-} ]] || emulate_node
   "install_${INSTALL:-chart}"
   echo "${INSTALL:-chart} installed after $((SECONDS - start)) s"
   run_scenarios || true

@@ -5,6 +5,7 @@
 #   COLO_STATE     where the cluster keeps its state (default artifacts/e2e/cluster)
 #   COLO_IPV6      1: nodes and pods have both families, and IPv6 is their primary one. Services stay IPv4
 #   COLO_STACKED   1: up.sh puts an etcd member and an API server on each of the first three nodes
+#   COLO_PATIENCE  multiplies the timeouts, for nodes that are emulated (default 1)
 #   COLO_PROGRAMS  folder with kube-apiserver, kubelet ... (default: what `eng/kube.sh cluster` prints)
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
@@ -30,7 +31,8 @@ readonly lan=10.77.0 lan_bridge=$cluster-lan node_lan_bridge=br-vm
 
 # Kubernetes' defaults for a dead node (50 s, then 5 min until eviction) are too slow for a test. The lease must not be longer than the
 # grace period.
-readonly node_lease_seconds=8 node_grace_seconds=8 eviction_seconds=5
+readonly patience=${COLO_PATIENCE:-1}
+readonly node_lease_seconds=$((8 * patience)) node_grace_seconds=$((8 * patience)) eviction_seconds=5
 
 readonly pause_image=localhost/colo/pause:1
 readonly kubeconfig=$state/admin.kubeconfig
@@ -40,7 +42,7 @@ die() { log "error: $*"; exit 1; }
 
 # poll SECONDS WHAT COMMAND...
 poll() {
-  local end=$((SECONDS + $1)) what=$2
+  local end=$((SECONDS + $1 * patience)) what=$2
   shift 2
   until "$@" >/dev/null 2>&1; do
     ((SECONDS < end)) || die "timed out waiting for: $what"

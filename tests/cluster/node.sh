@@ -10,11 +10,13 @@
 #   heal         undoes a cut and a freeze
 #   sh COMMAND   runs a command on the node
 #   pids WORD    prints the host PIDs of its processes whose command line contains WORD
+#   emulate      turns it into an emulated machine with its own kernel. `pids` then prints that kernel's PIDs
 #   await-api    in a stacked cluster, waits until its API server is ready
 #   lead-etcd    in a stacked cluster, makes its etcd member the leader
 . "$(dirname "$0")/lib.sh"
 . "$here/certs.sh"
 . "$here/stacked.sh"
+. "$here/machine.sh"
 verb=$1 node=$2 ip=$(node_ip "$2")
 shift 2
 readonly cable=$cluster-${node#node} lan_cable=$cluster-l${node#node} ns=$cluster-$node folder=$state/nodes/$node
@@ -22,14 +24,15 @@ readonly disk=$folder/disk ip6=$network6:1${node#node} pod_range6=$pods6:${node#
 
 boot() {
   ended "$node" || die "$node is running"
+  cgroup_remove "$node"      # containers of its last life: the kubelet's statistics would stall at each
+  cgroup_make "$node"
+  if is_machine; then boot_machine; return; fi
   make_cable
   make_lan_cable
   [[ -d $disk ]] || make_disk
   mkdir -p "$folder/root"
   ln -f "$state"/images/*.tar "$disk/var/lib/colo-images/"
 
-  cgroup_remove "$node"      # containers of its last life: the kubelet's statistics would stall at each
-  cgroup_make "$node"
   export NODE=$node NODE_IP=${ipv6:+$ip6,}$ip NODE_ROOT=$folder/root
   export NODE_DISK=$disk PROGRAMS=$programs SCRIPTS=$here CGROUPS="${controllers[*]}"
   (
@@ -190,15 +193,16 @@ heal() {
 
 pids() {
   local pid
+  if is_machine; then in_machine pgrep -f -- "$1" || true; return; fi
   find "$(cgroup_of pids "$node")" -name cgroup.procs -exec cat {} + | while read -r pid; do
     tr '\0' ' ' 2>/dev/null <"/proc/$pid/cmdline" | grep -qF -- "$1" && echo "$pid"
   done || true
 }
 
 case $verb in
-  boot | destroy | cut-cluster | freeze | heal) "$verb"; log "$node: $verb" ;;
+  boot | emulate | destroy | cut-cluster | freeze | heal) "$verb"; log "$node: $verb" ;;
   kill | cut) "${verb}_"; log "$node: $verb" ;;
-  sh) in_node "$node" "$@" ;;
+  sh) if is_machine; then in_machine "$@"; else in_node "$node" "$@"; fi ;;
   pids) pids "$1" ;;
   await-api) ! is_member "$node" || poll 90 "the API server of $node" is_api_server_ready "$node" ;;
   lead-etcd) ! is_member "$node" || poll 30 "the etcd of $node leads" take_etcd_lead "$node" ;;

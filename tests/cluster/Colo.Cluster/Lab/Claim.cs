@@ -157,13 +157,13 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
 
         foreach (Node node in cluster.Nodes)
         {
-            if (Directory.Exists(node.PathOf($"/var/lib/colo/default/{uid}")))
+            string found = await node.ShellAsync($"! test -d /var/lib/colo/default/{uid} || echo replica; cat /proc/1/mounts");
+            if (found.StartsWith("replica", StringComparison.Ordinal))
             {
                 return $"a replica on {node.Name}";
             }
 
-            string mounts = await ClusterSettings.ScriptAsync("node.sh", "sh", node.Name, "cat", "/proc/1/mounts");
-            if (mounts.Contains("csi.colo.dev", StringComparison.Ordinal) || mounts.Contains(volume, StringComparison.Ordinal))
+            if (found.Contains("csi.colo.dev", StringComparison.Ordinal) || found.Contains(volume, StringComparison.Ordinal))
             {
                 return $"a mount on {node.Name}";
             }

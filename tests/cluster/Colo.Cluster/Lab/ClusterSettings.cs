@@ -1,3 +1,4 @@
+using System.Globalization;
 using Colo.Testing;
 using Colo.Testing.Local;
 
@@ -13,6 +14,12 @@ internal static class ClusterSettings
 
     /// <summary>True if each node runs an etcd member and an API server.</summary>
     public static bool IsStacked { get; } = File.Exists(Path.Combine(State, "stacked"));
+
+    /// <summary>The name of the node that is an emulated machine, if any.</summary>
+    public static string? Machine { get; } = Environment.GetEnvironmentVariable("COLO_MACHINE");
+
+    /// <summary>The factor for timeouts.</summary>
+    public static int Patience { get; } = int.Parse(Environment.GetEnvironmentVariable("COLO_PATIENCE") ?? "1", CultureInfo.InvariantCulture);
 
     /// <summary>Directory for measurements and for the diagnostics of failed scenarios.</summary>
     public static string Results { get; } = Environment.GetEnvironmentVariable("COLO_RESULTS") ?? Path.GetDirectoryName(State)!;

@@ -104,8 +104,9 @@ internal sealed class DatabaseClient : IAsyncDisposable
 
     /// <summary>A commit has no timeout, because it may wait for the disk. The keepalive ends a connection to a dead node.</summary>
     private static NpgsqlConnection ConnectionTo(Node node) => new(
-        $"Host={node.Address};Username=test;Database=postgres;Pooling=false;SSL Mode=Disable;GSS Encryption Mode=Disable;Timeout=3;"
-        + "Command Timeout=0;Cancellation Timeout=-1;Tcp Keepalive=true;Tcp Keepalive Time=2;Tcp Keepalive Interval=1");
+        $"Host={node.Address};Username=test;Database=postgres;Pooling=false;SSL Mode=Disable;GSS Encryption Mode=Disable;"
+        + $"Timeout={3 * ClusterSettings.Patience};Command Timeout=0;Cancellation Timeout=-1;"
+        + "Tcp Keepalive=true;Tcp Keepalive Time=2;Tcp Keepalive Interval=1");
 
     private async Task CommitAsync(Node node)
     {

@@ -14,7 +14,7 @@ namespace Colo.Cluster.Lab;
 /// </summary>
 public sealed class KubeCluster : IDisposable
 {
-    private static readonly TimeSpan RolloutTimeout = TimeSpan.FromMinutes(4);
+    private static readonly TimeSpan RolloutTimeout = ClusterSettings.Patience * TimeSpan.FromMinutes(4);
 
     private readonly TempDirectory cache = new();
     private readonly Kubectl kubectl;
@@ -93,7 +93,7 @@ public sealed class KubeCluster : IDisposable
     /// <summary>Also waits for the keepers, because the next scenario may kill an agent.</summary>
     internal async Task RolledOutAsync()
     {
-        await RunAsync("kubectl", "rollout", "status", ClusterSettings.AgentSet, "--timeout=200s");
+        await RunAsync("kubectl", "rollout", "status", ClusterSettings.AgentSet, $"--timeout={200 * ClusterSettings.Patience}s");
         await Poll.UntilAsync("all keepers are up to date", async () =>
         {
             JsonNode sets = await kubectl.JsonAsync(

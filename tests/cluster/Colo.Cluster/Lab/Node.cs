@@ -18,6 +18,8 @@ internal sealed record Node(string Name)
 
     public Task BootAsync() => ClusterSettings.ScriptAsync("node.sh", "boot", Name);
 
+    public Task<string> ShellAsync(string script) => ClusterSettings.ScriptAsync("node.sh", "sh", Name, "sh", "-c", script);
+
     /// <summary>Disconnects the network. The processes keep running.</summary>
     public Task CutAsync() => ClusterSettings.ScriptAsync("node.sh", "cut", Name);
 

@@ -6,9 +6,9 @@ namespace Colo.Cluster.Lab;
 internal static class Poll
 {
     /// <summary>Above what any single step takes on a busy two-core machine.</summary>
-    public static readonly TimeSpan StepTimeout = TimeSpan.FromSeconds(90);
+    public static readonly TimeSpan StepTimeout = ClusterSettings.Patience * TimeSpan.FromSeconds(90);
 
-    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan Interval = ClusterSettings.Patience * TimeSpan.FromMilliseconds(200);
 
     /// <param name="condition">Returns null if the condition holds, or else a description of the current state.</param>
     public static async Task UntilAsync(string what, Func<Task<string?>> condition, TimeSpan? within = null)

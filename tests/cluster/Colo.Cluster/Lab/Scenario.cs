@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Colo.Testing;
+using Colo.Testing.Local;
 
 namespace Colo.Cluster.Lab;
 
@@ -151,5 +152,11 @@ internal static class FailureDump
         await Tool.BashAsync(
             $"cd {ClusterSettings.State}/nodes && "
             + $"for node in *; do mkdir -p {folder}/$node && cp -rL $node/disk/var/log/pods/. {folder}/$node/; done");
+        if (ClusterSettings.Machine is { } machine)
+        {
+            await Tool.BashAsync(
+                $"{Built.Repository}/tests/cluster/node.sh sh {machine} sh -c 'tail -n 300 /var/log/pods/*/*/*; journalctl -n 500' "
+                + $">{folder}/{machine}/logs.txt");
+        }
     }
 }

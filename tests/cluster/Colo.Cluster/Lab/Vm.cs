@@ -32,13 +32,15 @@ internal sealed class Vm(KubeCluster cluster, Node first, Node second) : IAsyncD
 
     public Node Third => cluster.Nodes.Single(node => node != first && node != second);
 
-    public Task ApplyAsync(ProtectionMode mode) => cluster.Kubectl.ApplyAsync(
+    /// <param name="spec">One more line of the spec.</param>
+    public Task ApplyAsync(ProtectionMode mode, string spec = "") => cluster.Kubectl.ApplyAsync(
         $$"""
         apiVersion: colo.dev/v1alpha1
         kind: ProtectedVirtualMachine
         metadata: {name: {{Name}}, namespace: default}
         spec:
           memory: 128Mi
+          {{spec}}
           disks: [{name: boot, volume: {{Name}}-boot}, {name: data, volume: {{Name}}-data}]
           networks: [{name: lan, bridge: {{Bridge}}, mac: "52:54:00:77:00:10"}]
           protection: {mode: {{mode}}}
@@ -58,7 +60,7 @@ internal sealed class Vm(KubeCluster cluster, Node first, Node second) : IAsyncD
             spec:
               size: 32Mi
               source: {url: "http://{{ImageServer}}/{{disk}}.img"}
-              failover: {replaceAfter: 30s}
+              failover: {replaceAfter: {{30 * ClusterSettings.Patience}}s, heartbeatTimeout: {{3 * ClusterSettings.Patience}}s}
               placement: {primaryNode: {{first.Name}}, secondaryNode: {{second.Name}}}
             """)));
     }
