@@ -2,7 +2,7 @@
 #
 #   CONFIGURATION=Debug       default: Release
 #   TESTS='unit Colo.Cli.Tests'   test: only these folders of tests/, or these projects
-#   FILTER='*Checkpoint*'     test: only these methods
+#   FILTER='*Checkpoint*'     test, kvm: only these methods
 #   JOBS=4                    test: number of projects that run at the same time
 #   PARTS='rare chaos'        verify: only these parts
 #   SEEDS=1000 SEED_FIRST=1   simulate
@@ -37,8 +37,8 @@ SEED_FIRST ?= 1
 ROUNDS ?= 20
 SEED ?=
 # Each takes less than an hour on two cores.
-PARTS ?= rare faults seeds upgrade kubevirt e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-stacked vm memory stages powercut \
-	fuzz chaos pauses deaths lossy \
+PARTS ?= rare large faults seeds upgrade kubevirt e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-stacked e2e-machine cgroup2 \
+	vm kvm memory stages powercut fuzz chaos pauses deaths lossy \
 	simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable
 
 SIMULATOR = tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation
@@ -72,10 +72,17 @@ test: deps build ## Run the unit, integration and simulation tests
 lint: build ## Check the format and lint the files that were added after the release 3640cc10
 	@eng/lint.sh
 
-verify: $(PARTS) ## All long runs except scale and bench, in parts (root)
+verify: deps build ## All long runs except scale and bench, in parts (root)
+	@eng/verify.sh $(PARTS)
 
 rare: deps build ## Costly tests of rare combinations of faults
 	@TESTS=rare eng/test.sh
+
+.PHONY: large
+large: deps build ## Run the operator beside 5 GB of a tenant's objects (needs 20 GB of memory)
+	@eng/kube.sh >/dev/null
+	@tests/integration/Colo.Operator.Tests/bin/$(CONFIGURATION)/net10.0/Colo.Operator.Tests -noColor -noLogo -showLiveOutput \
+		-explicit only -class '*.LargeObjectTests'
 
 seeds: build ## A short run of the fault simulator, and its search for planted bugs
 	@TESTS=seeds eng/test.sh
@@ -88,6 +95,13 @@ vm: deps build ## Kill the nodes of VMs in lockstep 110 times, and measure check
 	@eng/debian-guest/run.sh
 	@COLO_KILL_ROUNDS=100 tests/integration/Colo.Vm.Tests/bin/$(CONFIGURATION)/net10.0/Colo.Vm.Tests -noColor -noLogo -showLiveOutput \
 		-parallel none -explicit on -method '*random_moment' -method '*Figures*'
+
+.PHONY: kvm bench-vm
+kvm: deps build ## Run VMs with KVM: this machine's if it works, or else that of an emulated machine (root)
+	@eng/kvm.sh
+
+bench-vm: build ## Measure a Debian guest in both modes, with KVM if this machine's works (root)
+	@eng/debian-guest/run.sh boot measure kill crash measure
 
 e2e: ## Run scenarios on a three-node cluster on this machine (root)
 	@eng/e2e.sh
@@ -114,6 +128,13 @@ ONE_NODE_LOST = *.NodeLossTests.* *Network_of_the_primary_cut *drained_and_then_
 .PHONY: e2e-stacked
 e2e-stacked: ## The scenarios of e2e that lose one node, which also runs etcd and an API server
 	@COLO_STACKED=1 SCENARIO='$(or $(SCENARIO),$(ONE_NODE_LOST))' eng/e2e.sh
+
+.PHONY: e2e-machine cgroup2
+e2e-machine: ## Upgrade, reboot and cut the power of a node that has its own kernel, systemd, cgroup v2 and KVM
+	@COLO_MACHINE=node3 eng/e2e.sh
+
+cgroup2: ## Start, freeze and kill a node of that cluster on an emulated host with cgroup v2 (root)
+	@tests/machine/cluster.sh
 
 e2e-kubevirt: ## Run real KubeVirt on that cluster (root; needs KUBEVIRT=FOLDER)
 	@eng/e2e-kubevirt.sh

@@ -84,8 +84,8 @@ public sealed class LargeObjectTests(KubeApiServerFixture kube) : ClusterTest(ku
         await Eventually.TrueAsync(async () => !await Cluster.ExistsAsync(VolumeName), "the volume is deleted");
     }
 
-    /// <summary>etcd stores 5 GB.</summary>
-    [Fact, Trait("Run", "rare")]
+    /// <summary>etcd stores 5 GB, so `make large` runs it alone.</summary>
+    [Fact(Explicit = true), Trait("Run", "large")]
     public async Task An_operator_with_512Mi_fails_over_while_a_tenant_holds_300_objects_of_1400_KB_of_each_kind()
     {
         const string tenant = "a-tenant";
