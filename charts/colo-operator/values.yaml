@@ -162,7 +162,7 @@ csi:
     # After this timeout the keeper fails the node's devices to end that wait. By default, Kubernetes has evicted their pods by then.
     hungKubelet:
       timeoutSeconds: 360         # 0 waits for ever
-      healthzPort: 10248          # the kubelet's healthzPort
+      healthzPort: 10248          # the kubelet's healthzPort. If it has closed, a stopped keeper exits at once
     # For each of its two containers. A limit could end fsck, or the keeper that holds the devices.
     resources:
       requests: {cpu: 5m, memory: 32Mi}
@@ -171,7 +171,7 @@ csi:
 # as root on every node (docs/security.md).
 vm:
   enabled: false                  # runs VMs. Without it, an admission policy refuses new ones
-  accelerator: kvm                # kvm | tcg | auto. The emulator tcg does not isolate guests. auto uses it if the node lacks KVM
+  accelerator: kvm                # kvm | tcg | auto. The emulator tcg does not isolate guests. auto uses it if KVM cannot run a guest
   allowedBridges: []              # the bridges of the nodes to which the VMs of all namespaces may connect
   accessApi: auto                 # auto | true | false. The API for console, vnc and ssh (docs/vms/access.md). auto: if rbac.create
   # The resource of a device plugin, such as devices.kubevirt.io/kvm.

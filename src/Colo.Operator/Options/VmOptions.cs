@@ -17,7 +17,7 @@ public sealed class VmOptions
     [Option("DIR", "the agents' --socket-directory")]
     public string SocketDirectory { get; init; } = "/run/colo/sockets";
 
-    [Option("auto|kvm|tcg", "accelerator of QEMU. auto uses KVM if the node has it")]
+    [Option("auto|kvm|tcg", "accelerator of QEMU. auto uses KVM if that can run a guest")]
     public string Accelerator { get; init; } = "auto";
 
     [Option("NAMES", "comma-separated bridges of the nodes to which any VM may connect")]
