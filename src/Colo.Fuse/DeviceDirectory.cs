@@ -117,6 +117,9 @@ public sealed class DeviceDirectory
     /// <summary>Call this before <see cref="SuspendAsync"/>. If the keeper is restarting, it waits some seconds for the next one.</summary>
     public Task HandOverAsync() => keeper.HandOverAsync();
 
+    /// <summary>The limit of that wait. It is enough to replace the keeper's pod.</summary>
+    public static TimeSpan HandOverTimeout { get; } = TimeSpan.FromSeconds(15);
+
     private string Publish(string name, ServedDevice device)
     {
         served[name] = (device, CloseAfterLastUseAsync(name, device));

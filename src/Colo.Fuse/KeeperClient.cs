@@ -18,9 +18,6 @@ internal sealed class KeeperClient
     /// <summary>A keeper of release 3640cc10 never promises to stay. It exits within this time if it was already told to.</summary>
     private static readonly TimeSpan PromiseTimeout = TimeSpan.FromSeconds(1);
 
-    /// <summary>Enough to replace the keeper's pod, and less than the agent's time for its shutdown.</summary>
-    private static readonly TimeSpan HandOverTimeout = TimeSpan.FromSeconds(15);
-
     private readonly string path;
     private readonly ILogger log;
     private readonly Lock gate = new();
@@ -84,7 +81,7 @@ internal sealed class KeeperClient
     {
         DescriptorSocket? asked = null;
         long start = Stopwatch.GetTimestamp();
-        while (!promised.Task.IsCompleted && Stopwatch.GetElapsedTime(start) < HandOverTimeout)
+        while (!promised.Task.IsCompleted && Stopwatch.GetElapsedTime(start) < DeviceDirectory.HandOverTimeout)
         {
             lock (gate)
             {

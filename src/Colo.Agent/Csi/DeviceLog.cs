@@ -48,6 +48,7 @@ internal static partial class DeviceLog
     [LoggerMessage(1715, LogLevel.Warning, "volume {Volume}: the filesystem keeps the size of its source until the next stage: {Reason}")]
     public static partial void CopyNotGrown(this ILogger log, string volume, string reason);
 
-    [LoggerMessage(1716, LogLevel.Warning, "volume {Volume}: a snapshot may lack the writes that pods have not synced: {Reason}")]
+    [LoggerMessage(1716, LogLevel.Warning,
+        "volume {Volume}: the writes that pods have not synced may be missing in a snapshot, or after a reboot: {Reason}")]
     public static partial void NotSynced(this ILogger log, string volume, string reason);
 }

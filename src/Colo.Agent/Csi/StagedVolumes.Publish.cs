@@ -136,6 +136,12 @@ internal sealed partial class StagedVolumes
         {
             await FileThread.RunAsync(() => formerPods.Add(volume.State.Device, target));
             await FlushRawDeviceAsync(volume.State);
+            if (volume is { State: { Filesystem.Length: > 0, Targets.Count: 1 }, IsBroken: false, Obstacle: null })
+            {
+                // A kubelet that shuts its node down waits for this call, but not for the unstage.
+                await SyncAsync(volume.State.Front.Uid, CancellationToken.None);
+            }
+
             volume.LastWanted = time.GetTimestamp();
             await volume.StoreAsync(volume.State with { Targets = volume.State.Targets.Remove(target) });
         }

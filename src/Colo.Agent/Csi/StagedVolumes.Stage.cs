@@ -35,7 +35,7 @@ internal sealed partial class StagedVolumes
 
     public Task UnstageAsync(string name, string stagingPath, CancellationToken token) => RunAsync(
         name,
-        "unstage",
+        UnstageCall,
         () => !volumes.TryGetValue(name, out StagedVolume? volume) ? ToolsOf(name).UnmountAsync(stagingPath, evenIfBusy: true)
             : volume.State.StagingPath == stagingPath ? ReleaseAsync(volume)
             : Task.CompletedTask,

@@ -3,7 +3,7 @@ using static Colo.Agent.Csi.NodeErrors;
 
 namespace Colo.Agent.Csi;
 
-/// <summary>Writes the cached changes of a volume's pods before a snapshot.</summary>
+/// <summary>Writes the cached changes of a volume's pods before a snapshot, and after its last pod.</summary>
 internal sealed partial class StagedVolumes
 {
     /// <summary>A busy pod can keep a sync running for minutes. The snapshot is crash-consistent without it.</summary>

@@ -16,8 +16,12 @@ internal sealed partial class StagedVolumes(
     CsiOptions options, IVolumeFronts fronts, IVolumeLookup lookup, FrontReports reports, TimeProvider time, ILogger<StagedVolumes> log)
     : BackgroundService, IHostedLifecycleService
 {
+    private const string UnstageCall = "unstage";
+
     /// <summary>How long a shutdown waits for requests in flight. The next agent repeats those that take longer.</summary>
     private static readonly TimeSpan SuspendTimeout = TimeSpan.FromSeconds(2);
+
+    private static readonly TimeSpan UnstagePoll = TimeSpan.FromMilliseconds(100);
 
     private readonly ConcurrentDictionary<string, StagedVolume> volumes = new(StringComparer.Ordinal);
 
@@ -27,6 +31,9 @@ internal sealed partial class StagedVolumes(
     private readonly FormerPods formerPods = new(options);
     private DeviceDirectory devices = null!;
     private volatile bool isStopping;
+
+    /// <summary>The longest time that <see cref="StoppingAsync"/> takes.</summary>
+    public static TimeSpan StopTime => DeviceDirectory.HandOverTimeout + SuspendTimeout;
 
     /// <summary>How long a finished stage is kept without a pod. The kubelet's next call normally comes within a second.</summary>
     private TimeSpan UnusedTimeout => options.AbandonTimeout / 5;
@@ -52,7 +59,7 @@ internal sealed partial class StagedVolumes(
     /// <summary>Runs before any replica or front closes. The fronts stay open, because closing one gives up its grant.</summary>
     public async Task StoppingAsync(CancellationToken cancellationToken)
     {
-        await (devices?.HandOverAsync() ?? Task.CompletedTask);
+        await (devices is null ? Task.CompletedTask : Task.WhenAll(devices.HandOverAsync(), WaitForUnstagesAsync()));
         isStopping = true;
         if (devices is not null)
         {
@@ -81,6 +88,16 @@ internal sealed partial class StagedVolumes(
         }
 
         await await Task.WhenAny(WatchMountsAsync(stoppingToken), CleanUpRegularlyAsync(stoppingToken));
+    }
+
+    /// <summary>If the kubelet is shutting its node down, no next agent would end an unmount that waits for its device.</summary>
+    private async Task WaitForUnstagesAsync()
+    {
+        long start = time.GetTimestamp();
+        while (calls.Values.Contains(UnstageCall) && time.GetElapsedTime(start) < DeviceDirectory.HandOverTimeout)
+        {
+            await Task.Delay(UnstagePoll, time);
+        }
     }
 
     private async Task CleanUpRegularlyAsync(CancellationToken stoppingToken)

@@ -34,7 +34,8 @@ public static class AgentHost
         // Ignore appsettings.json and ASPNETCORE_ variables.
         builder.Configuration.Sources.Clear();
         builder.Services.AddSingleton(options).AddSingleton<TlsOptions>(options.Tls).AddSingleton(TimeProvider.System);
-        builder.Services.Configure<HostOptions>(host => host.ShutdownTimeout = options.Limits.ShutdownTimeout + AfterDraining);
+        builder.Services.Configure<HostOptions>(host => host.ShutdownTimeout =
+            (options.Csi.IsEnabled ? StagedVolumes.StopTime : TimeSpan.Zero) + options.Limits.ShutdownTimeout + AfterDraining);
         builder.Logging.UseProgramLog(options.LogFormat);
         builder.Logging.AddFilter("Grpc", LogLevel.Warning);
         AgentDirectories.Secure(options);

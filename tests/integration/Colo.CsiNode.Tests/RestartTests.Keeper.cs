@@ -27,6 +27,44 @@ public sealed partial class RestartTests
         await claim.StopPodAsync();
     }
 
+    [Fact]
+    public async Task The_unflushed_writes_of_a_pod_that_has_ended_survive_if_no_unstage_follows()
+    {
+        Claim claim = await cluster.CreateAsync("ext4");
+        await claim.StartPodAsync();
+        await Node.RunAsync($"echo unflushed >{claim.Data()}");
+
+        await claim.UnpublishAsync();
+
+        await Node.Keeper.DisposeAsync();
+        await cluster.Agent.KillAsync();
+        await Node.StartKeeperAsync();
+        await cluster.Agent.StartAsync();
+        await claim.UnstageAsync();
+        await claim.StartPodAsync();
+        (await claim.ReadAsync()).ShouldBe("unflushed");
+        await claim.StopPodAsync();
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task An_agent_that_is_stopped_during_an_unstage_finishes_it()
+    {
+        Claim claim = await cluster.CreateAsync("ext4");
+        await claim.StartPodAsync();
+        await claim.UnpublishAsync();
+
+        // The delay makes the unmount slower than the agent's exit.
+        Node.Replace("umount", $"""mkdir {Node.File("signalled")} && kill {cluster.Agent.Pid} && sleep 3; exec $real "$@" """);
+        Task unstage = claim.UnstageAsync();
+        await cluster.Agent.WaitForExitAsync();
+
+        Node.Restore("umount");
+        string mounts = await Node.RunAsync("cat /proc/self/mountinfo");
+        await cluster.Agent.StartAsync();
+        await unstage;
+        mounts.ShouldNotContain(claim.Name);
+    }
+
     /// <summary>A listener plays the kubelet's health port.</summary>
     [Fact, Trait("Run", "rare")]
     public async Task A_node_that_shuts_down_serves_the_last_writes_of_its_pods_and_then_blocks_no_process()
