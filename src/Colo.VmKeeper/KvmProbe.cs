@@ -18,7 +18,7 @@ internal static class KvmProbe
     private const int MaxReasonLength = 200;
 
     /// <summary>The guest needs milliseconds. A node that is only busy must not lose KVM.</summary>
-    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(30);
 
     /// <summary>The end of the firmware, from 0xfff80. The processor starts at the last 16 bytes.</summary>
     private static readonly (int Offset, string Bytes)[] Guest =
@@ -43,8 +43,16 @@ internal static class KvmProbe
         return fault is null ? 0 : 1;
     }
 
+    /// <summary>Only a repeated fault counts, because a stall or a lack of memory would cost the VM its KVM until it boots again.</summary>
     /// <returns>Why KVM cannot run a guest, or null.</returns>
-    public static async Task<string?> FindFaultAsync(string qemu, string scratchDirectory, CancellationToken token)
+    public static async Task<string?> FindFaultAsync(string qemu, string scratchDirectory, CancellationToken token) =>
+        await TryAsync(qemu, scratchDirectory, token) is null ? null : await TryAsync(qemu, scratchDirectory, token);
+
+    /// <summary>After such a line, QEMU prints the registers and pauses the guest.</summary>
+    public static bool ReportsFailure(string line) =>
+        line.StartsWith("KVM", StringComparison.Ordinal) || line.StartsWith("error: kvm run failed", StringComparison.Ordinal);
+
+    private static async Task<string?> TryAsync(string qemu, string scratchDirectory, CancellationToken token)
     {
         string firmware = Path.Combine(scratchDirectory, $"kvm-probe-{Guid.NewGuid():N}");
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
@@ -67,10 +75,6 @@ internal static class KvmProbe
             File.Delete(firmware);
         }
     }
-
-    /// <summary>After such a line, QEMU prints the registers and pauses the guest.</summary>
-    public static bool ReportsFailure(string line) =>
-        line.StartsWith("KVM", StringComparison.Ordinal) || line.StartsWith("error: kvm run failed", StringComparison.Ordinal);
 
     private static async Task<string?> RunAsync(string qemu, string firmware, CancellationToken token)
     {

@@ -13,6 +13,7 @@ public sealed class AcceleratorTests
 
     [Theory]
     [InlineData("""exec "$qemu" -accel tcg "${@:3}" """, null)]
+    [InlineData("""mkdir killed 2>/dev/null && kill -KILL $$; exec "$qemu" -accel tcg "${@:3}" """, null)]
     [InlineData("""exec "$qemu" -accel wrong "${@:3}" """, "qemu-system-x86_64: -accel wrong: invalid accelerator wrong")]
     [InlineData("echo 'qemu: warning: a feature is missing' >&2; echo 'failed to set MSR' >&2; exit 134", "failed to set MSR")]
     [InlineData("exit 0", "a test guest has ended with code 0")]
