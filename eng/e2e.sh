@@ -151,7 +151,6 @@ install_chart() {
 
 # The machine registers again, without this label.
 emulate_node() {
-  eng/deps.sh machine
   kubectl label nodes --all speed=native >/dev/null
   tests/cluster/node.sh emulate "$COLO_MACHINE"
 }
@@ -172,7 +171,7 @@ run_scenarios() {
 repeat_failed() {
   # A repeated upgrade would no longer start from the older version.
   [[ -e $results/results.json && -z ${FROM:-} ]] || return 0
-  eng/repeat.sh "$results/results.json" "$repeat_seconds" nsenter --net="$network" -- "$program" >"$results/repeated"
+  eng/repeat.sh "$results/results.json" $((repeat_seconds * ${COLO_PATIENCE:-1})) nsenter --net="$network" -- "$program" >"$results/repeated"
 }
 
 # Prints the name, result, duration and measurements of each scenario.
@@ -258,6 +257,8 @@ run() {
     eng/conda-tool.sh weed >/dev/null
     eng/conda-tool.sh restic >/dev/null
   fi
+  # The nodes copy /etc, which must have the users of these packages.
+  [[ -z ${COLO_MACHINE:-} ]] || eng/deps.sh machine
   tests/cluster/down.sh 2>>"$results/cluster.log"
   trap clean_up EXIT
   trap 'exit 130' INT TERM

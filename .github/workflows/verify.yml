@@ -13,8 +13,9 @@ jobs:
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
       - id: list
+        # The part "large" needs more memory than a runner has.
         run: |
-          parts=$(make --silent --eval "parts: ; @echo \$(PARTS)" parts | jq -Rc 'split(" ")')
+          parts=$(make --silent --eval "parts: ; @echo \$(filter-out large,\$(PARTS))" parts | jq -Rc 'split(" ")')
           echo "parts=$parts" >>"$GITHUB_OUTPUT"
   verify:
     needs: list

@@ -26,7 +26,7 @@ emulate() {
   poll 90 "$node Ready" api wait --for=condition=Ready "node/$node" --timeout=5s
 }
 
-# Like ifupdown, it takes the network away in a shutdown, while containers still run.
+# Like NetworkManager, it keeps the network in a shutdown. If /run/ifupdown exists, it takes it away while containers still run.
 add_network_unit() {
   local to_api="-d $api_service_ip -p tcp --dport 443 -j DNAT --to-destination $switch_ip:6443"
   cat >"$disk/etc/links" <<COMMANDS
@@ -47,7 +47,7 @@ RemainAfterExit=yes
 ExecStart=ip -batch /etc/links
 ExecStart=iptables -t nat -A PREROUTING $to_api
 ExecStart=iptables -t nat -A OUTPUT $to_api
-ExecStop=ip link set eth0 down
+ExecStop=sh -c '! test -e /run/ifupdown || ip link set eth0 down'
 UNIT
 }
 
@@ -78,7 +78,7 @@ boot_machine() {
   in_switch ip link set "$lan_cable" master "$lan_bridge" up
   (
     cgroup_enter "$node"
-    KERNEL_ARGUMENTS='systemd.show_status=yes loglevel=7' exec setsid nsenter --net="/run/netns/$switch_ns" -- \
+    KERNEL_ARGUMENTS='systemd.show_status=no systemd.log_target=kmsg printk.devkmsg=on loglevel=7' exec setsid nsenter --net="/run/netns/$switch_ns" -- \
       "$repo/tests/machine/boot.sh" "$folder/disk.img" "$(dirname "$(readlink -f "$programs/kubelet")"):/colo/programs" -- -no-reboot \
       -nic "tap,model=virtio-net-pci,script=no,downscript=no,ifname=$cable,mac=02:88:00:00:01:0$number" \
       -nic "tap,model=virtio-net-pci,script=no,downscript=no,ifname=$lan_cable,mac=02:77:00:00:02:0$number"

@@ -193,7 +193,7 @@ heal() {
 
 pids() {
   local pid
-  if is_machine; then in_machine pgrep -f -- "$1" || true; return; fi
+  if is_machine; then in_machine true && { in_machine pgrep -f -- "$1" || true; }; return; fi
   find "$(cgroup_of pids "$node")" -name cgroup.procs -exec cat {} + | while read -r pid; do
     tr '\0' ' ' 2>/dev/null <"/proc/$pid/cmdline" | grep -qF -- "$1" && echo "$pid"
   done || true

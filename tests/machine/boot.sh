@@ -28,7 +28,7 @@ set -- /usr "${@:2}"
 for ((number = 0; $# > 0; number++)); do
   [[ $1 != -- ]] || { shift; break; }
   mkdir -p "shared/$number"
-  mount --bind -o ro "${1%%:*}" "shared/$number"
+  mount --rbind -o ro "${1%%:*}" "shared/$number"
   echo "$number ${1#*:}" >>initrd/folders
   shift
 done

@@ -9,13 +9,23 @@ namespace Colo.Vm.Tests;
 /// <summary>Linux under KVM. `make kvm` provides the guest, its bridge and, if necessary, a machine that has KVM.</summary>
 public sealed class KvmTests
 {
-    private const string Lan = """[{name: lan, bridge: lan, mac: "52:54:00:77:00:10"}]""";
-    private const string Lockstep = "mode: Lockstep, checkpointInterval: 2s";
-    private const string FeedWatchdog = "run watchdog -T 20 -t 1 /dev/watchdog";
+    /// <summary>On the emulated machine, each record in lockstep takes seconds.</summary>
+    private const int Batch = 5;
 
-    /// <summary>The emulated machine aborts if two timer interrupts of UEFI overlap. See tests/machine/README.md.</summary>
-    private const string SlowFirmwareTimer =
+    private const string Lan = """[{name: lan, bridge: lan, mac: "52:54:00:77:00:10"}]""";
+    private const string Lockstep = "mode: Lockstep, checkpointInterval: 10s";
+
+    /// <summary>Two guests that boot at once take twice as long. The test of the watchdog boots in lockstep.</summary>
+    private const string Suspended = $"{Lockstep}, suspended: true";
+
+    private const string FeedWatchdog = "run watchdog -T 60 -t 5 /dev/watchdog";
+
+    /// <summary>
+    /// On the emulated machine, the idle agents alone would starve the guest. It also aborts if two timer interrupts of UEFI overlap.
+    /// </summary>
+    private const string EmulationSettings =
         """
+        [[ -z $COLO_EMULATED ]] || renice -n -6 -p $$ >/dev/null
         if [[ -n $COLO_EMULATED && $* == *OVMF* && $* != *-incoming* ]]; then
           period=/sys/module/kvm/parameters/min_timer_period_us
           echo 1000000 >$period
@@ -30,6 +40,7 @@ public sealed class KvmTests
     {
         Accelerator = "auto",
         Memory = "256Mi",
+        Spec = "hangTimeout: 10m",
         NodeTimeout = "25s",
         Disks = ["boot", "data"],
         DiskMebibytes = 32,
@@ -39,6 +50,7 @@ public sealed class KvmTests
     [Fact(Explicit = true)]
     public Task A_vm_with_vhost_and_offloads_boots_again_after_the_death_of_its_node() => WithVmAsync(Linux, "mode: Restart", async vm =>
     {
+        await vm.UntilProtectedAsync();
         await RequireVhostAndOffloadsAsync(vm);
         (string boot, string node) = (await AskAsync("boot"), vm.Primary.Node);
         await using RecordClient client = new();
@@ -57,14 +69,16 @@ public sealed class KvmTests
     [InlineData(1, Firmware.Uefi)]
     [InlineData(2, Firmware.Bios)]
     public Task A_vm_in_lockstep_keeps_a_connection_every_record_and_its_time_through_two_takeovers(int cores, Firmware firmware) =>
-        WithVmAsync(Linux with { Spec = $"cpu: {{cores: {cores}}}\n  firmware: {firmware}" }, Lockstep, async vm =>
+        WithVmAsync(Linux with { Spec = $"cpu: {{cores: {cores}}}\n  firmware: {firmware}\n  {Linux.Spec}" }, Suspended, async vm =>
         {
             (await AskAsync("run nproc")).ShouldBe($"{cores}");
             (await AskAsync("run test -d /sys/firmware/efi && echo Uefi || echo Bios")).ShouldBe($"{firmware}");
             (await AskAsync("run cat /sys/devices/system/clocksource/*/current_clocksource")).ShouldBe("kvm-clock");
-            await AskAsync("run while sleep 1; do cut -d. -f1 /proc/uptime; done >/uptimes 2>&1 &");
+            await AskAsync("run while sleep 10; do cut -d. -f1 /proc/uptime; done >/uptimes 2>&1 &");
             (await AskAsync(FeedWatchdog)).ShouldBeEmpty();
-            await using RecordClient client = new();
+            await vm.ApplyAsync(Lockstep, Lan);
+            await vm.UntilProtectedAsync();
+            await using RecordClient client = new() { Batch = Batch };
 
             string dead = await TakeOverAsync(vm, client);
             await vm.RunAsync("start-agent", dead);
@@ -77,13 +91,15 @@ public sealed class KvmTests
         });
 
     [Fact(Explicit = true)]
-    public Task The_watchdog_resets_a_guest_in_lockstep_that_stops_feeding_it() => WithVmAsync(Linux, Lockstep, async vm =>
+    public Task The_watchdog_resets_a_guest_in_lockstep_that_stops_feeding_it() => WithVmAsync(Linux, Suspended, async vm =>
     {
         string boot = await AskAsync("boot");
         (await AskAsync(FeedWatchdog)).ShouldBeEmpty();
-        await using RecordClient client = new();
+        await using RecordClient client = new() { Batch = Batch };
         await client.WaitForRecordsAsync();
         await client.DisposeAsync();
+        await vm.ApplyAsync(Lockstep, Lan);
+        await vm.UntilProtectedAsync();
         int boots = BootsOf(vm);
 
         await AskAsync("run killall -KILL watchdog");
@@ -109,18 +125,13 @@ public sealed class KvmTests
     private static async Task WithVmAsync(TestGuest guest, string protection, Func<LocalVmUnderTest, Task> test)
     {
         (Eventually.Bound, Eventually.LongestPause) = (Patience, TimeSpan.FromSeconds(1.5));
-
-        // Two guests that boot at once take twice as long. The test of the watchdog boots in lockstep.
-        string first = protection == Lockstep ? $"{Lockstep}, suspended: true" : protection;
-        await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync(first, SlowFirmwareTimer, Lan, guest: guest);
+        await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync(protection, EmulationSettings, Lan, guest: guest);
         try
         {
             Note("the VM is placed");
             await vm.UntilAsync(status => status.Record.PrimaryFailure is not null || BootsOf(vm) > 0, "the guest has booted");
             vm.Status.Record.PrimaryFailure.ShouldBeNull();
             Note("the guest has booted");
-            await (first == protection ? Task.CompletedTask : vm.ApplyAsync(protection, Lan));
-            await vm.UntilProtectedAsync();
             FilesOfQemu(vm).ShouldContain("anon_inode:kvm-vm", vm.Status.Message);
             await test(vm);
             Note(vm.Logs());

@@ -19,13 +19,15 @@ public sealed class RecordClient : IAsyncDisposable
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(2);
 
     /// <summary>Only detects a hang. It includes a takeover on an emulated node, and TCP's pause after it.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(3);
+    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(6);
 
     private readonly CancellationTokenSource stop = new();
     private readonly List<long> answers = [];
     private readonly Task loop;
 
     public RecordClient() => loop = Task.Run(SendAsync);
+
+    public int Batch { get; init; } = 20;
 
     /// <summary>The number of records that the guest has stored and answered.</summary>
     public int Acknowledged => Answers.Length;
@@ -73,10 +75,10 @@ public sealed class RecordClient : IAsyncDisposable
         return times.Zip(times.Skip(1)).Max(pair => Stopwatch.GetElapsedTime(pair.First, pair.Second));
     }
 
-    /// <summary>Waits for 20 further answers. Throws if the connection has ended.</summary>
+    /// <summary>Waits for a batch of further answers. Throws if the connection has ended.</summary>
     public async Task WaitForRecordsAsync()
     {
-        int wanted = Acknowledged + 20;
+        int wanted = Acknowledged + Batch;
         Eventually.Bound = Patience;
         await Eventually.TrueAsync(() => loop.IsCompleted || Acknowledged >= wanted, $"{wanted} records are answered");
         await (loop.IsCompleted ? loop : Task.CompletedTask);

@@ -40,5 +40,6 @@ internal static class ClusterSettings
         (await Tool.RunAsync(Path.Combine(Built.Repository, "eng", "conda-tool.sh"), name)).EnsureSuccess().Trim();
 
     public static async Task<string> ScriptAsync(string name, params string[] arguments) =>
-        (await Tool.RunAsync(Path.Combine(Built.Repository, "tests", "cluster", name), arguments)).EnsureSuccess();
+        (await Tool.RunAsync(Path.Combine(Built.Repository, "tests", "cluster", name), arguments, Patience * Tool.DefaultTimeout))
+            .EnsureSuccess();
 }

@@ -11,7 +11,8 @@ internal sealed record Node(string Name)
     /// <summary>Must match tests/cluster/lib.sh.</summary>
     public string Address => "10.88.0.1" + Name["node".Length..];
 
-    public bool IsRunning => File.Exists(PidFile);
+    /// <summary>An emulated machine can also end by itself.</summary>
+    public bool IsRunning => File.Exists(PidFile) && Directory.Exists(PathOf("/"));
 
     /// <summary>Cuts the power. Nothing is flushed, and no connection is closed.</summary>
     public Task KillAsync() => ClusterSettings.ScriptAsync("node.sh", "kill", Name);

@@ -10,6 +10,8 @@ public sealed class MachineTests(KubeCluster cluster) : Scenario(cluster)
 {
     private const string KubeletFile = "/etc/kubernetes/kubelet.yaml";
 
+    private static readonly string[] SignsOfHang = ["timed out", "Sending SIGKILL to PID", "blocked for more than"];
+
     private Node Machine => Cluster.NodeOf(ClusterSettings.Machine!);
 
     [Fact]
@@ -25,9 +27,17 @@ public sealed class MachineTests(KubeCluster cluster) : Scenario(cluster)
         client.Errors.ShouldBe(0);
     });
 
-    /// <summary>By default, the kubelet leaves the pods running. systemd ends them last, all at once, and without a network.</summary>
+    /// <summary>By default, the kubelet leaves the pods running. systemd ends them last, all at once.</summary>
     [Fact]
     public Task Machine_that_reboots_under_a_writer() => WithDatabaseAsync("colo", _ => RebootAsync());
+
+    /// <summary>No write can be acknowledged, so systemd gives up its sync. Nothing else may wait for the volume.</summary>
+    [Fact]
+    public Task Machine_that_stops_its_network_first_in_a_reboot() => WithDatabaseAsync("colo", async _ =>
+    {
+        await Machine.ShellAsync("touch /run/ifupdown");
+        await RebootAsync(allowed: "Syncing filesystems and block devices - timed out");
+    });
 
     [Fact]
     public async Task Machine_whose_kubelet_stops_the_pods_before_a_reboot()
@@ -84,7 +94,7 @@ public sealed class MachineTests(KubeCluster cluster) : Scenario(cluster)
     }
 
     /// <summary>systemd gives up on whatever hangs, so the machine always stops. Its console shows whether that was necessary.</summary>
-    private async Task RebootAsync()
+    private async Task RebootAsync(string? allowed = null)
     {
         string console = Path.Combine(ClusterSettings.State, "logs", $"{Machine.Name}.log");
         int before = (await File.ReadAllTextAsync(console)).Length;
@@ -99,7 +109,8 @@ public sealed class MachineTests(KubeCluster cluster) : Scenario(cluster)
         Measurements.Add("shutdown", Stopwatch.GetElapsedTime(start));
         await Machine.KillAsync();
         await Machine.BootAsync();
-        output.ShouldNotMatch("timed out|Timed out|Sending SIGKILL to PID|blocked for more than");
+        output.Split('\n').Where(line => allowed is null || !line.Contains(allowed, StringComparison.Ordinal))
+            .Where(line => SignsOfHang.Any(sign => line.Contains(sign, StringComparison.OrdinalIgnoreCase))).ShouldBeEmpty();
     }
 
     private async Task CutPowerAsync(Func<Task> meanwhile)
