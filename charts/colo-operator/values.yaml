@@ -161,7 +161,7 @@ csi:
     # A kubelet cannot exit while it waits for a volume whose agent is down, and then no kubelet can start the agent.
     # After this timeout the keeper fails the node's devices to end that wait. By default, Kubernetes has evicted their pods by then.
     hungKubelet:
-      timeoutSeconds: 360         # 0 waits for ever
+      timeoutSeconds: 360         # 0 waits for ever, and lets the keeper delay a shutdown of its node by a minute
       healthzPort: 10248          # the kubelet's healthzPort. If it has closed, a stopped keeper exits at once
     # For each of its two containers. A limit could end fsck, or the keeper that holds the devices.
     resources:
