@@ -83,7 +83,8 @@ template:
         # The node already has this image.
         image: ghcr.io/colo-operator/colo-agent:0.1.0
         imagePullPolicy: IfNotPresent
-        command: [sleep, infinity]
+        # A first process without a handler ignores SIGTERM, and systemd would wait 90 s for it in each shutdown.
+        command: [sh, -c, "trap exit TERM; sleep infinity & wait"]
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

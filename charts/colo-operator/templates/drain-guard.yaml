@@ -47,7 +47,8 @@ template:
         # The node already has this image.
         image: {{ include "colo-operator.image" (list . "agent") }}
         imagePullPolicy: {{ .Values.image.pullPolicy }}
-        command: [sleep, infinity]
+        # A first process without a handler ignores SIGTERM, and systemd would wait 90 s for it in each shutdown.
+        command: [sh, -c, "trap exit TERM; sleep infinity & wait"]
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
