@@ -15,8 +15,8 @@ internal sealed class KeeperClient
 {
     private static readonly TimeSpan ReconnectInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>A keeper of release 3640cc10 never promises to stay. It exits within this time if it was already told to.</summary>
-    private static readonly TimeSpan PromiseTimeout = TimeSpan.FromSeconds(1);
+    /// <summary>A keeper first watches its kubelet for 3 s. A keeper of release 3640cc10 never promises to stay.</summary>
+    private static readonly TimeSpan PromiseTimeout = TimeSpan.FromSeconds(5);
 
     private readonly string path;
     private readonly ILogger log;

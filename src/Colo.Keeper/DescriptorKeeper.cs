@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Net.Sockets;
+using Colo.Blocks;
 using Colo.Linux.Devices;
 
 namespace Colo.Keeper;
@@ -22,6 +23,9 @@ internal sealed class DescriptorKeeper(string path, KubeletWatch? kubelet) : IDi
 
     /// <summary>An agent restarts within seconds. After an uninstall, none comes.</summary>
     private static readonly TimeSpan NextAgentTimeout = TimeSpan.FromMinutes(1);
+
+    /// <summary>systemd may stop the containers a moment before the kubelet. The agent keeps serving while it waits for the promise.</summary>
+    private static readonly TimeSpan ShutdownSpread = TimeSpan.FromSeconds(3);
 
     private readonly Lock gate = new();
     private readonly Socket listener = Listener.Open(path, Backlog);
@@ -52,11 +56,9 @@ internal sealed class DescriptorKeeper(string path, KubeletWatch? kubelet) : IDi
     /// <param name="toolsPath">Socket of the pod's tools. No other keeper can start until they have ended, so this one stays.</param>
     public void ExitWhenSafe(string? toolsPath)
     {
-        // No agent will come. Pods and tools that wait for one cannot be killed, and would delay the shutdown.
-        if (kubelet?.HasStopped() == true)
+        if (kubelet is not null)
         {
-            Console.Error.WriteLine("exits at once, because the kubelet has stopped");
-            Environment.Exit(0);
+            BackgroundThread.Start("shutdown", () => ExitWithKubelet(kubelet));
         }
 
         while (!string.IsNullOrEmpty(toolsPath) && Listener.IsServed(toolsPath))
@@ -70,6 +72,16 @@ internal sealed class DescriptorKeeper(string path, KubeletWatch? kubelet) : IDi
     }
 
     public void Dispose() => listener.Dispose();
+
+    /// <summary>No agent will come. Pods and tools that wait for one cannot be killed, and would delay the shutdown.</summary>
+    private static void ExitWithKubelet(KubeletWatch kubelet)
+    {
+        if (kubelet.StopsWithin(TimeSpan.MaxValue))
+        {
+            Console.Error.WriteLine("exits at once, because the kubelet has stopped");
+            Environment.Exit(0);
+        }
+    }
 
     private void SetStayingAgent(bool isPresent)
     {
@@ -141,7 +153,7 @@ internal sealed class DescriptorKeeper(string path, KubeletWatch? kubelet) : IDi
     private void Promise(DescriptorSocket agent)
     {
         SetStayingAgent(false);
-        if (kubelet?.HasStopped() != true)
+        if (kubelet?.StopsWithin(ShutdownSpread) != true)
         {
             agent.Send(NamedDescriptors.End);
         }

@@ -24,8 +24,21 @@ internal sealed class KubeletWatch(int healthzPort, TimeSpan timeout)
     /// <summary>The pause between two probes, and the time limit of each.</summary>
     private readonly TimeSpan interval = TimeSpan.FromSeconds(Math.Min(MaxProbeSeconds, timeout.TotalSeconds / 2));
 
-    /// <summary>Without a kubelet, only a shutdown of the node stops containers.</summary>
-    public bool HasStopped() => isKubeletsPort && IsClosed(healthzPort);
+    /// <summary>If the kubelet stops together with its containers, the node is shutting down.</summary>
+    public bool StopsWithin(TimeSpan limit)
+    {
+        for (long start = Stopwatch.GetTimestamp(); isKubeletsPort && Stopwatch.GetElapsedTime(start) < limit;)
+        {
+            if (IsClosed(healthzPort))
+            {
+                return true;
+            }
+
+            Thread.Sleep(Termination.CheckInterval);
+        }
+
+        return false;
+    }
 
     /// <returns>True when an agent connects to the listener. False if the kubelet hangs.</returns>
     public bool WaitForAgent(Socket listener)

@@ -17,7 +17,7 @@ const string Usage = """
 
     After SIGTERM, the tools finish their programs, and a keeper with devices waits up to a minute for an agent.
     If COLO_KEEPER_TOOLS_SOCKET is set, the keeper first waits until the tools on that socket have ended.
-    If PORT has closed since the keeper started, the node is shutting down, and the keeper does not wait.
+    If PORT closes, the node is shutting down, and the keeper waits no longer.
     """;
 
 if (args.Any(a => a is "--help" or "-h"))

@@ -77,9 +77,13 @@ public sealed partial class RestartTests
             await Node.Keeper.DisposeAsync();
             await Node.StartKeeperAsync($"{((IPEndPoint)kubelet.LocalEndpoint).Port}", "360");
             await Eventually.TrueAsync(() => Node.Keeper.Error.Contains($"holds {claim.Name}"), "the keeper holds the device");
-        }
+            (await kubelet.AcceptSocketAsync()).Dispose();
 
-        (await Tool.RunAsync("/bin/kill", $"{cluster.Agent.Pid}", $"{Node.Keeper.Pid}")).EnsureSuccess();
+            // The agent asks the keeper while the kubelet still runs.
+            await cluster.Agent.SignalAsync("TERM");
+            (await kubelet.AcceptSocketAsync()).Dispose();
+            await Tool.SignalAsync($"{Node.Keeper.Pid}", "TERM");
+        }
 
         (await Node.Keeper.WaitAsync()).Error.ShouldContain("the kubelet has stopped");
         await claim.WriteAsync("saved at the end");

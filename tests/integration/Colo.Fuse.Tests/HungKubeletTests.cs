@@ -71,13 +71,14 @@ public sealed class HungKubeletTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Waiting_requests_fail_if_the_keeper_is_stopped_after_the_kubelet()
+    public async Task Waiting_requests_fail_if_the_kubelet_stops_after_the_keeper_was_told_to()
     {
         await disk.KillServerAsync();
         Task<ToolResult> write = WriteAsync();
-        kubelet.Stop();
-
         await disk.SignalKeeperAsync("TERM");
+        await disk.KeeperSaysAsync("waits for the next agent");
+
+        kubelet.Stop();
 
         await disk.KeeperSaysAsync("the kubelet has stopped");
         (await write).Error.ShouldContain("Input/output error");
