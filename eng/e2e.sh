@@ -171,7 +171,8 @@ run_scenarios() {
 repeat_failed() {
   # A repeated upgrade would no longer start from the older version.
   [[ -e $results/results.json && -z ${FROM:-} ]] || return 0
-  eng/repeat.sh "$results/results.json" $((repeat_seconds * ${COLO_PATIENCE:-1})) nsenter --net="$network" -- "$program" >"$results/repeated"
+  eng/repeat.sh "$results/results.json" $((repeat_seconds * ${COLO_PATIENCE:-1})) \
+    nsenter --net="$network" -- "$program" >"$results/repeated"
 }
 
 # Prints the name, result, duration and measurements of each scenario.

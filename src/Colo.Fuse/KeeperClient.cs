@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net.Sockets;
 using Colo.Blocks;
 using Colo.Linux.Devices;
@@ -80,8 +79,8 @@ internal sealed class KeeperClient
     public async Task HandOverAsync()
     {
         DescriptorSocket? asked = null;
-        long start = Stopwatch.GetTimestamp();
-        while (!promised.Task.IsCompleted && Stopwatch.GetElapsedTime(start) < DeviceDirectory.HandOverTimeout)
+        Task limit = Task.Delay(DeviceDirectory.HandOverTimeout);
+        while (!promised.Task.IsCompleted && !limit.IsCompleted)
         {
             lock (gate)
             {
@@ -94,7 +93,7 @@ internal sealed class KeeperClient
                 TrySend(NamedDescriptors.End);
             }
 
-            await Task.WhenAny(promised.Task, Task.Delay(PromiseTimeout));
+            await Task.WhenAny(promised.Task, limit, Task.Delay(PromiseTimeout));
         }
     }
 

@@ -24,7 +24,7 @@ internal sealed class DescriptorKeeper(string path, KubeletWatch? kubelet) : IDi
     /// <summary>An agent restarts within seconds. After an uninstall, none comes.</summary>
     private static readonly TimeSpan NextAgentTimeout = TimeSpan.FromMinutes(1);
 
-    /// <summary>systemd may stop the containers a moment before the kubelet. The agent keeps serving while it waits for the promise.</summary>
+    /// <summary>systemd may stop the containers a moment before the kubelet. The agent serves while it waits for the promise.</summary>
     private static readonly TimeSpan ShutdownSpread = TimeSpan.FromSeconds(3);
 
     private readonly Lock gate = new();
@@ -76,7 +76,8 @@ internal sealed class DescriptorKeeper(string path, KubeletWatch? kubelet) : IDi
     /// <summary>No agent will come. Pods and tools that wait for one cannot be killed, and would delay the shutdown.</summary>
     private static void ExitWithKubelet(KubeletWatch kubelet)
     {
-        if (kubelet.StopsWithin(TimeSpan.MaxValue))
+        // A kubelet that stops much later is only restarting.
+        if (kubelet.StopsWithin(4 * ShutdownSpread))
         {
             Console.Error.WriteLine("exits at once, because the kubelet has stopped");
             Environment.Exit(0);

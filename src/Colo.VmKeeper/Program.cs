@@ -12,7 +12,8 @@ if (args is ["console", var directory])
 PrivateFile.MakeDefault();
 if (args is [KvmProbe.Verb])
 {
-    return await KvmProbe.RunCommandAsync(Environment.GetEnvironmentVariable("COLO_QEMU") is [_, ..] qemu ? qemu : new KeeperOptions().Qemu);
+    return await KvmProbe.RunCommandAsync(
+        Environment.GetEnvironmentVariable("COLO_QEMU") is [_, ..] qemu ? qemu : new KeeperOptions().Qemu);
 }
 
 return await new ProgramCommand<KeeperOptions>(

@@ -78,7 +78,8 @@ boot_machine() {
   in_switch ip link set "$lan_cable" master "$lan_bridge" up
   (
     cgroup_enter "$node"
-    KERNEL_ARGUMENTS='systemd.show_status=no systemd.log_target=kmsg printk.devkmsg=on loglevel=7' exec setsid nsenter --net="/run/netns/$switch_ns" -- \
+    KERNEL_ARGUMENTS='systemd.show_status=no systemd.log_target=kmsg printk.devkmsg=on loglevel=7' \
+      exec setsid nsenter --net="/run/netns/$switch_ns" -- \
       "$repo/tests/machine/boot.sh" "$folder/disk.img" "$(dirname "$(readlink -f "$programs/kubelet")"):/colo/programs" -- -no-reboot \
       -nic "tap,model=virtio-net-pci,script=no,downscript=no,ifname=$cable,mac=02:88:00:00:01:0$number" \
       -nic "tap,model=virtio-net-pci,script=no,downscript=no,ifname=$lan_cable,mac=02:77:00:00:02:0$number"

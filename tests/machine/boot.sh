@@ -13,6 +13,7 @@ qemu=$("$here/../../eng/qemu.sh")
 kernel=$(printf '%s\n' "/boot/vmlinuz-${KERNEL:-6.12.}"*-cloud-* | sort -V | tail -n 1)
 image=$(realpath "$1")
 readonly here qemu kernel image memory=${MEMORY:-6G}
+readonly basics='panic=1 systemd.crash_reboot init_on_alloc=1 net.ifnames=0'
 readonly for_speed='no_timer_check tsc=reliable mitigations=off lsm=capability audit=0'
 # The emulator crashes if its first processor runs a KVM guest. README.md has the reason.
 readonly idle_first_cpu="isolcpus=0 irqaffinity=1-${CORES:-2}"
@@ -55,10 +56,9 @@ done
 
 # virtiofsd fills pages without QEMU's knowledge. Only the zeroing by init_on_alloc discards the code that QEMU has translated from them.
 # The features that are off make the emulator slower.
-exec "$qemu" -accel tcg,thread=multi -cpu max,vendor=AuthenticAMD,la57=off,erms=off,fsrm=off,smap=off -smp "$((${CORES:-2} + 1))" -m "$memory" \
-  -nodefaults -no-user-config -display none -serial stdio \
+exec "$qemu" -accel tcg,thread=multi -cpu max,vendor=AuthenticAMD,la57=off,erms=off,fsrm=off,smap=off \
+  -smp "$((${CORES:-2} + 1))" -m "$memory" -nodefaults -no-user-config -display none -serial stdio \
   -object "memory-backend-memfd,id=memory,size=$memory,share=on" -machine pc,memory-backend=memory \
   -chardev socket,id=files,path=files.sock -device vhost-user-fs-pci,chardev=files,tag=host \
   -drive "file=${image//,/,,},format=raw,if=virtio,cache=unsafe,discard=unmap" -kernel "$kernel" -initrd initrd.cpio \
-  -append "console=ttyS0 quiet panic=1 systemd.crash_reboot init_on_alloc=1 net.ifnames=0 $idle_first_cpu $for_speed ${KERNEL_ARGUMENTS:-}" \
-  "$@" </dev/null
+  -append "console=ttyS0 quiet $basics $idle_first_cpu $for_speed ${KERNEL_ARGUMENTS:-}" "$@" </dev/null

@@ -35,7 +35,7 @@ internal sealed partial class StagedVolumes
     }
 
     public Task UnpublishAsync(string name, string target, CancellationToken token) =>
-        RunAsync(name, "unpublish", () => UnbindAsync(name, target), token);
+        RunAsync(name, UnpublishCall, () => UnbindAsync(name, target), token);
 
     /// <summary>Does not wait for other calls, so that it can report why they wait.</summary>
     public async Task<NodeGetVolumeStatsResponse> StatsAsync(string name, string path, CancellationToken token)

@@ -16,12 +16,12 @@ internal sealed partial class StagedVolumes(
     CsiOptions options, IVolumeFronts fronts, IVolumeLookup lookup, FrontReports reports, TimeProvider time, ILogger<StagedVolumes> log)
     : BackgroundService, IHostedLifecycleService
 {
-    private const string UnstageCall = "unstage";
+    private const string UnpublishCall = "unpublish", UnstageCall = "unstage";
 
     /// <summary>How long a shutdown waits for requests in flight. The next agent repeats those that take longer.</summary>
     private static readonly TimeSpan SuspendTimeout = TimeSpan.FromSeconds(2);
 
-    private static readonly TimeSpan UnstagePoll = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan CallPoll = TimeSpan.FromMilliseconds(100);
 
     private readonly ConcurrentDictionary<string, StagedVolume> volumes = new(StringComparer.Ordinal);
 
@@ -59,7 +59,16 @@ internal sealed partial class StagedVolumes(
     /// <summary>Runs before any replica or front closes. The fronts stay open, because closing one gives up its grant.</summary>
     public async Task StoppingAsync(CancellationToken cancellationToken)
     {
-        await (devices is null ? Task.CompletedTask : Task.WhenAll(devices.HandOverAsync(), WaitForUnstagesAsync()));
+        long start = time.GetTimestamp();
+        await (devices?.HandOverAsync() ?? Task.CompletedTask);
+
+        // If the kubelet is shutting its node down, no next agent would end a sync or an unmount that waits for its device.
+        while (calls.Values.Any(call => call is UnpublishCall or UnstageCall)
+            && time.GetElapsedTime(start) < DeviceDirectory.HandOverTimeout)
+        {
+            await Task.Delay(CallPoll, time, CancellationToken.None);
+        }
+
         isStopping = true;
         if (devices is not null)
         {
@@ -88,16 +97,6 @@ internal sealed partial class StagedVolumes(
         }
 
         await await Task.WhenAny(WatchMountsAsync(stoppingToken), CleanUpRegularlyAsync(stoppingToken));
-    }
-
-    /// <summary>If the kubelet is shutting its node down, no next agent would end an unmount that waits for its device.</summary>
-    private async Task WaitForUnstagesAsync()
-    {
-        long start = time.GetTimestamp();
-        while (calls.Values.Contains(UnstageCall) && time.GetElapsedTime(start) < DeviceDirectory.HandOverTimeout)
-        {
-            await Task.Delay(UnstagePoll, time);
-        }
     }
 
     private async Task CleanUpRegularlyAsync(CancellationToken stoppingToken)

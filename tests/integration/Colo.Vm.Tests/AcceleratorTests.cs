@@ -38,7 +38,8 @@ public sealed class AcceleratorTests
 
         await vm.UntilAsync(status => status.Phase == VmPhase.Protected, "the VM runs");
 
-        vm.Status.Message.ShouldEndWith($"is emulated, because KVM cannot run a guest on {vm.Primary.Node}: KVM internal error. Suberror: 1");
+        vm.Status.Message.ShouldEndWith(
+            $"is emulated, because KVM cannot run a guest on {vm.Primary.Node}: KVM internal error. Suberror: 1");
         await vm.UntilGuestCountsAsync(vm.Primary);
     }
 }

@@ -19,7 +19,8 @@ internal static class ClusterSettings
     public static string? Machine { get; } = Environment.GetEnvironmentVariable("COLO_MACHINE");
 
     /// <summary>The factor for timeouts.</summary>
-    public static int Patience { get; } = int.Parse(Environment.GetEnvironmentVariable("COLO_PATIENCE") ?? "1", CultureInfo.InvariantCulture);
+    public static int Patience { get; } =
+        int.Parse(Environment.GetEnvironmentVariable("COLO_PATIENCE") ?? "1", CultureInfo.InvariantCulture);
 
     /// <summary>Directory for measurements and for the diagnostics of failed scenarios.</summary>
     public static string Results { get; } = Environment.GetEnvironmentVariable("COLO_RESULTS") ?? Path.GetDirectoryName(State)!;

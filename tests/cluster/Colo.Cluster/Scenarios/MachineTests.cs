@@ -88,7 +88,8 @@ public sealed class MachineTests(KubeCluster cluster) : Scenario(cluster)
         await RebootAsync();
 
         // The other nodes have no /dev/kvm.
-        await vm.WaitAsync("emulated on its other node", status => status.Message?.Contains("is emulated", StringComparison.Ordinal) == true);
+        await vm.WaitAsync(
+            "emulated on its other node", status => status.Message?.Contains("is emulated", StringComparison.Ordinal) == true);
         await vm.BootIdAsync();
         await vm.VerifyAsync(client);
     }
