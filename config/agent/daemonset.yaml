@@ -87,6 +87,7 @@ spec:
           startupProbe:
             httpGet: {path: /healthz, port: metrics}
             periodSeconds: 1
+            timeoutSeconds: 5
             failureThreshold: 120
           # This probe ignores the disks, because a restart does not repair a disk that hangs.
           livenessProbe:
