@@ -129,13 +129,9 @@ public sealed partial class CsiSocketTests(StorageCluster cluster) : IAsyncLifet
     }
 
     [Fact]
-    public async Task CreateVolume_should_not_fail_with_an_already_existing_name_and_the_same_capacity() =>
-        (await CreateAsync()).ShouldBe(await CreateAsync());
-
-    [Fact]
-    public async Task CreateVolume_should_fail_with_an_already_existing_name_and_a_different_capacity_or_parameter()
+    public async Task CreateVolume_should_accept_an_already_existing_name_only_with_the_same_capacity_and_parameters()
     {
-        await CreateAsync();
+        (await CreateAsync()).ShouldBe(await CreateAsync());
         await ShouldFailAsync(CreateAsync(r => r.CapacityRange.RequiredBytes = 2 * Size), StatusCode.AlreadyExists);
         await ShouldFailAsync(CreateAsync(r => r.Parameters["failover.policy"] = "Manual"), StatusCode.AlreadyExists);
     }
