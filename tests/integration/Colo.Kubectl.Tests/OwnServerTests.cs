@@ -8,7 +8,7 @@ public sealed class OwnServerTests(KubeApiServerFixture own) : IClassFixture<Kub
 {
     private static readonly TimeSpan RenewInterval = TimeSpan.FromMilliseconds(300);
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Without_the_CRD_it_says_what_to_install()
     {
         await using KubeApiServer server = await KubeApiServer.StartAsync();
@@ -48,7 +48,7 @@ public sealed class OwnServerTests(KubeApiServerFixture own) : IClassFixture<Kub
         silent.Error.ShouldContain("did not answer within 2s");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Whether_an_operator_runs_is_detected_by_its_Lease_when_a_request_is_not_answered()
     {
         KubeApiServer server = own.Server;

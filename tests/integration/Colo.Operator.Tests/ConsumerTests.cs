@@ -46,7 +46,7 @@ public sealed class ConsumerTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await Eventually.TrueAsync(async () => await Cluster.StatusAsync(Volume, "waitingConsumers") is null, "no node waits");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_lost_node_without_a_pod_is_revoked_although_no_other_node_waits()
     {
         await using ConsumerNode x = await ConsumerNode.StartAsync(Cluster, "x");

@@ -11,7 +11,7 @@ public sealed class InvalidSpecTests(KubeApiServerFixture own) : ClusterTest(own
 {
     protected override IReadOnlyList<string> Letters => [];
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task An_invalid_spec_is_reported_and_nothing_is_done_until_it_is_corrected()
     {
         await HostNodesAsync("a", "b");

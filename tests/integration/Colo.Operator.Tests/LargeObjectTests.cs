@@ -41,7 +41,7 @@ public sealed class LargeObjectTests(KubeApiServerFixture kube) : ClusterTest(ku
 
     private LargeObjects Neighbours => new(Cluster.Server, Cluster.Namespace);
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task An_operator_with_a_small_heap_reports_orphans_and_fails_over_beside_volumes_that_would_fill_it()
     {
         const int Count = 40;
@@ -62,7 +62,7 @@ public sealed class LargeObjectTests(KubeApiServerFixture kube) : ClusterTest(ku
         }
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_deleted_volume_waits_for_a_snapshot_that_the_operator_cannot_read()
     {
         await HostNodesAsync("a", "b");

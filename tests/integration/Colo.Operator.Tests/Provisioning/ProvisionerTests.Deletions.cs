@@ -15,7 +15,7 @@ public sealed partial class ProvisionerTests
 
     private string CloneSource => $$"""{{Block}}, "dataSource": {"kind": "PersistentVolumeClaim", "name": "{{name}}"}""";
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_claim_is_restored_as_it_was_although_all_objects_of_its_snapshot_are_deleted_before_its_first_pod()
     {
         await using SnapshotController controller = await PrepareSnapshotsAsync(Block + """, "accessModes": ["ReadWriteMany"] """);

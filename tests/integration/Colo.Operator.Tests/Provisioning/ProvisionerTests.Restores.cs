@@ -48,7 +48,7 @@ public sealed partial class ProvisionerTests
         await NothingIsLeftAsync();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_PersistentVolume_waits_for_the_restore_of_its_volume_and_is_retained_if_its_claim_has_a_former_owner()
     {
         await CreateWrittenClaimAsync();

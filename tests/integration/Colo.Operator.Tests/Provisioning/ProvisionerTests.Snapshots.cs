@@ -38,6 +38,8 @@ public sealed partial class ProvisionerTests
         await cluster.DeleteAsync(Claim);
         await cluster.GoneAsync(PersistentVolume);
         await ShouldStartWithAsync(await RestoreAsync(name, "32Mi"), Before);
+        (await SnapshotCommandAsync("restore", name, name + "-copy")).EnsureSuccess();
+        await PhaseAsync(Claim + "-copy", "Bound");
 
         await cluster.DeleteAsync($"{VolumeSnapshots}/{name}");
         await Task.WhenAll(cluster.GoneAsync($"{Contents}/{content["metadata"]!["name"]}"), cluster.GoneAsync(own), NothingIsLeftAsync());

@@ -147,7 +147,7 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
         await NothingIsLeftAsync();
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(VolumesPath)]
     [InlineData(PersistentVolumesPath)]
     public async Task A_claim_that_is_deleted_while_it_is_provisioned_leaves_nothing(string lastCreated)
@@ -163,7 +163,7 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
         await NothingIsLeftAsync();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_PersistentVolume_that_is_deleted_before_its_claim_keeps_the_volume_until_the_claim_goes()
     {
         await CreateClaimAsync();
@@ -196,7 +196,7 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
         await cluster.ShouldBeKeptAsync(volume);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task An_outdated_cache_of_the_claims_gives_a_retained_volume_no_new_PersistentVolume()
     {
         await cluster.StopOperatorAsync();
