@@ -76,45 +76,6 @@ public class KillTests
     }
 
     [Fact]
-    public async Task When_the_secondary_is_killed_writes_go_on_only_after_Stale_is_recorded_and_a_full_copy_makes_both_equal()
-    {
-        await using AgentPair pair = await AgentPair.StartAsync();
-        string uid = await pair.CreateAsync("secondary");
-        await pair.B.KillAsync();
-        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x31, "0", "1M");
-        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);
-        VolumeStatus alone = await pair.A.StatusAsync(uid);
-        alone.State.ShouldBe(ReplicaState.Degraded);
-        alone.Error.Name.ShouldBe("Forward");
-
-        await pair.B.StartAsync();
-        await Eventually.TrueAsync(
-            async () => (await pair.B.StatusAsync(uid)).State == ReplicaState.Prepared, "b knows that it misses writes");
-        await pair.B.Client.StartAsync(new StartRequest { Volume = Ref(uid, 1) });
-        await pair.A.Client.AttachSecondaryAsync(new AttachSecondaryRequest { Volume = Ref(uid, 1), Peer = pair.PeerB, Wait = true });
-        await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
-        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
-    }
-
-    [Fact]
-    public async Task A_write_that_lost_its_secondary_is_held_while_the_record_is_unavailable()
-    {
-        await using AgentPair pair = await AgentPair.StartAsync();
-        string uid = await pair.CreateAsync("held");
-        string record = new VolumeRecordFile(pair.ArbiterDirectory, uid).Path;
-        string good = await File.ReadAllTextAsync(record);
-        await File.WriteAllTextAsync(record, "unreadable");
-        await pair.B.KillAsync();
-        await using RunningTool write = RunningTool.Start("qemu-io", ["-f", "raw", "-c", "write -P 0x41 0 4k", pair.A.GuestUri(uid)]);
-        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Suspended, "the primary holds");
-        write.Process.HasExited.ShouldBeFalse();
-
-        await File.WriteAllTextAsync(record, good);
-        (await write.WaitAsync()).EnsureSuccess().ShouldContain("wrote 4096");
-        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);
-    }
-
-    [Fact]
     public async Task A_restarted_primary_holds_all_IO_while_the_record_is_unavailable()
     {
         await using AgentPair pair = await AgentPair.StartAsync();

@@ -202,21 +202,13 @@ public class ReplicationTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task Detach_records_Stale_and_the_guest_goes_on()
-    {
-        string uid = await Pair.CreateAsync("detach");
-        await A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
-        Pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);
-        await Guest.WriteAsync(A.GuestUri(uid), 0x71, "0", "4k");
-        (await A.StatusAsync(uid)).State.ShouldBe(ReplicaState.Degraded);
-    }
-
-    [Fact]
     public async Task A_stale_secondary_resets_itself_and_is_resynced_without_a_second_Start()
     {
         string uid = await Pair.CreateAsync("anew");
         await A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
+        Pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);
         await Guest.WriteAsync(A.GuestUri(uid), 0x72, "0", "2M");
+        (await A.StatusAsync(uid)).State.ShouldBe(ReplicaState.Degraded);
         await Eventually.TrueAsync(
             async () => (await B.StatusAsync(uid)).State == ReplicaState.Prepared,
             "b has dropped the buffer of the term it missed writes of");

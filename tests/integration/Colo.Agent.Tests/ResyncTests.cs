@@ -21,7 +21,10 @@ public class ResyncTests
         await pair.B.KillAsync();
         await WriteGrainsAsync(pair.A.GuestUri(uid), 0x22, count: 1000);
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);
-        (await pair.A.StatusAsync(uid)).BytesOutOfSync.ShouldBe(1000 * 4096);
+        VolumeStatus alone = await pair.A.StatusAsync(uid);
+        alone.State.ShouldBe(ReplicaState.Degraded);
+        alone.Error.Name.ShouldBe("Forward");
+        alone.BytesOutOfSync.ShouldBe(1000 * 4096);
         await pair.B.StartAsync();
         ResyncOutcome resync = await RejoinAsync(pair, pair.A, pair.B, uid, 1, pair.PeerB);
         resync.Mode.ShouldBe("Bitmap");
