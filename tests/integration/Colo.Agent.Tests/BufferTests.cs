@@ -130,7 +130,7 @@ public sealed class BufferTests
         await Guest.ExpectAsync(pair.B.VmViewUri(uid), 0x33, "4M", "1M");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_buffer_that_fills_the_tmpfs_does_not_block_the_next_checkpoint()
     {
         await using SmallMemory memory = await SmallMemory.MountAsync();

@@ -234,7 +234,7 @@ public class FailedFlushTests
         (await Guest.IoAsync(pair.A.GuestUri(uid), "flush")).ExitCode.ShouldBe(0, "nothing is lost");
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_write_that_a_degraded_primary_lost_fails_one_flush_of_the_guest_after_the_disk_is_reopened(bool agentDies)

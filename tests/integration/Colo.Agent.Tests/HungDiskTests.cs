@@ -40,7 +40,7 @@ public class HungDiskTests
         }
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_primary_whose_activity_log_hangs_reports_a_fault()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();

@@ -104,7 +104,7 @@ public class KillTests
         (write.Output + write.Error).ShouldMatch(Guest.NotServed);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task An_unreachable_degraded_primary_stops_after_a_forced_failover()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
@@ -145,7 +145,7 @@ public class KillTests
         await Guest.ExpectAsync(pair.B.GuestUri(uid), 0x61, "0", "1M");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_promoted_secondary_that_is_killed_comes_back_as_primary_of_its_term()
     {
         await using AgentPair pair = await AgentPair.StartAsync();

@@ -179,7 +179,7 @@ public sealed class ListenerLimitTests : IAsyncLifetime
             .ShouldBeInRange(1, 3 * PeerLogLimit.LinesPerMinute * (int)Math.Ceiling(running.Elapsed.TotalMinutes));
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Headers_that_come_a_byte_at_a_time_are_cut_and_others_scrape_meanwhile()
     {
         Socket slow = await ConnectAsync(PortOf(agent.MetricsAddress));

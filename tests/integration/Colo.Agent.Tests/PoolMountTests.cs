@@ -88,7 +88,7 @@ public sealed class PoolMountTests : IAsyncLifetime
         File.Exists(Path.Combine(Pool, "accept-pool")).ShouldBeFalse();
     }
 
-    [Fact(NeedsRoot = true)]
+    [Fact(NeedsRoot = true), Trait("Run", "rare")]
     public async Task A_mount_that_does_not_propagate_restarts_only_an_agent_without_copies()
     {
         await StartAsync("private");

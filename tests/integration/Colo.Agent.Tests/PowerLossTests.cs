@@ -250,7 +250,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         (rebooted.State, rebooted.MayMissWrites).ShouldBe((ReplicaState.WaitingArbiter, false));
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Without_its_secondary_a_primary_reports_a_fault_and_serves_no_old_data()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync();

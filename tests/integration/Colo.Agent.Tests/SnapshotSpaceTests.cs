@@ -53,7 +53,7 @@ public class SnapshotSpaceTests
         }
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task The_snapshots_of_a_busy_volume_leave_headroom_for_that_of_its_neighbour()
     {
         await using AgentPair pair = await AgentPair.StartOnFaultyDisksAsync();
@@ -82,7 +82,7 @@ public class SnapshotSpaceTests
         await Guest.ExpectAsync(await pair.A.SnapshotUriAsync(quiet, 1), 1, "0", "16M");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Later_volumes_and_files_stop_no_overwrite_and_an_overcommitted_pool_takes_snapshots()
     {
         await using AgentPair pair = await AgentPair.StartOnFaultyDisksAsync();

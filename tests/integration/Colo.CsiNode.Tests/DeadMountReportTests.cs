@@ -27,7 +27,7 @@ public sealed class DeadMountReportTests : IAsyncLifetime
         await ReplaceAsync(claim, MountFault.FilesystemStopped);
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData("ext4")]
     [InlineData("xfs")]
     public async Task A_filesystem_that_has_stopped_without_a_failed_write_is_reported(string kind)

@@ -32,7 +32,7 @@ public sealed class DeviceReuseTests
         await Eventually.TrueAsync(() => TestNode.LoopsOf(claim.Name).Length == 0, "the device is detached");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_lost_pin_is_restored_while_a_process_has_the_device_open_exclusively()
     {
         await using MemoryNode host = new() { AbandonTimeout = TimeSpan.FromSeconds(30), DeviceReuseDelay = TimeSpan.FromSeconds(1) };

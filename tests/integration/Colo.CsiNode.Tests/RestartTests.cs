@@ -241,7 +241,7 @@ public sealed partial class RestartTests(AgentCluster cluster) : IClassFixture<A
         await clone.StopPodAsync();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_raw_device_grows_for_all_pods_and_keeps_its_size_in_the_next_agent()
     {
         const long Size = 96 << 20;

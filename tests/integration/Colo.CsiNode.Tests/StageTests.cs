@@ -162,7 +162,7 @@ public sealed class StageTests(MemoryNode host) : IClassFixture<MemoryNode>
         await claim.ShouldBeGoneAsync();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_file_with_the_signature_of_a_RAID_member_does_not_prevent_the_next_mount()
     {
         Claim claim = host.Create("xfs").Claim;

@@ -384,7 +384,7 @@ public sealed partial class GuestEndpointTests(FrontNodes nodes) : IClassFixture
         await successor.ShouldHoldAsync(0xbb);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task The_held_writes_of_a_guest_that_died_unnoticed_are_not_repeated_on_the_next_primary()
     {
         string uid = await nodes.CreateAsync("a", "b");

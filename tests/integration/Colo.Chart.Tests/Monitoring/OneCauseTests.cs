@@ -5,7 +5,7 @@ public sealed class OneCauseTests
 {
     private static readonly string FreeOnB = "colo_pool_free_bytes{" + Incident.Agent("b");
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public Task A_dead_node_with_50_volumes_and_its_long_resync_give_one_alert() => new Incident(volumes: 50)
         .Unprotected(2..35).NodeGone("b", 2..15).Set("up{" + Incident.Agent("b"), 2..5, 0).Resync(16..35).GivesAsync(("ColoAgentDown", 1));
 
