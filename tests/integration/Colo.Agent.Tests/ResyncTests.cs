@@ -59,7 +59,7 @@ public class ResyncTests
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
-    [Theory, Trait("Run", "rare")]
+    [Theory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task After_a_failover_the_former_primary_rejoins_without_a_full_copy_and_is_equal(bool restartsAsSecondary)

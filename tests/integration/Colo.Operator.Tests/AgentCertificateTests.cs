@@ -63,7 +63,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
             .OfType<string>().Distinct().ShouldBe(["Denied"]);
     }
 
-    [Fact, Trait("Run", "rare")]
+    [Fact]
     public async Task A_token_that_is_bound_to_no_pod_gives_no_certificate()
     {
         await HostSignerAsync();

@@ -54,7 +54,7 @@ public sealed partial class ForeignDataTests(KubeApiServerFixture kube) : Cluste
         await Owner.LayersAsync("v", 1);
     }
 
-    [Fact, Trait("Run", "rare")]
+    [Fact]
     public async Task A_forged_status_neither_reads_nor_deletes_the_copies_of_a_lost_volume_which_can_then_be_restored()
     {
         await running.DisposeAsync();

@@ -71,7 +71,7 @@ public sealed class VmDiskTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await GuestAsync("vm-root", "read -P 7 0 1M");
     }
 
-    [Fact, Trait("Run", "rare")]
+    [Fact]
     public async Task A_VM_gets_neither_a_foreign_volume_nor_an_empty_one_in_place_of_its_disk()
     {
         await StartAsync("a", "b");
