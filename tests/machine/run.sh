@@ -21,7 +21,7 @@ cp -a /etc "$root"
 make_system "$root"
 
 # Code that .NET generates or patches makes the emulator translate its pages again.
-export DOTNET_EnableWriteXorExecute=0 DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=0x400
+export DOTNET_EnableWriteXorExecute=0 DOTNET_TieredPGO=0 DOTNET_TC_CallCounting=0
 export DOTNET_EnableDiagnostics=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
 {
   declare -p PATH HOME "${!COLO_@}" "${!DOTNET_@}" "${!XDG_CACHE_HOME@}"
