@@ -33,14 +33,14 @@ public sealed class KvmTests
         fi
         """;
 
-    /// <summary>An emulated machine is about thirty times slower.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(10);
+    /// <summary>On an emulated machine, a boot in lockstep takes ten minutes.</summary>
+    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(20);
 
     private static readonly TestGuest Linux = new(HardwareVersion: 2)
     {
         Accelerator = "auto",
         Memory = "256Mi",
-        Spec = "hangTimeout: 10m",
+        Spec = "hangTimeout: 20m",
         NodeTimeout = "25s",
         Disks = ["boot", "data"],
         DiskMebibytes = 32,
