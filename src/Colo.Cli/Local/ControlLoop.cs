@@ -1,5 +1,6 @@
 using Colo.Contracts;
 using Colo.Control;
+using Grpc.Core;
 
 namespace Colo.Cli.Local;
 
@@ -46,9 +47,9 @@ public sealed class ControlLoop : IDisposable
             Task first = await Task.WhenAny([server, keeper, .. running]);
             await first;
         }
-        catch (OperationCanceledException) when (token.IsCancellationRequested)
+        catch (Exception e) when (e is OperationCanceledException or RpcException && token.IsCancellationRequested)
         {
-            // Normal shutdown.
+            // Normal shutdown. A cancelled call to an agent throws RpcException.
         }
         finally
         {
