@@ -37,9 +37,10 @@ public sealed class DistributionTests
     [Fact]
     public async Task With_managed_certificates_every_render_is_the_same()
     {
-        (await RenderAsync()).ShouldBe(await RenderAsync());
+        // The same arguments would get the cached result.
+        (await RenderAsync("--set")).ShouldBe(await RenderAsync("--set-string"));
 
-        static async Task<string> RenderAsync() =>
-            (await ColoChart.TryTemplateAsync(ColoChart.Newest, "--set", "tls.mode=managed")).EnsureSuccess();
+        static async Task<string> RenderAsync(string flag) =>
+            (await ColoChart.TryTemplateAsync(ColoChart.Newest, flag, "tls.mode=managed")).EnsureSuccess();
     }
 }
