@@ -13,7 +13,7 @@ internal sealed class DatabaseClient : IAsyncDisposable
     public const string Server =
         """
         export PATH=$(echo /usr/lib/postgresql/*/bin | tr ' ' :):$PATH PGDATA=/data/postgres
-        [[ -d $PGDATA ]] || initdb --username=test --locale=C --auth=trust --wal-segsize=1
+        [[ -d $PGDATA ]] || { initdb --username=test --locale=C --auth=trust --wal-segsize=1 --no-sync; sync --file-system /data; }
         echo 'host all all all trust' >$PGDATA/pg_hba.conf
         chmod 700 $PGDATA
         exec postgres -h '*' -k '' -c shared_buffers=16MB -c max_wal_size=32MB -c min_wal_size=2MB
