@@ -64,28 +64,24 @@ public class FullPoolTests
         (await Guest.IoAsync(pair.A.GuestUri(uid), "discard 10M 6M", "write -P 18 0 5M", "flush")).EnsureSuccess();
         await pair.DiskOfB!.FillAsync();
 
-        List<string> failures = [];
-        await Eventually.TrueAsync(TryResyncAsync, "a resync completes");
+        (await TryResyncAsync(pair, uid)).ShouldNotBeNull().ShouldContain("NoSpace");
 
-        failures.ShouldContain(failure => failure.Contains("NoSpace"));
-        failures.ShouldContain(failure => failure.Contains("the pool of b is full"));
+        await Eventually.TrueAsync(async () => await TryResyncAsync(pair, uid) is null, "a resync completes");
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
+    }
 
-        async Task<bool> TryResyncAsync()
-        {
-            try
-            {
-                await pair.B.Client.StartAsync(new StartRequest { Volume = Ref(uid, 1) });
-                await pair.A.Client.AttachSecondaryAsync(
-                    new AttachSecondaryRequest { Volume = Ref(uid, 1), Peer = pair.PeerB, Wait = true });
-                return true;
-            }
-            catch (RpcException e)
-            {
-                failures.Add($"{e.Status.Detail}; {(await pair.A.StatusAsync(uid)).AttachFailure}");
-                return false;
-            }
-        }
+    [Fact, Trait("Run", "rare")]
+    public async Task A_resync_into_a_pool_that_stays_full_is_delayed_with_that_reason()
+    {
+        await using AgentPair pair = await AgentPair.StartOnFaultyDisksAsync();
+        string uid = await pair.CreateAsync("full");
+        await pair.A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "5M");
+        await pair.DiskOfB!.FillAsync();
+
+        // The pause doubles, so some attempt falls into it, however slow the machine is.
+        await Eventually.TrueAsync(
+            async () => (await TryResyncAsync(pair, uid)).ShouldNotBeNull().Contains("the pool of b is full"), "the resync is delayed");
     }
 
     [Fact, Trait("Run", "rare")]
@@ -136,6 +132,21 @@ public class FullPoolTests
         await Eventually.TrueAsync(async () => await AttachAsync(pair, uid) is null, "a resync completes");
 
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
+    }
+
+    /// <summary>Returns why the resync failed, or null.</summary>
+    private static async Task<string?> TryResyncAsync(AgentPair pair, string uid)
+    {
+        try
+        {
+            await pair.B.Client.StartAsync(new StartRequest { Volume = Ref(uid, 1) });
+            await pair.A.Client.AttachSecondaryAsync(new AttachSecondaryRequest { Volume = Ref(uid, 1), Peer = pair.PeerB, Wait = true });
+            return null;
+        }
+        catch (RpcException e)
+        {
+            return $"{e.Status.Detail}; {(await pair.A.StatusAsync(uid)).AttachFailure}";
+        }
     }
 
     /// <summary>Both copies start with the pattern 0x11. The secondary is detached, and started for a resync.</summary>
