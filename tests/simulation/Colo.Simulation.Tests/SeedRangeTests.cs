@@ -84,6 +84,7 @@ public sealed class SeedRangeTests
     [InlineData(51894)]
     [InlineData(52322)]
     [InlineData(60152)]
+    [InlineData(70079)]
     [InlineData(70230)]
     [InlineData(80070)]
     [InlineData(80078)]

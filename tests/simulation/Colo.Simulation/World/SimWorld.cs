@@ -305,9 +305,11 @@ internal sealed class SimWorld : IDisposable
     private void Synced(Contracts.VolumeRecord record)
     {
         (Machine primary, Machine secondary) = (Machine(record.Primary), Machine(record.Secondary));
-        secondary.HasLostWrites = false;
+
+        // The secondary may lose its cache while the primary's request is on its way. That equals a loss just after the change.
+        secondary.HasLostWrites &= secondary.Agent?.Volume.Secondary is not { IsConnected: true };
         Forced.Synced(primary.Node, secondary.Node);
-        if (!EqualCopies.AreComparable(this, primary, secondary) || primary.State!.Spec.Term != record.Term)
+        if (secondary.HasLostWrites || !EqualCopies.AreComparable(this, primary, secondary) || primary.State!.Spec.Term != record.Term)
         {
             return;
         }
