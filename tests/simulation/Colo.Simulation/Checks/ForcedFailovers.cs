@@ -66,7 +66,7 @@ internal sealed class ForcedFailovers(SimWorld world)
     /// <param name="now">The new record, with a higher term.</param>
     public bool IsAccepted(VolumeRecord before, VolumeRecord? replaced, VolumeRecord now) =>
         (replaced is null ? accepted.Count > 0 : accepted.ContainsKey(replaced.Term))
-            && (IsComplete(before, now.Primary) || left.ContainsKey(now.Primary));
+            && (IsComplete(before, now.Primary) || left.ContainsKey(now.Primary) || remounted.Contains(now.Primary));
 
     /// <summary>The record is about to change.</summary>
     public void Changes(VolumeRecord? before, VolumeRecord now)
