@@ -6,12 +6,22 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 readonly results=artifacts/verify
 
+# The next part of the same kind would delete these logs.
+keep_evidence() {
+  rm -rf "${results:?}/$1"
+  case $1 in
+    e2e*) mkdir "$results/$1" && { cp -r artifacts/e2e/{failed,logs} "$results/$1" || true; } ;;
+    rare | faults | seeds) cp -r artifacts/test "$results/$1" || true ;;
+  esac
+}
+
 # run_part PART [ARGUMENT OF MAKE...]
 run_part() {
   local start=$SECONDS result=passed
   make --no-print-directory "$@" >"$results/$1.log" 2>&1 </dev/null || result=FAILED
   [[ $result == FAILED ]] || ! grep -qa '^flaky: ' "$results/$1.log" || result=flaky
   [[ $result != FAILED ]] || tail -n 40 "$results/$1.log"
+  [[ $result == passed ]] || keep_evidence "$1"
   printf '%-20s %-7s %5d s\n' "$1" $result $((SECONDS - start)) | tee "$results/$1.row"
 }
 
