@@ -98,6 +98,22 @@ internal sealed partial class LayerFile : IAsyncDisposable
         }
     }
 
+    public bool HasUnflushed(long firstGrain, int count)
+    {
+        lock (guard)
+        {
+            for (long grain = firstGrain; grain < firstGrain + count && unflushed.Count > 0; grain++)
+            {
+                if (unflushed.Contains(grain))
+                {
+                    return true;
+                }
+            }
+
+            return false;
+        }
+    }
+
     public void NoteRead(long grain, bool isReadable)
     {
         lock (guard)

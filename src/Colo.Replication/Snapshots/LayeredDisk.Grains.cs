@@ -99,10 +99,31 @@ public sealed partial class LayeredDisk
             using Run run = new(lacking);
             BlockStatus status = await ReadRunAsync(layer, run);
             ulong wanted = status == BlockStatus.Ok ? GrainsToSave(layer.File!, run, change) : 0;
+            status = wanted != 0 ? await FlushOlderCopiesAsync(layer, run) : status;
             status = status == BlockStatus.Ok ? await SaveAsync(layer.File!, run, wanted, limit) : status;
             if (status != BlockStatus.Ok)
             {
                 return status;
+            }
+        }
+
+        return BlockStatus.Ok;
+    }
+
+    /// <summary>
+    /// The files reach the medium in any order. An older snapshot that lost its copy of a grain would read this layer's, which includes
+    /// the deferred writes from before the cut.
+    /// </summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<BlockStatus> FlushOlderCopiesAsync(Layer layer, Run run)
+    {
+        Layer[] layers = chain;
+        for (int i = Array.IndexOf(layers, layer) - 1; i >= 0; i--)
+        {
+            if (layers[i].File is { } file && file.HasUnflushed(run.FirstGrain, run.Count)
+                && await FlushAsync(file) is not BlockStatus.Ok and var failure)
+            {
+                return failure;
             }
         }
 

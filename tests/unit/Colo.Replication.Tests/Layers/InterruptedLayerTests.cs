@@ -36,6 +36,28 @@ public sealed class InterruptedLayerTests
     }
 
     [Fact]
+    public async Task A_power_cut_during_a_cut_keeps_deferred_writes_out_of_the_older_snapshot()
+    {
+        for (int seed = 0; seed < 10; seed++)
+        {
+            VolatilePool pool = new(First);
+            LayeredDisk former = await pool.OpenAsync();
+            await former.CutAsync(1);
+            await former.PutAsync(0, Second[..512]);
+            await former.PrepareAsync(new() { Id = Id(2), Owner = "owner", TimeUnixMilliseconds = 2 });
+            former.TrySwitch(Id(2)).ShouldBeTrue();
+            await former.PutAsync(512, Second[..512]);
+
+            // The kernel may write any file back at any time.
+            pool.Files[Id(2)].Flush();
+            await using LayeredDisk disk = await pool.RestartAsync(former, new(seed));
+
+            await disk.ShouldBeMaintainedAsync();
+            await disk.ShouldHoldAsync(Id(1), First, $"seed {seed}");
+        }
+    }
+
+    [Fact]
     public async Task A_fetch_that_a_power_cut_ends_at_any_step_is_completed_beside_another_neighbour()
     {
         await using LayeredDisk source = await new VolatilePool(First).OpenAsync();
