@@ -52,7 +52,9 @@ internal sealed class SimCalls(SimProcess from, string node, SimWorld world)
 
         void Repeat()
         {
-            if (world.Machine(other) is { IsRunning: true, Agent: { } agent })
+            // A late request that creates a replica in place of a missing pool would be a third fault.
+            bool destroysData = world.Profile.HasSingleLoss && request is PrepareRequest && world.Machine(other).State is null;
+            if (!destroysData && world.Machine(other) is { IsRunning: true, Agent: { } agent })
             {
                 world.Trace.Log($"{agent.Process} is called a second time: {request.GetType().Name}");
                 world.Coverage.Count($"case:call repeated {request.GetType().Name}");
