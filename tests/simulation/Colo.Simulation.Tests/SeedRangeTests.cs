@@ -89,6 +89,8 @@ public sealed class SeedRangeTests
     [InlineData(70230)]
     [InlineData(80070)]
     [InlineData(80078)]
+    [InlineData(80183)]
+    [InlineData(80761)]
     public async Task A_rare_order_of_faults_loses_no_write(int seed) => (await Simulator.RunAsync("--seed", $"{seed}")).EnsureSuccess();
 
     [Fact, Trait("Run", "faults")]
