@@ -102,6 +102,10 @@ public sealed class LargeObjectTests(KubeApiServerFixture kube) : ClusterTest(ku
             Say($"{DateTime.UtcNow:T} created {kind.Name}");
         }
 
+        // The dense schedules fill the tenant's share, so these have names that are listed before them.
+        await objects.CreateAsync(Schedules, $"'spec': {{{Schedule}}}", "a-single");
+        await objects.CreateAsync(Schedules, $"'spec': {{{Schedule}, 'group': true}}", "a-group");
+
         OperatorProcess limited = StartOperatorWithHeap(heapBytes, tenant, features);
         await OnlyTheDeletedVolumeIsAnOrphanAsync(limited);
         Say($"{DateTime.UtcNow:T} the operator reports the orphan");
@@ -110,9 +114,7 @@ public sealed class LargeObjectTests(KubeApiServerFixture kube) : ClusterTest(ku
         ShouldBeWithinItsLimit(limited);
 
         await APodOfTheLostNodeIsFoundAsync();
-        await objects.CreateAsync(Schedules, $"'spec': {{{Schedule}}}", "single");
-        await objects.CreateAsync(Schedules, $"'spec': {{{Schedule}, 'group': true}}", "group");
-        foreach (string schedule in new[] { "single-000", "group-000" })
+        foreach (string schedule in new[] { "a-single-000", "a-group-000" })
         {
             await Eventually.TrueAsync(
                 async () => $"{(await Cluster.Server.SendAsync(HttpMethod.Get, $"{objects.PathOf(Schedules)}/{schedule}")).Body["status"]}"
@@ -148,8 +150,8 @@ public sealed class LargeObjectTests(KubeApiServerFixture kube) : ClusterTest(ku
         (Pods, $"'spec': {{{PodOnPrimary}}}", true),
         (new(OwnApi, "ImageSource"), "'spec': {'url': 'https://example.com/disk'}", false),
         (new("v1", "Secret"), "'type': 'Opaque'", false),
-        (new("snapshot.storage.k8s.io/v1", "VolumeSnapshot", (ScheduledSnapshots.ScheduleLabel, "single-000")), "'spec': {}", true),
-        (new("groupsnapshot.storage.k8s.io/v1", "VolumeGroupSnapshot", (ScheduledSnapshots.ScheduleLabel, "group-000")),
+        (new("snapshot.storage.k8s.io/v1", "VolumeSnapshot", (ScheduledSnapshots.ScheduleLabel, "a-single-000")), "'spec': {}", true),
+        (new("groupsnapshot.storage.k8s.io/v1", "VolumeGroupSnapshot", (ScheduledSnapshots.ScheduleLabel, "a-group-000")),
             "'spec': {}", true),
     ];
 
