@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Colo.Csi;
 using Grpc.Core;
 using static Colo.Agent.Csi.NodeErrors;
 
@@ -32,6 +33,14 @@ internal sealed partial class StagedVolumes
             foreach (StagedVolume volume in used.Except(dead.Select(d => d.Volume)).Where(v => v.State.Filesystem.Length > 0))
             {
                 volume.Watch.Tick(devices.FailedWrites(volume.State.Device), afterFailure => CheckFilesystemAsync(volume, afterFailure));
+            }
+
+            foreach (StagedVolume volume in volumes.Values.Where(v => v is { IsBroken: true, State.Filesystem: VolumeCapabilities.Xfs }))
+            {
+                if (devices.Find(volume.State.Device) is { } device)
+                {
+                    XfsRetries.End(device);
+                }
             }
         }
     }

@@ -205,7 +205,7 @@ public static class VolumeStatusBuilder
             {
                 Node = node,
                 Name = UnflushedWritesLost,
-                Message = $"{node} lost its write cache, and could not copy it back from the secondary. "
+                Message = $"{node} lost its write cache, and could not copy it back. "
                     + "Writes that the guest had not flushed may be lost",
             };
         }

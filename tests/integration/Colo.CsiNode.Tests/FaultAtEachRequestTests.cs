@@ -24,6 +24,11 @@ public sealed class FaultAtEachRequestTests(MemoryNode host) : IClassFixture<Mem
     public async Task A_stage_after_a_crash_can_be_repeated(string kind, DiskFault fault) =>
         await SweepAsync(await CrashAsync(kind), fault, triesEveryRequest: (kind, fault) is ("ext4", DiskFault.Cut));
 
+    /// <summary>The first block lists the deleted files that were still open. A mount frees them, and waits for that write.</summary>
+    [Fact, Trait("Sample", "ci")]
+    public async Task A_mount_of_xfs_ends_if_its_disk_fails_while_it_frees_deleted_files() =>
+        await SweepAsync(await CrashAsync("xfs"), DiskFault.Cut, triesEveryRequest: true, endBytes: 4096);
+
     /// <summary>This repair writes into no hole, so full pools cannot disturb it.</summary>
     [Theory, InlineData(DiskFault.Cut), InlineData(DiskFault.LostWrite), InlineData(DiskFault.OneError)]
     public async Task A_stage_of_an_ext4_with_errors_can_be_repeated(DiskFault fault) =>
@@ -61,7 +66,8 @@ public sealed class FaultAtEachRequestTests(MemoryNode host) : IClassFixture<Mem
     }
 
     private async Task SweepAsync(
-        (Claim, MemoryVolume) start, DiskFault fault, int files = SyncedFiles, bool triesEveryRequest = false, bool mayFailOnce = false)
+        (Claim, MemoryVolume) start, DiskFault fault, int files = SyncedFiles, bool triesEveryRequest = false, bool mayFailOnce = false,
+        long endBytes = long.MaxValue)
     {
         (Claim claim, MemoryVolume volume) = start;
         byte[] image = volume.Disk.Content.ToArray();
@@ -71,7 +77,7 @@ public sealed class FaultAtEachRequestTests(MemoryNode host) : IClassFixture<Mem
         for (int number = 1; ; number += step)
         {
             image.CopyTo(volume.Disk.Content);
-            using (InjectedFault injected = new(volume, fault, number))
+            using (InjectedFault injected = new(volume, fault, number) { EndBytes = endBytes })
             {
                 // Only the next stage must succeed.
                 await Record.ExceptionAsync(claim.StageAsync);

@@ -36,6 +36,9 @@ internal sealed class InjectedFault : IDisposable
         volume.Disk.Fault = StatusOf;
     }
 
+    /// <summary>The fault begins only at a request below this offset.</summary>
+    public long EndBytes { get; init; } = long.MaxValue;
+
     public bool HasFired => requestsLeft <= 0;
 
     public void Dispose()
@@ -58,7 +61,7 @@ internal sealed class InjectedFault : IDisposable
                 DiskFault.FullPools => request == "write" && volume.IsHole(offset),
                 _ => true,
             };
-            bool begins = counts && --requestsLeft == 0;
+            bool begins = counts && offset < EndBytes && --requestsLeft == 0;
             if (begins && fault == DiskFault.LostWrite)
             {
                 lost = ((int)offset, volume.Disk.Content.Slice((int)offset, BlockBytes).ToArray());
