@@ -109,7 +109,7 @@ e2e: ## Run scenarios on a three-node cluster on this machine (root)
 e2e-volumes: ## The scenarios of e2e without claims, alerts and VMs
 	@SCENARIO='-*Claim* -*Alert* -*.Scenarios.Vm* -*.KubeVirtTests.*' eng/e2e.sh
 
-e2e-alerts: ## Cause each alert on that cluster, follow its runbook, and query the dashboards
+e2e-alerts: ## Cause alerts on that cluster, follow their runbooks, and query the dashboards
 	@SCENARIO='*Alert*' eng/e2e.sh
 
 e2e-claims: ## The scenarios of e2e with claims

@@ -80,8 +80,8 @@ public sealed class PowerCutTests(ITestOutputHelper output)
             {medium}, {recoveryPoint}, seed {seed}: {run.Log.Calls.Count} calls recorded in {recording.TotalSeconds:F1} s,
             {run.Files.Changes} changes of files,
             {run.History.Changes} changes and {run.History.Flushes} flushes of the guest.
-            {plan.FlushPoints} flush points, "
-                + $"{plan.Covered} of them cut; {done.Values.Sum()} cuts in {Stopwatch.GetElapsedTime(start).TotalSeconds:F1} s:
+            {plan.FlushPoints} flush points,
+            {plan.Covered} of them cut; {done.Values.Sum()} cuts in {Stopwatch.GetElapsedTime(start).TotalSeconds:F1} s:
             {Counts(done)}; {overlays} pairs of overlays checked
             """));
     }
