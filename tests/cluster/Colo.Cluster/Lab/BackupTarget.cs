@@ -21,6 +21,8 @@ internal sealed class BackupTarget : IAsyncDisposable
         await bucket.StartAsync();
     }
 
+    public Task HangDuringAsync(Func<Task> work) => bucket.HangDuringAsync(work);
+
     /// <summary>Runs the commands below a heading of a page in docs/tasks.</summary>
     public Task<string> RunAsync(string page, string heading, params string[] variables) => new PageSections(
         page,
@@ -46,7 +48,11 @@ internal sealed class BackupTarget : IAsyncDisposable
     {
         try
         {
-            await KubeCluster.RunAsync("kubectl", "delete", "replicatedvolumesnapshots", "--all", "--timeout=90s");
+            foreach (string home in new[] { "default", ClusterSettings.Namespace })
+            {
+                await KubeCluster.RunAsync("kubectl", "delete", "replicatedvolumesnapshots", "-n", home, "--all", "--timeout=90s");
+            }
+
             await KubeCluster.RunAsync("helm", "upgrade", ClusterSettings.Release, ClusterSettings.Chart, "-f", Values);
             await KubeCluster.RunAsync("kubectl", "delete", "secret", $"backup-{Name}", "--ignore-not-found");
             await KubeCluster.RunAsync("kubectl", "rollout", "status", $"deployment/{ClusterSettings.Release}");

@@ -41,6 +41,20 @@ internal sealed class Bucket : IAsyncDisposable
         await Poll.UntilAsync("the bucket takes objects", () => PutAsync($"{Name}/probe", "text"));
     }
 
+    /// <summary>The store answers no request until the task has ended.</summary>
+    public async Task HangDuringAsync(Func<Task> work)
+    {
+        await Tool.SignalAsync($"{server!.Pid}", "STOP");
+        try
+        {
+            await work();
+        }
+        finally
+        {
+            await Tool.SignalAsync($"{server.Pid}", "CONT");
+        }
+    }
+
     public async ValueTask DisposeAsync()
     {
         await (server?.DisposeAsync() ?? ValueTask.CompletedTask);

@@ -50,6 +50,30 @@ internal sealed partial class OnCall(RunningPrometheus prometheus) : IAsyncDispo
     public Task WaitForDataAsync(string query) =>
         Poll.UntilAsync(query, async () => await prometheus.QueryAsync(query) is null ? "no data" : null);
 
+    /// <summary>Waits until each query in that part of the dashboards has had a value.</summary>
+    /// <param name="aboutSnapshots">Selects the queries about snapshots and backups, or all others.</param>
+    public async Task WaitForGraphsAsync(bool aboutSnapshots)
+    {
+        HashSet<string> empty = [.. Dashboards.Files.SelectMany(Dashboards.Queries).Where(q => IsAboutSnapshots(q) == aboutSnapshots)];
+        empty.ShouldNotBeEmpty();
+        await Poll.UntilAsync("every query has data", async () =>
+        {
+            foreach (string query in empty.ToArray())
+            {
+                // The comparison drops NaN, which a graph does not show either.
+                if (await prometheus.QueryAsync($"last_over_time((({query}) >= 0)[5m:1s])") is not null)
+                {
+                    empty.Remove(query);
+                }
+            }
+
+            return empty.Count == 0 ? null : string.Join('\n', empty);
+        });
+
+        static bool IsAboutSnapshots(string query) =>
+            query.Contains("_snapshot", StringComparison.Ordinal) || query.Contains("colo_backup_", StringComparison.Ordinal);
+    }
+
     /// <summary>Waits until this alert fires and no other is pending. Returns the output of the runbook's first commands.</summary>
     /// <param name="subject">Text that the summary must contain.</param>
     public async Task<string> CheckAsync(string name, string subject)

@@ -56,6 +56,43 @@ public sealed class BackupTests(KubeCluster cluster) : Scenario(cluster)
         await client.VerifyAsync(await RestoreAsync(target, imported, fromBucket), committed);
     }
 
+    [Fact]
+    public async Task Dashboards_have_data_for_snapshots_and_backups()
+    {
+        BackupTarget target = Own(new BackupTarget());
+        await target.StartAsync();
+        await target.RunAsync(SetUp, "Choose a password");
+        await AddAsync(target);
+        Volume volume = await VolumeAsync();
+        await volume.WriteAsync("1M");
+        await using OnCall onCall = await OnCall.StartAsync();
+
+        await target.HangDuringAsync(async () =>
+        {
+            await TakeAsync("slow", BackupTarget.Name);
+            await onCall.WaitForDataAsync("colo_backup_progress_ratio");
+        });
+        await TakeAsync("failing", "unknown");
+        await Cluster.Kubectl.ApplyAsync(
+            """
+            apiVersion: colo.dev/v1alpha1
+            kind: SnapshotSchedule
+            metadata: {name: yearly}
+            spec: {cron: "@yearly", selector: {matchLabels: {app: none}}, keep: {last: 1}}
+            """);
+
+        await onCall.WaitForGraphsAsync(aboutSnapshots: true);
+        await Cluster.Kubectl.OutputAsync("delete", "snapshotschedule", "yearly");
+
+        Task TakeAsync(string name, string backupTarget) => Cluster.Kubectl.ApplyAsync(
+            $$"""
+            apiVersion: colo.dev/v1alpha1
+            kind: ReplicatedVolumeSnapshot
+            metadata: {name: {{name}}}
+            spec: {volume: {{volume.Name}}, backupTarget: {{backupTarget}}}
+            """);
+    }
+
     private async Task AddAsync(BackupTarget target)
     {
         await target.RunAsync(SetUp, "Add the target");

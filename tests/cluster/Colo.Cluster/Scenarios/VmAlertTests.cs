@@ -36,7 +36,7 @@ public sealed class VmAlertTests(KubeCluster cluster) : Scenario(cluster)
     }
 
     [Fact]
-    public async Task Dashboards_have_data_for_every_query()
+    public async Task Dashboards_have_data_for_volumes_claims_and_vms()
     {
         await using OnCall onCall = await OnCall.StartAsync();
         Vm vm = await VmAsync();
@@ -53,21 +53,9 @@ public sealed class VmAlertTests(KubeCluster cluster) : Scenario(cluster)
         await vm.First.KillAsync();
         await vm.WaitRunsOnAsync(vm.Second);
 
-        // The comparison drops NaN, which a graph does not show either.
-        HashSet<string> empty = [.. Dashboards.Files.SelectMany(Dashboards.Queries)];
-        string table = empty.Single(query => query.StartsWith("max by (claim, phase,", StringComparison.Ordinal));
-        await Poll.UntilAsync("every query has data", async () =>
-        {
-            foreach (string query in empty.ToArray())
-            {
-                if (await onCall.Prometheus.QueryAsync($"last_over_time((({query}) >= 0)[5m:1s])") is not null)
-                {
-                    empty.Remove(query);
-                }
-            }
-
-            return empty.Count == 0 ? null : string.Join('\n', empty);
-        });
+        await onCall.WaitForGraphsAsync(aboutSnapshots: false);
+        string table = Dashboards.Files.SelectMany(Dashboards.Queries)
+            .Distinct(StringComparer.Ordinal).Single(query => query.StartsWith("max by (claim, phase,", StringComparison.Ordinal));
         string volumeOfClaim = await claim.FieldAsync("metadata.name");
         (await onCall.Prometheus.SeriesAsync(table)).Select(row => $"{row!["metric"]!["claim"]} {row["metric"]!["volume"]}")
             .ShouldContain($"default/{claim.Name} {volumeOfClaim}", StringComparer.Ordinal);
