@@ -103,8 +103,8 @@ public sealed class LargeObjectTests(KubeApiServerFixture kube) : ClusterTest(ku
         }
 
         // The dense schedules fill the tenant's share, so these have names that are listed before them.
-        await objects.CreateAsync(Schedules, $"'spec': {{{Schedule}}}", "a-single");
-        await objects.CreateAsync(Schedules, $"'spec': {{{Schedule}, 'group': true}}", "a-group");
+        await objects.CreateAsync(Schedules, $"'spec': {{{Schedule}, 'suspend': true}}", "a-single");
+        await objects.CreateAsync(Schedules, $"'spec': {{{Schedule}, 'suspend': true, 'group': true}}", "a-group");
 
         OperatorProcess limited = StartOperatorWithHeap(heapBytes, tenant, features);
         await OnlyTheDeletedVolumeIsAnOrphanAsync(limited);
@@ -116,9 +116,12 @@ public sealed class LargeObjectTests(KubeApiServerFixture kube) : ClusterTest(ku
         await APodOfTheLostNodeIsFoundAsync();
         foreach (string schedule in new[] { "a-single-000", "a-group-000" })
         {
+            string path = $"{objects.PathOf(Schedules)}/{schedule}";
+            JsonObject resumed = new() { ["spec"] = new JsonObject { ["suspend"] = false } };
+            (await Cluster.Server.SendAsync(HttpMethod.Patch, path, resumed, MergePatch)).IsSuccess.ShouldBeTrue();
             await Eventually.TrueAsync(
-                async () => $"{(await Cluster.Server.SendAsync(HttpMethod.Get, $"{objects.PathOf(Schedules)}/{schedule}")).Body["status"]}"
-                    .Contains("No snapshot is deleted", StringComparison.Ordinal),
+                async () => $"{(await Cluster.Server.SendAsync(HttpMethod.Get, path)).Body["status"]}"
+                    .Contains(ScheduleReason.NoClaims, StringComparison.Ordinal),
                 $"{schedule} has listed its snapshots");
         }
 
