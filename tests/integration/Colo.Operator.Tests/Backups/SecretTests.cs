@@ -231,7 +231,9 @@ public sealed partial class SecretTests(KubeApiServerFixture kube) : BackupClust
 
     private string NameOf(string letter) => $"{Cluster.Node(letter)}.colo-agent";
 
-    private string OnlyOn(string letter) => $"{WithPrimaryOn(letter)}, replicas: 1";
+    /// <summary>With primaryNode, the operator would choose another node while this one's agent starts.</summary>
+    private string OnlyOn(string letter) =>
+        $"size: 16Mi, replicas: 1, placement: {{nodeSelector: {{kubernetes.io/hostname: {Cluster.Node(letter)}}}}}";
 
     /// <summary>Refuses each name, and quotes it.</summary>
     private sealed class Recorder : INbdExportProvider
