@@ -36,7 +36,7 @@ public sealed class VmAlertTests(KubeCluster cluster) : Scenario(cluster)
     }
 
     [Fact]
-    public async Task Dashboards_have_data_for_volumes_claims_and_vms()
+    public async Task Dashboards_have_data_for_all_but_snapshots_and_backups()
     {
         await using OnCall onCall = await OnCall.StartAsync();
         Vm vm = await VmAsync();
