@@ -338,7 +338,7 @@ public sealed class ReplicaRegistry(
         {
             if (--entry.Calls == 0 && !entry.Replica.HasReplica)
             {
-                if (!entry.Replica.HoldsSnapshots)
+                if (entry.Replica is { HoldsSnapshots: false, HasOpenedClosedDisk: false })
                 {
                     entries.Remove(entry.Replica.Uid);
                 }

@@ -13,6 +13,9 @@ public sealed partial class Replica
     /// <summary>True also after a release, because the current copies may still have to fetch them.</summary>
     public bool HoldsSnapshots => fault is null && metadata.Known is { } known && CountSnapshots(known) > 0;
 
+    /// <summary>Only this object can close that disk, whose lock would keep any other from opening the replica.</summary>
+    public bool HasOpenedClosedDisk => closedDisk is not null;
+
     /// <summary>Includes temporary and unfinished ones.</summary>
     public bool HasLayers => metadata.Known is { Layers.Count: > 0 };
 
@@ -51,9 +54,11 @@ public sealed partial class Replica
         }
     }
 
-    private async Task<LayeredDisk> OpenClosedDiskAsync() => fault is null && metadata.Known is { DiskCreated: true } known
-        ? closedDisk = await LayeredDisk.OpenAsync(await files.OpenDiskToReadAsync(known), files.Layers, metadata, environment.Time)
-        : throw NotServing();
+    /// <summary>The call may have waited for a release, after which the agent has forgotten this object.</summary>
+    private async Task<LayeredDisk> OpenClosedDiskAsync() =>
+        fault is null && metadata.Known is { DiskCreated: true } known && (HasReplica || HoldsSnapshots)
+            ? closedDisk = await LayeredDisk.OpenAsync(await files.OpenDiskToReadAsync(known), files.Layers, metadata, environment.Time)
+            : throw NotServing();
 
     private async Task CloseSnapshotsAsync()
     {

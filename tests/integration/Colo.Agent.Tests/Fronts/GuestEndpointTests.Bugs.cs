@@ -52,5 +52,20 @@ public sealed partial class GuestEndpointTests
         await Guest.ExpectEqualAsync(nodes.B.DiskPath(uid), replica.Status().DiskPath);
     }
 
+    [Fact]
+    public async Task A_call_for_snapshots_that_overlaps_a_switchover_does_not_keep_the_former_primary_locked()
+    {
+        string uid = await nodes.CreateAsync("x", "y");
+        ReplicaRegistry registry = nodes.User("x").Service<ReplicaRegistry>();
+        Replica found = ReplicaOnX(uid);
+        ReplicaSpec spec = found.Spec!;
+        await registry.ReleaseAsync(AgentPair.Ref(uid, 1), CancellationToken.None);
+
+        await Task.WhenAny(found.SnapshotsAsync(CancellationToken.None));
+
+        (await registry.PrepareAsync(spec, CreatePolicy.MustExist, CancellationToken.None)).Status.Fault.ShouldBeEmpty();
+        GC.KeepAlive(found);
+    }
+
     private Replica ReplicaOnX(string uid) => nodes.User("x").Service<ReplicaRegistry>().Replicas().Single(r => r.Uid == uid);
 }
