@@ -16,12 +16,13 @@ public sealed class GuestEndpoint
     private readonly FrontRecord records;
     private readonly DiskShape shape = new();
     private readonly NbdExport trigger;
-    private readonly NbdExport drop;
+    private readonly NbdExport empty;
     private readonly Lock guard = new();
     private readonly List<(PrimaryLink Link, long Term)> links = [];
     private (Task<RecordAnswer> Answer, long StartedAt)? reading;
     private volatile VolumeRecord? lastRecord;
     private long group;
+    private long handedOverTo;
 
     /// <summary>The highest term of a link so far.</summary>
     private long highestTerm;
@@ -39,7 +40,7 @@ public sealed class GuestEndpoint
             Disconnected = _ => disconnected?.Invoke(),
         };
         trigger = new($"{volume.Uid}/trigger", new DiskShape { LengthBytes = TriggerImage.Bytes }) { Open = OpenTriggerAsync };
-        drop = new($"{volume.Uid}/drop", new DiskShape());
+        empty = new($"{volume.Uid}/empty", new DiskShape());
     }
 
     public VolumeId Volume { get; }
@@ -62,6 +63,9 @@ public sealed class GuestEndpoint
     /// </summary>
     public long Group => Interlocked.Read(ref group);
 
+    /// <summary>The token of the last handover through this endpoint, or 0.</summary>
+    internal long HandedOverTo => Interlocked.Read(ref handedOverTo);
+
     /// <summary>Call this when requests of an ended connection may still be on their way to the primary.</summary>
     public void BeginNewGroup() => Interlocked.Exchange(ref group, Node.NewId());
 
@@ -70,7 +74,8 @@ public sealed class GuestEndpoint
     {
         try
         {
-            if (name.Kind is not (GuestKind.Ordinary or GuestKind.Drop) && await FindForFollowerAsync(name, token) is { } answer)
+            if (name.Kind is GuestKind.Trigger or GuestKind.Secondary or GuestKind.Takeover
+                && await FindForFollowerAsync(name, token) is { } answer)
             {
                 return answer;
             }
@@ -79,11 +84,17 @@ public sealed class GuestEndpoint
             await using PrimaryLink link =
                 await ConnectAsync(await FindPrimaryAsync(token), Node.NewId(), purpose, name.AsNewConnection, token);
             (shape.LengthBytes, shape.Capabilities) = (Math.Max(shape.LengthBytes, link.LengthBytes), link.Capabilities);
-            return NbdExportAnswer.Serve(name.Kind == GuestKind.Drop ? drop : Export);
+            if (name.Kind == GuestKind.Handover)
+            {
+                Node.Notes?.Write(Volume.Uid, link.Cache);
+                Interlocked.Exchange(ref handedOverTo, name.Token);
+            }
+
+            return NbdExportAnswer.Serve(name.Kind is GuestKind.Drop or GuestKind.Handover ? empty : Export);
         }
         catch (IOException e)
         {
-            return Refusal(e.Message, mayRetry: name.Kind is GuestKind.Takeover or GuestKind.Drop);
+            return Refusal(e.Message, mayRetry: name.Kind is GuestKind.Takeover or GuestKind.Drop or GuestKind.Handover);
         }
         catch (VolumeFaultException e)
         {

@@ -30,6 +30,9 @@ public sealed class GuestFront : Front, IClientDevice
     /// <summary>The first link may have lacked the writes of the guest's former connection, and no other has opened yet.</summary>
     private bool isInDoubt;
     private volatile bool hadRemoteLink;
+
+    /// <summary>The guest is the target of a migration, and the disk still belonged to the source when it connected.</summary>
+    private bool isIncoming;
     private string lastLoss = "";
 
     private GuestFront(GuestEndpoint endpoint, INbdClientConnection client, long id, GuestTicket ticket)
@@ -65,6 +68,7 @@ public sealed class GuestFront : Front, IClientDevice
         {
             proven = isInHandshake ? link : null,
             isInDoubt = mayLackWrites,
+            isIncoming = link.Cache.AwaitsHandover,
             hadRemoteLink = primary.Node != endpoint.Node.Name,
         };
         if (former is not null)
@@ -83,6 +87,10 @@ public sealed class GuestFront : Front, IClientDevice
         : null;
 
     public void End() => End(BlockStatus.Shutdown, "the guest has disconnected");
+
+    /// <summary>QEMU reads a disk when it starts, and flushes it when it exits. Either request would fence the source.</summary>
+    protected override ValueTask<BlockStatus> Execute(in FrontRequest request) =>
+        isIncoming && endpoint.HandedOverTo != ticket.Token ? new(BlockStatus.NotPermitted) : base.Execute(request);
 
     protected override Task<RecordAnswer> ReadRecordAsync(CancellationToken token) => endpoint.ReadRecordAsync().WaitAsync(token);
 

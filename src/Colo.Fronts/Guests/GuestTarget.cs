@@ -16,6 +16,8 @@ public readonly record struct GuestExportName(string Disk, long Token, GuestKind
     {
         GuestKind.Ordinary => GuestPurpose.Open,
         GuestKind.Drop => GuestPurpose.DropFollower,
+        GuestKind.Incoming => GuestPurpose.OpenIncoming,
+        GuestKind.Handover => GuestPurpose.HandOver,
         _ => GuestPurpose.OpenAfterTakeover,
     };
 
@@ -27,11 +29,13 @@ public readonly record struct GuestExportName(string Disk, long Token, GuestKind
         [var uid, "secondary"] => new(uid, token, GuestKind.Secondary),
         [var uid, "takeover"] => new(uid, token, GuestKind.Takeover),
         [var uid, "drop"] => new(uid, token, GuestKind.Drop),
+        [var uid, "incoming"] => new(uid, token, GuestKind.Incoming),
+        [var uid, "handover"] => new(uid, token, GuestKind.Handover),
         _ => new(disk, token),
     };
 }
 
-/// <summary>All but the first are exports for a secondary VM. They need a token.</summary>
+/// <summary>All but the first are exports for a secondary VM or the target of a migration. They need a token.</summary>
 public enum GuestKind
 {
     Ordinary,
@@ -43,6 +47,10 @@ public enum GuestKind
     Takeover,
 
     Drop,
+
+    Incoming,
+
+    Handover,
 }
 
 public enum GuestPurpose
@@ -58,8 +66,14 @@ public enum GuestPurpose
     /// <summary>Like Open, but the guest's token must be the highest one already.</summary>
     OpenAfterTakeover,
 
-    /// <summary>Only ends the secondary VM with the given token. The link carries no request.</summary>
+    /// <summary>Only ends the secondary VM or the migration's target with the given token. The link carries no request.</summary>
     DropFollower,
+
+    /// <summary>Like Open, but the link shows whether the disk was handed over to the guest's token.</summary>
+    OpenIncoming,
+
+    /// <summary>Only makes the given token the highest one, unless it was dropped. The link carries no request.</summary>
+    HandOver,
 }
 
 /// <summary>The primary that one connection of a guest wants to use.</summary>

@@ -17,6 +17,7 @@ public sealed record PrimaryCache(string Node, string Life, string RecoveredLife
 {
     private const string Complete = "complete";
     private const string Superseded = "superseded";
+    private const string Incoming = "incoming";
 
     /// <summary>Null if an older agent described the cache.</summary>
     public CacheLosses? Losses { get; init; }
@@ -27,15 +28,23 @@ public sealed record PrimaryCache(string Node, string Life, string RecoveredLife
     /// <summary>Only for a guest: a newer guest has replaced it, so it must not use the link.</summary>
     public bool IsSuperseded { get; init; }
 
+    /// <summary>Only for the target of a migration: the disk was not handed over to it yet.</summary>
+    public bool AwaitsHandover { get; init; }
+
     /// <summary>The description of the NBD export.</summary>
     public string Description => $"{Life}/{RecoveredLife}/{(MayMissWrites ? "incomplete" : Complete)}"
         + (Losses is { } losses ? string.Create(CultureInfo.InvariantCulture, $"/{losses.Count}/{losses.LastUnrecovered}") : "")
         + (Losses is { AcceptedDisk: { IsNone: false } accepted } ? $"/{accepted}" : "")
-        + (Ticket is { } ticket ? $" {ticket} {(IsSuperseded ? Superseded : "current")}" : "");
+        + (Ticket is { } ticket ? $" {ticket} {(IsSuperseded ? Superseded : AwaitsHandover ? Incoming : "current")}" : "");
 
     public static PrimaryCache Parse(string node, string? description) =>
         description?.Split(' ') is [.. var cache, var text, var state] && GuestTicket.Parse(text) is { } ticket
-            ? ParseCache(node, string.Join(' ', cache)) with { Ticket = ticket, IsSuperseded = state == Superseded }
+            ? ParseCache(node, string.Join(' ', cache)) with
+            {
+                Ticket = ticket,
+                IsSuperseded = state == Superseded,
+                AwaitsHandover = state == Incoming,
+            }
             : ParseCache(node, description);
 
     private static PrimaryCache ParseCache(string node, string? description) =>

@@ -39,7 +39,7 @@ public readonly record struct GuestHistory(WritingGuest? Newest, WritingGuest? O
     /// </summary>
     public long RevokedBelow { get; init; }
 
-    /// <summary>The primary VM continues without the secondary VM of this token. No secondary VM up to it may take over.</summary>
+    /// <summary>The primary VM continues without the secondary VM or the target of this token. None up to it may take over.</summary>
     public long DroppedFollower { get; init; }
 
     public bool Supersedes(string node, GuestTicket ticket) =>

@@ -152,7 +152,12 @@ internal sealed partial class ConsumerGate
         Task<bool> stored;
         lock (guard)
         {
-            stored = target.Purpose == GuestPurpose.DropFollower ? DropFollowerLocked(target.Ticket.Token) : StoreRevocationsLocked();
+            stored = target.Purpose switch
+            {
+                GuestPurpose.DropFollower => DropFollowerLocked(target.Ticket.Token),
+                GuestPurpose.HandOver => HandOverLocked(target.Ticket.Token),
+                _ => StoreRevocationsLocked(),
+            };
         }
 
         if (!await stored.WaitAsync(token))
@@ -175,9 +180,18 @@ internal sealed partial class ConsumerGate
         return await cache.WaitAsync(token) ?? throw new IOException("it no longer serves the volume");
     }
 
-    private Task<bool> DropFollowerLocked(long fencingToken)
+    private Task<bool> DropFollowerLocked(long fencingToken) => fencingToken == history.Token
+        ? throw new IOException($"the VM with fencing token {fencingToken} has taken over")
+        : ChangeHistoryLocked(new() { DroppedFollower = fencingToken });
+
+    private Task<bool> HandOverLocked(long fencingToken) => fencingToken != history.Token && fencingToken <= history.DroppedFollower
+        ? throw new IOException($"the migration to the VM with fencing token {fencingToken} was cancelled")
+        : ChangeHistoryLocked(new() { Token = fencingToken });
+
+    private Task<bool> ChangeHistoryLocked(GuestHistory change)
     {
-        GuestHistory next = history = history.With(new() { DroppedFollower = fencingToken });
+        GuestHistory next = history = history.With(change);
+        EvictSupersededLocked();
         return Task.Run(() => primary.Replica.AddGuestsAsync(next));
     }
 
@@ -218,7 +232,11 @@ internal sealed partial class ConsumerGate
 
             GuestTicket ticket = new(primary.Spec.Term, ++lastTicketNumber, fencingToken);
             issued = issued.With(new(new(target.Node, ticket), OfOtherNode: null, Token: 0));
-            return cache with { Ticket = ticket };
+            return cache with
+            {
+                Ticket = ticket,
+                AwaitsHandover = target.Purpose == GuestPurpose.OpenIncoming && fencingToken != history.Token,
+            };
         }
     }
 
@@ -311,8 +329,11 @@ internal sealed partial class ConsumerGate
             ? new(guest.Target.Node, guest.Ticket)
             : null;
         history = history.With(new(writer, OfOtherNode: null, guest.Ticket.Token));
-        EvictGuestsLocked(other => !other.IsSuperseded && history.Supersedes(other.Target.Node, other.Ticket));
+        EvictSupersededLocked();
     }
+
+    private void EvictSupersededLocked() =>
+        EvictGuestsLocked(other => !other.IsSuperseded && history.Supersedes(other.Target.Node, other.Ticket));
 
     /// <summary>False if the history already stops every guest of another node. That spares most connections two syncs.</summary>
     private bool MayReplaceAnotherLocked(GuestAdmission writer)

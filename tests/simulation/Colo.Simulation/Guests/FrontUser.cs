@@ -19,12 +19,15 @@ internal sealed class FrontUser(SimWorld world, SimProcess process, IBlockDevice
 
     private readonly Dice dice = world.NewDice($"user {order}");
     private readonly Dictionary<int, int> written = [];
+    private bool isPaused;
 
     public (long Token, int Number) Order => order;
 
     public bool HasEnded => HasFailed || process.IsDead;
 
-    public bool HasFailed { get; private set; }
+    public bool HasFailed => Failure is not null;
+
+    public BlockStatus? Failure { get; private set; }
 
     public int Pending { get; private set; }
 
@@ -32,8 +35,10 @@ internal sealed class FrontUser(SimWorld world, SimProcess process, IBlockDevice
 
     public override string ToString() => $"user {order.Number} in {process.Name}";
 
-    public void Start()
+    /// <param name="source">The user whose memory this one has received in a migration.</param>
+    public void Start(FrontUser? source = null)
     {
+        source?.written.ToList().ForEach(block => written[block.Key] = block.Value);
         world.Trace.Log($"{this} begins with token {order.Token}");
         for (int worker = 0; worker < Workers; worker++)
         {
@@ -41,11 +46,30 @@ internal sealed class FrontUser(SimWorld world, SimProcess process, IBlockDevice
         }
     }
 
+    /// <summary>Drains and flushes the disk, as QEMU does before the last pass of a migration. False if that has failed.</summary>
+    public async Task<bool> PauseAsync()
+    {
+        isPaused = true;
+        while (Pending > 0 && isPaused)
+        {
+            await process.Time.DelayAsync(TimeSpan.FromMilliseconds(5));
+        }
+
+        return await disk.FlushAsync() == BlockStatus.Ok && !HasFailed;
+    }
+
+    public void Resume() => isPaused = false;
+
     private async Task WorkAsync(int worker)
     {
         while (!HasEnded)
         {
             await process.Time.DelayAsync(dice.Between(TimeSpan.FromMilliseconds(1), world.Profile.GuestPause));
+            if (isPaused)
+            {
+                continue;
+            }
+
             int block = (dice.Below(BlocksPerWorker) * Workers) + worker;
             long term = world.Promotions.Term;
             Pending++;
@@ -58,7 +82,7 @@ internal sealed class FrontUser(SimWorld world, SimProcess process, IBlockDevice
             Pending--;
             if (status != BlockStatus.Ok && !HasFailed)
             {
-                HasFailed = true;
+                Failure = status;
                 world.Trace.Log($"{this} ends: {status}");
             }
             else if (status == BlockStatus.Ok && term != world.Promotions.Term)

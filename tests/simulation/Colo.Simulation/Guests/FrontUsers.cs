@@ -15,7 +15,7 @@ namespace Colo.Simulation.Guests;
 /// goes on writing on a node that the operator has lost. A former guest may also be frozen, and wake up beside its successor. The real
 /// operator grants and revokes the pods' fronts.
 /// </summary>
-internal sealed class FrontUsers(SimWorld world)
+internal sealed partial class FrontUsers(SimWorld world)
 {
     private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(100);
 
@@ -49,6 +49,11 @@ internal sealed class FrontUsers(SimWorld world)
         public SimProcess? Process { get; set; }
 
         public bool IsStopped { get; set; }
+
+        /// <summary>The fencing token of a VM that migrates.</summary>
+        public long Token { get; init; }
+
+        public NbdClientDevice? Connection { get; set; }
 
         /// <summary>The grant of a pod's open front, and the agent and boot that have it.</summary>
         public (long Token, SimProcess Agent, long Boot)? Grant { get; set; }
@@ -90,6 +95,11 @@ internal sealed class FrontUsers(SimWorld world)
 
     public async Task RunAsync(SimProcess watcher)
     {
+        if (world.Profile.Migrates)
+        {
+            await MigrateAgainAndAgainAsync(watcher);
+        }
+
         while (!isCalm)
         {
             Place? former = wanted;
@@ -238,6 +248,15 @@ internal sealed class FrontUsers(SimWorld world)
         }
     }
 
+    private Task<NbdClientDevice> ConnectAsync(SimProcess guest, string node, string export) => NbdClient.ConnectAsync(new NbdClientOptions
+    {
+        Endpoint = NbdEndpoint.Unix(node, export),
+        Dial = _ => world.Network.Dial(guest, node, node, SimFronts.EndpointPort),
+        ReceiveBufferBytes = 64 << 10,
+        TimeProvider = guest.Time,
+        Threads = guest.Threads,
+    });
+
     private void Stop(Place place)
     {
         place.IsStopped = true;
@@ -309,14 +328,7 @@ internal sealed class FrontUsers(SimWorld world)
             }
 
             SimProcess guest = place.Process = world.NewProcess($"vm-{node}");
-            Task<NbdClientDevice> connecting = NbdClient.ConnectAsync(new NbdClientOptions
-            {
-                Endpoint = NbdEndpoint.Unix(node, token == 0 ? SimWorld.Uid : $"{SimWorld.Uid}@{token}"),
-                Dial = _ => world.Network.Dial(guest, node, node, SimFronts.EndpointPort),
-                ReceiveBufferBytes = 64 << 10,
-                TimeProvider = guest.Time,
-                Threads = guest.Threads,
-            });
+            Task<NbdClientDevice> connecting = ConnectAsync(guest, node, token == 0 ? SimWorld.Uid : $"{SimWorld.Uid}@{token}");
             place.User = null;
             while (!guest.IsDead && !connecting.IsFaulted && place.User is not { HasFailed: true })
             {

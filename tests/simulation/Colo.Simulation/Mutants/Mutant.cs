@@ -62,6 +62,12 @@ internal class Mutant
     /// <summary>If false, the trigger's image takes a write without a checkpoint.</summary>
     public bool TriggersCheckpoints { get; init; } = true;
 
+    /// <summary>If false, the target of a migration is served like any guest, so its first read fences the source.</summary>
+    public bool GuardsIncoming { get; init; } = true;
+
+    /// <summary>If false, the disk does not store that a migration was cancelled.</summary>
+    public bool DropsTargets { get; init; } = true;
+
     /// <summary>If false, an open ignores the writes that a crashed process had deferred.</summary>
     public bool ReplaysDeferredWrites { get; init; } = true;
 

@@ -60,6 +60,8 @@ internal static class Planted
         ["consumers-former-connection-not-cut"] = () => new Mutant { CutsFormerFront = false, FirstSeed = Profile.FirstPodSeed },
         ["revoked-token-accepted"] = () => new RevokedTokenAccepted { FirstSeed = Profile.FirstPodSeed },
         ["remote-guest-not-fenced"] = () => new Mutant { CutsRemoteGuests = false, FirstSeed = Profile.FirstFollowingSeed },
+        ["incoming-guest-fences"] = () => new Mutant { GuardsIncoming = false, FirstSeed = Profile.FirstMigrationSeed },
+        ["dropped-target-accepted"] = () => new Mutant { DropsTargets = false, FirstSeed = Profile.FirstMigrationSeed },
         ["trigger-does-nothing"] = () => new Mutant { TriggersCheckpoints = false, FirstSeed = Profile.FirstLockstepSeed },
         ["follower-not-awaited"] = () => new FollowerNotAwaited { FirstSeed = Profile.FirstLockstepSeed },
         ["followers-token-not-raised"] = () => new TokenNotRaised { FirstSeed = Profile.FirstLockstepSeed },

@@ -48,6 +48,9 @@ internal sealed record Profile
     /// <summary>10,000 seeds from here have <see cref="HasMoves"/>. The range repeats every 100,000 seeds.</summary>
     public const int FirstMoveSeed = 20_000;
 
+    /// <summary>A thousand seeds from here have a VM that <see cref="Migrates"/>.</summary>
+    public const int FirstMigrationSeed = 10_000;
+
     /// <summary>A seed has <see cref="HasSparseDisks"/> if its value modulo 10,000 is at least this.</summary>
     public const int FirstSparseSeed = 5_000;
 
@@ -74,6 +77,9 @@ internal sealed record Profile
 
     /// <summary>Nothing fails, so the volume must stay in sync.</summary>
     public bool HasOnlyMoves { get; init; }
+
+    /// <summary>The guest is a VM that hands its disk over to another node again and again.</summary>
+    public bool Migrates { get; init; }
 
     public bool ChangesCopies { get; init; }
 
@@ -215,6 +221,10 @@ internal sealed record Profile
             HasOnlyMoves = seed % 20 == 0 && drawn.Users == UserKind.LocalGuests, // The other users cause faults of their own.
             HasMoves = true, HasThirdNode = true, KeepsLineage = true, CarriesCheckpoints = true,
             DiskBytes = Math.Min(drawn.DiskBytes, 1 << 20),
+        };
+        drawn = seed - FirstMigrationSeed is < 0 or >= 1000 ? drawn : drawn with
+        {
+            Migrates = true, Users = UserKind.FollowingGuests, IsLatestWrite = true, CheckpointInterval = null, DiskBytes = 512 << 10,
         };
         drawn = drawn.Users == UserKind.LocalGuests ? drawn : drawn with { KeepsLineage = true, Grows = false };
         drawn = drawn.Users == UserKind.Lockstep
