@@ -38,7 +38,7 @@ ROUNDS ?= 20
 SEED ?=
 # Each takes less than an hour on two cores.
 PARTS ?= rare large faults seeds upgrade kubevirt e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-stacked e2e-machine cgroup2 \
-	vm kvm memory stages powercut fuzz chaos pauses deaths lossy \
+	vm migration kvm memory stages powercut fuzz chaos pauses deaths lossy \
 	simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable
 
 SIMULATOR = tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation
@@ -96,7 +96,12 @@ vm: deps build ## Kill the nodes of VMs in lockstep 110 times, and measure check
 	@COLO_KILL_ROUNDS=100 tests/integration/Colo.Vm.Tests/bin/$(CONFIGURATION)/net10.0/Colo.Vm.Tests -noColor -noLogo -showLiveOutput \
 		-parallel none -explicit on -method '*random_moment' -method '*Figures*'
 
-.PHONY: kvm bench-vm
+.PHONY: migration kvm bench-vm
+migration: deps build ## Migrate a VM 50 times with a random kill, and measure the pause beside bare QEMU's (root)
+	@COLO_KILL_ROUNDS=50 tests/integration/Colo.Vm.Tests/bin/$(CONFIGURATION)/net10.0/Colo.Vm.Tests -noColor -noLogo -showLiveOutput \
+		-method '*random_step'
+	@MODE=Restart eng/debian-guest/run.sh migrate
+
 kvm: deps build ## Run VMs with KVM: this machine's if it works, or else that of an emulated machine (root)
 	@eng/kvm.sh
 
@@ -170,11 +175,12 @@ fuzz: deps build ## Send damaged input to all parsers
 	@mkdir -p artifacts/fuzz
 	@tests/faults/Colo.Fuzz/bin/$(CONFIGURATION)/net10.0/colo-fuzz --seconds $(FUZZ_SECONDS) --out artifacts/fuzz
 
-simulate: simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable ## Run 8,600 fixed and 50 random seeds of the fault simulator
+simulate: simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable ## Run 8,800 fixed and 50 random seeds of the fault simulator
 
 simulate-mixed: build ## The seeds of simulate with all kinds of faults
 	@$(SIMULATOR) --first $(SEED_FIRST) --seeds $(SEEDS) --coverage
 	@$(SIMULATOR) --first 5000 --seeds 200 # sparse disks
+	@$(SIMULATOR) --first 10000 --seeds 200 # migrations
 	@$(SIMULATOR) --first 30000 --seeds 100 # commits
 	@$(SIMULATOR) --first $$(shuf -i 1000000-2000000000 -n 1) --seeds 50
 

@@ -103,6 +103,11 @@ spec:
                 format: int32
                 minimum: 1
                 maximum: 2
+              machineType:
+                description: QEMU's machine type, such as pc-i440fx-11.0. By default, a VM keeps the type of its first boot. With pc, each boot takes the newest. A change applies at the next boot. This field must be pc, or a version of it such as pc-i440fx-11.0.
+                type: string
+                maxLength: 20
+                pattern: "^pc(-i440fx-[0-9]{1,2}[.][0-9]{1,2})?$"
               firmware:
                 description: "The firmware that boots the guest. Bios: SeaBIOS. Uefi: OVMF, without Secure Boot. This field cannot be changed while the VM runs, because there is no hot plug. Set running to false first."
                 type: string
@@ -231,7 +236,7 @@ spec:
                 minItems: 1
                 maxItems: 8
               networks:
-                description: The network interfaces. One that names no bridge and no networkAttachmentDefinition is on the pod network. This field must be a list of 0 to 4 entries. It must have different names. It must not have both a bridge and a networkAttachmentDefinition. It must all have a bridge if one has, because the VM's pod is then on the network of its node. It must have at most one interface on the pod network. It can have ports only on the pod network. On other networks, clients reach all ports at the guest's own address. It must not repeat a port or the name of a port. It cannot be changed while the VM runs, because there is no hot plug. Set running to false first.
+                description: The network interfaces. One that names no bridge and no networkAttachmentDefinition is on the pod network. This field must be a list of 0 to 4 entries. It must have different names. It must not have both a bridge and a networkAttachmentDefinition. It must all have a bridge if one has, because the VM's pod is then on the network of its node. It must have at most one interface on the pod network. It can have ports on only one interface, because a Service leads to one address. It cannot have an address on the pod network, which gives each guest 10.0.2.15. It must not repeat a port or the name of a port. It cannot be changed while the VM runs, because there is no hot plug. Set running to false first.
                 type: array
                 items:
                   type: object
@@ -266,7 +271,7 @@ spec:
                       - E1000
                       default: Virtio
                     ports:
-                      description: The ports of the guest that clients reach through the VM's Service. Only for the pod network. This field must be a list of 0 to 32 entries.
+                      description: The ports of the guest that clients reach through the VM's Service. Only one interface can have them. This field must be a list of 0 to 32 entries.
                       type: array
                       items:
                         type: object
@@ -299,6 +304,11 @@ spec:
                             maximum: 65535
                       maxItems: 32
                       default: []
+                    address:
+                      description: The guest's IPv4 address on a bridge or with Multus, to which the Service leads. It does not configure the guest. The default comes from the guest agent. This field must be an IPv4 address, such as 192.0.2.10.
+                      type: string
+                      maxLength: 15
+                      pattern: "^((25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])[.]){3}(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])$"
                 maxItems: 4
                 default: []
               serviceType:
@@ -366,6 +376,29 @@ spec:
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                     default: "3s"
                 default: {}
+              migration:
+                description: "Live migration, which a drain, an evacuation or `kubectl colo vm migrate` starts."
+                type: object
+                properties:
+                  fallback:
+                    description: "What a drain or an evacuation does if the VM cannot migrate. Reboot: The guest shuts down, and boots on the other node. Block: The drain waits, and the operator keeps trying."
+                    type: string
+                    enum:
+                    - Reboot
+                    - Block
+                    default: Reboot
+                  maxBytesPerSecond:
+                    description: Maximum rate at which the memory is copied. A change applies at once. This field must be 0 (no limit) or more.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                    default: 0
+                  timeout:
+                    description: Time after which a copy of the memory is given up. The default is 150 s for each started GiB. This field must be from 1s to 24h.
+                    type: string
+                    maxLength: 64
+                    pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
+                default: {}
               hostDevices:
                 description: This field is not supported, because a device that is passed through cannot move to another node with the VM.
                 type: array
@@ -389,6 +422,9 @@ spec:
             - rule: "!self.protection.heartbeatTimeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.protection.heartbeatTimeout) >= duration('1s') && duration(self.protection.heartbeatTimeout) <= duration('5m')"
               message: must be from 1s to 5m
               fieldPath: .protection.heartbeatTimeout
+            - rule: "!has(self.migration.timeout) || (!self.migration.timeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.migration.timeout) >= duration('1s') && duration(self.migration.timeout) <= duration('24h'))"
+              message: must be from 1s to 24h
+              fieldPath: .migration.timeout
             - rule: "self.protection.mode != 'Lockstep' || self.cpu.cores <= 8"
               message: must be at most 8 in mode Lockstep
               fieldPath: .cpu.cores
@@ -428,8 +464,11 @@ spec:
             - rule: "self.networks.filter(n, !has(n.bridge) && !has(n.networkAttachmentDefinition)).size() <= 1"
               message: must have at most one interface on the pod network
               fieldPath: .networks
-            - rule: "self.networks.all(n, n.ports.size() == 0 || !has(n.bridge) && !has(n.networkAttachmentDefinition))"
-              message: can have ports only on the pod network. On other networks, clients reach all ports at the guest's own address
+            - rule: "self.networks.filter(n, n.ports.size() > 0).size() <= 1"
+              message: can have ports on only one interface, because a Service leads to one address
+              fieldPath: .networks
+            - rule: "self.networks.all(n, !has(n.address) || !(!has(n.bridge) && !has(n.networkAttachmentDefinition)))"
+              message: cannot have an address on the pod network, which gives each guest 10.0.2.15
               fieldPath: .networks
             - rule: "self.networks.all(n, n.ports.all(a, n.ports.exists_one(b, a.port == b.port && a.protocol == b.protocol || has(a.name) && has(b.name) && a.name == b.name)))"
               message: must not repeat a port or the name of a port
@@ -461,7 +500,7 @@ spec:
             - rule: "has(self.hardwareVersion) || (has(self.hardwareVersion) ? self.hardwareVersion : !has(self.cloudInit) && self.firmware == 'Bios' && self.disks.all(d, d.device == 'Virtio' && !has(d.size)) && self.networks.all(n, has(n.bridge) || has(n.networkAttachmentDefinition)) ? 1 : 2) == (has(oldSelf.hardwareVersion) ? oldSelf.hardwareVersion : !has(oldSelf.cloudInit) && oldSelf.firmware == 'Bios' && oldSelf.disks.all(d, d.device == 'Virtio' && !has(d.size)) && oldSelf.networks.all(n, has(n.bridge) || has(n.networkAttachmentDefinition)) ? 1 : 2)"
               message: "must be set, because this change would alter its default. `kubectl colo vm status` shows the present version"
               fieldPath: .hardwareVersion
-            - rule: "!self.running || !oldSelf.running || self.networks == oldSelf.networks"
+            - rule: "!self.running || !oldSelf.running || self.networks.map(n, n.name) == oldSelf.networks.map(n, n.name) && self.networks.all(n, oldSelf.networks.exists(o, o == n || !(!has(n.bridge) && !has(n.networkAttachmentDefinition)) && o.name == n.name && o.model == n.model && o.?mac == n.?mac && o.?bridge == n.?bridge && o.?networkAttachmentDefinition == n.?networkAttachmentDefinition))"
               message: cannot be changed while the VM runs, because there is no hot plug. Set running to false first
               fieldPath: .networks
             - rule: "!has(self.hostDevices)"
@@ -497,7 +536,7 @@ spec:
                     type: integer
                     format: int64
                   term:
-                    description: Increases each time the VM boots or a secondary VM takes over.
+                    description: Increases each time the VM boots or migrates, or a secondary VM takes over.
                     type: integer
                     format: int64
                   lastToken:
@@ -510,6 +549,9 @@ spec:
                     properties:
                       image:
                         description: The container image with QEMU. Empty without Kubernetes.
+                        type: string
+                      type:
+                        description: QEMU's machine type with its version. Absent until the keeper has reported it.
                         type: string
                       hardwareVersion:
                         description: The set of virtual devices.
@@ -601,7 +643,7 @@ spec:
                               - Virtio
                               - E1000
                             ports:
-                              description: The ports of the guest that clients reach through the VM's Service. Only for the pod network.
+                              description: The ports of the guest that clients reach through the VM's Service. Only one interface can have them.
                               type: array
                               items:
                                 type: object
@@ -625,6 +667,9 @@ spec:
                                     description: "The port on 127.0.0.1 with `coloctl local`. The default is the guest's port, plus 10000 if that is below 1024."
                                     type: integer
                                     format: int32
+                            address:
+                              description: The guest's IPv4 address on a bridge or with Multus, to which the Service leads. It does not configure the guest. The default comes from the guest agent.
+                              type: string
                   primary:
                     description: The instance that is connected to the network and writes to the disks.
                     type: object
@@ -719,6 +764,135 @@ spec:
                       duration:
                         description: Time from the decision until the VM ran on the new node.
                         type: string
+                  migration:
+                    description: The live migration that is in progress. It excludes a secondary VM.
+                    type: object
+                    required:
+                    - node
+                    properties:
+                      node:
+                        description: The node to which the VM moves.
+                        type: string
+                      reason:
+                        description: Cause of the migration.
+                        type: string
+                      startTime:
+                        description: Time at which the migration was decided.
+                        type: string
+                        format: date-time
+                      image:
+                        description: The container image with the target's QEMU.
+                        type: string
+                      target:
+                        description: The instance that receives the memory. Absent once it has become the primary, or was dropped.
+                        type: object
+                        required:
+                        - node
+                        - token
+                        properties:
+                          node:
+                            description: Name of the node.
+                            type: string
+                          token:
+                            description: Identifies the instance. It is also the fencing token with which the instance opens the disks.
+                            type: integer
+                            format: int64
+                          creationTime:
+                            description: Time at which the instance was recorded.
+                            type: string
+                            format: date-time
+                          stage:
+                            description: "Progress of the instance. Launching: Its keeper has not answered yet. Started: Its keeper has answered. InSync: It is a secondary that may take over."
+                            type: string
+                            enum:
+                            - Launching
+                            - Started
+                            - InSync
+                      duration:
+                        description: Time from the decision to the end.
+                        type: string
+                      bytesPerSecond:
+                        description: Average rate of the copy.
+                        type: integer
+                        format: int64
+                      pause:
+                        description: Time for which the guest stood still between the two nodes.
+                        type: string
+                      failure:
+                        description: The reason why the VM has not moved. Absent after a success.
+                        type: string
+                  lastMigration:
+                    description: The last live migration that has ended.
+                    type: object
+                    required:
+                    - node
+                    properties:
+                      node:
+                        description: The node to which the VM moves.
+                        type: string
+                      reason:
+                        description: Cause of the migration.
+                        type: string
+                      startTime:
+                        description: Time at which the migration was decided.
+                        type: string
+                        format: date-time
+                      image:
+                        description: The container image with the target's QEMU.
+                        type: string
+                      target:
+                        description: The instance that receives the memory. Absent once it has become the primary, or was dropped.
+                        type: object
+                        required:
+                        - node
+                        - token
+                        properties:
+                          node:
+                            description: Name of the node.
+                            type: string
+                          token:
+                            description: Identifies the instance. It is also the fencing token with which the instance opens the disks.
+                            type: integer
+                            format: int64
+                          creationTime:
+                            description: Time at which the instance was recorded.
+                            type: string
+                            format: date-time
+                          stage:
+                            description: "Progress of the instance. Launching: Its keeper has not answered yet. Started: Its keeper has answered. InSync: It is a secondary that may take over."
+                            type: string
+                            enum:
+                            - Launching
+                            - Started
+                            - InSync
+                      duration:
+                        description: Time from the decision to the end.
+                        type: string
+                      bytesPerSecond:
+                        description: Average rate of the copy.
+                        type: integer
+                        format: int64
+                      pause:
+                        description: Time for which the guest stood still between the two nodes.
+                        type: string
+                      failure:
+                        description: The reason why the VM has not moved. Absent after a success.
+                        type: string
+                  migrationFailure:
+                    description: The failed attempts to migrate off the present node. Absent unless that node is cordoned or excluded.
+                    type: object
+                    properties:
+                      message:
+                        description: Description of the failure.
+                        type: string
+                      time:
+                        description: Time of the failure.
+                        type: string
+                        format: date-time
+                      count:
+                        description: Number of failures in a row. The wait before the next attempt doubles with each.
+                        type: integer
+                        format: int32
                   shutdownTime:
                     description: Time at which the guest was requested to shut down.
                     type: string
@@ -788,13 +962,40 @@ spec:
                   lastPause:
                     description: Time for which the last checkpoint paused the primary VM.
                     type: string
+              migration:
+                description: Progress of the live migration. Present while the memory is copied.
+                type: object
+                properties:
+                  totalBytes:
+                    description: The memory that is copied, including that of devices.
+                    type: integer
+                    format: int64
+                  remainingBytes:
+                    description: The memory that the target lacks. It rises again when the guest changes pages that were copied.
+                    type: integer
+                    format: int64
+                  bytesPerSecond:
+                    description: Rate of the copy.
+                    type: integer
+                    format: int64
+                  dirtyBytesPerSecond:
+                    description: Rate at which the guest changes its memory.
+                    type: integer
+                    format: int64
+                  throttlePercent:
+                    description: Share of its CPU time that the guest loses, so that the copy can catch up.
+                    type: integer
+                    format: int64
+              holdsNode:
+                description: True if a drain or an evacuation of the VM's node waits until the VM has moved. Otherwise absent.
+                type: boolean
               addresses:
                 description: The guest's IP addresses. Present only while its guest agent runs.
                 type: array
                 items:
                   type: string
               conditions:
-                description: The conditions Ready and Protected.
+                description: The conditions Ready, Protected and Migratable.
                 type: array
                 items:
                   type: object

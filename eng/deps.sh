@@ -104,6 +104,7 @@ guest_requirements() {
   cat <<'LIST'
 mmdebstrap      mmdebstrap
 fdisk           sfdisk
+iputils-ping    ping
 openssh-client  ssh
 postgresql-15   /usr/lib/postgresql/*/bin/postgres
 wrk             wrk

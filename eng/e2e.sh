@@ -144,6 +144,7 @@ install_chart() {
     --namespace "$namespace" --create-namespace --wait --timeout "$timeout" \
     --set image.repository=localhost/colo,image.tag=e2e,image.pullPolicy=Never --set operator.deletionGrace=20s \
     --set csi.freePodsOfLostNodes=true --set "vm.enabled=$with_vms,vm.accelerator=tcg,vm.allowedBridges={br-vm}" \
+    --set 'vm.serviceSubnets={10.77.0.0/28}' \
     --set "agent.extraArgs={--csi-device-reuse-delay=30s}" "${slow[@]}" >"$results/helm.log" 2>&1 ||
     { cat "$results/helm.log" >&2; kubectl -n "$namespace" get pods -o wide >&2; return 1; }
   kubectl -n "$namespace" rollout status "daemonset/$release-agent" --timeout="$timeout" >/dev/null
@@ -253,7 +254,8 @@ run() {
   require_matches
   if needs_vms; then with_vms=true; fi
   # The network of the scenarios has no route to Debian.
-  [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") != *.VmQuickstartTests.* ]] || eng/debian-guest/make.sh >/dev/null
+  [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") != *@(.VmQuickstartTests.|_with_Debian_)* ]] ||
+    { eng/deps.sh guest; eng/debian-guest/make.sh >/dev/null; }
   if [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *.BackupTests.* ]]; then
     eng/conda-tool.sh weed >/dev/null
     eng/conda-tool.sh restic >/dev/null

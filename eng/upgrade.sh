@@ -9,7 +9,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 readonly new=$PWD/src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl size=256M timed_out=3
-read -ra states <<<"${STATES:-clean killed degraded degraded-killed checkpoint checkpoint-killed checkpoint-alone snapshot}"
+read -ra states <<<"${STATES:-clean killed degraded degraded-killed checkpoint checkpoint-killed checkpoint-alone snapshot vm}"
 releases=(tests/integration/Colo.Compatibility.Tests/Releases/*.txt)
 (($# > 0)) || mapfile -t commits < <(basename --suffix .txt "${releases[@]}")
 (($# == 0)) || commits=("$@")
@@ -19,13 +19,14 @@ passed=0
 build_old() {
   local tree=$PWD/artifacts/upgrade/$1
   old=$tree/bin/coloctl
-  [[ ! -x $old ]] || return 0
+  [[ ! -e $tree/built ]] || return 0
   echo "building $1"
   mkdir -p "$tree"
   git archive "$1" | tar -x -C "$tree"
-  for project in Colo.Agent Colo.Cli; do
-    dotnet publish "$tree/src/$project" -p:RunAnalyzers=false -o "$tree/bin" -v quiet -nologo
+  for project in Colo.Agent Colo.Cli Colo.VmKeeper; do
+    [[ ! -d $tree/src/$project ]] || dotnet publish "$tree/src/$project" -p:RunAnalyzers=false -o "$tree/bin" -v quiet -nologo
   done
+  touch "$tree/built"
 }
 
 # Runs a command of the version that $coloctl names.
@@ -142,6 +143,49 @@ adopt_for_snapshot() {
   local_ down
 }
 
+vm_holds() { local_ vm status -o json | jq -e "$1" >/dev/null; }
+console() { cat "$directory"/state/*/sockets-vms/*/qemu/console.log; }
+counts() { [[ $(console) == *...* ]]; }
+
+eventually() {
+  local end=$((SECONDS + 60))
+  until "$@"; do
+    ((SECONDS < end)) || { echo "timed out: $*" >&2; return 1; }
+    sleep 0.2
+  done
+}
+
+# The release boots a guest that compares its disk with its memory. Everything but its QEMU is then replaced, as on a cluster.
+migrate_vm_of_release() {
+  local version=1
+  export COLO_VM_ACCELERATOR=tcg COLO_QEMU
+  COLO_QEMU=$(eng/qemu.sh) coloctl=$old
+  [[ $commit == 3640cc10* ]] || version=2
+  as --32 -o "$directory/boot.o" tests/integration/Colo.Vm.Tests/counter.s
+  ld -m elf_i386 -Ttext 0x7c00 -e 0x7c00 --oformat binary -o "$directory/boot.img" "$directory/boot.o"
+  local_ up -f "$(manifest)"
+  nbdcopy --flush "$directory/boot.img" "$(uri)"
+  jq -n --argjson version $version '{apiVersion: "colo.dev/v1alpha1", kind: "ProtectedVirtualMachine", metadata: {name: "old"},
+    spec: ({memory: "32Mi", disks: [{name: "root", volume: "upgraded"}]}
+      + if $version > 1 then {hardwareVersion: 2, networks: [{name: "default"}], cloudInit: {userData: "#cloud-config"}} else {} end)}' \
+    >"$directory/vm.yaml"
+  local_ vm up -f "$directory/vm.yaml"
+  eventually counts
+
+  kill -KILL "$(grep -om 1 '^[0-9]*' "$directory/state/control.pid")"
+  kill_agents node-a node-b
+  coloctl=$new
+  local_ vm up -f "$directory/vm.yaml" --timeout 2m
+  eventually vm_holds 'any(.status.conditions[]; .reason == "KeeperOutdated")'
+  kill -KILL "$(find "$directory/state" -name keeper.pid -exec grep -om 1 '^[0-9]*' {} +)"
+  eventually vm_holds 'all(.status.conditions[]; .status == "True")'
+  local_ vm migrate --upgrade
+  eventually counts
+  vm_holds '.status.record | .term == 2 and .primaryFailure == null'
+  [[ $(console) != *[BX]* ]]
+  local_ down
+}
+
 clean_up() {
   local status=$?
   exec >&3 2>&1
@@ -162,11 +206,13 @@ trap 'exit 130' INT TERM
 for commit in "${commits[@]}"; do
   build_old "$commit"
   for state in "${states[@]}"; do
+    [[ $state != vm || -d artifacts/upgrade/$commit/src/Colo.VmKeeper ]] || continue
     directory=$work/$passed
     mkdir "$directory"
     {
-      leave_volume
+      [[ $state == vm ]] || leave_volume
       case $state in
+        vm) migrate_vm_of_release ;;
         *alone) adopt_checkpoint ;;
         snapshot) adopt_for_snapshot ;;
         *) adopt_volume ;;

@@ -12,6 +12,7 @@
 #   crash     sets mode Restart, and makes the guest's kernel panic
 #   trim      frees space in the guest, and expects it back in both pools
 #   hang      stops the guest's kernel without a report
+#   migrate   measures the pause of live migrations beside bare QEMU's. It needs MODE=Restart, and stops the VM
 #
 #   KEEP=1          keeps the VM afterwards, also after a failure, until you press Ctrl-C
 #   MODE=Restart    mode in which the VM boots (default Lockstep)
@@ -309,9 +310,12 @@ part_hang() {
   echo "  ok: it boots again, because $(vm .status.record.primaryFailure.message)"
 }
 
+# shellcheck source=eng/debian-guest/migrate.sh
+source eng/debian-guest/migrate.sh
+
 require_parts() {
   local part
-  for part; do declare -F "part_$part" >/dev/null || fail "'$part' is not boot, measure, kill, crash, trim or hang"; done
+  for part; do declare -F "part_$part" >/dev/null || fail "'$part' is not boot, measure, kill, crash, trim, hang or migrate"; done
 }
 
 run_parts() {

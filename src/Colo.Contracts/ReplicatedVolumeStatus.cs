@@ -395,4 +395,7 @@ public static class ConditionType
 
     /// <summary>False if the operator cannot apply a part of the spec, such as an invalid value or a new size.</summary>
     public const string SpecApplied = "SpecApplied";
+
+    /// <summary>Only on a VM. True if it can migrate to its other node now, or is migrating.</summary>
+    public const string Migratable = "Migratable";
 }

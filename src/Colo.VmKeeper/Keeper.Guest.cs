@@ -8,14 +8,18 @@ internal sealed partial class Keeper
 {
     private static readonly TimeSpan GuestPoll = TimeSpan.FromSeconds(2);
 
-    private IReadOnlyList<string> addresses = [];
+    /// <summary>Null until the first poll of the running guest.</summary>
+    private IReadOnlyList<string>? addresses;
     private volatile bool isGuestHung;
     private long orderedAt;
 
     /// <summary>The last time at which the agent has answered, or at which its silence proved nothing.</summary>
     private long guestExcusedAt = Stopwatch.GetTimestamp();
 
-    private bool IsLive => own is { IsSecondary: false, State: VmState.Running or VmState.Copying or VmState.Protected, Message: "" };
+    private bool IsLive =>
+        own is { IsSecondary: false, State: VmState.Running or VmState.Copying or VmState.Protected or VmState.Migrating, Message: "" };
+
+    private bool HasRecentOrder => Stopwatch.GetElapsedTime(orderedAt) <= CallTimeout;
 
     private async Task WatchGuestAsync(CancellationToken stop)
     {
@@ -26,9 +30,9 @@ internal sealed partial class Keeper
             bool isSilent = await IsAgentExpectedAsync(stop) && !await AnswersAsync(agent, stop) && qemu.PausedFor < GuestPoll;
             lock (guard)
             {
-                // A guest also falls silent while a disk stalls. Only a recent order says whether one does.
+                // A guest also falls silent while a disk stalls. Only a recent order says whether one does. A migration throttles it.
                 TimeSpan limit = order.HangTimeout?.ToTimeSpan() ?? TimeSpan.Zero;
-                if (!isSilent || limit == TimeSpan.Zero || Stopwatch.GetElapsedTime(orderedAt) > CallTimeout)
+                if (!isSilent || limit == TimeSpan.Zero || !HasRecentOrder || own.State == VmState.Migrating)
                 {
                     guestExcusedAt = Stopwatch.GetTimestamp();
                 }
@@ -71,7 +75,7 @@ internal sealed partial class Keeper
         try
         {
             addresses = await agent.ReadAddressesAsync(stop);
-            if (own.WasInLockstep)
+            if (own.WasInLockstep || own.MigratedAt is not null)
             {
                 // The guest has answered, whatever becomes of this.
                 await Task.WhenAny(agent.CorrectClockAsync(stop));

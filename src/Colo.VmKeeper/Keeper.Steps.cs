@@ -12,6 +12,8 @@ internal sealed partial class Keeper
     /// <summary>The copy of the memory may pause while the secondary allocates its second copy.</summary>
     private static readonly TimeSpan CopyStallTimeout = TimeSpan.FromSeconds(30);
 
+    private static readonly string CopyStall = $"the copy of the memory has made no progress for {CopyStallTimeout.TotalSeconds} s";
+
     /// <summary>A secondary that answers needs milliseconds. One that does not gets no further write, and becomes Stale.</summary>
     private static readonly TimeSpan DropWait = TimeSpan.FromSeconds(1);
 
@@ -39,15 +41,16 @@ internal sealed partial class Keeper
     {
         switch (step)
         {
-            case KeeperStep.StartPrimary or KeeperStep.StartSecondary when Machine.HasSeed && current.Seed.IsEmpty:
+            case KeeperStep.StartPrimary or KeeperStep.StartSecondary or KeeperStep.StartTarget
+                when Machine.HasSeed && current.Seed.IsEmpty:
                 return;
-            case KeeperStep.StartPrimary or KeeperStep.StartSecondary:
+            case KeeperStep.StartPrimary or KeeperStep.StartSecondary or KeeperStep.StartTarget:
                 if (Machine.HasSeed)
                 {
                     new SeedDisk(directory).Store(current.Seed);
                 }
 
-                await StartAsync(step == KeeperStep.StartSecondary, token);
+                await StartAsync(step, token);
                 return;
             case KeeperStep.Abandon:
                 Enter(VmState.Failed, "it was ended before it had started");
@@ -68,7 +71,7 @@ internal sealed partial class Keeper
         KeepDirectory(step);
         if (own.State == VmState.Starting)
         {
-            qemu.Start(QemuArguments.Of(Machine, own.IsSecondary, options.Token, Networks), Accelerator, own.IsSecondary);
+            qemu.Start(QemuArguments.Of(Machine, own, options.Token, Networks), Accelerator, own.IsSecondary);
         }
 
         Lockstep lockstep = new(await qemu.ConnectAsync(token), Machine, directory);
@@ -90,6 +93,12 @@ internal sealed partial class Keeper
             KeeperStep.WatchCheckpoints => WatchCheckpointsAsync(lockstep, current, token),
             KeeperStep.EndProtection => EndProtectionAsync(lockstep, token),
             KeeperStep.TakeOver => TakeOverAsync(lockstep, token),
+            KeeperStep.AwaitSource => AwaitSourceAsync(new(lockstep, directory), current, token),
+            KeeperStep.ReceiveMemory => ReceiveMemoryAsync(new(lockstep, directory), token),
+            KeeperStep.ResumeOnTarget => ResumeOnTargetAsync(lockstep.Monitor, token),
+            KeeperStep.BeginMigration => BeginMigrationAsync(new(lockstep, directory), current, token),
+            KeeperStep.WatchMigration => WatchMigrationAsync(new(lockstep, directory), current, token),
+            KeeperStep.EndMigration => EndMigrationAsync(new(lockstep, directory), token),
             _ => Task.CompletedTask,
         });
     }
@@ -108,12 +117,17 @@ internal sealed partial class Keeper
         }
     }
 
-    private async Task StartAsync(bool isSecondary, CancellationToken token)
+    private async Task StartAsync(KeeperStep step, CancellationToken token)
     {
+        (bool isSecondary, bool isTarget) = (step == KeeperStep.StartSecondary, step == KeeperStep.StartTarget);
+        if (isSecondary || isTarget)
+        {
+            // A primary runs without a missing network. An instance that should replace it would be useless.
+            await Networks.PrepareAsync(token);
+        }
+
         if (isSecondary)
         {
-            // A primary runs without a missing network. A secondary that lacks it would be useless.
-            await Networks.PrepareAsync(token);
             Disks.CreateScratchImages();
         }
 
@@ -123,29 +137,39 @@ internal sealed partial class Keeper
             log.Emulates(fault);
         }
 
-        Enter(VmState.Starting, change: state => state with { IsSecondary = isSecondary, WasInLockstep = isSecondary, KvmFault = fault });
+        Enter(
+            VmState.Starting,
+            change: state => state with { IsSecondary = isSecondary, IsTarget = isTarget, WasInLockstep = isSecondary, KvmFault = fault });
     }
 
     private async Task SuperviseAsync(QmpClient monitor, CancellationToken token)
     {
         _ = DropSecondaryAsync();
+        Enter(VmState.Running, await ConnectAndRunAsync(monitor, token));
+    }
+
+    /// <returns>The problem of the VM, or nothing.</returns>
+    private async Task<string> ConnectAndRunAsync(QmpClient monitor, CancellationToken token)
+    {
         string problem = "";
-        isConnected &= !Networks.HasLostBridge;
+        bool wasConnected = isConnected &= !Networks.HasLostBridge;
         try
         {
-            if (!isConnected)
-            {
-                await Networks.ConnectAsync(token);
-                isConnected = true;
-                await monitor.RunAsync("announce-self", new() { ["initial"] = 20, ["max"] = 200, ["rounds"] = 5, ["step"] = 50 }, token);
-            }
+            await (wasConnected ? Task.CompletedTask : Networks.ConnectAsync(token));
         }
-        catch (IOException e) when (!isConnected)
+        catch (IOException e)
         {
             problem = e.Message;
         }
 
-        Enter(VmState.Running, await KeepRunningAsync(monitor, token) ?? problem);
+        string? pause = await KeepRunningAsync(monitor, token);
+        if (!wasConnected && problem.Length == 0)
+        {
+            await monitor.RunAsync("announce-self", new() { ["initial"] = 20, ["max"] = 200, ["rounds"] = 5, ["step"] = 50 }, token);
+            isConnected = true;
+        }
+
+        return pause ?? problem;
     }
 
     private async Task PressPowerButtonAsync(QmpClient monitor, CancellationToken token)
@@ -207,7 +231,13 @@ internal sealed partial class Keeper
     {
         VmEndpoint secondary = current.Secondary;
         Enter(
-            VmState.Copying, change: state => state with { SecondaryToken = secondary.Token, ComparesPackets = secondary.ComparesPackets });
+            VmState.Copying,
+            change: state => state with
+            {
+                SecondaryToken = secondary.Token,
+                ComparesPackets = secondary.ComparesPackets,
+                MigrationFault = null,
+            });
         qemu.ForgetLockstep();
         hold = new();
         appliedInterval = current.CheckpointInterval.ToTimeSpan();
@@ -221,13 +251,21 @@ internal sealed partial class Keeper
         {
             Enter(VmState.Protected, change: state => state with { WasInLockstep = true });
         }
-        else if (await lockstep.AdvanceCopyAsync(own.ComparesPackets != false, token) is var copied && copied != copiedBytes)
+        else
+        {
+            RequireProgress(await lockstep.AdvanceCopyAsync(own.ComparesPackets != false, token));
+        }
+    }
+
+    private void RequireProgress(long copied)
+    {
+        if (copied != copiedBytes)
         {
             (copiedBytes, progressAt) = (copied, Stopwatch.GetTimestamp());
         }
         else if (Stopwatch.GetElapsedTime(progressAt) > CopyStallTimeout)
         {
-            throw new IOException($"the copy of the memory has made no progress for {CopyStallTimeout.TotalSeconds} s");
+            throw new IOException(CopyStall);
         }
     }
 

@@ -91,7 +91,7 @@ internal sealed partial class Keeper
             }
 
             using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(goalToken, stop);
-            VmState before = own.State;
+            (VmState, string?) before = (own.State, own.MigrationFault);
             KeeperStep step = KeeperPolicy.Next(own, current.Goal, current.Secondary?.Token ?? 0);
             try
             {
@@ -108,9 +108,9 @@ internal sealed partial class Keeper
                 await FailAsync(step, e.Message);
             }
 
-            if (own.State == before)
+            if ((own.State, own.MigrationFault) == before)
             {
-                TimeSpan pause = own.State is VmState.Copying or VmState.Listening ? BusyPause : IdlePause;
+                TimeSpan pause = own.State is VmState.Copying or VmState.Listening or VmState.Migrating ? BusyPause : IdlePause;
                 await qemu.News.WaitAsync(pause, either.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 stop.ThrowIfCancellationRequested();
             }
@@ -122,6 +122,13 @@ internal sealed partial class Keeper
         if (qemu.HasEnded)
         {
             Enter(qemu.HasPoweredOff ? VmState.PoweredOff : VmState.Failed, await qemu.DescribeEndAsync());
+            return;
+        }
+
+        if (step is KeeperStep.BeginMigration or KeeperStep.WatchMigration && own.State == VmState.Migrating)
+        {
+            // The next step cancels the copy. The guest stays on its networks.
+            Enter(own.State, change: state => state with { MigrationFault = Printable.Of(reason, MaxMessageLength) });
             return;
         }
 
@@ -236,7 +243,10 @@ internal sealed partial class Keeper
                 Qemu = qemu.Build,
                 Processor = qemu.Processor,
                 KvmFault = own.KvmFault ?? "",
-                Addresses = { addresses },
+                MachineType = qemu.MachineType,
+                Migration = DescribeMigration(),
+                HasAskedGuest = addresses is not null,
+                Addresses = { addresses ?? [] },
                 Endpoint = own.State == VmState.Listening ? VmEndpoint.Parser.ParseFrom(own.Endpoint) : null,
                 SecondaryToken = own.SecondaryToken,
                 Revision = own.Revision,

@@ -15,8 +15,20 @@ internal sealed record KeeperState
     /// <summary>True until the takeover is complete.</summary>
     public bool IsSecondary { get; init; }
 
-    /// <summary>The secondary with which this primary is in lockstep, or was last.</summary>
+    /// <summary>True until this target of a migration has resumed the guest.</summary>
+    public bool IsTarget { get; init; }
+
+    /// <summary>The secondary with which this primary is in lockstep or was last, or the target of its last migration.</summary>
     public long SecondaryToken { get; init; }
+
+    /// <summary>The reason why the migration to that target has failed.</summary>
+    public string? MigrationFault { get; init; }
+
+    /// <summary>The time at which the copy of a migration became complete.</summary>
+    public DateTimeOffset? MigratedAt { get; init; }
+
+    /// <summary>On the source, the pause until then. On the target, the pause from then until the guest ran.</summary>
+    public Duration? MigrationPause { get; init; }
 
     /// <summary>Checkpoints may have delayed the guest's clock.</summary>
     public bool WasInLockstep { get; init; }
@@ -36,6 +48,7 @@ internal enum KeeperStep
     Wait,
     StartPrimary,
     StartSecondary,
+    StartTarget,
 
     /// <summary>A primary is connected to its networks.</summary>
     GoLive,
@@ -50,6 +63,12 @@ internal enum KeeperStep
     WaitForPrimary,
     EndProtection,
     TakeOver,
+    AwaitSource,
+    ReceiveMemory,
+    ResumeOnTarget,
+    BeginMigration,
+    WatchMigration,
+    EndMigration,
     Abandon,
     GiveUp,
 }
@@ -57,11 +76,11 @@ internal enum KeeperStep
 /// <summary>The keeper's state machine. README.md has a diagram.</summary>
 internal static class KeeperPolicy
 {
-    /// <param name="secondaryToken">The secondary that the order names.</param>
+    /// <param name="secondaryToken">The secondary or the target that the order names.</param>
     public static KeeperStep Next(KeeperState own, VmGoal goal, long secondaryToken)
     {
         bool isAlone = goal is VmGoal.Run or VmGoal.ShutDown;
-        bool wantsOther = goal == VmGoal.Protect && secondaryToken != own.SecondaryToken;
+        bool wantsOther = goal is VmGoal.Protect or VmGoal.Migrate && secondaryToken != own.SecondaryToken;
         return own switch
         {
             { State: VmState.Failed or VmState.PoweredOff } => KeeperStep.Wait,
@@ -70,6 +89,7 @@ internal static class KeeperPolicy
             {
                 VmGoal.Run => KeeperStep.StartPrimary,
                 VmGoal.Follow => KeeperStep.StartSecondary,
+                VmGoal.Receive => KeeperStep.StartTarget,
                 VmGoal.ShutDown => KeeperStep.Abandon,
                 _ => KeeperStep.Wait,
             },
@@ -83,9 +103,20 @@ internal static class KeeperPolicy
             { IsSecondary: true, State: VmState.Following } => KeeperStep.WatchCheckpoints,
             { IsSecondary: true } => KeeperStep.Wait,
 
+            // After a complete copy, only the record decides which of the two continues.
+            { IsTarget: true, State: VmState.Migrated } => isAlone ? KeeperStep.ResumeOnTarget : KeeperStep.Wait,
+            { IsTarget: true } when isAlone => KeeperStep.Abandon,
+            { IsTarget: true } => own.State == VmState.Starting ? KeeperStep.AwaitSource : KeeperStep.ReceiveMemory,
+            { State: VmState.Migrating or VmState.Migrated } when isAlone || wantsOther || own.MigrationFault is not null =>
+                KeeperStep.EndMigration,
+            { State: VmState.Migrating } => KeeperStep.WatchMigration,
+            { State: VmState.Migrated } => KeeperStep.Wait,
+
             { State: VmState.Starting } => KeeperStep.GoLive,
             { State: VmState.Running } =>
-                goal == VmGoal.ShutDown ? KeeperStep.PressPowerButton : wantsOther ? KeeperStep.BeginProtection : KeeperStep.Supervise,
+                goal == VmGoal.ShutDown ? KeeperStep.PressPowerButton
+                : !wantsOther ? KeeperStep.Supervise
+                : goal == VmGoal.Migrate ? KeeperStep.BeginMigration : KeeperStep.BeginProtection,
 
             // A primary holds its packets until the record has dropped its secondary, which could otherwise take over with an older state.
             { State: VmState.Separating } => KeeperStep.EndProtection,

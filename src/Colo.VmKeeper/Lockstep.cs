@@ -1,9 +1,7 @@
 using System.Diagnostics;
 using System.Net;
-using System.Security.Cryptography;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
-using Colo.Linux;
 
 namespace Colo.VmKeeper;
 
@@ -14,19 +12,10 @@ namespace Colo.VmKeeper;
 internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory directory)
 {
     /// <summary>The prefix of all objects and character devices that end with the lockstep.</summary>
-    private const string Pair = "pair-";
+    public const string Pair = "pair-";
 
     /// <summary>The prefix of the character devices that lead to the other node.</summary>
     private const string Peer = Pair + "peer-";
-
-    private const string Key = Pair + "key";
-    private const int KeyBytes = 32;
-
-    /// <summary>With a pre-shared key, GnuTLS would choose ChaCha20, for which processors have no instructions.</summary>
-    private const string Ciphers = "NORMAL:-CIPHER-ALL:+AES-128-GCM";
-
-    /// <summary>QEMU's default of 128 MiB/s would only make the copy longer.</summary>
-    private const long CopyBytesPerSecond = 10L << 30;
 
     /// <summary>QEMU looks this often for packets that have waited long enough to cause a checkpoint.</summary>
     private const int ScanMilliseconds = 1;
@@ -40,9 +29,6 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     /// <summary>Longer than any interval of checkpoints.</summary>
     private const int NeverMilliseconds = 3_600_000;
 
-    /// <summary>auto-converge slows down a guest that changes its memory faster than it is copied.</summary>
-    private static readonly string[] Capabilities = ["return-path", "x-colo", "auto-converge", "pause-before-switchover", "events"];
-
     /// <summary>Leaves room for a busy node.</summary>
     private static readonly TimeSpan LastScanTime = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(10);
@@ -54,19 +40,21 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     private static readonly TimeSpan ThreadEndTimeout = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(5);
 
+    private readonly MemoryCopy copy = new(monitor, directory);
+
     public QmpClient Monitor => monitor;
 
     /// <summary>On the secondary.</summary>
     public async Task<VmEndpoint> ListenAsync(string address, VmOrder order, CancellationToken token)
     {
-        VmEndpoint endpoint = new() { Address = address, Key = RandomNumberGenerator.GetHexString(2 * KeyBytes, lowercase: true) };
-        (endpoint.ComparesPackets, endpoint.OmitsDescription) = (order.ComparePackets, order.MayOmitDescription);
-        await PrepareMigrationAsync(endpoint, "server", token);
+        VmEndpoint endpoint = MemoryCopy.NewEndpoint(address, order);
+        await copy.PrepareAsync(endpoint, "server", isLockstep: true, token);
         for (int i = 0; i < machine.Networks.Count; i++)
         {
             foreach (string id in (string[])[$"{Peer}input{i}", $"{Peer}output{i}"])
             {
-                await AddSocketAsync(id, Tcp(address, 0), new() { ["server"] = true, ["wait"] = false, ["tls-creds"] = Key }, token);
+                JsonObject settings = new() { ["server"] = true, ["wait"] = false, ["tls-creds"] = MemoryCopy.Key };
+                await AddSocketAsync(id, Tcp(address, 0), settings, token);
 
                 // The description is "disconnected:tcp:ADDRESS:PORT,server=on".
                 QmpValue devices = await monitor.RunAsync("query-chardev", null, token);
@@ -83,19 +71,14 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     /// <summary>On the primary. Begins to copy the memory. The guest's packets pass as before.</summary>
     public async Task ProtectAsync(VmEndpoint secondary, TimeSpan interval, CancellationToken token)
     {
-        if (!IPAddress.TryParse(secondary.Address, out IPAddress? address) || secondary.PacketPorts.Count != 2 * machine.Networks.Count
-            || secondary.Key.Length != 2 * KeyBytes || !secondary.Key.All(char.IsAsciiHexDigit))
-        {
-            throw new IOException("the secondary has not named a valid endpoint");
-        }
-
-        await PrepareMigrationAsync(secondary, "client", token);
+        IPEndPoint address = MemoryCopy.AddressOf(secondary, packetPorts: 2 * machine.Networks.Count);
+        await copy.PrepareAsync(secondary, "client", isLockstep: true, token);
         await SetIntervalAsync(interval, token);
         foreach ((int at, int port) in secondary.PacketPorts.Index())
         {
             // Only with reconnect-ms does QEMU connect in the background. Otherwise an unreachable node would stop the VM.
             string id = $"{Peer}{(at % 2 == 0 ? "input" : "output")}{at / 2}";
-            JsonObject settings = new() { ["server"] = false, ["reconnect-ms"] = 1000, ["tls-creds"] = Key };
+            JsonObject settings = new() { ["server"] = false, ["reconnect-ms"] = 1000, ["tls-creds"] = MemoryCopy.Key };
             await AddSocketAsync(id, Tcp(secondary.Address, port), settings, token);
         }
 
@@ -109,7 +92,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
             await AddComparisonAsync(i, secondary.ComparesPackets, token);
         }
 
-        await MemoryChannel.SendAsync(monitor, new(address, (ushort)secondary.MigrationPort), token);
+        await MemoryChannel.SendAsync(monitor, address, token);
     }
 
     public Task SetIntervalAsync(TimeSpan interval, CancellationToken token) =>
@@ -121,7 +104,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         for (int i = 0; i < machine.Networks.Count; i++)
         {
             JsonObject timeout = new() { ["path"] = $"{Pair}compare{i}", ["property"] = "compare_timeout", ["value"] = milliseconds };
-            await TryAsync("qom-set", timeout, token);
+            await monitor.TryRunAsync("qom-set", timeout, token);
         }
     }
 
@@ -151,7 +134,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     /// <exception cref="IOException">The copy has failed.</exception>
     public async Task<long> AdvanceCopyAsync(bool comparesPackets, CancellationToken token)
     {
-        QmpValue migration = await monitor.RunAsync("query-migrate", null, token);
+        QmpValue migration = await copy.QueryAsync(token);
         if (migration["status"].OptionalText == "pre-switchover")
         {
             for (int i = 0; i < machine.Networks.Count; i++)
@@ -159,13 +142,10 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
                 await AddFiltersAsync(i, comparesPackets, token);
             }
 
-            await monitor.RunAsync("migrate-continue", new() { ["state"] = "pre-switchover" }, token);
+            await copy.SendLastPassAsync(token);
         }
 
-        return IsOver(migration)
-            ? throw new IOException(
-                $"the memory could not be copied: {migration["error-desc"].OptionalText ?? migration["status"].OptionalText}")
-            : migration["ram"]["transferred"].OptionalNumber ?? 0;
+        return MemoryCopy.IsOver(migration) ? throw MemoryCopy.FailureOf(migration) : migration["ram"]["transferred"].OptionalNumber ?? 0;
     }
 
     /// <summary>Ends the lockstep, or the copy that precedes it. Can be repeated.</summary>
@@ -181,18 +161,18 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         await UntilAsync(
             async () =>
             {
-                QmpValue migration = await monitor.RunAsync("query-migrate", null, token);
+                QmpValue migration = await copy.QueryAsync(token);
                 if (migration["status"].OptionalText != "colo")
                 {
                     await monitor.RunAsync("migrate_cancel", null, token);
                 }
                 else if (!hasLeftColo)
                 {
-                    await TryAsync("x-colo-lost-heartbeat", null, token);
+                    await monitor.TryRunAsync("x-colo-lost-heartbeat", null, token);
                     hasLeftColo = true;
                 }
 
-                return IsOver(migration);
+                return MemoryCopy.IsOver(migration);
             },
             LeaveTimeout, "QEMU does not leave the lockstep", token);
         await CleanUpAsync(token);
@@ -213,7 +193,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         }
 
         // After a failover, QEMU answers only when the thread has ended and has sent its event.
-        await TryAsync("x-colo-lost-heartbeat", null, token);
+        await monitor.TryRunAsync("x-colo-lost-heartbeat", null, token);
         await UntilAsync(async () => !await IsInColoAsync(token), LeaveTimeout, "QEMU does not leave the lockstep", token);
         if (qemu.WasLockstepInterrupted)
         {
@@ -229,7 +209,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         await UntilAsync(async () => await RemoveTriggerDrivesAsync(token) == 0, LeaveTimeout, "QEMU does not remove the triggers", token);
         for (int i = 0; i < machine.Disks.Count; i++)
         {
-            await TryAsync("blockdev-del", new() { ["node-name"] = $"trigger-export{i}" }, token);
+            await monitor.TryRunAsync("blockdev-del", new() { ["node-name"] = $"trigger-export{i}" }, token);
         }
     }
 
@@ -244,21 +224,6 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         }
 
         return drives.Length;
-    }
-
-    private async Task PrepareMigrationAsync(VmEndpoint endpoint, string side, CancellationToken token)
-    {
-        // Otherwise each checkpoint appends a description of all devices to a buffer, until the primary runs out of memory.
-        await monitor.RunAsync(
-            "qom-set", new() { ["path"] = "/machine", ["property"] = "suppress-vmdesc", ["value"] = endpoint.OmitsDescription }, token);
-        PrivateFile.Replace(Path.Combine(directory.Qemu, "keys.psk"), $"qemu:{endpoint.Key}\n");
-        await AddObjectAsync("tls-creds-psk", Key, new() { ["dir"] = ".", ["endpoint"] = side, ["priority"] = Ciphers }, token);
-        JsonNode[] capabilities = [.. Capabilities.Select(name => new JsonObject { ["capability"] = name, ["state"] = true })];
-        await monitor.RunAsync("migrate-set-capabilities", new() { ["capabilities"] = new JsonArray(capabilities) }, token);
-
-        // QEMU requires a host name, although a pre-shared key needs none.
-        JsonObject parameters = new() { ["tls-creds"] = Key, ["tls-hostname"] = "secondary", ["max-bandwidth"] = CopyBytesPerSecond };
-        await monitor.RunAsync("migrate-set-parameters", parameters, token);
     }
 
     private async Task AddComparisonAsync(int i, bool comparesPackets, CancellationToken token)
@@ -354,7 +319,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         for (int i = 0; i < machine.Networks.Count; i++)
         {
             JsonObject cycle = new() { ["path"] = $"{Pair}compare{i}", ["property"] = "expired_scan_cycle", ["value"] = NeverMilliseconds };
-            await TryAsync("qom-set", cycle, token);
+            await monitor.TryRunAsync("qom-set", cycle, token);
         }
 
         await Task.Delay(LastScanTime, token);
@@ -369,7 +334,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         }
 
         // A checkpoint or the end of the copy may have left the VM stopped.
-        await UntilAsync(() => TryAsync("cont", null, token), LeaveTimeout, "the VM does not resume", token);
+        await UntilAsync(() => monitor.TryRunAsync("cont", null, token), LeaveTimeout, "the VM does not resume", token);
     }
 
     private async Task RemoveObjectsAsync(string prefix, CancellationToken token)
@@ -403,19 +368,6 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         return monitor.RunAsync("object-add", properties, token);
     }
 
-    private async Task<bool> TryAsync(string command, JsonObject? arguments, CancellationToken token)
-    {
-        try
-        {
-            await monitor.RunAsync(command, arguments, token);
-            return true;
-        }
-        catch (QmpException)
-        {
-            return false;
-        }
-    }
-
     private static async Task UntilAsync(Func<Task<bool>> isDone, TimeSpan timeout, string failure, CancellationToken token)
     {
         for (long start = Stopwatch.GetTimestamp(); !await isDone(); await Task.Delay(Poll, token))
@@ -430,9 +382,6 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     private static IEnumerable<string> NamesIn(QmpValue list, string field, string prefix) => list.Items
         .Select(item => item[field].Text).Where(name => name.StartsWith(prefix, StringComparison.Ordinal))
         .Order(StringComparer.Ordinal);
-
-    private static bool IsOver(QmpValue migration) =>
-        migration["status"].OptionalText is null or "none" or "completed" or "failed" or "cancelled";
 
     private static JsonObject Tcp(string address, int port) =>
         new() { ["type"] = "inet", ["data"] = new JsonObject { ["host"] = address, ["port"] = $"{port}" } };

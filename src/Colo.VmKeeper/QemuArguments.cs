@@ -39,9 +39,9 @@ internal static class QemuArguments
             .SelectMany(device => new[] { "-global", $"{device}.disable-modern=on", "-global", $"{device}.vectors=0" }),
     ];
 
-    public static IEnumerable<string> Of(VmMachine machine, bool isSecondary, long token, VmNetworks networks) =>
+    public static IEnumerable<string> Of(VmMachine machine, KeeperState own, long token, VmNetworks networks) =>
     [
-        "-machine", "pc", "-nodefaults", "-no-user-config", "-display", "none",
+        "-machine", machine.Type ?? VmRules.NewestMachineType, "-nodefaults", "-no-user-config", "-display", "none",
         "-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny",
         "-cpu", Processor(machine.Cpu), "-smp", $"{machine.Cpu.Cores}", "-m", $"{machine.Memory.Bytes}B",
         "-qmp", $"unix:{VmDirectory.MonitorSocketName},server=on,wait=off",
@@ -54,13 +54,18 @@ internal static class QemuArguments
         .. machine.Firmware == Firmware.Uefi ? ["-bios", "OVMF.fd"] : Array.Empty<string>(),
 
         // The agent serves a secondary's disk only after its trigger is connected.
-        .. isSecondary ? machine.Disks.SelectMany((disk, i) => Trigger(disk, i, token)) : [],
-        .. machine.Disks.SelectMany((disk, i) => Drive(disk, i, isSecondary ? $"{disk.Uid}/secondary@{token}" : $"{disk.Uid}@{token}")),
+        .. own.IsSecondary ? machine.Disks.SelectMany((disk, i) => Trigger(disk, i, token)) : [],
+        .. machine.Disks.SelectMany((disk, i) => Drive(disk, i, $"{disk.Uid}{ExportOf(own)}@{token}")),
         .. machine.Disks.SelectMany((disk, i) => DiskDevices(disk, i, machine.HardwareVersion)),
         .. networks.QemuArguments,
         .. machine.HasSeed ? SeedDisk.QemuArguments : [],
-        .. isSecondary ? ["-incoming", "defer"] : Array.Empty<string>(),
+        .. own.IsSecondary || own.IsTarget ? ["-incoming", "defer"] : Array.Empty<string>(),
+
+        // Otherwise QEMU would resume the guest as soon as it has the memory.
+        .. own.IsTarget ? ["-S"] : Array.Empty<string>(),
     ];
+
+    private static string ExportOf(KeeperState own) => own.IsSecondary ? "/secondary" : own.IsTarget ? "/incoming" : "";
 
     /// <summary>QEMU has no such model. The two features for AES exceed that level, and QEMU drops them if a node lacks them.</summary>
     private static string Processor(CpuSpec cpu) => cpu.Model == CpuSpec.Version2Model

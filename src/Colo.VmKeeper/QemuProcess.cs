@@ -47,6 +47,9 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     /// <summary>KVM takes the vendor from the node, and QEMU drops the features that the node lacks.</summary>
     public string Processor { get; private set; } = "";
 
+    /// <summary>The type to which QEMU has resolved its alias. Empty until the monitor is connected.</summary>
+    public string MachineType { get; private set; } = "";
+
     /// <summary>Null until the monitor accepts commands.</summary>
     public QmpClient? Monitor => negotiation is { IsCompletedSuccessfully: true } ? monitor : null;
 
@@ -206,6 +209,8 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     {
         await client.RunAsync("qmp_capabilities", new() { ["enable"] = new JsonArray("oob") }, CancellationToken.None);
         Processor = await ReadProcessorAsync(client);
+        QmpValue type = await client.RunAsync("qom-get", new() { ["path"] = "/machine", ["property"] = "type" }, CancellationToken.None);
+        MachineType = Printable.Of(type.Text.Replace("-machine", "", StringComparison.Ordinal), maxLength: 100);
         usesKvm = (await client.RunAsync("query-kvm", null, CancellationToken.None))["enabled"].IsTrue;
         QmpValue reply = await client.RunAsync("query-version", null, CancellationToken.None);
         QmpValue number = reply["qemu"];

@@ -47,6 +47,20 @@ internal sealed class QmpClient : IDisposable
     public Task<QmpValue> RunAsync(string command, JsonObject? arguments, CancellationToken token) =>
         SendAsync("execute", command, arguments, null, token);
 
+    /// <summary>False if QEMU has rejected the command.</summary>
+    public async Task<bool> TryRunAsync(string command, JsonObject? arguments, CancellationToken token)
+    {
+        try
+        {
+            await RunAsync(command, arguments, token);
+            return true;
+        }
+        catch (QmpException)
+        {
+            return false;
+        }
+    }
+
     /// <summary>Does not wait for QEMU's main loop.</summary>
     public Task<QmpValue> RunOutOfBandAsync(string command, JsonObject? arguments, CancellationToken token) =>
         SendAsync("exec-oob", command, arguments, null, token);

@@ -15,6 +15,8 @@ internal readonly struct QmpValue(string source, JsonElement element)
 
     public long? OptionalNumber => Exists ? Read(value => value.GetInt64()) : null;
 
+    public double? OptionalFraction => Exists ? Read(value => value.GetDouble()) : null;
+
     public bool IsTrue => Read(value => value.GetBoolean());
 
     /// <summary>The text is either PORT or ADDRESS:PORT,OPTIONS.</summary>

@@ -86,6 +86,34 @@ internal sealed class VmDisks(VmMachine machine, VmDirectory directory, long ins
     public Task DropSecondaryAsync(long secondaryToken) => Task.WhenAll(machine.Disks.Select(
         async disk => await (await ConnectAsync(disk, "drop", CancellationToken.None, secondaryToken)).DisposeAsync()));
 
+    /// <summary>On the target of a migration. The disks then serve it, and fence the source. May be repeated.</summary>
+    /// <exception cref="IOException">A disk is unavailable, or the migration was cancelled.</exception>
+    public Task HandOverAsync(CancellationToken token) => OpenAllAsync("handover", instanceToken, token);
+
+    /// <summary>On the source of a migration. The disks then reject a handover to that target. May be repeated.</summary>
+    /// <exception cref="IOException">A disk is unavailable, or was handed over.</exception>
+    public Task DropTargetAsync(long targetToken, CancellationToken token) => OpenAllAsync("drop", targetToken, token);
+
+    private Task OpenAllAsync(string export, long fencingToken, CancellationToken token) => Task.WhenAll(machine.Disks.Select(async disk =>
+    {
+        for (long start = Stopwatch.GetTimestamp(); ; await Task.Delay(RetryPause, token))
+        {
+            try
+            {
+                await (await ConnectAsync(disk, export, token, fencingToken)).DisposeAsync();
+                return;
+            }
+            catch (NbdClientException e)
+            {
+                // An agent restarts, or the disk fails over.
+                if (Stopwatch.GetElapsedTime(start) > PromotionTimeout)
+                {
+                    throw new IOException($"the volume {disk.Volume} does not allow it to continue after the migration: {e.Message}", e);
+                }
+            }
+        }
+    }));
+
     private async Task FlushAsync(VmDisk disk, string export, CancellationToken token)
     {
         for (long start = Stopwatch.GetTimestamp(); ; await Task.Delay(RetryPause, token))

@@ -82,6 +82,9 @@ spec:
             {{- end }}
             - --vm-socket-directory={{ .Values.agent.runDirectory }}/sockets
             - --vm-accelerator={{ .Values.vm.accelerator }}
+            {{- with .Values.vm.serviceSubnets }}
+            - --vm-service-subnets={{ join "," . }}
+            {{- end }}
             {{- with .Values.vm.allowedBridges }}
             - --vm-allowed-bridges={{ join "," . }}
             {{- end }}

@@ -26,6 +26,7 @@ internal static class ClusterVmCommands
         ClusterAccessCommands.Ssh(),
         Change("protect", "Set the mode Lockstep, and start a secondary VM", _ => VmChange.Protect()),
         Change("suspend", "Remove the secondary VM until the next protect", _ => VmChange.Suspend()),
+        MigrateOptions.AddTo(Change(VmRequest.Migrate, MigrateOptions.Description, MigrateOptions.ChangeOf)),
         Change(
             VmRequest.Failover,
             "Move the VM to its other node. In mode Restart, the guest shuts down and boots there",
@@ -69,7 +70,10 @@ internal static class ClusterVmCommands
         return command.OnCluster();
     }
 
-    private static Command Change(string verb, string description, Func<ProtectedVirtualMachine, VmChange> makeChange)
+    private static Command Change(string verb, string description, Func<ProtectedVirtualMachine, VmChange> makeChange) =>
+        Change(verb, description, (_, vm) => makeChange(vm));
+
+    private static Command Change(string verb, string description, Func<ParseResult, ProtectedVirtualMachine, VmChange> makeChange)
     {
         Command command = new(verb, description) { Vm, ClusterOptions.Wait };
         command.SetAction(async (parsed, token) =>
@@ -77,8 +81,8 @@ internal static class ClusterVmCommands
             using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
             VmClient client = new(cluster);
             ProtectedVirtualMachine vm = await client.GetAsync(parsed.GetValue(Vm)!, token);
-            VmChange change = makeChange(vm);
-            string what = $"{verb} of {vm.Metadata.Namespace}/{vm.Metadata.Name}";
+            VmChange change = makeChange(parsed, vm);
+            string what = $"{change.Requested?.Verb ?? verb} of {vm.Metadata.Namespace}/{vm.Metadata.Name}";
             OperatorLease? lease = parsed.GetValue(ClusterOptions.Wait) ? await OperatorLease.LookAsync(cluster, token) : null;
             vm = await client.PatchAsync(vm, change.MergePatch, token);
             if (lease is null)
@@ -108,7 +112,7 @@ internal static class ClusterVmCommands
     private static async Task<VmChangeResult?> WaitAsync(
         VmClient client, ProtectedVirtualMachine patched, VmChange change, TimeSpan timeout, CancellationToken token)
     {
-        string? printed = null;
+        using VmProgress progress = VmProgress.OnStandardError();
         for (long start = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(start) < timeout; await Task.Delay(PollInterval, token))
         {
             ProtectedVirtualMachine vm;
@@ -137,11 +141,7 @@ internal static class ClusterVmCommands
                 return result;
             }
 
-            if (status.Message != printed)
-            {
-                printed = status.Message;
-                Console.Error.WriteLine(Printable.Of($"{vm.Metadata.Name}: {printed}"));
-            }
+            progress.Show(vm.Metadata.Name, status);
         }
 
         return null;

@@ -35,6 +35,10 @@ internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeRe
     public static VmChange Restart(ProtectedVirtualMachine vm, DateTimeOffset now) =>
         Request(VmRequest.Restart, vm, now) with { Timeout = vm.Spec.ShutdownTimeout.Value + BootTimeout };
 
+    public static VmChange Migrate(string verb, ProtectedVirtualMachine vm, DateTimeOffset now) => verb == VmRequest.CancelMigration
+        ? Request(verb, vm, now)
+        : Request(verb, vm, now) with { Timeout = BootTimeout + vm.Spec.CopyTimeout };
+
     public static VmChange Protect() => new(
         Protection(new() { ["mode"] = nameof(ProtectionMode.Lockstep), ["suspended"] = false }),
         status => status.Phase switch
@@ -61,7 +65,13 @@ internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeRe
             {
                 var answer when answer?.Verb != verb || answer.Time != time => null,
                 { Outcome: RequestOutcome.Refused } answer => new(IsSuccess: false, $"was refused: {answer.Message}"),
-                _ => verb == VmRequest.Restart ? ResultOfRestart(before, status) : ResultOfFailover(before, status),
+                _ => verb switch
+                {
+                    VmRequest.Restart => ResultOfRestart(before, status),
+                    VmRequest.Migrate or VmRequest.Upgrade => ResultOfMigration(before, status),
+                    VmRequest.CancelMigration => ResultOfBoot(status),
+                    _ => ResultOfFailover(before, status),
+                },
             })
         {
             Requested = new(verb, time),
@@ -79,6 +89,11 @@ internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeRe
         status.Phase == VmPhase.Stopped ? new(IsSuccess: false, "failed: the VM was stopped meanwhile")
         : status.Record.Term > before.Term ? ResultOfBoot(status)
         : null;
+
+    private static VmChangeResult? ResultOfMigration(VmRecord before, VmStatus status) =>
+        status.Record.LastMigration is not { } last || last.StartTime == before.LastMigration?.StartTime ? null
+        : last.Failure is { } failure ? new(IsSuccess: false, $"failed: {failure}")
+        : new(IsSuccess: true, $"is done: the VM has {last.DescribeResult()}");
 
     private static VmChangeResult? ResultOfFailover(VmRecord before, VmStatus status) => status.Record switch
     {

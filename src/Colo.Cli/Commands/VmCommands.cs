@@ -24,6 +24,7 @@ internal static class VmCommands
         LocalAccessCommands.SerialConsole(Name()),
         LocalAccessCommands.Vnc(Name()),
         LocalAccessCommands.Ssh(),
+        MigrateOptions.AddTo(Power(VmRequest.Migrate, MigrateOptions.Description, "vm-request", MigrateOptions.ChangeOf)),
         Request(VmRequest.Failover, "Move the VM to the other node. In mode Restart, the guest shuts down and boots there"),
         Request(VmRequest.TestFailover, "Kill the VM's QEMU, and wait until the VM runs on the other node"),
         KillNode(),
@@ -35,14 +36,13 @@ internal static class VmCommands
     public static async Task<IReadOnlyList<ProtectedVirtualMachine>> WaitAsync(
         LocalLayout layout, string? name, Func<ProtectedVirtualMachine, bool> isDone, TimeSpan timeout, CancellationToken token)
     {
-        Dictionary<string, string> printed = new(StringComparer.Ordinal);
+        using VmProgress progress = VmProgress.OnStandardError();
         for (long start = Stopwatch.GetTimestamp(); ; await Task.Delay(Poll, token))
         {
             IReadOnlyList<ProtectedVirtualMachine> vms = await SendAsync(layout, new("vm-status", name), token);
-            foreach (ProtectedVirtualMachine vm in vms.Where(vm => printed.GetValueOrDefault(vm.Metadata.Name) != vm.Status!.Message))
+            foreach (ProtectedVirtualMachine vm in vms)
             {
-                printed[vm.Metadata.Name] = vm.Status!.Message;
-                await Console.Error.WriteLineAsync(Printable.Of($"{vm.Metadata.Name}: {vm.Status.Message}"));
+                progress.Show(vm.Metadata.Name, vm.Status!);
             }
 
             if (vms.All(isDone))
@@ -117,12 +117,16 @@ internal static class VmCommands
         return command;
     }
 
-    private static Command Power(string verb, string description, string controlVerb, Func<ProtectedVirtualMachine, VmChange> makeChange)
+    private static Command Power(string verb, string description, string controlVerb, Func<ProtectedVirtualMachine, VmChange> makeChange) =>
+        Power(verb, description, controlVerb, (_, vm) => makeChange(vm));
+
+    private static Command Power(
+        string verb, string description, string controlVerb, Func<ParseResult, ProtectedVirtualMachine, VmChange> makeChange)
     {
         Argument<string?> name = Name();
         Option<Duration?> timeout = new("--timeout")
         {
-            Description = "How long to wait (default: enough for spec.shutdownTimeout and a boot)",
+            Description = "How long to wait (default: enough for a shutdown and a boot, or for a migration)",
             HelpName = "30s",
             CustomParser = result => CommonOptions.ParseTimeout(result),
         };
@@ -130,12 +134,12 @@ internal static class VmCommands
         command.SetAction(async (parsed, token) =>
         {
             ProtectedVirtualMachine before = (await SendAsync(parsed.Layout(), new("vm-find", parsed.GetValue(name)), token))[0];
-            (string found, VmChange change) = (before.Metadata.Name, makeChange(before));
+            (string found, VmChange change) = (before.Metadata.Name, makeChange(parsed, before));
             await SendAsync(parsed.Layout(), new(controlVerb, found) { VmRequest = change.Requested }, token);
             TimeSpan limit = parsed.GetValue(timeout)?.Value ?? change.Timeout;
             VmChangeResult result = change.ResultIn(
                 (await WaitAsync(parsed.Layout(), found, vm => change.ResultIn(vm.Status!) is not null, limit, token))[0].Status!)!;
-            string text = Printable.Of($"{verb} of {found} {result.Text}");
+            string text = Printable.Of($"{change.Requested?.Verb ?? verb} of {found} {result.Text}");
             Console.WriteLine(result.IsSuccess ? text : throw new CommandException(ExitCode.Failed, text));
         });
         return command;

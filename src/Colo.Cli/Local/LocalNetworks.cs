@@ -39,7 +39,8 @@ public static class LocalNetworks
         from port in PortsOf(vm.Spec)
         select $"{vm.Metadata.Name}: port {port.Port}/{port.Protocol} is at {AddressOf(port)}\n");
 
-    private static IEnumerable<VmPortSpec> PortsOf(VmSpec spec) => spec.Running ? spec.Networks.SelectMany(network => network.Ports) : [];
+    private static IEnumerable<VmPortSpec> PortsOf(VmSpec spec) =>
+        spec.Running ? PodNetwork.PortsOf(spec.Networks).Select(pair => pair.Port) : [];
 
     private static bool Collide(VmPortSpec a, VmPortSpec b) => a.Protocol == b.Protocol && a.EffectiveLocalPort == b.EffectiveLocalPort;
 

@@ -51,8 +51,12 @@ public static class VmStatusView
         yield return ("Checkpoints", status.Checkpoint is { } checkpoint
             ? Invariant($"{checkpoint.Sequence}, last pause {checkpoint.LastPause.Value.TotalMilliseconds:0.0} ms")
             : null);
+        yield return ("Migration", status.Migration is { } progress
+            ? VmProgress.BarOf(progress)
+            : status.Conditions.FirstOrDefault(c => c.Type == ConditionType.Migratable && record.Primary is not null)?.Message);
         yield return ("Machine", Invariant($"{spec.Cpu.Cores} x {spec.EffectiveCpuModel}, {spec.Memory}"));
-        yield return ("Hardware", Invariant($"version {spec.EffectiveHardwareVersion}, {spec.Firmware.ToString().ToUpperInvariant()}"));
+        yield return ("Hardware", Invariant($"version {spec.EffectiveHardwareVersion}, {spec.Firmware.ToString().ToUpperInvariant()}")
+            + (record.Machine?.Type is { } type ? $", {type}" : ""));
         yield return ("Disks", string.Join(", ", spec.Disks.Select(disk => $"{disk.Name} (volume {vm.VolumeNameOf(disk)})")));
 
         // The record has the MAC addresses that were derived for the running VM.
@@ -63,6 +67,7 @@ public static class VmStatusView
         yield return ("Ports", string.Join(", ", networks.SelectMany(n => n.Ports).Select(p => Invariant($"{p.Port}/{p.Protocol}"))));
         yield return ("Addresses", string.Join(", ", status.Addresses ?? []));
         yield return ("Last failover", record.LastFailover is { } failover ? $"{failover.StartTime:u} {Describe(failover)}" : null);
+        yield return ("Last migration", record.LastMigration is { } last ? $"{last.StartTime:u} {last.DescribeResult()}" : null);
         yield return ("Last failure", record.PrimaryFailure is { } failure ? $"{failure.Time:u} {failure.Message}" : null);
         yield return ("Last request", record.LastRequest is { } request
             ? $"{request.Time:u} {request.Verb} {request.Outcome.ToString().ToLowerInvariant()}: {request.Message}"

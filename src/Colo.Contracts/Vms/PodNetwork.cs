@@ -16,5 +16,6 @@ public static class PodNetwork
 
     /// <summary>The declared ports, each with the port of the VM's pod that leads to it.</summary>
     public static IEnumerable<(VmPortSpec Port, int PodPort)> PortsOf(IEnumerable<VmNetworkSpec> networks) =>
-        networks.SelectMany(network => network.Ports).Select((port, index) => (port, FirstPodPort + index));
+        networks.Where(network => network.IsPodNetwork).SelectMany(network => network.Ports)
+            .Select((port, index) => (port, FirstPodPort + index));
 }

@@ -23,9 +23,16 @@ public sealed record VmNetworkSpec
     /// <summary>The network card that the guest sees.</summary>
     public NetworkModel Model { get; init; } = NetworkModel.Virtio;
 
-    /// <summary>The ports of the guest that clients reach through the VM's Service. Only for the pod network.</summary>
+    /// <summary>The ports of the guest that clients reach through the VM's Service. Only one interface can have them.</summary>
     [Items(Max = PodNetwork.MaxPorts)]
     public IReadOnlyList<VmPortSpec> Ports { get; init; } = [];
+
+    /// <summary>
+    /// The guest's IPv4 address on a bridge or with Multus, to which the Service leads. It does not configure the guest. The default comes
+    /// from the guest agent.
+    /// </summary>
+    [Text(15, Pattern = VmNetworkRules.AddressPattern, Allowed = "an IPv4 address, such as 192.0.2.10")]
+    public string? Address { get; init; }
 
     [JsonIgnore]
     public bool IsPodNetwork => (Bridge ?? NetworkAttachmentDefinition) is null;
@@ -47,7 +54,16 @@ public enum NetworkModel
 
 internal static class VmNetworkRules
 {
+    public const string AddressPattern = $"^({Octet}[.]){{3}}{Octet}$";
+
+    /// <summary>Outside the pod network, ports and address concern only the Service.</summary>
+    public const string HaveSameDevicesCel =
+        "self.networks.map(n, n.name) == oldSelf.networks.map(n, n.name) && self.networks.all(n, oldSelf.networks.exists(o, o == n"
+        + $" || !({IsPodNetwork}) && o.name == n.name && o.model == n.model && o.?mac == n.?mac && o.?bridge == n.?bridge"
+        + " && o.?networkAttachmentDefinition == n.?networkAttachmentDefinition))";
+
     private const string IsPodNetwork = "!has(n.bridge) && !has(n.networkAttachmentDefinition)";
+    private const string Octet = "(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])";
 
     public static IReadOnlyList<VmRule> All { get; } =
     [
@@ -63,9 +79,12 @@ internal static class VmNetworkRules
         new("networks", $"self.networks.filter(n, {IsPodNetwork}).size() <= 1",
             "must have at most one interface on the pod network",
             s => s.Networks.Count(n => n.IsPodNetwork) <= 1),
-        new("networks", $"self.networks.all(n, n.ports.size() == 0 || {IsPodNetwork})",
-            "can have ports only on the pod network. On other networks, clients reach all ports at the guest's own address",
-            s => s.Networks.All(n => n.Ports.Count == 0 || n.IsPodNetwork)),
+        new("networks", "self.networks.filter(n, n.ports.size() > 0).size() <= 1",
+            "can have ports on only one interface, because a Service leads to one address",
+            s => s.Networks.Count(n => n.Ports.Count > 0) <= 1),
+        new("networks", $"self.networks.all(n, !has(n.address) || !({IsPodNetwork}))",
+            $"cannot have an address on the pod network, which gives each guest {PodNetwork.GuestAddress}",
+            s => s.Networks.All(n => n.Address is null || !n.IsPodNetwork)),
         new("networks",
             "self.networks.all(n, n.ports.all(a, n.ports.exists_one(b, a.port == b.port && a.protocol == b.protocol"
                 + " || has(a.name) && has(b.name) && a.name == b.name)))",
@@ -73,4 +92,10 @@ internal static class VmNetworkRules
             s => s.Networks.All(n => n.Ports.All(a =>
                 n.Ports.Count(b => (a.Port, a.Protocol) == (b.Port, b.Protocol) || a.EffectiveName == b.EffectiveName) == 1))),
     ];
+
+    public static bool HaveSameDevices(VmSpec old, VmSpec now) =>
+        old.Networks.Select(DeviceOf).SequenceEqual(now.Networks.Select(DeviceOf));
+
+    private static VmNetworkSpec DeviceOf(VmNetworkSpec network) =>
+        network.IsPodNetwork ? network : network with { Ports = [], Address = null };
 }

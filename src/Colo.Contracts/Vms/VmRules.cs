@@ -18,6 +18,11 @@ public static class VmRules
     /// <summary>The status shows no more. A guest that runs containers can have hundreds.</summary>
     public const int MaxAddresses = 16;
 
+    /// <summary>QEMU's alias for the newest version of the machine.</summary>
+    public const string NewestMachineType = "pc";
+
+    public const string MachineTypePattern = "^pc(-i440fx-[0-9]{1,2}[.][0-9]{1,2})?$";
+
     /// <summary>This rule needs the status, so <c>self</c> is the whole VM. The planner reports the same as RestartRequired.</summary>
     public const string NoLockstepWithOffloadsCel =
         "self.spec.protection.mode != 'Lockstep' || oldSelf.spec.protection.mode == 'Lockstep' || !self.spec.running"
@@ -38,7 +43,7 @@ public static class VmRules
             s => !IsLockstep(s) || s.Cpu.Cores <= MaxLockstepCores),
         new("cpu.model", $"{IsRestart} || !({ModelOf("self")} in ['host', 'max'])",
             "must be a named model in mode Lockstep, because passthrough of the node's processor makes the two VMs differ",
-            s => !IsLockstep(s) || s.Cpu.Model is not ("host" or "max")),
+            s => !IsLockstep(s) || !s.Cpu.DependsOnNode),
         .. VmDiskRules.All,
         .. VmNetworkRules.All,
         .. CloudInitRules.All,
@@ -59,7 +64,7 @@ public static class VmRules
         new("hardwareVersion", $"has(self.hardwareVersion) || {VersionOf("self")} == {VersionOf("oldSelf")}",
             "must be set, because this change would alter its default. `kubectl colo vm status` shows the present version",
             (old, now) => now.HardwareVersion is not null || old.EffectiveHardwareVersion == now.EffectiveHardwareVersion),
-        WhileRunning("networks", (old, now) => old.Networks.SequenceEqual(now.Networks)),
+        WhileRunning("networks", VmNetworkRules.HaveSameDevices, VmNetworkRules.HaveSameDevicesCel),
     ];
 
     /// <summary>The limits and rules that a spec breaks. A stored VM may be older than a rule.</summary>
@@ -70,6 +75,7 @@ public static class VmRules
     public static IEnumerable<string> FaultsOf(VmMachine machine) => FaultsOf(
         new VmSpec
         {
+            MachineType = machine.Type,
             Cpu = machine.Cpu,
             Memory = machine.Memory,
             Disks = [.. machine.Disks.Select(disk => new VmDiskSpec { Name = disk.Name, Volume = disk.Volume })],

@@ -25,6 +25,13 @@ public sealed record VmSpec
     [Bounds(Min = "1", Max = "2")]
     public int? HardwareVersion { get; init; }
 
+    /// <summary>
+    /// QEMU's machine type, such as pc-i440fx-11.0. By default, a VM keeps the type of its first boot. With pc, each boot takes the newest.
+    /// A change applies at the next boot.
+    /// </summary>
+    [Text(20, Pattern = VmRules.MachineTypePattern, Allowed = "pc, or a version of it such as pc-i440fx-11.0")]
+    public string? MachineType { get; init; }
+
     /// <summary>The firmware that boots the guest.</summary>
     public Firmware Firmware { get; init; } = Firmware.Bios;
 
@@ -52,12 +59,20 @@ public sealed record VmSpec
     /// <summary>Behaviour of the VM if its node is lost.</summary>
     public ProtectionSpec Protection { get; init; } = new();
 
+    /// <summary>Live migration, which a drain, an evacuation or `kubectl colo vm migrate` starts.</summary>
+    public MigrationSpec Migration { get; init; } = new();
+
     /// <summary>The hardware version with its default. A manifest that was written for version 1 keeps its hardware.</summary>
     [JsonIgnore]
     public int EffectiveHardwareVersion => HardwareVersion ?? (FitsVersion1 ? 1 : 2);
 
     [JsonIgnore]
     public string EffectiveCpuModel => Cpu.Model ?? (EffectiveHardwareVersion == 1 ? CpuSpec.Version1Model : CpuSpec.Version2Model);
+
+    /// <summary>The timeout of a migration with its default.</summary>
+    [JsonIgnore]
+    public TimeSpan CopyTimeout =>
+        Migration.Timeout?.Value ?? (MigrationSpec.TimePerGibibyte * Math.Ceiling(Memory.Bytes / (double)(1 << 30)));
 
     private bool FitsVersion1 =>
         CloudInit is null && Firmware == Firmware.Bios
@@ -90,6 +105,9 @@ public sealed record CpuSpec
     /// </summary>
     [Text(63, Pattern = "^[A-Za-z0-9][-A-Za-z0-9_.]*$", Allowed = "the name of a CPU model of QEMU")]
     public string? Model { get; init; }
+
+    [JsonIgnore]
+    public bool DependsOnNode => Model is "host" or "max";
 }
 
 public sealed record ProtectionSpec

@@ -1,3 +1,5 @@
+using System.Text.Json.Serialization;
+
 namespace Colo.Contracts;
 
 /// <summary>Current state of a VM.</summary>
@@ -18,10 +20,16 @@ public sealed record VmStatus
     /// <summary>The checkpoints of mode Lockstep. Absent without a secondary VM.</summary>
     public VmCheckpointStatus? Checkpoint { get; init; }
 
+    /// <summary>Progress of the live migration. Present while the memory is copied.</summary>
+    public VmMigrationProgress? Migration { get; init; }
+
+    /// <summary>True if a drain or an evacuation of the VM's node waits until the VM has moved. Otherwise absent.</summary>
+    public bool? HoldsNode { get; init; }
+
     /// <summary>The guest's IP addresses. Present only while its guest agent runs.</summary>
     public IReadOnlyList<string>? Addresses { get; init; }
 
-    /// <summary>The conditions Ready and Protected.</summary>
+    /// <summary>The conditions Ready, Protected and Migratable.</summary>
     public IReadOnlyList<VolumeCondition> Conditions { get; init; } = [];
 
     /// <summary>The metadata.generation on which this status is based.</summary>
@@ -67,7 +75,7 @@ public sealed record VmRecord
     /// <summary>Increases with each change. A keeper ignores orders of a lower revision.</summary>
     public long Revision { get; init; }
 
-    /// <summary>Increases each time the VM boots or a secondary VM takes over.</summary>
+    /// <summary>Increases each time the VM boots or migrates, or a secondary VM takes over.</summary>
     public long Term { get; init; }
 
     /// <summary>The token of the newest instance.</summary>
@@ -88,6 +96,15 @@ public sealed record VmRecord
     /// <summary>The last completed failover.</summary>
     public VmFailover? LastFailover { get; init; }
 
+    /// <summary>The live migration that is in progress. It excludes a secondary VM.</summary>
+    public VmMigration? Migration { get; init; }
+
+    /// <summary>The last live migration that has ended.</summary>
+    public VmMigration? LastMigration { get; init; }
+
+    /// <summary>The failed attempts to migrate off the present node. Absent unless that node is cordoned or excluded.</summary>
+    public VmFailure? MigrationFailure { get; init; }
+
     /// <summary>Time at which the guest was requested to shut down.</summary>
     public DateTimeOffset? ShutdownTime { get; init; }
 
@@ -99,6 +116,10 @@ public sealed record VmRecord
 
     /// <summary>Result of the last request of a user. Its time is that of the request.</summary>
     public RequestStatus? LastRequest { get; init; }
+
+    /// <summary>The instance that gets the primary's memory.</summary>
+    [JsonIgnore]
+    public VmInstance? Partner => Secondary ?? Migration?.Target;
 }
 
 /// <summary>One QEMU process with its keeper. An instance that has ended never runs again.</summary>
@@ -164,6 +185,9 @@ public sealed record VmMachine
 {
     /// <summary>The container image with QEMU. Empty without Kubernetes.</summary>
     public string Image { get; init; } = "";
+
+    /// <summary>QEMU's machine type with its version. Absent until the keeper has reported it.</summary>
+    public string? Type { get; init; }
 
     /// <summary>The set of virtual devices.</summary>
     public int HardwareVersion { get; init; } = 1;

@@ -37,6 +37,9 @@ public sealed record ReconcileRequest(ReplicatedVolume Volume, VolumeIntent Inte
     /// <inheritdoc cref="VolumeInput.Vm"/>
     public string? Vm { get; init; }
 
+    /// <inheritdoc cref="VolumeInput.NodeHeldByVm"/>
+    public string? NodeHeldByVm { get; init; }
+
     /// <summary>The socket path to show in the status. Null: the agent's own path.</summary>
     public string? GuestSocket { get; init; }
 }

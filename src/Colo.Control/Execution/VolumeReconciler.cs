@@ -160,6 +160,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             TargetPrimaryBefore =
                 request.Volume.Status is { } last && last.TargetPrimary != last.CurrentPrimary ? last.TargetPrimary : null,
             Vm = request.Vm,
+            NodeHeldByVm = request.NodeHeldByVm,
             DiskSizeBefore = request.Volume.Status?.Size,
             DeadNodeGrace = options.DeadNodeGrace,
             HighestRevision = observer.HighestRevision,

@@ -98,6 +98,7 @@ internal sealed record Move(string Message, params VolumeAction[] Actions)
             $"{next.Node} has no checkpoint. Check the space for its buffer",
         _ when input.Facts(record.Secondary) is { Excluded: false }
             && input.Replica(record.Secondary)?.SinceGuest < Replacement.GoneGrace => $"a guest on {record.Secondary} would lose its disk",
+        _ when input.NodeHeldByVm == record.Secondary => $"the VM {input.Vm} must migrate off {record.Secondary} first",
         _ when input.Group?.LastToLeave(input.Metadata.Name, record.Secondary, next.Node) is { } other =>
             $"{other.Name}, another disk of the VM, cannot leave {record.Secondary} yet",
         _ => null,

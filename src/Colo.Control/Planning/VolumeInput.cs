@@ -44,6 +44,9 @@ public sealed record VolumeInput(
     /// <summary>The name of the ProtectedVirtualMachine that has this volume as a disk, or null.</summary>
     public string? Vm { get; init; }
 
+    /// <summary>The node whose copy must stay until that VM has migrated, or null.</summary>
+    public string? NodeHeldByVm { get; init; }
+
     /// <summary>A VM's disk keeps its secondary, whatever the spec says.</summary>
     public bool WantsSingleCopy => Spec.Replicas == 1 && (Vm is null || Record is not { Secondary.Length: > 0 });
 

@@ -24,6 +24,9 @@ public interface IVmHost
     /// <summary>False if the node is cordoned or excluded.</summary>
     bool AcceptsVms(string node);
 
+    /// <summary>False while too many other VMs leave the node. A reservation ends with a reconcile that stores no migration.</summary>
+    bool TryReserveMigration(string node) => true;
+
     /// <summary>The VM's pods or processes.</summary>
     IReadOnlyList<HostedInstance> Instances();
 
@@ -70,4 +73,14 @@ public sealed record VmRequest(string Verb, DateTimeOffset Time)
 
     /// <summary>Kills the primary VM.</summary>
     public const string TestFailover = "test-failover";
+
+    /// <summary>Moves the running guest to the other node.</summary>
+    public const string Migrate = "migrate";
+
+    /// <summary>Migrates the guest into a QEMU of the current image.</summary>
+    public const string Upgrade = "upgrade";
+
+    public const string CancelMigration = "cancel-migration";
+
+    internal bool ConcernsMigration => Verb is Migrate or Upgrade or CancelMigration;
 }

@@ -27,6 +27,15 @@ public static class VmEventReason
     /// <summary>Normal on a VM. The VM continues, or has booted, after a failover or switchover.</summary>
     public const string FailoverCompleted = "FailoverCompleted";
 
+    /// <summary>Normal on a VM. A live migration begins. The message names the node and the cause.</summary>
+    public const string MigrationStarted = "MigrationStarted";
+
+    /// <summary>Normal on a VM. The guest runs on its other node. The message gives the time, the pause and the rate.</summary>
+    public const string MigrationCompleted = "MigrationCompleted";
+
+    /// <summary>Warning on a VM. A live migration has ended early. The message says why.</summary>
+    public const string MigrationFailed = "MigrationFailed";
+
     /// <summary>Warning on a VM. An old copy of the VM's record was restored, for example from a backup of etcd.</summary>
     public const string RecordRestored = "RecordRestored";
 

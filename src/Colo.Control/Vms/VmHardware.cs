@@ -1,15 +1,17 @@
 using System.Security.Cryptography;
 using System.Text;
+using System.Text.RegularExpressions;
 using Colo.Contracts;
 
 namespace Colo.Control;
 
 /// <summary>Fixes the hardware of a VM when it boots, and compares what its two nodes make of it.</summary>
-internal static class VmHardware
+internal static partial class VmHardware
 {
     public static VmMachine Of(VmInput input) => new()
     {
         Image = input.Image,
+        Type = input.Spec.MachineType == VmRules.NewestMachineType ? null : input.Spec.MachineType ?? input.Record.Machine?.Type,
         HardwareVersion = input.Spec.EffectiveHardwareVersion,
         Firmware = input.Spec.Firmware,
         Offloads = input.Spec is { EffectiveHardwareVersion: > 1, Protection.Mode: ProtectionMode.Restart }
@@ -26,14 +28,26 @@ internal static class VmHardware
         Networks = [.. input.Spec.Networks.Select(network => network with { Mac = network.Mac ?? MacOf(input.Uid, network.Name) })],
     };
 
+    /// <summary>The machine type with its version, or null. It becomes an argument of every later QEMU.</summary>
+    public static string? ReportedType(VmInput input) =>
+        input.Primary.Report?.MachineType is { } type and not VmRules.NewestMachineType && MachineType().Match(type).Value == type
+        && type.Length > 0
+            ? type
+            : null;
+
     /// <summary>Returns why the two instances cannot form a pair, or null. A keeper that has not reported a fact is not compared.</summary>
     public static string? DifferenceOfNodes(VmInput input)
     {
-        return Compare("QEMU builds", input.Primary.Report?.Qemu, input.Secondary.Report?.Qemu)
+        (string? source, string? partner) = (input.Primary.Report?.Qemu, input.Secondary.Report?.Qemu);
+
+        // A migration may change the version. The accelerator is the last word.
+        return (input.Record.Migration is null
+                ? Compare("QEMU builds", source, partner)
+                : Compare("accelerators", source?.Split(' ')[^1], partner?.Split(' ')[^1]))
             ?? Compare("processors", input.Primary.Report?.Processor, input.Secondary.Report?.Processor);
 
         string? Compare(string what, string? first, string? second) => (first, second) is ([_, ..], [_, ..]) && first != second
-            ? $"the nodes have different {what}: {first} on {input.Record.Primary!.Node}, {second} on {input.Record.Secondary!.Node}"
+            ? $"the nodes have different {what}: {first} on {input.Record.Primary!.Node}, {second} on {input.Record.Partner!.Node}"
             : null;
     }
 
@@ -41,6 +55,9 @@ internal static class VmHardware
     public static string EmulationNote(VmInput input) => input.Primary.Report?.KvmFault is [_, ..] fault
         ? $". The VM is emulated, because KVM cannot run a guest on {input.Record.Primary?.Node}: {fault}"
         : "";
+
+    [GeneratedRegex(VmRules.MachineTypePattern, RegexOptions.ExplicitCapture, matchTimeoutMilliseconds: 1000)]
+    private static partial Regex MachineType();
 
     /// <summary>The first byte marks a locally administered unicast address.</summary>
     private static string MacOf(string uid, string network) =>

@@ -8,6 +8,7 @@ public sealed record VmInput(string Uid, VmSpec Spec, VmRecord Record, IReadOnly
 {
     public ObservedInstance Primary { get; init; } = new();
 
+    /// <summary>The secondary VM, or the target of a migration.</summary>
     public ObservedInstance Secondary { get; init; } = new();
 
     public VmRequest? Request { get; init; }
@@ -23,6 +24,12 @@ public sealed record VmInput(string Uid, VmSpec Spec, VmRecord Record, IReadOnly
 
     /// <summary>How long <see cref="VmPlanner.IsCutOffFromDisks"/> has been true without a break.</summary>
     public TimeSpan CutOffFor { get; init; }
+
+    /// <summary>How long <see cref="VmPlanner.IsKeptFromMigrating"/> has been true in all since the VM has had to leave its node.</summary>
+    public TimeSpan KeptFromMigratingFor { get; init; }
+
+    /// <inheritdoc cref="IVmHost.TryReserveMigration"/>
+    public Func<bool> TryReserveMigration { get; init; } = () => true;
 
     /// <summary>How long this control plane has reconciled the VM without a pause.</summary>
     public TimeSpan ReconciledFor { get; init; } = TimeSpan.MaxValue;
@@ -52,6 +59,9 @@ public sealed record ObservedDisk(string Volume)
 
     /// <summary>It is in sync, and both agents work.</summary>
     public bool IsProtected { get; init; }
+
+    /// <summary>A resync or a move has work left.</summary>
+    public bool IsBeingCopied { get; init; }
 
     public bool IsManual { get; init; }
 
@@ -84,6 +94,7 @@ public sealed record ObservedDisk(string Volume)
             Secondary = status.CurrentSecondary,
             IsInSync = status.SecondaryState == SecondaryState.InSync,
             IsProtected = status is { SecondaryState: SecondaryState.InSync, Phase: VolumePhase.Protected },
+            IsBeingCopied = status.Resync is { Percent: < 100 },
             IsManual = volume.Spec.Failover.Policy == FailoverMode.Manual,
             Term = status.Term,
             RollbackTerm = status.RecordRollbackTerm ?? 0,

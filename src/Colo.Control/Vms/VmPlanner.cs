@@ -6,7 +6,7 @@ namespace Colo.Control;
 /// Decides where a VM runs. It is a pure function, so the control plane may crash at any time. The volumes decide on nodes and failovers,
 /// and the VM follows its disks. README.md has the rules.
 /// </summary>
-public static class VmPlanner
+public static partial class VmPlanner
 {
     /// <summary>A pod may have to pull its image.</summary>
     public static readonly TimeSpan LaunchTimeout = TimeSpan.FromMinutes(5);
@@ -33,16 +33,19 @@ public static class VmPlanner
         ?? TakeOver(input)
         ?? DropSecondary(input)
         ?? DropPrimary(input)
+        ?? AdvanceMigration(input)
         ?? AnswerRequest(input)
         ?? Stop(input)
         ?? MoveDisks(input)
         ?? Boot(input)
+        ?? LeaveNode(input)
         ?? WaitForPrimary(input)
         ?? Protect(input);
 
-    /// <summary>The goal of the primary. It leaves the lockstep only after the record has lost its secondary.</summary>
+    /// <summary>The goal of the primary. It continues alone only after the record has lost its secondary or its target.</summary>
     public static VmGoal PrimaryGoal(VmInput input) => input.Record switch
     {
+        { Migration.Target: not null } => VmGoal.Migrate,
         { Secondary.Stage: InstanceStage.InSync } => VmGoal.Protect,
         { Secondary: { } secondary } when input.Primary.Report?.SecondaryToken == secondary.Token => VmGoal.Protect,
         { Secondary: not null } when input.Secondary.Report is { State: VmState.Listening }
@@ -95,7 +98,7 @@ public static class VmPlanner
         input is { Primary: { Answers: true, Report.Revision: var seen }, Record: var record }
         && seen > record.Revision && seen <= record.Revision + VolumeObserver.MaxRevisionsAhead
             ? Change(
-                record with { Revision = seen, Secondary = null, Failover = null },
+                EndMigration(input, "the record was restored") with { Revision = seen, Secondary = null, Failover = null },
                 new(VmEventReason.RecordRestored, "An old copy of the VM's record was restored. The VM continues", IsWarning: true))
             : null;
 
@@ -118,6 +121,8 @@ public static class VmPlanner
                 Change(
                     record with { Failover = null, LastFailover = failover with { Duration = new(input.Now - failover.StartTime) } },
                     new(VmEventReason.FailoverCompleted, $"The VM {(failover.Reboots ? "has booted" : "continues")} on {primary.Node}")),
+            { Primary: not null, Machine: { Type: null } machine } when VmHardware.ReportedType(input) is { } type =>
+                Change(record with { Machine = machine with { Type = type } }),
             { Primary: not null, Machine: { } machine }
                 when machine.Disks.Zip(input.Disks).Any(pair => pair.Second.Term > pair.First.Term) && RolledBack(input) is null =>
                 Change(record with
@@ -281,9 +286,11 @@ public static class VmPlanner
         }
 
         string? refusal =
-            request.Verb is not (VmRequest.Failover or VmRequest.TestFailover or VmRequest.Restart)
-                ? $"the verb must be {VmRequest.Failover}, {VmRequest.TestFailover} or {VmRequest.Restart}"
+            !request.ConcernsMigration && request.Verb is not (VmRequest.Failover or VmRequest.TestFailover or VmRequest.Restart)
+                ? $"the verb must be {VmRequest.Failover}, {VmRequest.TestFailover}, {VmRequest.Restart}, {VmRequest.Migrate}, "
+                    + $"{VmRequest.Upgrade} or {VmRequest.CancelMigration}"
             : input.Now - request.Time > VolumeIntent.RequestLifetime ? "the request has expired"
+            : request.ConcernsMigration ? RefusalOfMigrationRequest(input, request.Verb)
             : request.Verb == VmRequest.Restart && input.Obstacle is { } obstacle ? $"it could not boot again: {obstacle.Message}"
             : (state.Phase, request.Verb) is (VmPhase.Protected, _) or (VmPhase.NotProtected, VmRequest.Restart) ? null
             : state.Reason.Message;
@@ -293,6 +300,11 @@ public static class VmPlanner
             return Change(
                 record with { LastRequest = answer with { Outcome = RequestOutcome.Refused, Message = refusal } },
                 new(VmEventReason.RequestRefused, $"The {request.Verb} was refused: {refusal}", IsWarning: true));
+        }
+
+        if (request.ConcernsMigration)
+        {
+            return AcceptMigrationRequest(input, answer);
         }
 
         if (request.Verb == VmRequest.Restart)
@@ -333,7 +345,7 @@ public static class VmPlanner
         bool isEvicted = input.Primary.Hosted?.State == HostedState.Terminating && record.Secondary?.Stage != InstanceStage.InSync;
 
         // The agent of a node without a replica does not offer the disk again after its link breaks.
-        bool followsDisks = input.Primary.Answers
+        bool followsDisks = input.Primary.Answers && !HoldsNode(input)
             && input.Disks.All(disk => disk.IsProtected) && DiskWithoutCopyOn(input, primary.Node) is not null && CouldBootAgain(input);
         return input.WantsToRun && !isEvicted && !followsDisks ? null
             : primary.Stage == InstanceStage.Launching ? Change(record with { Primary = null, Secondary = null })
@@ -450,6 +462,13 @@ public static class VmPlanner
                 : input.Secondary is not { Answers: true, State: VmState.Following } || input.Primary.State != VmState.Protected
                     ? NotProtected(VmStatusReason.SecondarySilent, $"the secondary VM on {secondary.Node} is not in lockstep")
                 : Protected(input, $"runs on {node}, in lockstep with {secondary.Node}. It can send only IPv4 and ARP");
+        }
+
+        if (record.Migration is not null)
+        {
+            return input.WantsSecondary
+                ? NotProtected(VmStatusReason.Migrating, "the secondary VM starts after the migration")
+                : PlaceSecondary(input, node);
         }
 
         VmPlan plan = PlaceSecondary(input, node);

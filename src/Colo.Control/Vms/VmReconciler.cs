@@ -18,6 +18,9 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
     private static readonly TimeSpan UrgentSwitchoverGap = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan SwitchoverGap = TimeSpan.FromSeconds(30);
 
+    /// <summary>The ordinary pause of a migration does not end the condition Ready.</summary>
+    private static readonly TimeSpan BriefPause = TimeSpan.FromSeconds(1);
+
     /// <summary>A failover needs four changes in a row. The rest of a longer series waits for the next reconcile.</summary>
     private const int MaxChanges = 8;
 
@@ -28,6 +31,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
     /// <summary>The token of the primary if <see cref="ObservedInstance.HadRemoteDisks"/> is true for it.</summary>
     private long withRemoteDisks;
     private long? cutOffSince;
+    private TimeSpan keptFromMigratingFor;
     private (long First, long Latest) reconciles = (time.GetTimestamp(), time.GetTimestamp());
 
     /// <summary>The namespace of the VM and its disks. Null for `coloctl local`, whose disks may have any.</summary>
@@ -38,7 +42,8 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
     public async Task<VmOutcome> ReconcileAsync(ProtectedVirtualMachine vm, VmRequest? request, IVmHost host, CancellationToken token)
     {
         long now = time.GetTimestamp();
-        reconciles = (time.GetElapsedTime(reconciles.Latest, now) > LongestGap ? now : reconciles.First, now);
+        TimeSpan gap = time.GetElapsedTime(reconciles.Latest, now);
+        reconciles = (gap > LongestGap ? now : reconciles.First, now);
         VmStatus status = vm.Status ?? new();
         VmInput input = await seed.PrepareAsync(vm.Metadata.Name, Observe(vm, status.Record, request, host), host, token);
         VmPlan plan = VmPlanner.Plan(input);
@@ -48,6 +53,8 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         }
 
         cutOffSince = VmPlanner.IsCutOffFromDisks(input) ? cutOffSince ?? time.GetTimestamp() : null;
+        keptFromMigratingFor = VmPlanner.ReasonToLeave(input) is null ? TimeSpan.Zero
+            : keptFromMigratingFor + (gap <= LongestGap && VmPlanner.IsKeptFromMigrating(input) ? gap : TimeSpan.Zero);
         List<VolumeEvent> events = [];
         for (int i = 0; i < MaxChanges && plan.Next is { } next; i++)
         {
@@ -64,7 +71,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         }
 
         await SendOrdersAsync(input);
-        bool isSteady = plan.Next is null && plan.Phase is VmPhase.Protected or VmPhase.Stopped;
+        bool isSteady = plan is { Next: null, Phase: VmPhase.Protected or VmPhase.Stopped } && input.Record.Migration is null;
         try
         {
             await LaunchAndRemoveAsync(input, host, token);
@@ -76,7 +83,10 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             return new(status, events, IdleRecheck);
         }
 
-        return new(status, events, isSteady || plan.Phase == VmPhase.Pending ? IdleRecheck : BusyRecheck);
+        return new(status, events, isSteady || plan.Phase == VmPhase.Pending ? IdleRecheck : BusyRecheck)
+        {
+            WaitOfDrain = MigrationStatus.WaitOfDrain(input),
+        };
     }
 
     public async ValueTask DisposeAsync()
@@ -99,12 +109,14 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         return new(vm.Metadata.Uid!, vm.Spec, record, [.. disks], time.GetUtcNow())
         {
             Primary = Seen(record.Primary),
-            Secondary = Seen(record.Secondary),
+            Secondary = Seen(record.Partner),
             Request = request,
             IsDeleted = vm.Metadata.DeletionTimestamp is not null,
             Image = host.Image,
             Obstacle = host.ObstacleTo(vm.Spec),
             AcceptsVms = host.AcceptsVms,
+            TryReserveMigration = () => host.TryReserveMigration(record.Primary!.Node),
+            KeptFromMigratingFor = keptFromMigratingFor,
             ReconciledFor = time.GetElapsedTime(reconciles.First, reconciles.Latest),
             CutOffFor = cutOffSince is { } since ? time.GetElapsedTime(since) : TimeSpan.Zero,
         };
@@ -121,9 +133,14 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
     {
         VmRecord record = input.Record;
         VmGoal goal = VmPlanner.PrimaryGoal(input);
-        Send(record.Primary, goal, goal != VmGoal.Protect ? null : input.Secondary.Report?.Endpoint ?? new());
-        Send(record.Secondary, VmGoal.Follow, secondary: null);
-        foreach (long token in links.Keys.Where(token => token != record.Primary?.Token && token != record.Secondary?.Token).ToList())
+        Send(record.Primary, goal, goal switch
+        {
+            VmGoal.Protect => input.Secondary.Report?.Endpoint ?? new(),
+            VmGoal.Migrate => VmPlanner.EndpointOfTarget(input),
+            _ => null,
+        });
+        Send(record.Partner, record.Secondary is null ? VmGoal.Receive : VmGoal.Follow, secondary: null);
+        foreach (long token in links.Keys.Where(token => token != record.Primary?.Token && token != record.Partner?.Token).ToList())
         {
             await links[token].DisposeAsync();
             links.Remove(token);
@@ -143,10 +160,12 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
                 Revision = record.Revision,
                 Goal = goal,
                 Disks = { record.Machine!.Disks.Select(disk => disk.Uid) },
-                Secondary = secondary is null ? null : new(secondary) { Token = record.Secondary!.Token },
+                Secondary = secondary is null ? null : new(secondary) { Token = record.Partner!.Token },
                 CheckpointInterval = Wire.Duration.FromTimeSpan(input.Spec.Protection.CheckpointInterval),
                 HeartbeatTimeout = Wire.Duration.FromTimeSpan(input.Spec.Protection.HeartbeatTimeout),
                 ComparePackets = input.Spec.Protection.ComparePackets,
+                MaxBytesPerSecond = input.Spec.Migration.MaxBytesPerSecond,
+                CopyTimeout = Wire.Duration.FromTimeSpan(input.Spec.CopyTimeout),
 
                 // Only an older keeper reports no processor.
                 MayOmitDescription = input.Primary.Report is not { Qemu.Length: > 0, Processor.Length: 0 },
@@ -173,7 +192,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
 
         // A higher token belongs to a record that is newer than this one.
         foreach (HostedInstance former in host.Instances()
-            .Where(h => h.Token <= record.LastToken && h.Token != record.Primary?.Token && h.Token != record.Secondary?.Token))
+            .Where(h => h.Token <= record.LastToken && h.Token != record.Primary?.Token && h.Token != record.Partner?.Token))
         {
             await host.RemoveAsync(former.Token, token);
         }
@@ -186,6 +205,11 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         if (record.Secondary is { Stage: InstanceStage.Launching } secondary && input.Secondary.Hosted is null)
         {
             await host.LaunchAsync(secondary, record.Machine!, isSecondary: true, token);
+        }
+
+        if (record.Migration is { Target: { Stage: InstanceStage.Launching } target } migration && input.Secondary.Hosted is null)
+        {
+            await host.LaunchAsync(target, record.Machine! with { Image = migration.Image }, isSecondary: false, token);
         }
     }
 
@@ -205,24 +229,31 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
 
     private static VmStatus StatusOf(ProtectedVirtualMachine vm, VmInput input, VmPlan plan)
     {
-        bool isReady = input.StalledDisk is null && input.Primary is
-            { Answers: true, State: VmState.Running or VmState.Copying or VmState.Protected, Report.Message.Length: 0 };
+        bool isReady = input is { StalledDisk: null, Primary: { Answers: true, Report: { Message.Length: 0 } report } }
+            && (report.State is VmState.Running or VmState.Copying or VmState.Protected or VmState.Migrating
+                || (report.State == VmState.Migrated && report.Migration?.Waiting?.ToTimeSpan() < BriefPause));
+        (bool isMigratable, VmReason ofMigration) = MigrationStatus.AbilityOf(input);
         return new()
         {
             Phase = plan.Phase,
             Reason = plan.Reason.Name,
-            Message = plan.Reason.Message + VmHardware.EmulationNote(input),
+            Message = plan.Reason.Message + MigrationStatus.Note(input) + VmHardware.EmulationNote(input),
             Record = input.Record,
             Checkpoint = input.Record.Secondary is not null
                 && input.Primary.Report is { State: VmState.Protected, LastPause: { } pause } seen
                 ? new() { Sequence = seen.Checkpoints, LastPause = new(pause.ToTimeSpan()) }
                 : null,
-            Addresses = input.Primary.Report?.Addresses is [_, ..] addresses ? [.. addresses] : null,
+            Migration = MigrationStatus.ProgressOf(input),
+            HoldsNode = VmPlanner.HoldsNode(input) ? true : null,
+            Addresses = input.Primary.Report?.Addresses is [_, ..] addresses ? [.. addresses]
+                : input.Primary.Report is { HasAskedGuest: true } || (input.Record.Primary ?? input.Record.Secondary) is null ? null
+                : vm.Status?.Addresses,
             Conditions =
             [
                 Condition(ConditionType.Ready, isReady,
                     isReady ? new(VmStatusReason.Running, $"Runs on {input.Record.Primary!.Node}") : plan.Reason),
                 Condition(ConditionType.Protected, plan.Phase == VmPhase.Protected, plan.Reason),
+                Condition(ConditionType.Migratable, isMigratable, ofMigration),
             ],
             ObservedGeneration = vm.Metadata.Generation,
         };
@@ -241,4 +272,8 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
 }
 
 /// <param name="Recheck">The next reconcile is due after this time, or when a keeper, a pod or a volume has changed.</param>
-public sealed record VmOutcome(VmStatus Status, IReadOnlyList<VolumeEvent> Events, TimeSpan Recheck);
+public sealed record VmOutcome(VmStatus Status, IReadOnlyList<VolumeEvent> Events, TimeSpan Recheck)
+{
+    /// <summary>What the VM does while a drain or an evacuation waits for it, or null.</summary>
+    public string? WaitOfDrain { get; init; }
+}

@@ -18,6 +18,21 @@ public static class VmStatusReason
     /// <summary>The VM moves to its other node.</summary>
     public const string FailingOver = "FailingOver";
 
+    /// <summary>The VM can migrate. Only the condition Migratable has this reason.</summary>
+    public const string Migratable = "Migratable";
+
+    /// <summary>The running guest moves to its other node.</summary>
+    public const string Migrating = "Migrating";
+
+    /// <summary>The VM cannot migrate, because it is stopped, starts, shuts down or fails over.</summary>
+    public const string NotRunning = "NotRunning";
+
+    /// <summary>The VM cannot migrate, because its CPU model is <c>host</c> or <c>max</c>.</summary>
+    public const string ProcessorOfNode = "ProcessorOfNode";
+
+    /// <summary>The VM cannot migrate until its keeper is upgraded. That happens once the VM is Protected, or at its next boot.</summary>
+    public const string KeeperOutdated = "KeeperOutdated";
+
     /// <summary>The guest is shutting down.</summary>
     public const string ShuttingDown = "ShuttingDown";
 

@@ -173,6 +173,7 @@ public static class EventReason
 
     /// <summary>
     /// Warning on a Node and its drain guard. A drain waits, because volumes still need this node. The message names them.
+    /// On a VM and its pod, the drain waits for that VM's migration.
     /// </summary>
     public const string DrainWaits = "DrainWaits";
 

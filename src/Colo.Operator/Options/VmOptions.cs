@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Sockets;
 using Colo.Hosting;
 
 namespace Colo.Operator.Options;
@@ -23,6 +24,9 @@ public sealed class VmOptions
     [Option("NAMES", "comma-separated bridges of the nodes to which any VM may connect")]
     public IReadOnlyList<string> AllowedBridges { get; init; } = [];
 
+    [Option("CIDRS", "comma-separated IPv4 subnets in which the Service of a VM on a bridge or with Multus may have its endpoint")]
+    public IReadOnlyList<string> ServiceSubnets { get; init; } = [];
+
     [Option("NAME", "resource of a device plugin for /dev/kvm. Without it, pods are privileged unless the accelerator is tcg")]
     public string KvmResource { get; init; } = "";
 
@@ -37,6 +41,8 @@ public sealed class VmOptions
 
     public bool IsEnabled => Image.Length > 0;
 
-    public IEnumerable<string> Faults() =>
-        Path.IsPathRooted(SocketDirectory) ? [] : [$"--vm-socket-directory: expected an absolute path, not '{SocketDirectory}'"];
+    public IEnumerable<string> Faults() => ServiceSubnets
+        .Where(text => !IPNetwork.TryParse(text, out IPNetwork subnet) || subnet.BaseAddress.AddressFamily != AddressFamily.InterNetwork)
+        .Select(text => $"--vm-service-subnets: expected an IPv4 subnet such as 192.0.2.0/24, not '{text}'")
+        .Concat(Path.IsPathRooted(SocketDirectory) ? [] : [$"--vm-socket-directory: expected an absolute path, not '{SocketDirectory}'"]);
 }

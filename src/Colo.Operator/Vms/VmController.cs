@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
+using Colo.Operator.Cluster;
 
 namespace Colo.Operator.Vms;
 
@@ -74,6 +75,7 @@ internal sealed class VmController(
             if (await session.ReconcileAsync(vm, token) is { } outcome)
             {
                 Report(session.Vm, outcome);
+                ReportWait(session, outcome.WaitOfDrain);
                 await session.FinishAsync(outcome.Status, token);
                 return ReconcileResult.After(outcome.Recheck);
             }
@@ -110,6 +112,19 @@ internal sealed class VmController(
             events.Record(
                 VmWatch.Type.ReferenceTo(vm), happened.IsWarning ? EventType.Warning : EventType.Normal, happened.Reason, happened.Message);
         }
+    }
+
+    /// <summary>The pod gets the Event too, because a drain tool names it.</summary>
+    private void ReportWait(VmSession session, string? wait)
+    {
+        if (wait is null || session.PrimaryPod is not { } pod)
+        {
+            return;
+        }
+
+        string message = $"A drain or an evacuation of {pod.Value.Spec.NodeName} waits for the VM {session.Vm.Key}. {wait}";
+        events.Record(VmWatch.Type.ReferenceTo(session.Vm), EventType.Warning, EventReason.DrainWaits, message);
+        events.Record(VmPods.Type.ReferenceTo(pod), EventType.Warning, EventReason.DrainWaits, message);
     }
 
     private async Task ForgetAsync(ObjectKey key)

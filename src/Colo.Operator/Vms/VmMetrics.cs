@@ -17,6 +17,13 @@ internal sealed class VmMetrics
     private readonly Gauge isProtected;
     private readonly Gauge pauses;
     private readonly Counter failovers;
+    private readonly Gauge migratable;
+    private readonly Gauge remaining;
+    private readonly Gauge rates;
+    private readonly Gauge throttles;
+    private readonly Gauge migrationPauses;
+    private readonly Counter migrations;
+    private readonly Counter failedMigrations;
 
     public VmMetrics(CollectorRegistry registry)
     {
@@ -29,6 +36,15 @@ internal sealed class VmMetrics
         isProtected = make.CreateGauge("colo_vm_protected", "1 if the VM is protected. Absent if it should not run", VmLabels);
         pauses = make.CreateGauge("colo_vm_checkpoint_pause_seconds", "time for which the last checkpoint paused the VM", VmLabels);
         failovers = make.CreateCounter("colo_vm_failover_total", "completed moves of the VM to its other node, planned or not", VmLabels);
+        migratable = make.CreateGauge("colo_vm_migratable", "1 if the VM can migrate now. Absent if it should not run", VmLabels);
+        remaining = make.CreateGauge("colo_vm_migration_remaining_bytes", "memory that the migration in progress has to copy", VmLabels);
+        rates = make.CreateGauge("colo_vm_migration_bytes_per_second", "rate of the migration in progress", VmLabels);
+        throttles = make.CreateGauge(
+            "colo_vm_migration_throttle_ratio", "share of CPU time that this migration takes from the guest", VmLabels);
+        migrationPauses = make.CreateGauge(
+            "colo_vm_migration_pause_seconds", "pause of the guest in the last migration, if it succeeded", VmLabels);
+        migrations = make.CreateCounter("colo_vm_migration_total", "completed live migrations. They do not count as failovers", VmLabels);
+        failedMigrations = make.CreateCounter("colo_vm_migration_failures_total", "live migrations that have failed", VmLabels);
     }
 
     public void Observe(Resource<ProtectedVirtualMachine> vm, VmOutcome outcome)
@@ -44,6 +60,13 @@ internal sealed class VmMetrics
         Show(isProtected, labels, shouldRun ? Holds(ConditionType.Protected) : null);
         Show(pauses, labels, status.Checkpoint?.LastPause.Value.TotalSeconds);
         failovers.WithLabels(labels).Inc(outcome.Events.Count(e => e.Reason == "FailoverCompleted"));
+        Show(migratable, labels, shouldRun ? Holds(ConditionType.Migratable) : null);
+        Show(remaining, labels, status.Migration?.RemainingBytes);
+        Show(rates, labels, status.Migration?.BytesPerSecond);
+        Show(throttles, labels, status.Migration?.ThrottlePercent / 100.0);
+        Show(migrationPauses, labels, status.Record.LastMigration?.Pause?.Value.TotalSeconds);
+        migrations.WithLabels(labels).Inc(outcome.Events.Count(e => e.Reason == VmEventReason.MigrationCompleted));
+        failedMigrations.WithLabels(labels).Inc(outcome.Events.Count(e => e.Reason == VmEventReason.MigrationFailed));
 
         double Holds(string type) => status.Conditions.Any(c => c.Type == type && c.Status == "True") ? 1 : 0;
     }
@@ -54,10 +77,9 @@ internal sealed class VmMetrics
         phases.Forget(vm);
         info.Forget(vm);
         volumes.Forget(vm);
-        ready.RemoveLabelled(labels);
-        isProtected.RemoveLabelled(labels);
-        pauses.RemoveLabelled(labels);
-        failovers.RemoveLabelled(labels);
+        Array.ForEach(
+            [ready, isProtected, pauses, migratable, remaining, rates, throttles, migrationPauses], g => g.RemoveLabelled(labels));
+        Array.ForEach([failovers, migrations, failedMigrations], counter => counter.RemoveLabelled(labels));
     }
 
     private static void Show(Gauge gauge, string[] labels, double? value)

@@ -29,11 +29,15 @@ internal sealed class VmObjects(IKubernetes api, OperatorOptions options, TimePr
 
     public VmOptions Options => options.Vm;
 
+    public MigrationSlots Migrations { get; } = new();
+
     public VmSecrets Secrets { get; } = new(api, time);
 
     public FinalizerPatcher<ProtectedVirtualMachine> Finalizers { get; } = new(api, VmWatch.Type, time);
 
     public Task<Resource<ProtectedVirtualMachine>?> FindAsync(ObjectKey vm, CancellationToken token) => vms.FindAsync(vm, token);
+
+    public EvictionBudget NewEvictionBudget() => new(api, time, RequestTimeout);
 
     public DiskProvisioner NewDiskProvisioner() => new(vms, volumes, time);
 

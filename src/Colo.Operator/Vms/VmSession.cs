@@ -13,8 +13,8 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     : IVmHost, IAsyncDisposable
 {
     /// <summary>
-    /// Request on a VM. The value is <c>failover</c>, <c>test-failover</c> or <c>restart</c>, a space, and the time (RFC 3339).
-    /// The answer is in <c>status.record.lastRequest</c>, with the same time.
+    /// Request on a VM. The value is <c>failover</c>, <c>test-failover</c>, <c>restart</c>, <c>migrate</c>, <c>upgrade</c> or
+    /// <c>cancel-migration</c>, a space, and the time (RFC 3339). The answer is in <c>status.record.lastRequest</c>, with the same time.
     /// </summary>
     public const string RequestAnnotation = "colo.dev/vm-request";
 
@@ -27,6 +27,9 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     /// <summary>The checkpoint counters change every second.</summary>
     private static readonly TimeSpan CounterInterval = TimeSpan.FromSeconds(30);
 
+    /// <summary>An ordinary migration ends sooner than the first Event about a drain that waits.</summary>
+    private static readonly TimeSpan WaitReportInterval = TimeSpan.FromSeconds(20);
+
     /// <summary>A new leader has no reports yet. It waits this long for them before it calls a running VM's keepers silent.</summary>
     private static readonly TimeSpan FirstReportTimeout = TimeSpan.FromSeconds(2);
 
@@ -34,6 +37,7 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     private readonly NewestVersion<ProtectedVirtualMachine> newest = new();
     private readonly StatusBudget budget = new(time);
     private readonly DiskProvisioner disks = objects.NewDiskProvisioner();
+    private readonly EvictionBudget eviction = objects.NewEvictionBudget();
     private readonly VmReconciler reconciler =
         new(watch.Cluster.Agents, time, () => watch.Queue.Add(first.Key)) { Namespace = first.Key.Namespace };
     private readonly long? adoptedAt = first.Value.Status?.Record.Primary is null ? null : time.GetTimestamp();
@@ -42,6 +46,7 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     private readonly HashSet<string> crowdedNodes = new(StringComparer.Ordinal);
     private IReadOnlyList<Resource<VmPod>> pods = [];
     private long writtenAt = time.GetTimestamp();
+    private long waitReportedAt = time.GetTimestamp();
     private string? refusedRequest;
 
     public string Uid { get; } = first.Uid;
@@ -49,6 +54,8 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     public Resource<ProtectedVirtualMachine> Vm => newest.Value;
 
     public string Image => objects.Options.Image;
+
+    public Resource<VmPod>? PrimaryPod => PodOf(Record.Primary?.Token);
 
     private VmRecord Record => Vm.Value.Status?.Record ?? new();
 
@@ -76,7 +83,19 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
         VmRequest? request = ReadRequest(out VolumeEvent? refusal);
         VmOutcome outcome = await reconciler.ReconcileAsync(Vm.Value, request, this, token);
-        outcome = outcome with { Events = [.. outcome.Events, .. disks.TakeEvents()] };
+        objects.Migrations.Set(key, Record.Migration?.Target is null ? null : Record.Primary?.Node);
+
+        VolumeEvent[] ofBudget = PrimaryPod is { } pod
+            && await eviction.ApplyAsync(pod, outcome.Status.HoldsNode == true, token) is { } failure
+            ? [new(VmEventReason.ActionFailed, failure, IsWarning: true)]
+            : [];
+        bool isWaitReportDue = time.GetElapsedTime(waitReportedAt) > WaitReportInterval;
+        waitReportedAt = outcome.WaitOfDrain is null || isWaitReportDue ? time.GetTimestamp() : waitReportedAt;
+        outcome = outcome with
+        {
+            Events = [.. outcome.Events, .. disks.TakeEvents(), .. ofBudget],
+            WaitOfDrain = isWaitReportDue ? outcome.WaitOfDrain : null,
+        };
         return refusal is null ? outcome : outcome with { Events = [.. outcome.Events, refusal] };
     }
 
@@ -100,7 +119,11 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
         await UpgradeKeeperAsync(status, token);
     }
 
-    public ValueTask DisposeAsync() => reconciler.DisposeAsync();
+    public ValueTask DisposeAsync()
+    {
+        objects.Migrations.Set(key, node: null);
+        return reconciler.DisposeAsync();
+    }
 
     public ReplicatedVolume? FindVolume(string name) => watch.Cluster.Volume(new(key.Namespace, name))?.Value;
 
@@ -122,6 +145,8 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
     public bool AcceptsVms(string node) => watch.Cluster.Node(node)?.Value is not { } found
         || !(found.IsDraining() || found.GetLabel(NodeInventory.ExcludedLabel) == "true");
+
+    public bool TryReserveMigration(string node) => objects.Migrations.TryReserve(key, node);
 
     public IReadOnlyList<HostedInstance> Instances() => [.. pods.Select(pod => pod.ToInstance())];
 
@@ -151,7 +176,7 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     private async Task ReadPodsAsync(CancellationToken token)
     {
         pods = [.. watch.PodsOf(key).Where(pod => pod.VmUid() == Uid)];
-        if (new[] { Record.Primary, Record.Secondary }.Any(instance => instance is not null && PodOf(instance.Token) is null))
+        if (new[] { Record.Primary, Record.Partner }.Any(instance => instance is not null && PodOf(instance.Token) is null))
         {
             pods = await objects.ListPodsAsync(Uid, token);
         }
@@ -201,7 +226,8 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
         Resource<VmPod>? outdated = pair.OrderBy(pod => pod != upgrading).FirstOrDefault(pod => pod.Value.KeeperImage != Image);
 
         // A keeper that is stuck in an upgrade gets a corrected image at once.
-        if (outdated is not null && (upgrading is null ? status.Phase == VmPhase.Protected : upgrading == outdated))
+        if (outdated is not null
+            && (upgrading is null ? status is { Phase: VmPhase.Protected, Record.Migration: null } : upgrading == outdated))
         {
             await objects.BeginKeeperUpgradeAsync(outdated, token);
         }

@@ -45,7 +45,7 @@ internal sealed class VmWatch : IDisposable
         pods.Changed += OnPod;
         cluster.VolumeChanged += OnVolume;
         Queue.IsUrgent = key => Vm(key)?.Value.Status?.Record is { } record
-            && (cluster.IsUnreachable(record.Primary?.Node) || cluster.IsUnreachable(record.Secondary?.Node));
+            && (cluster.IsUnreachable(record.Primary?.Node) || cluster.IsUnreachable(record.Partner?.Node));
     }
 
     public event Action<ResourceChange<ProtectedVirtualMachine>>? VmChanged;

@@ -52,7 +52,12 @@ public sealed class VmSpecTests(CrdFixture crd) : IAsyncLifetime
     [InlineData("{'networks': [{'name': 'a'}, {'name': 'b', 'bridge': 'b'}]}", "networks", "all have a bridge")]
     [InlineData("{'networks': [{'name': 'a'}, {'name': 'b'}]}", "networks", "at most one")]
     [InlineData("{'networks': [{'name': 'a', 'bridge': 'b', 'networkAttachmentDefinition': 'c'}]}", "networks", "not have both")]
-    [InlineData("{'networks': [{'name': 'a', 'bridge': 'b', 'ports': [{'port': 22}]}]}", "networks", "only on the pod network")]
+    [InlineData("{'networks': [{'name': 'a', 'bridge': 'b', 'ports': [{'port': 1}]}, "
+        + "{'name': 'b', 'bridge': 'b', 'ports': [{'port': 2}]}]}",
+        "networks", "only one interface")]
+    [InlineData("{'networks': [{'name': 'a', 'address': '192.0.2.1'}]}", "networks", "address on the pod network")]
+    [InlineData("{'networks': [{'name': 'a', 'bridge': 'b', 'address': '192.0.2.010'}]}", "networks", "should match")]
+    [InlineData("{'machineType': 'pc,accel=x'}", "machineType", "should match")]
     [InlineData("{'networks': [{'name': 'a', 'ports': [{'port': 22}, {'name': 'x', 'port': 22}]}]}", "networks", "repeat")]
     [InlineData("{'networks': [{'name': 'a', 'ports': [{'name': 'x', 'port': 1}, {'name': 'x', 'port': 2}]}]}", "networks", "repeat")]
     [InlineData("{'networks': [{'name': 'a', 'ports': [{'port': 65536}]}]}", "networks", "65535")]

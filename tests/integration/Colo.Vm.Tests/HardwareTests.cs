@@ -66,6 +66,6 @@ public sealed class HardwareTests
         VmSpec spec = VolumeManifest.ParseWithVms(manifest).Vms[0].Spec;
         ObservedDisk[] disks = [.. spec.Disks.Select(disk => new ObservedDisk(disk.Name) { Uid = disk.Name, Primary = "a" })];
         VmMachine machine = VmPlanner.Plan(new("uid", spec, new(), disks, DateTimeOffset.UnixEpoch)).Next!.Machine!;
-        return [.. QemuArguments.Of(machine, isSecondary: false, token: 1, new(machine, new(), _ => throw new NotSupportedException()))];
+        return [.. QemuArguments.Of(machine, new(), token: 1, new(machine, new(), _ => throw new NotSupportedException()))];
     }
 }

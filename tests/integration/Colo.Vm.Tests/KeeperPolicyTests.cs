@@ -36,6 +36,21 @@ public sealed class KeeperPolicyTests
         KeeperPolicy.Next(new() { State = state, IsSecondary = true }, VmGoal.Run, 0).ShouldBe(KeeperStep.Abandon);
 
     [Fact]
+    public void After_a_complete_migration_neither_instance_continues_until_the_record_says_so()
+    {
+        KeeperState source = new() { State = VmState.Migrated, SecondaryToken = Secondary }, target = source with { IsTarget = true };
+
+        KeeperPolicy.Next(source, VmGoal.Unspecified, 0).ShouldBe(KeeperStep.Wait);
+        KeeperPolicy.Next(source, VmGoal.Migrate, Secondary).ShouldBe(KeeperStep.Wait);
+        KeeperPolicy.Next(source, VmGoal.Migrate, Secondary + 1).ShouldBe(KeeperStep.EndMigration);
+        KeeperPolicy.Next(source, VmGoal.Run, 0).ShouldBe(KeeperStep.EndMigration);
+        KeeperPolicy.Next(target, VmGoal.Unspecified, 0).ShouldBe(KeeperStep.Wait);
+        KeeperPolicy.Next(target, VmGoal.Receive, 0).ShouldBe(KeeperStep.Wait);
+        KeeperPolicy.Next(target, VmGoal.Run, 0).ShouldBe(KeeperStep.ResumeOnTarget);
+        KeeperPolicy.Next(target with { State = VmState.Listening }, VmGoal.Run, 0).ShouldBe(KeeperStep.Abandon);
+    }
+
+    [Fact]
     public void A_restarted_keeper_completes_a_separation_without_an_order()
     {
         KeeperState separating = new() { State = VmState.Separating };

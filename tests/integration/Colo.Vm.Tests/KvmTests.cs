@@ -64,6 +64,24 @@ public sealed class KvmTests
         await RequireVhostAndOffloadsAsync(vm);
     });
 
+    [Fact(Explicit = true)]
+    public Task A_vm_with_vhost_and_offloads_keeps_a_connection_through_a_migration() => WithVmAsync(Linux, "mode: Restart", async vm =>
+    {
+        await MigrationTests.UntilSteadyAsync(vm);
+        (string boot, string node) = (await AskAsync("boot"), vm.Primary.Node);
+        await using RecordClient client = new() { Batch = Batch };
+        await client.WaitForRecordsAsync();
+
+        Note(await vm.RunAsync("vm", "migrate", "--timeout", $"{Patience.TotalSeconds}s"));
+
+        await client.WaitForRecordsAsync();
+        await vm.UntilAsync(status => status.Record.Primary?.Node != node, "the VM has moved");
+        FilesOfQemu(vm).ShouldContain("anon_inode:kvm-vm");
+        (await AskAsync("boot")).ShouldBe(boot);
+        await RequireRecordsAsync(client);
+        await RequireVhostAndOffloadsAsync(vm);
+    });
+
     /// <summary>One VM shows all of this, because an emulated machine needs minutes to start it.</summary>
     [Theory(Explicit = true)]
     [InlineData(1, Firmware.Uefi)]

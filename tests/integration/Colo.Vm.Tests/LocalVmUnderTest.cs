@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Text;
 using Colo.Cli.Local;
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Testing;
 using Colo.Testing.Local;
 
@@ -16,7 +17,6 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
 
     private readonly TempDirectory directory = new();
     private readonly LocalLayout layout;
-    private TestGuest guest = new();
     private string uid = "";
 
     private LocalVmUnderTest() => layout = new(Path.Combine(directory.Path, "local"));
@@ -26,6 +26,9 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
 
     public VmInstance Primary => Status.Record.Primary!;
 
+    /// <summary>A change of its spec applies at the next <see cref="ApplyAsync"/>.</summary>
+    public TestGuest Guest { get; set; } = new();
+
     public VmInstance Secondary => Status.Record.Secondary!;
 
     /// <param name="changeArguments">Bash code that may change QEMU's arguments, "$@", before it runs.</param>
@@ -33,7 +36,7 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
         string protection, string changeArguments = "", string networks = "[]", FailoverMode policy = FailoverMode.Automatic,
         TestGuest? guest = null)
     {
-        LocalVmUnderTest vm = new() { guest = guest ?? new() };
+        LocalVmUnderTest vm = new() { Guest = guest ?? new() };
         try
         {
             await vm.CreateAsync(changeArguments, policy);
@@ -50,17 +53,17 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
     /// <summary>Does not wait for the VM. A secondary VM that is killed is noticed at once, so its timeout can be long.</summary>
     public async Task ApplyAsync(string protection, string networks = "[]", string? heartbeatTimeout = null)
     {
-        heartbeatTimeout ??= protection.Contains("Lockstep", StringComparison.Ordinal) ? "30s" : guest.NodeTimeout;
+        heartbeatTimeout ??= protection.Contains("Lockstep", StringComparison.Ordinal) ? "30s" : Guest.NodeTimeout;
         await File.WriteAllTextAsync(PathOf("vm.yaml"),
             $$"""
             apiVersion: colo.dev/v1alpha1
             kind: ProtectedVirtualMachine
             metadata: {name: counter}
             spec:
-              memory: {{guest.Memory}}
-              {{guest.Spec}}
-              {{(guest.HardwareVersion > 1 ? $"hardwareVersion: {guest.HardwareVersion}" : "")}}
-              disks: [{{string.Join(", ", guest.Disks.Select(disk => $"{{name: {disk}, volume: {disk}, device: {guest.Device}}}"))}}]
+              memory: {{Guest.Memory}}
+              {{Guest.Spec}}
+              {{(Guest.HardwareVersion > 1 ? $"hardwareVersion: {Guest.HardwareVersion}" : "")}}
+              disks: [{{string.Join(", ", Guest.Disks.Select(disk => $"{{name: {disk}, volume: {disk}, device: {Guest.Device}}}"))}}]
               networks: {{networks}}
               protection: {heartbeatTimeout: {{heartbeatTimeout}}, {{protection}}}
             """);
@@ -126,6 +129,46 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
         new AgentProcess(layout, state.Agents.Single(a => a.Node == node)).KillWithVms(state);
     }
 
+    public Task KillAgentAsync(string node) =>
+        new AgentProcess(layout, LocalState.LoadRequired(layout).Agents.Single(a => a.Node == node)).KillAsync(CancellationToken.None);
+
+    /// <summary>The state that the keeper has stored. Null if it has none, or was removed.</summary>
+    public VmState? StateOf(VmInstance instance)
+    {
+        try
+        {
+            return VolumeDocument.FromJson<VmKeeper.KeeperState>(File.ReadAllText(ProcessesOf(instance).Files.KeeperState)).State;
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>The next <c>up</c> starts it again.</summary>
+    public Task KillControlLoopAsync() => new BackgroundProcess(layout.ControlPid, layout.ControlLog).KillAsync(CancellationToken.None);
+
+    /// <summary>Does nothing if that process of the instance does not exist.</summary>
+    public void Kill(VmInstance instance, bool keeper) =>
+        BackgroundProcess.KillGroups(ProcessesOf(instance).Pids.ToArray() is [var qemu, var other] ? [keeper ? other : qemu] : []);
+
+    /// <summary>The tokens of the instances that have a process.</summary>
+    public IEnumerable<long> LiveInstances() =>
+        VmProcesses.Find(layout, LocalState.NodeNames, LocalState.LoadRequired(layout).Vms).Where(p => p.Pids.Any()).Select(p => p.Token);
+
+    /// <summary>Keeps the serial output of the instance readable after its directory is gone.</summary>
+    public StreamReader OpenConsoleLog(VmInstance instance) =>
+        new(new FileStream(
+            ProcessesOf(instance).Files.ConsoleLog, FileMode.OpenOrCreate, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete));
+
+    /// <summary>Returns at once, which the command does not.</summary>
+    public async Task<DateTimeOffset> RequestAsync(string verb)
+    {
+        VmRequest request = new(verb, DateTimeOffset.UtcNow);
+        await new ControlClient(layout).SendAsync(new("vm-request") { VmRequest = request }, CancellationToken.None);
+        return request.Time;
+    }
+
     public Task SignalKeeperAsync(VmInstance instance, string signal) => Tool.SignalAsync($"{ProcessesOf(instance).Pids.Last()}", signal);
 
     public string QemuPidOf(VmInstance instance) => File.ReadAllText(Path.Combine(ProcessesOf(instance).Files.Qemu, "pid")).Trim();
@@ -150,20 +193,20 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
     private async Task CreateAsync(string changeArguments, FailoverMode policy)
     {
         await File.WriteAllTextAsync(PathOf("qemu"), $"#!/bin/bash\necho $$ >pid\n{changeArguments}\nexec '{await Qemu.Value}' \"$@\"\n");
-        await File.WriteAllLinesAsync(PathOf("volume.yaml"), guest.Disks.Select(disk =>
+        await File.WriteAllLinesAsync(PathOf("volume.yaml"), Guest.Disks.Select(disk =>
             $$"""
             ---
             apiVersion: colo.dev/v1alpha1
             kind: ReplicatedVolume
             metadata: {name: {{disk}}}
             spec:
-              size: {{guest.DiskMebibytes}}Mi
-              buffer: {sizeLimit: {{8 * guest.DiskMebibytes}}Mi}
-              failover: {policy: {{policy}}, heartbeatTimeout: {{guest.NodeTimeout}}}
+              size: {{Guest.DiskMebibytes}}Mi
+              buffer: {sizeLimit: {{8 * Guest.DiskMebibytes}}Mi}
+              failover: {policy: {{policy}}, heartbeatTimeout: {{Guest.NodeTimeout}}}
             """));
         await RunAsync("up", "-f", PathOf("volume.yaml"), "--timeout", $"{Eventually.Bound.TotalSeconds}s");
-        (await Tool.BashAsync($"cd '{directory.Path}' && chmod +x qemu && {guest.Script}")).EnsureSuccess();
-        foreach (string disk in guest.Disks)
+        (await Tool.BashAsync($"cd '{directory.Path}' && chmod +x qemu && {Guest.Script}")).EnsureSuccess();
+        foreach (string disk in Guest.Disks)
         {
             (await Tool.RunAsync("nbdcopy", "--flush", PathOf($"{disk}.img"), $"nbd+unix:///?socket={layout.GuestSocket(disk)}"))
                 .EnsureSuccess();
@@ -180,6 +223,6 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
         new Dictionary<string, string>(StringComparer.Ordinal)
         {
             ["COLO_QEMU"] = PathOf("qemu"),
-            ["COLO_VM_ACCELERATOR"] = guest.Accelerator,
+            ["COLO_VM_ACCELERATOR"] = Guest.Accelerator,
         });
 }

@@ -64,7 +64,8 @@ internal static class ScriptedQemu
             {
                 "query-cpus-fast" => (""" "return": [{"qom-path": "cpu"}] """, null),
                 "query-kvm" => (""" "return": {"enabled": false} """, null),
-                "qom-get" => ((string?)request["arguments"]!["property"] == "vendor" ? """ "return": "AMD" """ : """ "return": [] """, null),
+                "qom-get" =>
+                    ((string?)request["arguments"]!["property"] is "vendor" or "type" ? """ "return": "x" """ : """ "return": [] """, null),
                 var command => answer(command),
             };
             await writer.WriteAsync(happened is null ? "" : happened + "\n");

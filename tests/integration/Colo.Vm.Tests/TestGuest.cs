@@ -25,5 +25,6 @@ internal sealed record TestGuest(string Source = "counter.s", int HardwareVersio
         $"""
         as --32 -o boot.o '{Built.Repository}/tests/integration/Colo.Vm.Tests/{Source}'
         ld -m elf_i386 -Ttext 0x7c00 -e 0x7c00 --oformat binary -o boot.img boot.o
+        truncate -s 512 data.img
         """;
 }

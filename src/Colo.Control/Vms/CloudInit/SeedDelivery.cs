@@ -67,7 +67,7 @@ internal sealed class SeedDelivery(TimeProvider time)
 
     public void AddTo(VmOrder order, VmInput input)
     {
-        bool secondaryWaits = input.Record is { Machine.HasSeed: true, Secondary.Stage: not InstanceStage.InSync }
+        bool secondaryWaits = input.Record is { Machine.HasSeed: true, Partner.Stage: not InstanceStage.InSync }
             && !HasStarted(input.Secondary);
         if (order.Token == input.Record.Primary?.Token)
         {

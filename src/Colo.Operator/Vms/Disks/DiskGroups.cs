@@ -18,8 +18,11 @@ internal sealed class DiskGroups : IVolumeInput
         watch.Cluster.VolumeChanged += OnVolume;
     }
 
-    public ValueTask<ReconcileRequest> AddAsync(ReconcileRequest request, VolumeSession session, CancellationToken token) =>
-        new(request with { Group = Of(session.Volume.Key), Vm = OwnerOf(session.Volume.Key)?.Metadata.Name });
+    public ValueTask<ReconcileRequest> AddAsync(ReconcileRequest request, VolumeSession session, CancellationToken token)
+    {
+        ProtectedVirtualMachine? vm = OwnerOf(session.Volume.Key);
+        return new(request with { Group = Of(session.Volume.Key), Vm = vm?.Metadata.Name, NodeHeldByVm = NodeHeldBy(vm) });
+    }
 
     /// <summary>Null unless the volume is one of several disks of a VM.</summary>
     private DiskGroup? Of(ObjectKey volume)
@@ -60,7 +63,7 @@ internal sealed class DiskGroups : IVolumeInput
     private void OnVm(ResourceChange<ProtectedVirtualMachine> change)
     {
         (ProtectedVirtualMachine? old, ProtectedVirtualMachine? now) = (change.Old?.Value, change.New?.Value);
-        if (old?.Metadata.Generation != now?.Metadata.Generation || NodeOf(old) != NodeOf(now))
+        if (old?.Metadata.Generation != now?.Metadata.Generation || NodeOf(old) != NodeOf(now) || NodeHeldBy(old) != NodeHeldBy(now))
         {
             QueueDisksOf(now ?? old!);
         }
@@ -83,6 +86,8 @@ internal sealed class DiskGroups : IVolumeInput
     }
 
     private static string? NodeOf(ProtectedVirtualMachine? vm) => (vm?.Status?.Record.Primary ?? vm?.Status?.Record.Secondary)?.Node;
+
+    private static string? NodeHeldBy(ProtectedVirtualMachine? vm) => vm?.Status?.HoldsNode == true ? NodeOf(vm) : null;
 
     private static (string? Primary, string? Secondary, SecondaryState? State, bool MayLeave) PlaceOf(ReplicatedVolumeStatus? status) =>
         (status?.CurrentPrimary, status?.CurrentSecondary, status?.SecondaryState, IsNextComplete(status));

@@ -1,5 +1,3 @@
-using System.Net;
-using System.Net.Sockets;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
@@ -31,45 +29,28 @@ internal static class ServiceManifests
             type = vm.Value.Spec.ServiceType,
             ipFamilyPolicy = "SingleStack",
             ipFamilies = (string[])["IPv4"],
-            ports = PodNetwork.PortsOf(vm.Value.Spec.Networks)
-                .Select(p => new { name = p.Port.EffectiveName, protocol = p.Port.Protocol, port = p.Port.Port, targetPort = p.PodPort }),
+            ports = ServiceEndpoint.PortsOf(vm.Value.Spec.Networks).Select(
+                p => new { name = p.Port.EffectiveName, protocol = p.Port.Protocol, port = p.Port.Port, targetPort = p.TargetPort }),
         },
     });
 
-    /// <returns>Null if no primary has an address and ports.</returns>
-    public static JsonNode? Slice(Resource<ProtectedVirtualMachine> vm, string serviceUid, IEnumerable<Resource<VmPod>> pods)
+    public static JsonNode Slice(ObjectKey vm, string serviceUid, ServiceEndpoint endpoint) => ToJson(new
     {
-        if (vm.Value.Status?.Record is not { Primary: { } primary, Machine: { } machine } || !PodNetwork.PortsOf(machine.Networks).Any()
-            || AddressOf(pods.FirstOrDefault(pod => pod.VmUid() == vm.Uid && pod.Token() == primary.Token)?.Value) is not { } address)
+        metadata = new
         {
-            return null;
-        }
-
-        return ToJson(new
-        {
-            metadata = new
+            name = SliceKeyOf(vm).Name,
+            labels = new JsonObject
             {
-                name = SliceKeyOf(vm.Key).Name,
-                labels = new JsonObject
-                {
-                    [Label] = vm.Key.Name,
-                    ["kubernetes.io/service-name"] = vm.Key.Name,
-                    ["endpointslice.kubernetes.io/managed-by"] = "operator.colo.dev",
-                },
-                ownerReferences = OwnedBy("v1", "Service", vm.Key.Name, serviceUid),
+                [Label] = vm.Name,
+                ["kubernetes.io/service-name"] = vm.Name,
+                ["endpointslice.kubernetes.io/managed-by"] = "operator.colo.dev",
             },
-            addressType = "IPv4",
-            endpoints = new[] { new { addresses = new[] { address }, nodeName = primary.Node, conditions = new { ready = true } } },
-            ports = PodNetwork.PortsOf(machine.Networks)
-                .Select(p => new { name = p.Port.EffectiveName, protocol = p.Port.Protocol, port = p.PodPort }),
-        });
-    }
-
-    /// <summary>A pod that has ended still shows its address, although another pod may have it by now.</summary>
-    private static string? AddressOf(VmPod? pod) => pod?.Status is { Phase: not ("Failed" or "Succeeded"), PodIPs: { } addresses }
-        ? addresses.Select(address => address.Ip)
-            .FirstOrDefault(text => IPAddress.TryParse(text, out IPAddress? ip) && ip.AddressFamily == AddressFamily.InterNetwork)
-        : null;
+            ownerReferences = OwnedBy("v1", "Service", vm.Name, serviceUid),
+        },
+        addressType = "IPv4",
+        endpoints = new[] { new { addresses = new[] { endpoint.Address }, nodeName = endpoint.Node, conditions = new { ready = true } } },
+        ports = endpoint.Ports.Select(p => new { name = p.Port.EffectiveName, protocol = p.Port.Protocol, port = p.TargetPort }),
+    });
 
     private static object[] OwnedBy(string apiVersion, string kind, string name, string uid) =>
         [new { apiVersion, kind, name, uid, controller = true }];

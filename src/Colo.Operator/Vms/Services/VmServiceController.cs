@@ -1,4 +1,5 @@
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
@@ -20,6 +21,7 @@ internal sealed class VmServiceController : IControllerSource, IReconciler, IDis
 
     private readonly VmWatch watch;
     private readonly EventRecorder events;
+    private readonly IReadOnlyList<string> subnets;
     private readonly WorkQueue queue;
     private readonly LabelledObjects services;
     private readonly LabelledObjects slices;
@@ -27,7 +29,7 @@ internal sealed class VmServiceController : IControllerSource, IReconciler, IDis
     public VmServiceController(
         IKubernetes api, VmWatch watch, EventRecorder events, OperatorOptions options, TimeProvider time, ILogger<VmServiceController> log)
     {
-        (this.watch, this.events) = (watch, events);
+        (this.watch, this.events, subnets) = (watch, events, options.Vm.ServiceSubnets);
         queue = new("vmservice", new WorkQueueOptions { MaxDelay = ObstacleRecheck }, time);
         services = new(api, TypeOf("", "services", "Service"), options.WatchNamespaces, time, log);
         slices = new(api, TypeOf("discovery.k8s.io", "endpointslices", "EndpointSlice"), options.WatchNamespaces, time, log);
@@ -46,7 +48,7 @@ internal sealed class VmServiceController : IControllerSource, IReconciler, IDis
             return ReconcileResult.Done;
         }
 
-        if (!PodNetwork.PortsOf(vm.Value.Spec.Networks).Any())
+        if (!ServiceEndpoint.PortsOf(vm.Value.Spec.Networks).Any())
         {
             await DeleteSliceAsync(key, token);
             await services.DeleteAsync(key, key.Name, token);
@@ -57,9 +59,10 @@ internal sealed class VmServiceController : IControllerSource, IReconciler, IDis
         Resource<JsonElement>? service = services.Cached(key);
         bool isDone = vm.IsBeingDeleted || await TryAsync(
             vm, $"Service {key.Name}", async () => service = await services.ApplyAsync(key, ServiceManifests.Service(vm), token));
-        if (service is not null && ServiceManifests.Slice(vm, service.Uid, watch.PodsOf(key)) is { } slice)
+        if (service is not null && FindEndpoint(vm) is { } endpoint)
         {
             ObjectKey sliceKey = ServiceManifests.SliceKeyOf(key);
+            JsonNode slice = ServiceManifests.Slice(key, service.Uid, endpoint);
             isDone &= await TryAsync(vm, $"EndpointSlice {sliceKey.Name}", () => slices.ApplyAsync(sliceKey, slice, token));
         }
         else
@@ -74,6 +77,31 @@ internal sealed class VmServiceController : IControllerSource, IReconciler, IDis
     {
         watch.Changed -= queue.Add;
         queue.Dispose();
+    }
+
+    private ServiceEndpoint? FindEndpoint(Resource<ProtectedVirtualMachine> vm)
+    {
+        if (ServiceEndpoint.NetworkOutsidePods(vm.Value.Spec.Networks) is not { } network)
+        {
+            return ServiceEndpoint.OfPod(vm, watch.PodsOf(vm.Key));
+        }
+
+        if (vm.Value.Status is not { Record: { } record } status || (record.Primary ?? record.Secondary) is null)
+        {
+            return null;
+        }
+
+        IReadOnlyList<string> addresses = network.Address is { } named ? [named] : status.Addresses ?? [];
+        ServiceEndpoint? endpoint = ServiceEndpoint.OfGuest(network, addresses, subnets);
+        if (endpoint is null && (addresses.Count > 0 || subnets.Count == 0))
+        {
+            events.Record(
+                VmWatch.Type.ReferenceTo(vm), EventType.Warning, VmEventReason.ServiceFailed,
+                $"the Service {vm.Key.Name} has no endpoint, because no address of the guest is in the chart's vm.serviceSubnets. "
+                + "An administrator can add the subnet there");
+        }
+
+        return endpoint;
     }
 
     private Task DeleteSliceAsync(ObjectKey vm, CancellationToken token) =>

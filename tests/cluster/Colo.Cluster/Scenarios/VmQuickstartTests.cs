@@ -64,13 +64,14 @@ public sealed class VmQuickstartTests(KubeCluster cluster) : Scenario(cluster)
     }
 
     /// <summary>Creates an ssh with a key and known hosts of its own. It rejects a host key that has changed.</summary>
-    private static async Task<string> CreateSshAsync(TempDirectory user)
+    internal static async Task<string> CreateSshAsync(TempDirectory user, bool readsInput = false)
     {
         (await Tool.RunAsync("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", user.File("key"))).EnsureSuccess();
         await File.WriteAllTextAsync(user.File("ssh"),
             $"""
             #!/bin/sh
-            exec /usr/bin/ssh -n -F none -i '{user.File("key")}' -oUserKnownHostsFile='{user.File("known_hosts")}' -oIdentityAgent=none \
+            exec /usr/bin/ssh {(readsInput ? "" : "-n")} -F none -i '{user.File("key")}' \
+              -oUserKnownHostsFile='{user.File("known_hosts")}' -oIdentityAgent=none \
               -oStrictHostKeyChecking=accept-new -oBatchMode=yes -oConnectTimeout=15 -oServerAliveInterval=20 "$@"
             """);
         (await Tool.RunAsync("chmod", "+x", user.File("ssh"))).EnsureSuccess();

@@ -201,7 +201,9 @@ public sealed class VmTests(KubeCluster cluster) : Scenario(cluster)
 
         VmStatus status = await vm.WaitAsync("VolumeMissing", s => s.Reason == "VolumeMissing");
 
-        status.Conditions.ShouldAllBe(c => c.Status == "False" && c.Message.Contains($"the volume {vm.Name}-boot does not exist"));
+        status.Conditions.ShouldAllBe(c => c.Status == "False");
+        status.Conditions.Where(c => c.Type != ConditionType.Migratable)
+            .ShouldAllBe(c => c.Message.Contains($"the volume {vm.Name}-boot does not exist"));
         Measurements.Add(status.Message);
         await vm.ApplyVolumesAsync();
         await vm.WaitProtectedAsync(vm.First, vm.Second);
@@ -282,7 +284,7 @@ public sealed class VmTests(KubeCluster cluster) : Scenario(cluster)
         "node.sh", "sh", node.Name, "sh", "-c",
         $"echo boot | socat -t 5 - TCP:{RecordClient.GuestAddress}:{RecordClient.Port},connect-timeout=5 || true")).Trim().Length > 0;
 
-    private static async Task<RunningTool> ColoctlAsync(params string[] arguments) => RunningTool.Start(
+    internal static async Task<RunningTool> ColoctlAsync(params string[] arguments) => RunningTool.Start(
         ClusterSettings.Plugin,
         ["vm", .. arguments, "--kubeconfig", ClusterSettings.Kubeconfig],
         new Dictionary<string, string> { ["PATH"] = Path.GetDirectoryName(await KubePrograms.PathOfAsync("kubectl"))! });

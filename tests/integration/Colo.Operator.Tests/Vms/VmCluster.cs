@@ -47,7 +47,8 @@ public sealed class VmCluster(KubeApiServerFixture kube) : IAsyncLifetime
     }
 
     public void StartOperator(string image) =>
-        Operator = Cluster.StartOperator($"--vm-image={image}", "--vm-allowed-bridges=br0", "--vm-accelerator=tcg");
+        Operator = Cluster.StartOperator(
+            $"--vm-image={image}", "--vm-allowed-bridges=br0", "--vm-service-subnets=192.0.2.0/24", "--vm-accelerator=tcg");
 
     public async Task<string> CreateAsync(string name, string volume, string more = "")
     {

@@ -44,6 +44,26 @@ public sealed class VmServiceTests(VmCluster vms) : IClassFixture<VmCluster>, ID
     }
 
     [Fact]
+    public async Task The_Service_of_a_bridged_VM_leads_only_into_the_allowed_subnets_and_can_change_while_it_runs()
+    {
+        await vms.Cluster.CreateVolumeAsync("lan");
+        await vms.CreateAsync("lan", "lan", ", 'networks': [{'name': 'lan', 'bridge': 'br0'}]");
+        await vms.StatusAsync("lan", s => s.Record.Primary is not null, "has a primary");
+
+        await SetAddressAsync("192.0.2.7");
+        JsonNode slice = await vms.PodAsync($"{Slices}/lan-colo-vm", _ => true, "exists");
+        ((string?)slice["endpoints"]![0]!["addresses"]![0], PortsOf(slice)).ShouldBe(("192.0.2.7", "22-tcp 22/TCP"));
+
+        await SetAddressAsync("10.244.1.5");
+        await vms.Cluster.EventAsync("lan", "ServiceFailed");
+        await Eventually.TrueAsync(async () => !await vms.ExistsAsync($"{Slices}/lan-colo-vm"), "the endpoint is gone");
+
+        Task SetAddressAsync(string address) => vms.SendAsync(
+            HttpMethod.Patch, $"{vms.Vms}/lan",
+            $"{{'spec': {{'networks': [{{'name': 'lan', 'bridge': 'br0', 'address': '{address}', 'ports': [{{'port': 22}}]}}]}}}}");
+    }
+
+    [Fact]
     public async Task A_foreign_Service_is_left_alone()
     {
         JsonNode before =

@@ -1,0 +1,236 @@
+using Colo.Contracts;
+
+namespace Colo.Control;
+
+// The rules of a live migration. One change of the record decides whether the source or the target continues.
+public static partial class VmPlanner
+{
+    /// <summary>A drain waits this long for a migration that cannot begin. The time in which a disk is copied does not count.</summary>
+    public static readonly TimeSpan MigrationWait = TimeSpan.FromMinutes(5);
+
+    /// <summary>After this many failures, a drain reboots the VM.</summary>
+    private const int MaxMigrationAttempts = 2;
+
+    /// <summary>True if a drain or an evacuation must wait for the VM. A secondary VM takes over during the eviction.</summary>
+    public static bool HoldsNode(VmInput input) =>
+        input is { WantsToRun: true, Record: { Primary: not null, ShutdownTime: null } record }
+        && (input.Spec.Migration.Fallback == MigrationFallback.Block || record.Migration is not null
+            || (record.Secondary?.Stage != InstanceStage.InSync && LastingObstacle(record) is null
+                && !HasGivenUpMigrating(input) && input.KeptFromMigratingFor < MigrationWait));
+
+    /// <summary>Why the VM must leave its node, or null.</summary>
+    public static string? ReasonToLeave(VmInput input) => input.Record.Primary?.Node switch
+    {
+        null => null,
+        var node when !input.AcceptsVms(node) => $"{node} is cordoned or excluded",
+        var node when input.Disks.All(disk => disk.IsProtected) && DiskWithoutCopyOn(input, node) is { } disk =>
+            $"the volume {disk.Volume} has left {node}",
+        _ => null,
+    };
+
+    /// <summary>The VM must leave, and waits for something that may never end.</summary>
+    public static bool IsKeptFromMigrating(VmInput input) =>
+        input.Record.Migration is null && !input.Disks.Any(disk => disk.IsBeingCopied)
+        && (input.Record.Secondary is not null || ObstacleToMigration(input) is not null);
+
+    /// <summary>Why a migration cannot begin now, or null.</summary>
+    internal static VmReason? ObstacleToMigration(VmInput input) =>
+        input is not
+        {
+            Record: { Primary: { } primary, ShutdownTime: null, Failover: null },
+            Primary: { Answers: true, State: VmState.Running or VmState.Copying or VmState.Protected },
+        }
+            ? new(VmStatusReason.NotRunning, "it does not run steadily")
+        : LastingObstacle(input.Record) is { } lasting ? lasting
+        : input.Primary.Hosted is not { State: HostedState.Present, IsKeeperUpgrading: false }
+            ? new(VmStatusReason.NotRunning, "its pod is being deleted or upgraded")
+        : input.StalledDisk is { } stalled ? new(VmStatusReason.DiskStalled, $"it waits for the volume {stalled.Volume}")
+        : input.Disks.Select(disk => disk.Obstacle).OfType<VmReason>().FirstOrDefault() is { } ofDisk ? ofDisk
+        : DestinationOf(input) is not { } node
+            ? new(VmStatusReason.NeedsSecondNode, $"no schedulable node besides {primary.Node} has a copy of each disk")
+        : input.Disks.FirstOrDefault(disk => disk.Primary != node && !disk.IsProtected) is { } behind
+            ? new(VmStatusReason.NeedsSecondNode, $"the volume {behind.Volume} is not in sync on {node}")
+        : null;
+
+    /// <summary>If both nodes are drained, the VM joins the primary of its disks. Its own copy can then move to a third node.</summary>
+    internal static string? DestinationOf(VmInput input)
+    {
+        string[] nodes =
+        [
+            .. new[] { input.Disks[0].Primary, input.Disks[0].Secondary }
+                .Where(node => node.Length > 0 && node != input.Record.Primary?.Node && DiskWithoutCopyOn(input, node) is null),
+        ];
+        return nodes.FirstOrDefault(input.AcceptsVms)
+            ?? nodes.FirstOrDefault(node => ReasonToLeave(input) is not null && input.Disks.All(disk => disk.Primary == node));
+    }
+
+    /// <summary>The endpoint of the target, as soon as the source may use it.</summary>
+    internal static VmEndpoint EndpointOfTarget(VmInput input) =>
+        input is { Secondary.Report.Endpoint: { } endpoint, Primary.Report.Qemu.Length: > 0 } && VmHardware.DifferenceOfNodes(input) is null
+            ? endpoint
+            : new();
+
+    private static VmReason? LastingObstacle(VmRecord record) => record.Machine switch
+    {
+        { Cpu: { DependsOnNode: true } cpu } => new(
+            VmStatusReason.ProcessorOfNode,
+            $"the CPU model {cpu.Model} depends on the node. Stop the VM, and name a model in spec.cpu.model"),
+        { Type: not null } => null,
+        _ => new(VmStatusReason.KeeperOutdated, "its keeper is too old. That is upgraded once the VM is Protected, or at the next boot"),
+    };
+
+    private static bool HasGivenUpMigrating(VmInput input) =>
+        input.Spec.Migration.Fallback == MigrationFallback.Reboot && input.Record.MigrationFailure?.Count >= MaxMigrationAttempts;
+
+    private static VmPlan? AdvanceMigration(VmInput input)
+    {
+        VmRecord record = input.Record;
+        if (record.Migration is not { } migration)
+        {
+            return record.MigrationFailure is not null && ReasonToLeave(input) is null
+                ? Change(record with { MigrationFailure = null })
+                : null;
+        }
+
+        if (record.Primary is null)
+        {
+            return FailMigration(
+                input, record.PrimaryFailure is { } end && end.Time >= migration.StartTime ? end.Message : "the VM has stopped");
+        }
+
+        if (migration.Target is not { } target)
+        {
+            return input.Primary.State == VmState.Running ? CompleteMigration(input, migration) : null;
+        }
+
+        if (FaultOfMigration(input, target) is { } fault)
+        {
+            return FailMigration(input, fault);
+        }
+
+        if (target.Stage == InstanceStage.Launching && input.Secondary.Answers)
+        {
+            return Change(record with { Migration = migration with { Target = target with { Stage = InstanceStage.Started } } });
+        }
+
+        // The target's report is not enough, because QEMU resumes a source that has missed the end of the copy.
+        // A source that has reported the end continues only after the record has dropped this target.
+        return input.Secondary is { Answers: true, State: VmState.Migrated }
+            && SourceReportOn(input, target) is { State: VmState.Migrated } source
+            ? Change(record with
+            {
+                Term = record.Term + 1,
+                Primary = target,
+                Machine = record.Machine! with { Image = migration.Image },
+                MigrationFailure = null,
+                Migration = migration with
+                {
+                    Target = null,
+                    BytesPerSecond = source.Migration?.BytesPerSecond,
+                    Pause = WithinMigration(input, source.Migration?.LastPass?.ToTimeSpan()),
+                },
+            })
+            : null;
+    }
+
+    private static string? FaultOfMigration(VmInput input, VmInstance target)
+    {
+        (ObservedInstance seen, VmReport? source, string node) = (input.Secondary, SourceReportOn(input, target), target.Node);
+        TimeSpan patience = input.Spec.Protection.HeartbeatTimeout;
+        return input.Record is not { ShutdownTime: null, Failover: null } ? "the guest shuts down"
+            : EndOf(target, seen, input.Now) is { } end && source?.Migration?.Fault is null or "" ? $"the target on {node} has ended: {end}"
+            : source?.Migration?.Fault is [_, ..] fault ? fault
+            : source?.State == VmState.Running ? "the source has ended the copy"
+            : seen.Hosted?.State == HostedState.Terminating ? $"the pod of the target on {node} is being deleted"
+            : (target.Stage == InstanceStage.Launching ? seen.AgentSilentFor : seen.SilentFor) >= patience
+                ? $"the target on {node} does not answer"
+            : source is { State: VmState.Migrated } && source.Migration?.Waiting?.ToTimeSpan() > patience
+                && seen is { Answers: true, State: not VmState.Migrated }
+                ? $"the target on {node} has not confirmed the end of the copy"
+            : VmHardware.DifferenceOfNodes(input);
+    }
+
+    private static VmReport? SourceReportOn(VmInput input, VmInstance target) =>
+        input.Primary.Report is { } report && report.SecondaryToken == target.Token ? report : null;
+
+    private static VmPlan CompleteMigration(VmInput input, VmMigration migration)
+    {
+        VmMigration done = migration with
+        {
+            Duration = WithinMigration(input, TimeSpan.MaxValue),
+            Pause = WithinMigration(input, migration.Pause?.Value + input.Primary.Report!.Migration?.Waiting?.ToTimeSpan()),
+        };
+        return Change(
+            input.Record with { Migration = null, LastMigration = done },
+            new(VmEventReason.MigrationCompleted, $"The VM has {done.DescribeResult()}"));
+    }
+
+    private static VmPlan FailMigration(VmInput input, string fault) => Change(
+        EndMigration(input, fault) with
+        {
+            MigrationFailure = ReasonToLeave(input) is null ? null : Failure(input, fault, input.Record.MigrationFailure?.Count ?? 0),
+        },
+        new(VmEventReason.MigrationFailed, $"The migration to {input.Record.Migration!.Node} has failed: {fault}", IsWarning: true));
+
+    private static VmRecord EndMigration(VmInput input, string failure) => input.Record.Migration is not { } migration
+        ? input.Record
+        : input.Record with
+        {
+            Migration = null,
+            LastMigration = migration with
+            {
+                Target = null,
+                Pause = null,
+                Duration = WithinMigration(input, TimeSpan.MaxValue),
+                Failure = failure,
+            },
+        };
+
+    /// <summary>A keeper may report any time, and the clock of another operator may differ.</summary>
+    private static Duration WithinMigration(VmInput input, TimeSpan? time) => new(TimeSpan.FromMilliseconds(
+        (long)Math.Max(0, Math.Min(time?.TotalMilliseconds ?? 0, (input.Now - input.Record.Migration!.StartTime).TotalMilliseconds))));
+
+    private static VmPlan? LeaveNode(VmInput input) =>
+        input.Record is { Migration: null, Secondary: null } record && ReasonToLeave(input) is { } reason
+        && ObstacleToMigration(input) is null && !HasGivenUpMigrating(input)
+        && !(record.MigrationFailure is { } failure && BacksOff(failure, input.Now)) && input.TryReserveMigration()
+            ? BeginMigration(input, reason, record.Machine!.Image)
+            : null;
+
+    private static VmPlan BeginMigration(VmInput input, string reason, string image)
+    {
+        VmInstance target = NewInstance(input, DestinationOf(input)!);
+        return Change(
+            input.Record with
+            {
+                LastToken = target.Token,
+                Secondary = null,
+                Migration = new() { Node = target.Node, Reason = reason, StartTime = input.Now, Image = image, Target = target },
+            },
+            new(VmEventReason.MigrationStarted, $"The VM migrates to {target.Node}, because {reason}"));
+    }
+
+    private static string? RefusalOfMigrationRequest(VmInput input, string verb) => (verb, input.Record.Migration) switch
+    {
+        (VmRequest.CancelMigration, null) => "no migration is in progress",
+        (VmRequest.CancelMigration, { Target: null }) => "the target has taken over already",
+        (VmRequest.CancelMigration, _) => ReasonToLeave(input) is { } reason ? $"the migration would begin again, because {reason}" : null,
+        (_, { } running) => $"the VM is migrating to {running.Node} already",
+        _ when ObstacleToMigration(input) is { } obstacle => obstacle.Message,
+        _ => input.TryReserveMigration() ? null : "other VMs of this namespace are leaving the node. Try again when they have",
+    };
+
+    private static VmPlan AcceptMigrationRequest(VmInput input, RequestStatus answer)
+    {
+        VmPlan plan = answer.Verb switch
+        {
+            VmRequest.Migrate => BeginMigration(input, "that was requested", input.Record.Machine!.Image),
+            VmRequest.Upgrade => BeginMigration(input, "the current QEMU was requested", input.Image),
+            _ => Change(
+                EndMigration(input, "it was cancelled"),
+                new(VmEventReason.RequestAccepted, $"The migration to {input.Record.Migration!.Node} is cancelled")),
+        };
+        answer = answer with { Outcome = RequestOutcome.Accepted, Message = plan.Event!.Message };
+        return plan with { Next = plan.Next! with { LastRequest = answer } };
+    }
+}

@@ -1,0 +1,82 @@
+using System.Net;
+using System.Security.Cryptography;
+using System.Text.Json.Nodes;
+using Colo.Contracts;
+using Colo.Linux;
+
+namespace Colo.VmKeeper;
+
+/// <summary>The QMP commands that a lockstep and a live migration share. Both begin with a copy of the memory over TLS.</summary>
+internal sealed class MemoryCopy(QmpClient monitor, VmDirectory directory)
+{
+    /// <summary>The ID of the object with the key. It ends with a lockstep, like all objects with its prefix.</summary>
+    public const string Key = Lockstep.Pair + "key";
+
+    /// <summary>QEMU's default of 128 MiB/s would only make the copy longer.</summary>
+    public const long UnlimitedBytesPerSecond = 10L << 30;
+
+    /// <summary>QEMU's default for the last pass, during which the guest is paused.</summary>
+    public const int LongestLastPassMilliseconds = 300;
+
+    private const int KeyBytes = 32;
+
+    /// <summary>With a pre-shared key, GnuTLS would choose ChaCha20, for which processors have no instructions.</summary>
+    private const string Ciphers = "NORMAL:-CIPHER-ALL:+AES-128-GCM";
+
+    /// <summary>auto-converge slows down a guest that changes its memory faster than it is copied.</summary>
+    private static readonly string[] Capabilities = ["return-path", "auto-converge", "pause-before-switchover", "events"];
+
+    /// <summary>On the receiver. The ports are still missing.</summary>
+    public static VmEndpoint NewEndpoint(string address, VmOrder order) => new()
+    {
+        Address = address,
+        Key = RandomNumberGenerator.GetHexString(2 * KeyBytes, lowercase: true),
+        ComparesPackets = order.ComparePackets,
+        OmitsDescription = order.MayOmitDescription,
+    };
+
+    /// <exception cref="IOException">The endpoint is invalid.</exception>
+    public static IPEndPoint AddressOf(VmEndpoint receiver, int packetPorts) =>
+        IPAddress.TryParse(receiver.Address, out IPAddress? address) && receiver.PacketPorts.Count == packetPorts
+        && receiver.Key.Length == 2 * KeyBytes && receiver.Key.All(char.IsAsciiHexDigit)
+            ? new(address, (ushort)receiver.MigrationPort)
+            : throw new IOException("the secondary has not named a valid endpoint");
+
+    /// <param name="migration">The answer to query-migrate.</param>
+    public static bool IsOver(QmpValue migration) =>
+        migration["status"].OptionalText is null or "none" or "completed" or "failed" or "cancelled";
+
+    public static IOException FailureOf(QmpValue migration) =>
+        new($"the memory could not be copied: {migration["error-desc"].OptionalText ?? migration["status"].OptionalText}");
+
+    /// <summary>Sets everything that an earlier copy may have left.</summary>
+    /// <param name="side">Either server or client.</param>
+    public async Task PrepareAsync(VmEndpoint endpoint, string side, bool isLockstep, CancellationToken token)
+    {
+        // Otherwise each checkpoint appends a description of all devices to a buffer, until the primary runs out of memory.
+        await monitor.RunAsync(
+            "qom-set", new() { ["path"] = "/machine", ["property"] = "suppress-vmdesc", ["value"] = endpoint.OmitsDescription }, token);
+        PrivateFile.Replace(Path.Combine(directory.Qemu, "keys.psk"), $"qemu:{endpoint.Key}\n");
+        await monitor.TryRunAsync("object-del", new() { ["id"] = Key }, token);
+        await monitor.RunAsync(
+            "object-add",
+            new() { ["qom-type"] = "tls-creds-psk", ["id"] = Key, ["dir"] = ".", ["endpoint"] = side, ["priority"] = Ciphers }, token);
+        JsonArray capabilities = [.. Capabilities.Select(name => Capability(name, isOn: true)), Capability("x-colo", isLockstep)];
+        await monitor.RunAsync("migrate-set-capabilities", new() { ["capabilities"] = capabilities }, token);
+
+        // QEMU requires a host name, although a pre-shared key needs none.
+        await monitor.RunAsync("migrate-set-parameters", new() { ["tls-creds"] = Key, ["tls-hostname"] = "secondary" }, token);
+        await LimitAsync(UnlimitedBytesPerSecond, LongestLastPassMilliseconds, token);
+
+        static JsonNode Capability(string name, bool isOn) => new JsonObject { ["capability"] = name, ["state"] = isOn };
+    }
+
+    public Task LimitAsync(long bytesPerSecond, int lastPassMilliseconds, CancellationToken token) => monitor.RunAsync(
+        "migrate-set-parameters", new() { ["max-bandwidth"] = bytesPerSecond, ["downtime-limit"] = lastPassMilliseconds }, token);
+
+    public Task<QmpValue> QueryAsync(CancellationToken token) => monitor.RunAsync("query-migrate", null, token);
+
+    /// <summary>Call this in the state pre-switchover, in which the guest is paused.</summary>
+    public Task SendLastPassAsync(CancellationToken token) =>
+        monitor.RunAsync("migrate-continue", new() { ["state"] = "pre-switchover" }, token);
+}
