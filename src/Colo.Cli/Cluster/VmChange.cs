@@ -35,9 +35,16 @@ internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeRe
     public static VmChange Restart(ProtectedVirtualMachine vm, DateTimeOffset now) =>
         Request(VmRequest.Restart, vm, now) with { Timeout = vm.Spec.ShutdownTimeout.Value + BootTimeout };
 
-    public static VmChange Migrate(string verb, ProtectedVirtualMachine vm, DateTimeOffset now) => verb == VmRequest.CancelMigration
-        ? Request(verb, vm, now)
-        : Request(verb, vm, now) with { Timeout = BootTimeout + vm.Spec.CopyTimeout };
+    /// <summary>A later request, such as a cancellation, replaces the answer to this one. The migration's own result stays.</summary>
+    public static VmChange Migrate(string verb, ProtectedVirtualMachine vm, DateTimeOffset now)
+    {
+        (VmChange request, VmRecord before) = (Request(verb, vm, now), vm.Status?.Record ?? new());
+        return verb == VmRequest.CancelMigration ? request : request with
+        {
+            Timeout = BootTimeout + vm.Spec.CopyTimeout,
+            ResultIn = status => request.ResultIn(status) ?? (before.Migration is null ? ResultOfMigration(before, status) : null),
+        };
+    }
 
     public static VmChange Protect() => new(
         Protection(new() { ["mode"] = nameof(ProtectionMode.Lockstep), ["suspended"] = false }),

@@ -56,12 +56,6 @@ internal static class VmNetworkRules
 {
     public const string AddressPattern = $"^({Octet}[.]){{3}}{Octet}$";
 
-    /// <summary>Outside the pod network, ports and address concern only the Service.</summary>
-    public const string HaveSameDevicesCel =
-        "self.networks.map(n, n.name) == oldSelf.networks.map(n, n.name) && self.networks.all(n, oldSelf.networks.exists(o, o == n"
-        + $" || !({IsPodNetwork}) && o.name == n.name && o.model == n.model && o.?mac == n.?mac && o.?bridge == n.?bridge"
-        + " && o.?networkAttachmentDefinition == n.?networkAttachmentDefinition))";
-
     private const string IsPodNetwork = "!has(n.bridge) && !has(n.networkAttachmentDefinition)";
     private const string Octet = "(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])";
 
@@ -92,6 +86,16 @@ internal static class VmNetworkRules
             s => s.Networks.All(n => n.Ports.All(a =>
                 n.Ports.Count(b => (a.Port, a.Protocol) == (b.Port, b.Protocol) || a.EffectiveName == b.EffectiveName) == 1))),
     ];
+
+    /// <summary>Outside the pod network, ports and address concern only the Service. The API server finds map() too costly.</summary>
+    public static string HaveSameDevicesCel { get; } =
+        "self.networks.size() == oldSelf.networks.size() && [0, 1, 2, 3].all(i, i >= self.networks.size()"
+        + " || self.networks[i] == oldSelf.networks[i]"
+        + " || (has(self.networks[i].bridge) || has(self.networks[i].networkAttachmentDefinition))"
+        + string.Concat(new[] { "name", "model", "mac", "bridge", "networkAttachmentDefinition" }.Select(name =>
+            $" && (has(self.networks[i].{name}) ? has(oldSelf.networks[i].{name}) && self.networks[i].{name} == oldSelf.networks[i].{name}"
+            + $" : !has(oldSelf.networks[i].{name}))"))
+        + ")";
 
     public static bool HaveSameDevices(VmSpec old, VmSpec now) =>
         old.Networks.Select(DeviceOf).SequenceEqual(now.Networks.Select(DeviceOf));
