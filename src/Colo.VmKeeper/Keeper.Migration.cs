@@ -52,7 +52,7 @@ internal sealed partial class Keeper
         try
         {
             // Ordinary commands wait while QEMU sends its last pass to a dead node.
-            state = await migration.AdvanceAsync(current, HasRecentOrder, token).WaitAsync(CopyStallTimeout, token);
+            state = await migration.AdvanceAsync(current, HasRecentOrder && !current.IsStale, token).WaitAsync(CopyStallTimeout, token);
         }
         catch (TimeoutException e)
         {

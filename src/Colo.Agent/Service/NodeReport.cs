@@ -40,6 +40,7 @@ public sealed class NodeReport(
             CanFill = true,
             CanImport = true,
             CanMove = true,
+            CanHandOver = true,
             CanSnapshot = true,
             BufferMemoryBytes = memory.TotalBytes,
             BufferMemoryReservedBytes = memory.ReservedBytes,

@@ -84,6 +84,9 @@ public sealed record VmRecord
     /// <summary>The hardware with which the VM has booted.</summary>
     public VmMachine? Machine { get; init; }
 
+    /// <summary>The last machine type with which a QEMU has run. The next boot keeps it.</summary>
+    public string? MachineType { get; init; }
+
     /// <summary>The instance that is connected to the network and writes to the disks.</summary>
     public VmInstance? Primary { get; init; }
 

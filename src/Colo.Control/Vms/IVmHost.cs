@@ -24,6 +24,12 @@ public interface IVmHost
     /// <summary>False if the node is cordoned or excluded.</summary>
     bool AcceptsVms(string node);
 
+    /// <summary>False if the node's agent is too old for a migration.</summary>
+    bool CanHandOver(string node) => true;
+
+    /// <summary>True if an administrator lets a drain of the node end, whatever still needs it.</summary>
+    bool IsDrainAllowed(string node) => false;
+
     /// <summary>False while too many other VMs leave the node. A reservation ends with a reconcile that stores no migration.</summary>
     bool TryReserveMigration(string node) => true;
 

@@ -14,6 +14,9 @@ internal sealed class KeeperLink : IAsyncDisposable
     /// <summary>Each answer with news causes a reconcile, and a faulty node may have news all the time.</summary>
     private static readonly TimeSpan ShortestCallInterval = TimeSpan.FromMilliseconds(50);
 
+    /// <summary>A VM that migrates is reconciled five times a second, unless the operator has lost the API server.</summary>
+    private static readonly TimeSpan StaleAfter = TimeSpan.FromSeconds(2);
+
     /// <summary>An IPv6 address, a key and nine ports take less than 200 bytes.</summary>
     private const int MaxEndpointBytes = 256;
 
@@ -29,10 +32,12 @@ internal sealed class KeeperLink : IAsyncDisposable
     private long? silentSince;
     private long? agentSilentSince;
     private long failedAt;
+    private long sentAt;
 
     public KeeperLink(IAgents agents, string node, VmOrder first, TimeProvider time, Action changed)
     {
         (this.agents, this.node, order, this.time, this.changed) = (agents, node, first, time, changed);
+        sentAt = time.GetTimestamp();
         running = Task.Run(RunAsync);
     }
 
@@ -68,6 +73,7 @@ internal sealed class KeeperLink : IAsyncDisposable
     {
         lock (guard)
         {
+            sentAt = time.GetTimestamp();
             if (!Equals(next, order))
             {
                 _ = replaced.CancelAsync();
@@ -99,6 +105,7 @@ internal sealed class KeeperLink : IAsyncDisposable
             lock (guard)
             {
                 (next, token) = (order?.Clone(), replaced.Token);
+                next?.IsStale = next.Goal == VmGoal.Migrate && time.GetElapsedTime(sentAt) > StaleAfter;
             }
 
             if (next is null)

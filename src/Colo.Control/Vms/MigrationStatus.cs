@@ -43,7 +43,7 @@ internal static class MigrationStatus
         !VmPlanner.HoldsNode(input) || VmPlanner.ReasonToLeave(input) is null ? null
         : input.Record.Migration is { } migration
             ? $"It migrates to {migration.Node}" + (ProgressOf(input) is { } progress ? $": {progress.Describe()}" : "")
-        : Hindrance(input) + (input.Spec.Migration.Fallback == MigrationFallback.Block
+        : Hindrance(input) + (input.BlocksDrains
             ? ". To let it reboot instead, set spec.migration.fallback to Reboot"
             : $". If no migration begins within {new Duration(VmPlanner.MigrationWait)}, the VM reboots");
 

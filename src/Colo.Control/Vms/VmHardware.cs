@@ -11,7 +11,7 @@ internal static partial class VmHardware
     public static VmMachine Of(VmInput input) => new()
     {
         Image = input.Image,
-        Type = input.Spec.MachineType == VmRules.NewestMachineType ? null : input.Spec.MachineType ?? input.Record.Machine?.Type,
+        Type = input.Spec.MachineType == VmRules.NewestMachineType ? null : input.Spec.MachineType ?? input.Record.MachineType,
         HardwareVersion = input.Spec.EffectiveHardwareVersion,
         Firmware = input.Spec.Firmware,
         Offloads = input.Spec is { EffectiveHardwareVersion: > 1, Protection.Mode: ProtectionMode.Restart }

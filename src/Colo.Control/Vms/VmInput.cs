@@ -25,8 +25,16 @@ public sealed record VmInput(string Uid, VmSpec Spec, VmRecord Record, IReadOnly
     /// <summary>How long <see cref="VmPlanner.IsCutOffFromDisks"/> has been true without a break.</summary>
     public TimeSpan CutOffFor { get; init; }
 
-    /// <summary>How long <see cref="VmPlanner.IsKeptFromMigrating"/> has been true in all since the VM has had to leave its node.</summary>
+    /// <summary>How long <see cref="VmPlanner.IsKeptFromMigrating"/> has been true without a break.</summary>
     public TimeSpan KeptFromMigratingFor { get; init; }
+
+    /// <inheritdoc cref="IVmHost.CanHandOver"/>
+    public Func<string, bool> CanHandOver { get; init; } = _ => true;
+
+    /// <summary>An administrator lets a drain of the primary's node end.</summary>
+    public bool IsDrainAllowed { get; init; }
+
+    public bool BlocksDrains => Spec.Migration.Fallback == MigrationFallback.Block && !IsDrainAllowed;
 
     /// <inheritdoc cref="IVmHost.TryReserveMigration"/>
     public Func<bool> TryReserveMigration { get; init; } = () => true;

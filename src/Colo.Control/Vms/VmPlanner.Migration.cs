@@ -13,10 +13,10 @@ public static partial class VmPlanner
 
     /// <summary>True if a drain or an evacuation must wait for the VM. A secondary VM takes over during the eviction.</summary>
     public static bool HoldsNode(VmInput input) =>
-        input is { WantsToRun: true, Record: { Primary: not null, ShutdownTime: null } record }
-        && (input.Spec.Migration.Fallback == MigrationFallback.Block || record.Migration is not null
-            || (record.Secondary?.Stage != InstanceStage.InSync && LastingObstacle(record) is null
-                && !HasGivenUpMigrating(input) && input.KeptFromMigratingFor < MigrationWait));
+        input is { WantsToRun: true, Record: { Primary: not null, ShutdownTime: null } }
+        && input.Record.Secondary?.Stage != InstanceStage.InSync
+        && (input.BlocksDrains || input.Record.Migration is not null
+            || (LastingObstacle(input.Record) is null && !HasGivenUpMigrating(input) && !HasWaitedEnough(input)));
 
     /// <summary>Why the VM must leave its node, or null.</summary>
     public static string? ReasonToLeave(VmInput input) => input.Record.Primary?.Node switch
@@ -30,7 +30,7 @@ public static partial class VmPlanner
 
     /// <summary>The VM must leave, and waits for something that may never end.</summary>
     public static bool IsKeptFromMigrating(VmInput input) =>
-        input.Record.Migration is null && !input.Disks.Any(disk => disk.IsBeingCopied)
+        input.Record.Migration is null && ReasonToLeave(input) is not null && !input.Disks.Any(disk => disk.IsBeingCopied)
         && (input.Record.Secondary is not null || ObstacleToMigration(input) is not null);
 
     /// <summary>Why a migration cannot begin now, or null.</summary>
@@ -50,6 +50,8 @@ public static partial class VmPlanner
             ? new(VmStatusReason.NeedsSecondNode, $"no schedulable node besides {primary.Node} has a copy of each disk")
         : input.Disks.FirstOrDefault(disk => disk.Primary != node && !disk.IsProtected) is { } behind
             ? new(VmStatusReason.NeedsSecondNode, $"the volume {behind.Volume} is not in sync on {node}")
+        : input.Disks.Select(disk => disk.Primary).Append(node).FirstOrDefault(each => !input.CanHandOver(each)) is { } old
+            ? new(VmStatusReason.AgentOutdated, $"the agent on {old} is not upgraded yet")
         : null;
 
     /// <summary>If both nodes are drained, the VM joins the primary of its disks. Its own copy can then move to a third node.</summary>
@@ -80,7 +82,15 @@ public static partial class VmPlanner
     };
 
     private static bool HasGivenUpMigrating(VmInput input) =>
-        input.Spec.Migration.Fallback == MigrationFallback.Reboot && input.Record.MigrationFailure?.Count >= MaxMigrationAttempts;
+        !input.BlocksDrains && input.Record.MigrationFailure?.Count >= MaxMigrationAttempts;
+
+    private static bool HasWaitedEnough(VmInput input) =>
+        (input.KeptFromMigratingFor >= MigrationWait && IsKeptFromMigrating(input))
+        || (input.IsDrainAllowed && ObstacleToMigration(input)?.Name == VmStatusReason.NeedsSecondNode);
+
+    /// <summary>The disks cannot leave drained nodes while their copies on the VM's node are the secondaries.</summary>
+    private static bool MustReturn(VmInput input, ObservedDisk disk, string node) => disk.Secondary == node && disk.IsProtected
+        && (input.AcceptsVms(node) || (!input.AcceptsVms(disk.Primary) && DestinationOf(input) is null));
 
     private static VmPlan? AdvanceMigration(VmInput input)
     {
@@ -147,6 +157,8 @@ public static partial class VmPlanner
             : source is { State: VmState.Migrated } && source.Migration?.Waiting?.ToTimeSpan() > patience
                 && seen is { Answers: true, State: not VmState.Migrated }
                 ? $"the target on {node} has not confirmed the end of the copy"
+            : DiskWithoutCopyOn(input, node) is { } disk ? $"the volume {disk.Volume} has left {node}"
+            : input.Now - target.CreationTime > LaunchTimeout + input.Spec.CopyTimeout ? "a QEMU does not answer its keeper"
             : VmHardware.DifferenceOfNodes(input);
     }
 

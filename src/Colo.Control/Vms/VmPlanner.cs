@@ -121,8 +121,9 @@ public static partial class VmPlanner
                 Change(
                     record with { Failover = null, LastFailover = failover with { Duration = new(input.Now - failover.StartTime) } },
                     new(VmEventReason.FailoverCompleted, $"The VM {(failover.Reboots ? "has booted" : "continues")} on {primary.Node}")),
-            { Primary: not null, Machine: { Type: null } machine } when VmHardware.ReportedType(input) is { } type =>
-                Change(record with { Machine = machine with { Type = type } }),
+            { Primary: not null, Machine: { } machine } when VmHardware.ReportedType(input) is { } type
+                && (machine.Type is null || (machine.Type == type && record.MachineType != type)) =>
+                Change(record with { Machine = machine with { Type = type }, MachineType = type }),
             { Primary: not null, Machine: { } machine }
                 when machine.Disks.Zip(input.Disks).Any(pair => pair.Second.Term > pair.First.Term) && RolledBack(input) is null =>
                 Change(record with
@@ -474,9 +475,7 @@ public static partial class VmPlanner
         VmPlan plan = PlaceSecondary(input, node);
 
         // The disks return to the VM's node, because their secondary's node is the one on which the VM can continue.
-        return plan.Next is null && input.AcceptsVms(node)
-            ? plan with { Switchovers = [.. input.Disks.Where(disk => disk.Secondary == node && disk.IsProtected)] }
-            : plan;
+        return plan.Next is null ? plan with { Switchovers = [.. input.Disks.Where(disk => MustReturn(input, disk, node))] } : plan;
     }
 
     private static VmPlan PlaceSecondary(VmInput input, string node)

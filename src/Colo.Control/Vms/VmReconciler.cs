@@ -31,7 +31,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
     /// <summary>The token of the primary if <see cref="ObservedInstance.HadRemoteDisks"/> is true for it.</summary>
     private long withRemoteDisks;
     private long? cutOffSince;
-    private TimeSpan keptFromMigratingFor;
+    private long? keptFromMigratingSince;
     private (long First, long Latest) reconciles = (time.GetTimestamp(), time.GetTimestamp());
 
     /// <summary>The namespace of the VM and its disks. Null for `coloctl local`, whose disks may have any.</summary>
@@ -42,25 +42,23 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
     public async Task<VmOutcome> ReconcileAsync(ProtectedVirtualMachine vm, VmRequest? request, IVmHost host, CancellationToken token)
     {
         long now = time.GetTimestamp();
-        TimeSpan gap = time.GetElapsedTime(reconciles.Latest, now);
-        reconciles = (gap > LongestGap ? now : reconciles.First, now);
+        reconciles = (time.GetElapsedTime(reconciles.Latest, now) > LongestGap ? now : reconciles.First, now);
         VmStatus status = vm.Status ?? new();
         VmInput input = await seed.PrepareAsync(vm.Metadata.Name, Observe(vm, status.Record, request, host), host, token);
         VmPlan plan = VmPlanner.Plan(input);
-        if (input is { Primary.Answers: true, Record.Primary: { } primary })
-        {
-            withRemoteDisks = input.Disks.Any(disk => disk.Primary == primary.Node) ? 0 : primary.Token;
-        }
-
         cutOffSince = VmPlanner.IsCutOffFromDisks(input) ? cutOffSince ?? time.GetTimestamp() : null;
-        keptFromMigratingFor = VmPlanner.ReasonToLeave(input) is null ? TimeSpan.Zero
-            : keptFromMigratingFor + (gap <= LongestGap && VmPlanner.IsKeptFromMigrating(input) ? gap : TimeSpan.Zero);
+        keptFromMigratingSince = VmPlanner.IsKeptFromMigrating(input) ? keptFromMigratingSince ?? now : null;
         List<VolumeEvent> events = [];
         for (int i = 0; i < MaxChanges && plan.Next is { } next; i++)
         {
             events.AddRange(plan.Event is { } happened ? [happened] : []);
             input = await seed.PrepareAsync(vm.Metadata.Name, Observe(vm, next, request, host), host, token);
             plan = VmPlanner.Plan(input);
+        }
+
+        if (input is { Primary.Answers: true, Record.Primary: { } primary })
+        {
+            withRemoteDisks = input.Disks.Any(disk => disk.Primary == primary.Node) ? 0 : primary.Token;
         }
 
         bool hasNewRecord = input.Record.Revision != status.Record.Revision;
@@ -116,7 +114,9 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             Obstacle = host.ObstacleTo(vm.Spec),
             AcceptsVms = host.AcceptsVms,
             TryReserveMigration = () => host.TryReserveMigration(record.Primary!.Node),
-            KeptFromMigratingFor = keptFromMigratingFor,
+            KeptFromMigratingFor = keptFromMigratingSince is { } kept ? time.GetElapsedTime(kept) : TimeSpan.Zero,
+            CanHandOver = host.CanHandOver,
+            IsDrainAllowed = record.Primary is { } primary && host.IsDrainAllowed(primary.Node),
             ReconciledFor = time.GetElapsedTime(reconciles.First, reconciles.Latest),
             CutOffFor = cutOffSince is { } since ? time.GetElapsedTime(since) : TimeSpan.Zero,
         };

@@ -3,6 +3,7 @@ using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Options;
 using Colo.Operator.Snapshots;
+using Colo.Operator.Vms;
 using k8s.Models;
 
 namespace Colo.Operator.Drains;
@@ -10,7 +11,7 @@ namespace Colo.Operator.Drains;
 /// <summary>Creates and removes the guards that <see cref="DrainPlanner"/> wants. The volumes' own planner moves the copies.</summary>
 internal sealed partial class DrainController(
     ClusterWatch cluster, SnapshotWatch snapshots, DrainGuards guards, OperatorPods operatorPods, EventRecorder events,
-    OperatorOptions options, TimeProvider time, ILogger<DrainController> log) : IControllerSource, IReconciler
+    OperatorOptions options, TimeProvider time, ILogger<DrainController> log, VmWatch? vms = null) : IControllerSource, IReconciler
 {
     /// <summary>A pass makes no API call unless a guard must change, or the last one is gone in a drain.</summary>
     private static readonly TimeSpan PassInterval = TimeSpan.FromMilliseconds(500);
@@ -54,9 +55,10 @@ internal sealed partial class DrainController(
 
         ReportWaits(plans);
         failures.ThrowIfAny();
-        if (guarded.Length == 0 && !guards.Names.Any())
+        string[] draining = [.. nodes.Values.Where(node => node.IsDraining).Select(node => node.Name)];
+        if (guarded.Length == 0 && !guards.Names.Any() && (vms is null || (vms.Synced.IsCompleted && !draining.Any(vms.IsHeld))))
         {
-            await operatorPods.LeaveIfStrandedAsync([.. nodes.Values.Where(node => node.IsDraining).Select(node => node.Name)], token);
+            await operatorPods.LeaveIfStrandedAsync(draining, token);
         }
 
         return ReconcileResult.After(PassInterval);

@@ -3,6 +3,7 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
+using Colo.Operator.Drains;
 using Colo.Operator.Vms.Disks;
 using k8s.Models;
 
@@ -145,6 +146,10 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
     public bool AcceptsVms(string node) => watch.Cluster.Node(node)?.Value is not { } found
         || !(found.IsDraining() || found.GetLabel(NodeInventory.ExcludedLabel) == "true");
+
+    public bool CanHandOver(string node) => watch.Cluster.Agents.Describe(node).Status is not { CanHandOver: false };
+
+    public bool IsDrainAllowed(string node) => watch.Cluster.Node(node)?.Value.GetAnnotation(DrainPlanner.OverrideAnnotation) == "true";
 
     public bool TryReserveMigration(string node) => objects.Migrations.TryReserve(key, node);
 

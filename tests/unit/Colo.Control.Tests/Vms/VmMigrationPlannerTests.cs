@@ -86,6 +86,7 @@ public sealed class VmMigrationPlannerTests
     [Theory]
     [InlineData("ended", "the target on b has ended"), InlineData("silent", "does not answer"), InlineData("evicted", "is being deleted")]
     [InlineData("unconfirmed", "has not confirmed"), InlineData("accelerator", "different accelerators"), InlineData("slow", "too slow")]
+    [InlineData("moved", "root has left b"), InlineData("frozen", "does not answer its keeper")]
     public void A_fault_drops_the_target_and_the_source_continues(string fault, string reason)
     {
         ObservedInstance target = Reports(VmState.Listening);
@@ -94,6 +95,8 @@ public sealed class VmMigrationPlannerTests
             "ended" => Copied with { Secondary = Reports(VmState.Failed) },
             "silent" => Copied with { Secondary = Copied.Secondary with { SilentFor = TimeSpan.FromSeconds(3) } },
             "evicted" => Copied with { Secondary = Copied.Secondary with { Hosted = new(Target, HostedState.Terminating) } },
+            "moved" => Copied with { Disks = [Disk("a", "c")] },
+            "frozen" => Copying with { Now = Now.AddMinutes(8) },
             "unconfirmed" => Copying with { Primary = Reports(VmState.Migrated, migration: new() { Waiting = Milliseconds(4000) }) },
             "accelerator" => Copying with { Secondary = target with { Report = new(target.Report) { Qemu = "11 with tcg" } } },
             _ => Copying with { Primary = Reports(VmState.Migrating, migration: new() { Fault = "too slow" }) },
@@ -149,6 +152,7 @@ public sealed class VmMigrationPlannerTests
 
         (VmPlanner.HoldsNode(input), VmPlanner.Plan(input).Next).ShouldBe((false, null));
         VmPlanner.HoldsNode(input with { Spec = Blocking }).ShouldBeTrue();
+        VmPlanner.HoldsNode(input with { Spec = Blocking, IsDrainAllowed = true, KeptFromMigratingFor = TimeSpan.Zero }).ShouldBeFalse();
         (VmPlanner.Plan(input with { Spec = Blocking }).Next is not null).ShouldBe(obstacle == "failures");
     }
 
@@ -159,6 +163,34 @@ public sealed class VmMigrationPlannerTests
 
         VmPlanner.IsKeptFromMigrating(Cordoned with { Disks = [behind] }).ShouldBeTrue();
         VmPlanner.IsKeptFromMigrating(Cordoned with { Disks = [behind with { IsBeingCopied = true }] }).ShouldBeFalse();
+    }
+
+    [Fact]
+    public void A_vm_that_has_waited_long_holds_its_node_again_while_a_disk_is_copied() => VmPlanner.HoldsNode(Cordoned with
+    {
+        Disks = [Disk("a", "b") with { IsProtected = false, IsBeingCopied = true }], KeptFromMigratingFor = VmPlanner.MigrationWait,
+    }).ShouldBeTrue();
+
+    [Fact]
+    public void A_vm_waits_for_the_upgrade_of_an_agent_without_an_attempt()
+    {
+        VmInput input = Cordoned with { CanHandOver = node => node != "b" };
+
+        (VmPlanner.HoldsNode(input), VmPlanner.Plan(input).Next).ShouldBe((true, null));
+    }
+
+    [Fact]
+    public void A_secondary_in_lockstep_lets_the_eviction_start_its_takeover() => VmPlanner.HoldsNode(Cordoned with
+    {
+        Spec = Blocking, Record = Running.Record with { Secondary = Instance("b", Target) with { Stage = InstanceStage.InSync } },
+    }).ShouldBeFalse();
+
+    [Fact]
+    public void Disks_that_are_split_between_two_cordoned_nodes_return_to_the_vm()
+    {
+        ObservedDisk moved = Disk("b", "a");
+
+        VmPlanner.Plan(Running with { AcceptsVms = _ => false, Disks = [Disk("a", "b"), moved] }).Switchovers.ShouldBe([moved]);
     }
 
     [Fact]
@@ -195,12 +227,16 @@ public sealed class VmMigrationPlannerTests
     [Theory]
     [InlineData(null, "pc-i440fx-11.0"), InlineData("pc", null), InlineData("pc-i440fx-9.2", "pc-i440fx-9.2")]
     public void A_boot_keeps_the_machine_type_unless_the_spec_names_one(string? wanted, string? type) =>
-        Next(Running with { Spec = Spec with { MachineType = wanted }, Record = new() { Machine = Machine }, Primary = new() })
+        Next(Running with { Spec = Spec with { MachineType = wanted }, Record = Stopped, Primary = new() })
             .Machine!.Type.ShouldBe(type);
+
+    /// <summary>Its last boot has failed, because QEMU lacks that type.</summary>
+    private static VmRecord Stopped => new() { Machine = Machine with { Type = "pc-i440fx-99.9" }, MachineType = Machine.Type };
 
     private static VmRecord Next(VmInput input) => VmPlanner.Plan(input).Next.ShouldNotBeNull();
 
-    private static VmInstance Instance(string node, long token) => new() { Node = node, Token = token, Stage = InstanceStage.Started };
+    private static VmInstance Instance(string node, long token) =>
+        new() { Node = node, Token = token, Stage = InstanceStage.Started, CreationTime = Now };
 
     private static Wire.Duration Milliseconds(int count) => Wire.Duration.FromTimeSpan(TimeSpan.FromMilliseconds(count));
 
