@@ -24,9 +24,13 @@ public sealed class VmProcesses
 
     public VmDirectory Files => new(layout.Sockets(node), vmUid, Token);
 
-    public bool HasEnded => keeper.Pid is null && (qemu.Pid is null || !HasStarted);
+    /// <summary>A keeper cannot distinguish a QEMU that was killed before it opened its monitor from one that starts slowly.</summary>
+    public bool HasEnded => keeper.Pid is null
+        ? qemu.Pid is null || !HasStarted
+        : qemu.Pid is null && !File.Exists(Path.Combine(Files.Qemu, "exit-code"));
 
-    public string EndReason => HasStarted ? "it was killed" : $"its keeper has exited. See {keeper.LogFile}";
+    public string EndReason =>
+        keeper.Pid is not null ? "QEMU was killed" : HasStarted ? "it was killed" : $"its keeper has exited. See {keeper.LogFile}";
 
     /// <summary>The process groups.</summary>
     public IEnumerable<int> Pids => new[] { qemu.Pid, keeper.Pid }.OfType<int>();

@@ -133,6 +133,9 @@ public static partial class VmPlanner
                 Primary = target,
                 Machine = record.Machine! with { Image = migration.Image },
                 MigrationFailure = null,
+
+                // The new instance is young, but its guest is no crashing one.
+                PrimaryFailure = record.PrimaryFailure is { } old ? old with { Count = 0 } : null,
                 Migration = migration with
                 {
                     Target = null,

@@ -87,7 +87,7 @@ public sealed class MigrationKillTests
         (string Name, Func<bool> HasBegun, int LongestMilliseconds)[] steps =
         [
             ("the decision", () => true, 800),
-            ("the start of the copy", () => vm.StateOf(source) is not VmState.Running, 400),
+            ("the start of the copy", () => vm.StateOf(source) is not VmState.Running, 200),
             ("the end of the copy", () => vm.StateOf(source) is VmState.Migrated or null, 10),
             ("the end of the copy", () => vm.StateOf(source) is VmState.Migrated or null, 100),
             ("the resumption", () => vm.StateOf(target) is VmState.Running, 200),

@@ -670,6 +670,9 @@ spec:
                             address:
                               description: The guest's IPv4 address on a bridge or with Multus, to which the Service leads. It does not configure the guest. The default comes from the guest agent.
                               type: string
+                  machineType:
+                    description: The last machine type with which a QEMU has run. The next boot keeps it.
+                    type: string
                   primary:
                     description: The instance that is connected to the network and writes to the disks.
                     type: object
