@@ -144,7 +144,8 @@ adopt_for_snapshot() {
 }
 
 vm_holds() { local_ vm status -o json | jq -e "$1" >/dev/null; }
-console() { cat "$directory"/state/*/sockets-vms/*/qemu/console.log; }
+pid_of() { find "$directory/state" -name "$1.pid" -exec grep -om 1 '^[0-9]*' {} +; }
+console() { cat "/proc/$(pid_of qemu)/cwd/console.log"; }
 counts() { [[ $(console) == *...* ]]; }
 
 eventually() {
@@ -172,12 +173,12 @@ migrate_vm_of_release() {
   local_ vm up -f "$directory/vm.yaml"
   eventually counts
 
-  kill -KILL "$(grep -om 1 '^[0-9]*' "$directory/state/control.pid")"
+  kill -KILL "$(pid_of control)"
   kill_agents node-a node-b
   coloctl=$new
   local_ vm up -f "$directory/vm.yaml" --timeout 2m
   eventually vm_holds 'any(.status.conditions[]; .reason == "KeeperOutdated")'
-  kill -KILL "$(find "$directory/state" -name keeper.pid -exec grep -om 1 '^[0-9]*' {} +)"
+  kill -KILL "$(pid_of keeper)"
   eventually vm_holds 'all(.status.conditions[]; .status == "True")'
   local_ vm migrate --upgrade
   eventually counts
@@ -218,7 +219,7 @@ for commit in "${commits[@]}"; do
         *) adopt_volume ;;
       esac
     } >"$directory/output" 2>&1
-    echo "ok: a volume of $commit was adopted ($state)"
+    echo "ok: the state of $commit was adopted ($state)"
     passed=$((passed + 1))
   done
 done

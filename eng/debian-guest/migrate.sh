@@ -69,7 +69,7 @@ part_migrate() {
   local directory
   holds '.spec.protection.mode == "Restart"' || fail "the part migrate needs MODE=Restart"
   step "Migrate $((2 * migrations)) times, with $(accelerator)"
-  directory=$(dirname "$(find "$work/state" -name started)")
+  directory=/proc/$(pgrep -f -- '-accel ')/cwd
   mkdir "$work/bare"
   cp "$directory/seed.iso" "$work/bare"
   sed "s/file.driver=nbd[^']*/file.driver=file,file.filename=..\/disk.raw,file.locking=off/" "$directory/started" >"$work/bare/started"

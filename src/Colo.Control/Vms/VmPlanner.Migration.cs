@@ -14,9 +14,9 @@ public static partial class VmPlanner
     /// <summary>True if a drain or an evacuation must wait for the VM. A secondary VM takes over during the eviction.</summary>
     public static bool HoldsNode(VmInput input) =>
         input is { WantsToRun: true, Record: { Primary: not null, ShutdownTime: null } }
-        && input.Record.Secondary?.Stage != InstanceStage.InSync
         && (input.BlocksDrains || input.Record.Migration is not null
-            || (LastingObstacle(input.Record) is null && !HasGivenUpMigrating(input) && !HasWaitedEnough(input)));
+            || (input.Record.Secondary?.Stage != InstanceStage.InSync && LastingObstacle(input.Record) is null
+                && !HasGivenUpMigrating(input) && !HasWaitedEnough(input)));
 
     /// <summary>Why the VM must leave its node, or null.</summary>
     public static string? ReasonToLeave(VmInput input) => input.Record.Primary?.Node switch

@@ -216,6 +216,10 @@ public static partial class VmPlanner
             : primary.State == VmState.Isolated && primary.Report!.SecondaryToken == secondary.Token
                 && !input.Disks.Any(d => d.Primary == node)
                 ? $"the primary VM cannot reach the secondary VM on {node}: {primary.Report.Message}"
+
+            // No eviction starts a takeover then, and the secondary VM would keep the disks from moving to a third node.
+            : input.BlocksDrains && !input.AcceptsVms(node) && !input.AcceptsVms(input.Record.Primary!.Node)
+                ? "both nodes are cordoned or excluded, so the VM waits to migrate"
             : VmHardware.DifferenceOfNodes(input);
     }
 

@@ -19,6 +19,9 @@ internal sealed class EvictionBudget(IKubernetes api, TimeProvider time, TimeSpa
     private readonly ResourceClient<JsonObject> budgets = new(api, Type, time) { RequestTimeout = requestTimeout };
     private (string PodUid, bool IsWanted, long At, TimeSpan ValidFor) last = ("", false, 0, TimeSpan.Zero);
 
+    /// <summary>The last attempt to delete the budget has failed, and a retry may work.</summary>
+    public bool Lingers { get; private set; }
+
     /// <returns>Why the budget could not be changed, or null. That must not hold up the VM.</returns>
     public async Task<string?> ApplyAsync(Resource<VmPod> primary, bool isWanted, CancellationToken token)
     {
@@ -27,7 +30,7 @@ internal sealed class EvictionBudget(IKubernetes api, TimeProvider time, TimeSpa
             return null;
         }
 
-        string? failure = null;
+        (string? failure, Lingers) = (null, false);
         try
         {
             await (isWanted
@@ -36,6 +39,7 @@ internal sealed class EvictionBudget(IKubernetes api, TimeProvider time, TimeSpa
         }
         catch (ApiException e)
         {
+            Lingers = !isWanted && e.IsTransient;
             failure = e.Kind == ApiErrorKind.AlreadyExists ? null : $"The disruption budget {primary.Key} is not updated: {e.Message}";
         }
 

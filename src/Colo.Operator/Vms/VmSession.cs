@@ -94,6 +94,7 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
         waitReportedAt = outcome.WaitOfDrain is null || isWaitReportDue ? time.GetTimestamp() : waitReportedAt;
         outcome = outcome with
         {
+            Status = eviction.Lingers && PrimaryPod is not null ? outcome.Status with { HoldsNode = true } : outcome.Status,
             Events = [.. outcome.Events, .. disks.TakeEvents(), .. ofBudget],
             WaitOfDrain = isWaitReportDue ? outcome.WaitOfDrain : null,
         };

@@ -180,10 +180,20 @@ public sealed class VmMigrationPlannerTests
     }
 
     [Fact]
-    public void A_secondary_in_lockstep_lets_the_eviction_start_its_takeover() => VmPlanner.HoldsNode(Cordoned with
+    public void A_blocking_vm_in_lockstep_holds_its_node_and_frees_its_disks_if_both_nodes_are_cordoned()
     {
-        Spec = Blocking, Record = Running.Record with { Secondary = Instance("b", Target) with { Stage = InstanceStage.InSync } },
-    }).ShouldBeFalse();
+        VmInput pair = Cordoned with
+        {
+            Spec = Blocking with { Protection = new() { Mode = ProtectionMode.Lockstep } },
+            Record = Running.Record with { Secondary = Instance("b", Target) with { Stage = InstanceStage.InSync } },
+            Primary = Reports(VmState.Protected),
+            Secondary = Reports(VmState.Following),
+        };
+
+        (VmPlanner.HoldsNode(pair), VmPlanner.HoldsNode(pair with { Spec = pair.Spec with { Migration = new() } })).ShouldBe((true, false));
+        Next(pair).Failover!.Node.ShouldBe("b");
+        Next(pair with { AcceptsVms = _ => false }).Secondary.ShouldBeNull();
+    }
 
     [Fact]
     public void Disks_that_are_split_between_two_cordoned_nodes_return_to_the_vm()
