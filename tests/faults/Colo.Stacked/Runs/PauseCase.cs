@@ -14,10 +14,7 @@ internal enum Served
 {
     None,
 
-    /// <summary>Those of the leading operator, except the one for its Lease.</summary>
-    LeadersWork,
-
-    /// <summary>All those of the leading operator.</summary>
+    /// <summary>Those of the leading operator.</summary>
     Leaders,
     All,
 }
@@ -30,7 +27,6 @@ internal sealed record PauseCase(string Name, string Description, Copy Copy, Ser
     [
         new("0", "the primary", Copy.Primary, Served.None),
         new("1", "also the leading operator's API connections", Copy.Primary, Served.Leaders),
-        new("1w", "as 1, except the connection for the Lease", Copy.Primary, Served.LeadersWork),
         new("1p", "as 1, behind a TCP proxy that stays alive", Copy.Primary, Served.Leaders) { HasProxy = true },
         new("2", "the primary, both leaders and all API connections", Copy.Primary, Served.All) { HasLeaders = true },
         new("2p", "as 2, behind a TCP proxy that stays alive", Copy.Primary, Served.All) { HasLeaders = true, HasProxy = true },

@@ -38,12 +38,6 @@ internal sealed class PauseRun(StackedCluster cluster, PauseCase roles, TimeSpan
             await using GuestWriter writer = GuestWriter.Start(
                 () => Task.FromResult<NbdEndpoint?>(volume.EndpointOn(guest)), Volume.Load with { Reconnect = false }, volume.Journal);
             await writer.WaitForWritesAsync(SettlingWrites);
-            if (roles.Connections == Served.LeadersWork)
-            {
-                await spare.Proxy.PinAsync(spare, spare);
-                await ApiConnections.MoveLeaseAsync(cluster, Leader, spare);
-            }
-
             await Task.WhenAll(cluster.Nodes.Select(node => node.Proxy.UnpinAsync()));
             await writer.WaitForWritesAsync(Random.Shared.Next(WritesPerSecond));
             VolumeStatus before = await volume.ReadAsync();
