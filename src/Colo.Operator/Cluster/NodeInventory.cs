@@ -13,6 +13,9 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
     /// </summary>
     public const string ExcludedLabel = "colo.dev/excluded";
 
+    /// <summary>Annotation on a Node. Set it to <c>true</c> to let a drain end although volumes or VMs still need the node.</summary>
+    public const string AllowDrainAnnotation = "colo.dev/allow-drain";
+
     private static readonly TimeSpan Freshness = TimeSpan.FromSeconds(1);
 
     /// <summary>Ends the reservation if the agent never reports the new replica.</summary>

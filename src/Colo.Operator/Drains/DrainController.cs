@@ -80,7 +80,7 @@ internal sealed partial class DrainController(
                 Snapshots = [.. held[node.Key.Name]],
                 IsDraining = node.Value.IsDraining(),
                 IsExcluded = node.Value.GetLabel(NodeInventory.ExcludedLabel) == "true",
-                IsDrainAllowed = node.Value.GetAnnotation(DrainPlanner.OverrideAnnotation) == "true",
+                IsDrainAllowed = node.Value.GetAnnotation(NodeInventory.AllowDrainAnnotation) == "true",
                 IsReady = node.Value.Status?.Conditions?.Any(c => c is { Type: "Ready", Status: "True" }) == true,
                 AgentAnswers = cluster.Agents.Describe(node.Key.Name).Answers,
                 IsGuarded = guards.Protects(node.Key.Name),

@@ -1,5 +1,6 @@
 using Colo.Contracts;
 using Colo.Control;
+using Colo.Operator.Cluster;
 
 namespace Colo.Operator.Drains;
 
@@ -14,7 +15,7 @@ internal sealed record DrainNode(string Name, IReadOnlyList<ReplicatedVolume> Vo
 
     public bool IsDraining { get; init; }
 
-    /// <summary>The Node has <see cref="DrainPlanner.OverrideAnnotation"/>.</summary>
+    /// <summary>The Node has <see cref="NodeInventory.AllowDrainAnnotation"/>.</summary>
     public bool IsDrainAllowed { get; init; }
 
     public bool IsExcluded { get; init; }
@@ -36,9 +37,6 @@ internal sealed record DrainPlan(bool NeedsGuard, string? WaitReason = null);
 /// </summary>
 internal static class DrainPlanner
 {
-    /// <summary>Annotation on a Node. Set it to <c>true</c> to let a drain end although volumes still need the node.</summary>
-    public const string OverrideAnnotation = "colo.dev/allow-drain";
-
     /// <summary>Leaves room for the advice in the 1 KiB of an Event.</summary>
     private const int MaxDetailLength = 500;
 
@@ -76,7 +74,8 @@ internal static class DrainPlanner
             NeedsGuard: true,
             $"A drain of {node.Name} waits until {(count == 1 ? "1 volume is" : $"{count} volumes are")} served by "
             + $"a schedulable node. {first[..Math.Min(first.Length, MaxDetailLength)]}. "
-            + $"If the node will return with its disk, you can run: kubectl annotate node {node.Name} {OverrideAnnotation}=true");
+            + "If the node will return with its disk, you can run: "
+            + $"kubectl annotate node {node.Name} {NodeInventory.AllowDrainAnnotation}=true");
     }
 
     private static string? Obstacle(ReplicatedVolume volume, IReadOnlyDictionary<string, DrainNode> nodes)

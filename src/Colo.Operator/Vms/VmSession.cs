@@ -3,7 +3,6 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Drains;
 using Colo.Operator.Vms.Disks;
 using k8s.Models;
 
@@ -150,7 +149,8 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
     public bool CanHandOver(string node) => watch.Cluster.Agents.Describe(node).Status is not { CanHandOver: false };
 
-    public bool IsDrainAllowed(string node) => watch.Cluster.Node(node)?.Value.GetAnnotation(DrainPlanner.OverrideAnnotation) == "true";
+    public bool IsDrainAllowed(string node) =>
+        watch.Cluster.Node(node)?.Value.GetAnnotation(NodeInventory.AllowDrainAnnotation) == "true";
 
     public bool TryReserveMigration(string node) => objects.Migrations.TryReserve(key, node);
 

@@ -84,6 +84,24 @@ public sealed class VmMigrationTests(KubeCluster cluster) : Scenario(cluster)
     }
 
     [Fact]
+    public async Task Vm_whose_two_nodes_are_drained_at_once_migrates_to_the_third()
+    {
+        Vm vm = await RunningAsync("");
+        string boot = await vm.BootIdAsync();
+        await using RecordClient client = new();
+
+        Measurements.Add("the connection paused for", await client.LongestPauseAsync(async () =>
+        {
+            await Cluster.Kubectl.OutputAsync("cordon", vm.First.Name, vm.Second.Name);
+            Task left = vm.WaitRunsOnAsync(vm.Third);
+            await Task.WhenAll(DrainAsync(vm, vm.First, left), DrainAsync(vm, vm.Second, left));
+        }));
+
+        (await vm.BootIdAsync()).ShouldBe(boot);
+        await vm.VerifyAsync(client);
+    }
+
+    [Fact]
     public async Task Vm_that_cannot_migrate_blocks_a_drain_until_it_may_reboot()
     {
         Vm vm = await RunningAsync("migration: {fallback: Block, maxBytesPerSecond: 1000, timeout: 2s}");
@@ -136,7 +154,8 @@ public sealed class VmMigrationTests(KubeCluster cluster) : Scenario(cluster)
         return vm;
     }
 
-    private async Task DrainAsync(Vm vm, Node node)
+    /// <param name="staysCordonedFor">The node is uncordoned only after this has completed too.</param>
+    private async Task DrainAsync(Vm vm, Node node, Task? staysCordonedFor = null)
     {
         long start = Stopwatch.GetTimestamp();
         VmMigration? before = (await vm.StatusAsync()).Record.LastMigration;
@@ -147,7 +166,9 @@ public sealed class VmMigrationTests(KubeCluster cluster) : Scenario(cluster)
                 ["drain", node.Name, "--ignore-daemonsets", "--delete-emptydir-data", $"--kubeconfig={ClusterSettings.Kubeconfig}"];
             (await Tool.RunAsync(kubectl, drain, 3 * Poll.StepTimeout)).EnsureSuccess();
             Measurements.Add($"drain of {node.Name}", Stopwatch.GetElapsedTime(start));
-            (await node.PidsAsync("qemu-system")).ShouldBeEmpty();
+            await (staysCordonedFor ?? Task.CompletedTask);
+            await Poll.UntilAsync(
+                $"no QEMU runs on {node.Name}", async () => await node.PidsAsync("qemu-system") is [] ? null : "one runs");
             if ((await vm.StatusAsync()).Record.LastMigration is { } last && last != before)
             {
                 Measurements.Add(last.DescribeResult());
