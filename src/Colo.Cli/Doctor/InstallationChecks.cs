@@ -76,6 +76,16 @@ internal sealed class InstallationChecks(Installation installation, PodAnswers a
             yield return Finding.Warning("No volume fails over while the only operator is down.", "Set operator.replicas=2.");
         }
 
+        // A drain of all other nodes leaves them like this.
+        if (own is [{ Spec.NodeName: { } node }, _, ..] && own.All(pod => pod.Spec.NodeName == node)
+            && installation.PodsOf(Workloads.Agent).Any(pod => pod.Spec.NodeName != node))
+        {
+            yield return Finding.Warning(
+                $"All operators run on {node}. If it dies, a failover takes over a minute.",
+                "Delete one pod, so that it starts on another node.",
+                $"{Kubectl} delete pod {own[^1].Name()}");
+        }
+
         yield return installation.Leader.Value.Length > 0 ? Finding.Ok("one leads") : Finding.Problem(
             "No operator renews the Lease, so no volume fails over.", "Read its log.", $"{Kubectl} logs deployment/{deployment.Name()}");
     }

@@ -46,6 +46,7 @@ internal sealed class ChartInstallation(RealCluster cluster) : IAsyncDisposable
     }
 
     /// <summary>Adds a healthy node with a ready pod COMPONENT-LETTER of each component.</summary>
+    /// <param name="components">A suffix after a dot gives the node another pod of that component.</param>
     public async Task AddNodeAsync(string letter, params string[] components)
     {
         string node = cluster.Node(letter);
@@ -62,7 +63,7 @@ internal sealed class ChartInstallation(RealCluster cluster) : IAsyncDisposable
         await PostAsync("/apis/storage.k8s.io/v1/csinodes", node, "'spec': {'drivers': [{'name': 'csi.colo.dev', 'nodeID': 'n'}]}");
         foreach (string component in components)
         {
-            JsonNode pod = templates[component].DeepClone();
+            JsonNode pod = templates[component.Split('.')[0]].DeepClone();
             pod["metadata"]!["name"] = $"{component}-{letter}";
             pod["spec"]!["nodeName"] = node;
             await SendAsync(HttpMethod.Post, $"{Core}/pods", pod);

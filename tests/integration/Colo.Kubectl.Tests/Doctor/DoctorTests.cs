@@ -124,6 +124,19 @@ public sealed class DoctorTests(KubeApiServerFixture kube) : IClassFixture<KubeA
     }
 
     [Fact]
+    public async Task Operators_on_one_node_are_a_warning_until_one_runs_elsewhere()
+    {
+        await using ChartInstallation chart = await ChartInstallation.StartAsync(kube);
+        await chart.AddNodeAsync("a", "operator", "operator.second");
+        await chart.AddNodeAsync("b", "agent");
+
+        Has(await chart.DiagnoseAsync(), Warning, "operator", null, "All operators run on a-");
+
+        await chart.AddNodeAsync("c", "operator");
+        (await chart.DiagnoseAsync()).Findings.ShouldNotContain(f => f.Check == "operator" && f.Result == Warning);
+    }
+
+    [Fact]
     public async Task Two_hundred_silent_nodes_are_one_finding_on_the_screen()
     {
         await using ChartInstallation chart = await ChartInstallation.StartAsync(kube);
