@@ -44,6 +44,7 @@ public sealed class KubeCluster : IDisposable
         await Task.WhenAll(Nodes.Select(node => node.WaitForApiServerAsync()));
         await Poll.UntilAsync("all nodes Ready", UnreadyNodesAsync);
         await Poll.UntilAsync("all agents and operators Ready", UnreadyPodsAsync);
+        await SpreadOperatorsAsync();
         await Poll.UntilAsync("an operator leads", async () => await LeaderAsync() is null ? "none" : null);
     }
 
@@ -152,6 +153,16 @@ public sealed class KubeCluster : IDisposable
 
     private static bool IsReady(JsonNode node) => node["status"]!["conditions"]!.AsArray()
         .Any(condition => (string?)condition!["type"] == "Ready" && (string?)condition["status"] == "True");
+
+    /// <summary>A drain of two nodes puts both operators on the third, where they stay.</summary>
+    private async Task SpreadOperatorsAsync()
+    {
+        if (await PodsAsync("operator") is [var first, var second] && first.Node == second.Node)
+        {
+            await RunAsync("kubectl", "delete", "pod", second.Name);
+            await Poll.UntilAsync("the other operator is Ready", UnreadyPodsAsync);
+        }
+    }
 
     private async Task<string?> UnreadyPodsAsync()
     {
