@@ -200,7 +200,8 @@ public sealed class KvmTests
         using TcpListener listener = TcpListener.Create(Port);
         listener.Start();
         Task<string> sent = AskAsync(
-            $"run nc 10.77.0.1 {Port} -e cat /bin/busybox; cd /sys/class/net/eth0/statistics; expr $(cat tx_bytes) / $(cat tx_packets)");
+            "run cd /sys/class/net/eth0/statistics; b=$(cat tx_bytes); p=$(cat tx_packets); "
+            + $"nc 10.77.0.1 {Port} -e cat /bin/busybox; echo $((($(cat tx_bytes) - b) / ($(cat tx_packets) - p)))");
         using TcpClient guest = await listener.AcceptTcpClientAsync().WaitAsync(Patience);
         using MemoryStream received = new();
         await guest.GetStream().CopyToAsync(received).WaitAsync(Patience);
