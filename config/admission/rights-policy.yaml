@@ -46,8 +46,13 @@ spec:
         : variables.newDisks.filter(disk, has(disk.source)).map(disk, disk.source)
     - name: reverts
       expression: variables.kind == 'ReplicatedVolumeSnapshot' && 'colo.dev/revert' in variables.newAnnotations
-    - name: schedules
+    - name: takesVm
+      expression: >-
+        has(variables.spec.vm) && has(variables.spec.volume) && ['vm', 'freeze'].exists(field, variables.spec[?field] != variables.old[?field])
+    - name: changesSchedule
       expression: variables.kind == 'SnapshotSchedule' && variables.spec != variables.old && !variables.spec.?suspend.orValue(false)
+    - {name: schedules, expression: "variables.changesSchedule && !has(variables.spec.vms)"}
+    - {name: schedulesVms, expression: "variables.changesSchedule && has(variables.spec.vms)"}
   validations:
     - expression: >-
         !(variables.reverts)
@@ -73,6 +78,48 @@ spec:
         .name(variables.spec.?volume.orValue('')).check('get').allowed()
       reason: Forbidden
       message: to take a snapshot, you need the right to get replicatedvolumes.colo.dev in this namespace
+    - expression: >-
+        !(variables.kind == 'ReplicatedVolumeSnapshot' && variables.takesVm)
+        || authorizer.group('colo.dev').resource('protectedvirtualmachines').namespace(request.namespace)
+        .name(variables.spec.?vm.orValue('')).check('get').allowed()
+      reason: Forbidden
+      message: to take a snapshot of a VM, you need the right to get protectedvirtualmachines.colo.dev in this namespace
+    - expression: >-
+        !(variables.kind == 'ReplicatedVolumeSnapshot' && variables.takesVm && variables.spec.?freeze.orValue('') != 'Never')
+        || authorizer.group('colo.dev').resource('protectedvirtualmachines').namespace(request.namespace)
+        .name(variables.spec.?vm.orValue('')).check('patch').allowed()
+      reason: Forbidden
+      message: to freeze a VM, you need the right to patch protectedvirtualmachines.colo.dev in this namespace
+    - expression: >-
+        !(variables.schedulesVms)
+        || authorizer.group('colo.dev').resource('protectedvirtualmachines').namespace(request.namespace)
+        .name('').check('get').allowed()
+      reason: Forbidden
+      message: to run a schedule of VMs, you need the right to get protectedvirtualmachines.colo.dev in this namespace
+    - expression: >-
+        !(variables.schedulesVms)
+        || authorizer.group('colo.dev').resource('protectedvirtualmachines').namespace(request.namespace)
+        .name('').check('patch').allowed()
+      reason: Forbidden
+      message: to run a schedule of VMs, you need the right to patch protectedvirtualmachines.colo.dev in this namespace
+    - expression: >-
+        !(variables.schedulesVms)
+        || authorizer.group('colo.dev').resource('replicatedvolumes').namespace(request.namespace)
+        .name('').check('get').allowed()
+      reason: Forbidden
+      message: to run a schedule of VMs, you need the right to get replicatedvolumes.colo.dev in this namespace
+    - expression: >-
+        !(variables.schedulesVms)
+        || authorizer.group('colo.dev').resource('replicatedvolumesnapshots').namespace(request.namespace)
+        .name('').check('create').allowed()
+      reason: Forbidden
+      message: to run a schedule of VMs, you need the right to create replicatedvolumesnapshots.colo.dev in this namespace
+    - expression: >-
+        !(variables.schedulesVms)
+        || authorizer.group('colo.dev').resource('replicatedvolumesnapshots').namespace(request.namespace)
+        .name('').check('delete').allowed()
+      reason: Forbidden
+      message: to run a schedule of VMs, you need the right to delete replicatedvolumesnapshots.colo.dev in this namespace
     - expression: >-
         !(size(variables.newDisks) > 0)
         || authorizer.group('colo.dev').resource('replicatedvolumes').namespace(request.namespace)

@@ -15,6 +15,9 @@ internal sealed class GuestAgent(string qemuDirectory) : IDisposable
 
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(10);
 
+    /// <summary>The guest first writes all its dirty pages, and runs its hooks.</summary>
+    private static readonly TimeSpan FreezeTimeout = TimeSpan.FromSeconds(30);
+
     /// <summary>Smaller errors are left to the guest's own time service.</summary>
     private static readonly TimeSpan ClockTolerance = TimeSpan.FromSeconds(1);
 
@@ -41,6 +44,16 @@ internal sealed class GuestAgent(string qemuDirectory) : IDisposable
     /// <exception cref="IOException">The agent does not answer.</exception>
     public async Task<IReadOnlyList<string>> ReadAddressesAsync(CancellationToken token) =>
         AddressesIn(await RunAsync("guest-network-get-interfaces", null, token));
+
+    /// <returns>The number of filesystems that are frozen.</returns>
+    public async Task<long> FreezeAsync(CancellationToken token) =>
+        (await RunAsync("guest-fsfreeze-freeze", null, FreezeTimeout, token)).OptionalNumber ?? 0;
+
+    /// <returns>The number of filesystems that were frozen.</returns>
+    public async Task<long> ThawAsync(CancellationToken token) => (await RunAsync("guest-fsfreeze-thaw", null, token)).OptionalNumber ?? 0;
+
+    public async Task<bool> IsFrozenAsync(CancellationToken token) =>
+        (await RunAsync("guest-fsfreeze-status", null, token)).Text == "frozen";
 
     /// <summary>The guest's clock stands still in each checkpoint. This sets it forward to the node's time.</summary>
     public async Task CorrectClockAsync(CancellationToken token)
@@ -78,7 +91,10 @@ internal sealed class GuestAgent(string qemuDirectory) : IDisposable
         return (await RunAsync("guest-get-time", null, token)).OptionalNumber < earliest;
     }
 
-    private async Task<QmpValue> RunAsync(string command, JsonObject? arguments, CancellationToken token)
+    private Task<QmpValue> RunAsync(string command, JsonObject? arguments, CancellationToken token) =>
+        RunAsync(command, arguments, AnswerTimeout, token);
+
+    private async Task<QmpValue> RunAsync(string command, JsonObject? arguments, TimeSpan timeout, CancellationToken token)
     {
         try
         {
@@ -87,7 +103,7 @@ internal sealed class GuestAgent(string qemuDirectory) : IDisposable
                 await ConnectAsync(token);
             }
 
-            return await client!.RunAsync(command, arguments, token).WaitAsync(AnswerTimeout, token);
+            return await client!.RunAsync(command, arguments, token).WaitAsync(timeout, token);
         }
         catch (Exception e) when (e is TimeoutException or SocketException)
         {

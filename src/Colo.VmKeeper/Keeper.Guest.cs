@@ -11,13 +11,15 @@ internal sealed partial class Keeper
     /// <summary>Null until the first poll of the running guest.</summary>
     private IReadOnlyList<string>? addresses;
     private volatile bool isGuestHung;
+    private volatile FreezeLease? freeze;
+    private TaskCompletionSource freezeRequested = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long orderedAt;
 
     /// <summary>The last time at which the agent has answered, or at which its silence proved nothing.</summary>
     private long guestExcusedAt = Stopwatch.GetTimestamp();
 
     private bool IsLive =>
-        own is { IsSecondary: false, State: VmState.Running or VmState.Copying or VmState.Protected or VmState.Migrating, Message: "" };
+        own is { IsSecondary: false, State: VmState.Running or VmState.Copying or VmState.Protected or VmState.Migrating };
 
     private bool HasRecentOrder => Stopwatch.GetElapsedTime(orderedAt) <= CallTimeout;
 
@@ -26,8 +28,11 @@ internal sealed partial class Keeper
         using GuestAgent agent = new(directory.Qemu);
         while (true)
         {
-            await Task.Delay(GuestPoll, stop);
-            bool isSilent = await IsAgentExpectedAsync(stop) && !await AnswersAsync(agent, stop) && qemu.PausedFor < GuestPoll;
+            await Volatile.Read(ref freezeRequested).Task.WaitAsync(GuestPoll, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            stop.ThrowIfCancellationRequested();
+            await FreezeIfRequestedAsync(agent, stop);
+            bool isSilent = await IsAgentExpectedAsync(stop) && !await AnswersAsync(agent, stop) && qemu.PausedFor < GuestPoll
+                && own.Message.Length == 0;
             lock (guard)
             {
                 // A guest also falls silent while a disk stalls. Only a recent order says whether one does. A migration throttles it.
@@ -42,6 +47,48 @@ internal sealed partial class Keeper
                 }
             }
         }
+    }
+
+    /// <summary>The caller holds the lock.</summary>
+    private FreezeReport AcceptFreeze(VmOrder received)
+    {
+        if (freeze?.Id != received.FreezeId)
+        {
+            if (received.EndsFreeze || freeze is { IsOver: false })
+            {
+                return FreezeLease.Failed(received.EndsFreeze ? "its keeper has restarted" : "another freeze is in progress");
+            }
+
+            freeze = new(received.FreezeId);
+            freezeRequested.TrySetResult();
+        }
+
+        if (received.EndsFreeze)
+        {
+            freeze!.End();
+        }
+
+        return freeze!.Report;
+    }
+
+    private async Task FreezeIfRequestedAsync(GuestAgent agent, CancellationToken stop)
+    {
+        Volatile.Write(ref freezeRequested, new(TaskCreationOptions.RunContinuationsAsynchronously));
+        if (freeze is not { IsOver: false } lease)
+        {
+            return;
+        }
+
+        if (!await IsAgentExpectedAsync(stop))
+        {
+            lease.Fail(Machine.HardwareVersion == 1 ? "hardware version 1 has no guest agent" : "no guest agent runs");
+            return;
+        }
+
+        // A slow freeze is no hang, so its time does not count.
+        long start = Stopwatch.GetTimestamp();
+        await lease.RunAsync(agent, stop);
+        guestExcusedAt += Stopwatch.GetTimestamp() - start;
     }
 
     private async Task<bool> IsAgentExpectedAsync(CancellationToken stop)
@@ -70,10 +117,27 @@ internal sealed partial class Keeper
         }
     }
 
+    /// <summary>No lease is in force here, because this loop runs them.</summary>
+    private async Task ThawIfFrozenAsync(GuestAgent agent, CancellationToken stop)
+    {
+        try
+        {
+            if (await agent.IsFrozenAsync(stop))
+            {
+                log.Thawed(await agent.ThawAsync(stop));
+            }
+        }
+        catch (QmpException)
+        {
+            // The guest's administrator has disabled these commands.
+        }
+    }
+
     private async Task<bool> AnswersAsync(GuestAgent agent, CancellationToken stop)
     {
         try
         {
+            await ThawIfFrozenAsync(agent, stop);
             addresses = await agent.ReadAddressesAsync(stop);
             if (own.WasInLockstep || own.MigratedAt is not null)
             {

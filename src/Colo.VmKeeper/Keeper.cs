@@ -181,7 +181,7 @@ internal sealed partial class Keeper
             if (received.VmUid == options.VmUid && received.Token == options.Token)
             {
                 await Accept(received).WaitAsync(HoldTime, limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                VmReport report = Report();
+                VmReport report = Report(received);
                 report.Seed = received.WantsSeed ? new SeedDisk(directory).Load() : report.Seed;
                 await KeeperMessage.SendAsync(socket, report, limit.Token);
             }
@@ -231,7 +231,7 @@ internal sealed partial class Keeper
         }
     }
 
-    private VmReport Report()
+    private VmReport Report(VmOrder received)
     {
         lock (guard)
         {
@@ -245,6 +245,7 @@ internal sealed partial class Keeper
                 KvmFault = own.KvmFault ?? "",
                 MachineType = qemu.MachineType,
                 Migration = DescribeMigration(),
+                Freeze = received.FreezeId == 0 ? null : AcceptFreeze(received),
                 HasAskedGuest = addresses is not null,
                 Addresses = { addresses ?? [] },
                 Endpoint = own.State == VmState.Listening ? VmEndpoint.Parser.ParseFrom(own.Endpoint) : null,

@@ -23,6 +23,9 @@ internal static partial class KeeperLog
     [LoggerMessage(EventId = 9006, Message = "A disk may still accept the former secondary VM {Token}. The keeper retries: {Reason}")]
     public static partial void DropFailed(this ILogger log, LogLevel level, long token, string reason);
 
+    [LoggerMessage(9008, LogLevel.Warning, "Thawed {Count} filesystems, whose freeze had been interrupted")]
+    public static partial void Thawed(this ILogger log, long count);
+
     [LoggerMessage(9007, LogLevel.Warning, "The VM is emulated, because KVM cannot run a guest: {Reason}")]
     public static partial void Emulates(this ILogger log, string reason);
 }

@@ -39,11 +39,17 @@ spec:
         : variables.newDisks.filter(disk, has(disk.source)).map(disk, disk.source)
     - name: reverts
       expression: variables.kind == 'ReplicatedVolumeSnapshot' && 'colo.dev/revert' in variables.newAnnotations
-    - name: schedules
+    - name: takesVm
+      expression: >-
+        has(variables.spec.vm) && has(variables.spec.volume) && ['vm', 'freeze'].exists(field, variables.spec[?field] != variables.old[?field])
+    - name: changesSchedule
       expression: variables.kind == 'SnapshotSchedule' && variables.spec != variables.old && !variables.spec.?suspend.orValue(false)
+    - {name: schedules, expression: "variables.changesSchedule && !has(variables.spec.vms)"}
+    - {name: schedulesVms, expression: "variables.changesSchedule && has(variables.spec.vms)"}
   validations:
     {{- $volumes := "replicatedvolumes.colo.dev" }}
     {{- $snapshots := "replicatedvolumesnapshots.colo.dev" }}
+    {{- $vms := "protectedvirtualmachines.colo.dev" }}
     {{- $any := "''" }}
     {{- $rules := list
       (list "revert a volume" "variables.reverts" "patch" $volumes "variables.spec.?volume.orValue('')")
@@ -53,6 +59,14 @@ spec:
         "delete" $snapshots $any)
       (list "take a snapshot" "variables.kind == 'ReplicatedVolumeSnapshot' && variables.spec.?volume != variables.old.?volume"
         "get" $volumes "variables.spec.?volume.orValue('')")
+      (list "take a snapshot of a VM" "variables.kind == 'ReplicatedVolumeSnapshot' && variables.takesVm" "get" $vms "variables.spec.?vm.orValue('')")
+      (list "freeze a VM" "variables.kind == 'ReplicatedVolumeSnapshot' && variables.takesVm && variables.spec.?freeze.orValue('') != 'Never'"
+        "patch" $vms "variables.spec.?vm.orValue('')")
+      (list "run a schedule of VMs" "variables.schedulesVms" "get" $vms $any)
+      (list "run a schedule of VMs" "variables.schedulesVms" "patch" $vms $any)
+      (list "run a schedule of VMs" "variables.schedulesVms" "get" $volumes $any)
+      (list "run a schedule of VMs" "variables.schedulesVms" "create" $snapshots $any)
+      (list "run a schedule of VMs" "variables.schedulesVms" "delete" $snapshots $any)
       (list "add or change a disk" "size(variables.newDisks) > 0" "patch" $volumes $any)
       (list "add or change a disk that has a size" "variables.newDisks.exists(disk, has(disk.size))" "create" $volumes $any)
       (list "give a VM a Secret"

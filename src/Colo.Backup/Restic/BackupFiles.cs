@@ -13,6 +13,7 @@ internal sealed record BackupFile(string Name, BlobId Tree, StoredBackup Stored)
 internal sealed class BackupFiles
 {
     private const string IdTag = "snapshot-id", SizeTag = "size", StoredTag = "stored", CompletedTag = "completed";
+    private const string DefinitionTag = "vm-definition";
 
     /// <summary>About 30 MiB.</summary>
     private const int MaxCached = 30_000;
@@ -41,10 +42,21 @@ internal sealed class BackupFiles
                 $"{StoredTag}={backup.StoredBytes}", $"{CompletedTag}={backup.CompletedUnixMilliseconds}",
                 .. TagFields.Where(field => field.Accessor.GetValue(backup.Tags) is not "")
                     .Select(field => $"{TagOf(field)}={field.Accessor.GetValue(backup.Tags)}"),
+                .. backup.VmDefinition.Length > 0 ? [$"{DefinitionTag}={backup.VmDefinition}"] : Array.Empty<string>(),
             ],
         };
         BlobId id = await repository.WriteAsync(Repository.Snapshots, repository.SealDocument(ResticJson.Write(file)), token);
         return Parse(repository, id.ToString(), file)!;
+    }
+
+    /// <summary>Reads the file again, because the cache has no room for the definitions of VMs.</summary>
+    public static async Task<BackupFile> WithDefinitionAsync(Repository repository, BackupFile backup, CancellationToken token)
+    {
+        StoredFile file = (await repository.ListAsync(Repository.Snapshots, token)).Find(each => each.Name == backup.Name);
+        return file.Name is not null
+            && await repository.TryReadDocumentAsync(Repository.Snapshots, file, ResticJson.Read<SnapshotFile>, token) is { } read
+            ? backup with { Stored = new(backup.Stored) { VmDefinition = read.Tag(DefinitionTag) } }
+            : backup;
     }
 
     /// <summary>Returns the backups, the oldest first.</summary>
@@ -138,8 +150,7 @@ internal sealed class BackupFiles
 
     private static BackupFile? Parse(Repository repository, string name, SnapshotFile file)
     {
-        string Text(string tag) =>
-            file.Tags?.FirstOrDefault(t => t.StartsWith(tag + "=", StringComparison.Ordinal))?[(tag.Length + 1)..] ?? "";
+        string Text(string tag) => file.Tag(tag);
         long Number(string tag) => long.TryParse(Text(tag), NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : 0;
 
         StoredBackup backup = new()
@@ -167,5 +178,8 @@ internal sealed class BackupFiles
         public string? Hostname { get; init; }
 
         public string[]? Tags { get; init; }
+
+        public string Tag(string name) =>
+            Tags?.FirstOrDefault(tag => tag.StartsWith(name + "=", StringComparison.Ordinal))?[(name.Length + 1)..] ?? "";
     }
 }

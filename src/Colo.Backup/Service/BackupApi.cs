@@ -1,3 +1,4 @@
+using System.Buffers.Text;
 using Colo.Backup.Checks;
 using Colo.Backup.Hosting;
 using Colo.Backup.Restic;
@@ -36,6 +37,9 @@ internal sealed class BackupApi(
             request.Tags is null
                 || BackupFiles.TagFields.All(field => field.Accessor.GetValue(request.Tags) is string { Length: <= MaxTagLength }),
             $"tags: each has at most {MaxTagLength} characters");
+        Require(
+            request.VmDefinition.Length <= VmDefinition.MaxEncodedLength && Base64.IsValid(request.VmDefinition),
+            $"vm_definition: at most {VmDefinition.MaxEncodedLength} characters of Base64");
         string name = UploadName(request.Repository, request.Snapshot!.Id);
         (Job job, bool isDone) = await jobs.PollAsync(name, request, async (running, token) =>
         {
@@ -104,7 +108,7 @@ internal sealed class BackupApi(
             "page_token: not from a former reply");
         try
         {
-            return await new Catalog(repositories, files, request.Namespace)
+            return await new Catalog(repositories, files, request.Namespace, request.Describes)
                 .ListAsync(prefix, request.PageToken, context.CancellationToken);
         }
         catch (BackupException e)

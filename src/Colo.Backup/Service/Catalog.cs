@@ -5,7 +5,8 @@ namespace Colo.Backup.Service;
 
 /// <summary>Lists the backups of the target in pages. A page token is REPOSITORY:POSITION, and the page begins after it.</summary>
 /// <param name="asker">Only the backups of this namespace are listed, unless it is empty.</param>
-internal sealed class Catalog(Repositories repositories, BackupFiles files, string asker)
+/// <param name="described">The reference of the backup that gets the definition of its VM, or empty.</param>
+internal sealed class Catalog(Repositories repositories, BackupFiles files, string asker, string described)
 {
     /// <summary>Each repository may need a key derivation of half a second.</summary>
     private const int MaxRepositories = 16;
@@ -48,6 +49,11 @@ internal sealed class Catalog(Repositories repositories, BackupFiles files, stri
             Repository? repository = await repositories.TryOpenAsync(path, token);
             List<BackupFile> backups = repository is null ? [] : await files.ListAsync(repository, e => damage = e, token);
             int foreign = backups.RemoveAll(backup => !backup.Stored.BelongsTo(asker));
+            if (backups.FindIndex(backup => backup.Stored.Reference == described) is >= 0 and var at)
+            {
+                backups[at] = await BackupFiles.WithDefinitionAsync(repository!, backups[at], token);
+            }
+
             return (path, backups, foreign > 0 ? BackupException.OtherNamespace($"a backup in {path}", asker) : damage);
         }
         catch (Exception e) when (e is not (BackupException { Reason: FailureReason.StoreUnavailable } or OperationCanceledException))

@@ -145,6 +145,7 @@ internal sealed class Uploader(
         {
             Snapshot = new(request.Snapshot) { SizeBytes = content.SizeBytes },
             Tags = request.Tags ?? new(),
+            VmDefinition = request.VmDefinition,
             StoredBytes = progress.StoredBytes,
             CompletedUnixMilliseconds = time.GetUtcNow().ToUnixTimeMilliseconds(),
         };

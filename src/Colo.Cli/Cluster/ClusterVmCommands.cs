@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Diagnostics;
 using Colo.Cli.Commands;
+using Colo.Cli.Snapshots;
 using Colo.Cli.Status;
 using Colo.Cli.VmAccess;
 using Colo.Contracts;
@@ -21,6 +22,10 @@ internal static class ClusterVmCommands
         Change("start", "Boot the VM, and wait until it runs", _ => VmChange.Start()),
         Change("stop", "Shut the guest down, and wait until the VM has stopped", VmChange.Stop),
         Change(VmRequest.Restart, "Shut the guest down, and boot it again", vm => VmChange.Restart(vm, DateTimeOffset.UtcNow)),
+        VmSnapshotCommand.Create(Vm),
+        VmRevertCommand.Create(),
+        VmRestoreCommands.Restore(),
+        VmRestoreCommands.Clone(),
         ClusterAccessCommands.SerialConsole(Vm),
         ClusterAccessCommands.Vnc(Vm),
         ClusterAccessCommands.Ssh(),
@@ -79,33 +84,40 @@ internal static class ClusterVmCommands
         command.SetAction(async (parsed, token) =>
         {
             using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
-            VmClient client = new(cluster);
-            ProtectedVirtualMachine vm = await client.GetAsync(parsed.GetValue(Vm)!, token);
-            VmChange change = makeChange(parsed, vm);
-            string what = $"{change.Requested?.Verb ?? verb} of {vm.Metadata.Namespace}/{vm.Metadata.Name}";
-            OperatorLease? lease = parsed.GetValue(ClusterOptions.Wait) ? await OperatorLease.LookAsync(cluster, token) : null;
-            vm = await client.PatchAsync(vm, change.MergePatch, token);
-            if (lease is null)
-            {
-                Console.WriteLine($"{what} is requested");
-                return ExitCode.Ok;
-            }
-
-            TimeSpan timeout = parsed.GetValue(ClusterOptions.Timeout)?.Value ?? change.Timeout;
-            if (await WaitAsync(client, vm, change, timeout, token) is not { } result)
-            {
-                (bool? runs, string sentence) = await lease.EvaluateAsync(token);
-                throw new CommandException(
-                    runs == false ? ExitCode.NotRunning : ExitCode.TimedOut,
-                    $"{what}: no outcome within {new Duration(timeout)}, and it may still follow. "
-                    + $"{char.ToUpperInvariant(sentence[0])}{sentence[1..]}");
-            }
-
-            string text = Printable.Of($"{what} {result.Text}");
-            Console.WriteLine(result.IsSuccess ? text : throw new CommandException(ExitCode.Failed, text));
+            ProtectedVirtualMachine vm = await new VmClient(cluster).GetAsync(parsed.GetValue(Vm)!, token);
+            await ApplyAsync(parsed, cluster, vm, verb, makeChange(parsed, vm), parsed.GetValue(ClusterOptions.Wait), token);
             return ExitCode.Ok;
         });
         return command.OnCluster();
+    }
+
+    /// <summary>Patches the VM, and prints the result.</summary>
+    public static async Task ApplyAsync(
+        ParseResult parsed, ClusterConnection cluster, ProtectedVirtualMachine vm, string verb, VmChange change, bool waits,
+        CancellationToken token)
+    {
+        VmClient client = new(cluster);
+        string what = $"{change.Requested?.Verb ?? verb} of {vm.Metadata.Namespace}/{vm.Metadata.Name}";
+        OperatorLease? lease = waits ? await OperatorLease.LookAsync(cluster, token) : null;
+        vm = await client.PatchAsync(vm, change.MergePatch, token);
+        if (lease is null)
+        {
+            Console.WriteLine($"{what} is requested");
+            return;
+        }
+
+        TimeSpan timeout = parsed.GetValue(ClusterOptions.Timeout)?.Value ?? change.Timeout;
+        if (await WaitAsync(client, vm, change, timeout, token) is not { } result)
+        {
+            (bool? runs, string sentence) = await lease.EvaluateAsync(token);
+            throw new CommandException(
+                runs == false ? ExitCode.NotRunning : ExitCode.TimedOut,
+                $"{what}: no outcome within {new Duration(timeout)}, and it may still follow. "
+                + $"{char.ToUpperInvariant(sentence[0])}{sentence[1..]}");
+        }
+
+        string text = Printable.Of($"{what} {result.Text}");
+        Console.WriteLine(result.IsSuccess ? text : throw new CommandException(ExitCode.Failed, text));
     }
 
     /// <returns>Null after the timeout.</returns>

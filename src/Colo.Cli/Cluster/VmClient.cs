@@ -1,3 +1,4 @@
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Kubernetes;
@@ -19,6 +20,33 @@ internal sealed class VmClient(ClusterConnection cluster)
             ? throw new CommandException(ExitCode.Usage, $"'{name}' is not a valid name of a VM")
         : (await ExplainedAsync(() => resources.FindAsync(new(cluster.Namespace, name), token)))?.Value
             ?? throw new CommandException(ExitCode.Usage, $"no VM '{name}' in namespace '{cluster.Namespace}'");
+
+    public async Task<ProtectedVirtualMachine?> FindAsync(string name, CancellationToken token) =>
+        (await ExplainedAsync(() => resources.FindAsync(new(cluster.Namespace, name), token)))?.Value;
+
+    public async Task<ProtectedVirtualMachine> CreateAsync(ProtectedVirtualMachine vm, CancellationToken token) => (await ExplainedAsync(
+        () => resources.CreateAsync(cluster.Namespace, JsonSerializer.SerializeToNode(vm, VolumeDocument.JsonOptions)!, token))).Value;
+
+    public Task DeleteAsync(ProtectedVirtualMachine vm, CancellationToken token) =>
+        ExplainedAsync(() => resources.DeleteAsync(new(cluster.Namespace, vm.Metadata.Name), vm.Metadata.Uid, token));
+
+    /// <summary>Unlike a merge, this also removes the fields that the new spec lacks.</summary>
+    public async Task<ProtectedVirtualMachine> ReplaceSpecAsync(ProtectedVirtualMachine vm, VmSpec spec, CancellationToken token)
+    {
+        JsonNode? value = JsonSerializer.SerializeToNode(spec, VolumeDocument.JsonOptions);
+        JsonArray patch =
+        [
+            new JsonObject { ["op"] = "test", ["path"] = "/metadata/uid", ["value"] = vm.Metadata.Uid },
+            new JsonObject { ["op"] = "add", ["path"] = "/spec", ["value"] = value },
+        ];
+        ObjectKey key = new(vm.Metadata.Namespace, vm.Metadata.Name);
+        return (await ExplainedAsync(() => resources.JsonPatchAsync(key, patch, subresource: null, token))).Value;
+    }
+
+    /// <summary>The VMs of all namespaces, or of the current one if the user may list only those.</summary>
+    public async Task<IEnumerable<ProtectedVirtualMachine>> ListVisibleAsync(CancellationToken token) =>
+        (await cluster.TryListAsync(Type, new(), token) ?? await cluster.TryListAsync(Type, new() { Namespace = cluster.Namespace }, token)
+            ?? []).Select(vm => vm.Value);
 
     /// <param name="namespace">Null: all namespaces.</param>
     public async Task<IReadOnlyList<ProtectedVirtualMachine>> ListAsync(string? @namespace, CancellationToken token)

@@ -26,6 +26,14 @@ internal static class ClusterBackupCommands
         List(), Import(), ClusterCheckCommands.Check(), ClusterCheckCommands.Repair(),
     };
 
+    /// <summary>The backups in the current namespace, oldest first.</summary>
+    public static async Task<(CatalogEntry[] Backups, string Home)> ReadOwnAsync(
+        ParseResult parsed, ClusterConnection cluster, string target, CancellationToken token)
+    {
+        string home = await HomeAsync(parsed, cluster, token);
+        return ([.. (await ReadAsync(parsed, cluster, target, home, token)).Where(b => NamespaceOf(b) == cluster.Namespace)], home);
+    }
+
     private static Command List()
     {
         Command command = new("list", "Show the backups of all namespaces, or of the one that -n names")
@@ -36,7 +44,7 @@ internal static class ClusterBackupCommands
         {
             using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
             string home = await HomeAsync(parsed, cluster, token);
-            BackupTable.Write(await ReadAsync(parsed, cluster, home, token), parsed.GetValue(NodeOutput.Format));
+            BackupTable.Write(await ReadAsync(parsed, cluster, parsed.GetValue(Target)!, home, token), parsed.GetValue(NodeOutput.Format));
         });
         return command.OnCluster();
     }
@@ -57,7 +65,7 @@ internal static class ClusterBackupCommands
         {
             using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
             string home = await HomeAsync(parsed, cluster, token);
-            CatalogEntry[] found = await ReadAsync(parsed, cluster, home, token);
+            CatalogEntry[] found = await ReadAsync(parsed, cluster, parsed.GetValue(Target)!, home, token);
             CatalogEntry[] chosen = parsed.GetValue(ids) is [_, ..] wanted
                 ? [.. wanted.SelectMany(id => found.Named(id) ?? throw Missing($"no backup '{id}'"))]
                 : parsed.GetValue(all) ? found
@@ -119,7 +127,7 @@ internal static class ClusterBackupCommands
     }
 
     /// <summary>The name follows from the backup, so that a repeated import finds its object.</summary>
-    private static async Task<SnapshotRow> EnsureAsync(
+    public static async Task<SnapshotRow> EnsureAsync(
         SnapshotClient client, CatalogEntry backup, string target, string home, CancellationToken token)
     {
         VolumeClaim? claim = SnapshotClient.ParseClaim(backup.Claim);
@@ -133,7 +141,7 @@ internal static class ClusterBackupCommands
                 Annotations = claim is null ? null
                     : SnapshotClient.OriginAnnotations(claim, SnapshotOrigin.Of(backup), backup.SnapshotName()),
             };
-            SnapshotSpec spec = new() { BackupTarget = target, Backup = backup.Reference };
+            SnapshotSpec spec = new() { BackupTarget = target, Backup = backup.Reference, Vm = backup.Vm };
             ReplicatedVolumeSnapshot snapshot = await client.FindAsync(new(metadata.Namespace, metadata.Name), token)
                 ?? await client.CreateAsync(new() { Metadata = metadata, Spec = spec }, token);
             if (snapshot.Spec.Backup == backup.Reference && snapshot.Spec.BackupTarget == target)
@@ -153,7 +161,8 @@ internal static class ClusterBackupCommands
             is [var only] ? only : throw new CommandException(ExitCode.Usage, "there are several operators. Give --operator-namespace"));
 
     /// <returns>The backups, oldest first.</returns>
-    private static async Task<CatalogEntry[]> ReadAsync(ParseResult parsed, ClusterConnection cluster, string home, CancellationToken token)
+    private static async Task<CatalogEntry[]> ReadAsync(
+        ParseResult parsed, ClusterConnection cluster, string target, string home, CancellationToken token)
     {
         string? scope = parsed.GetValue(ClusterOptions.Namespace);
         TimeSpan timeout = parsed.GetValue(ClusterOptions.Timeout)?.Value ?? PageTimeout;
@@ -161,7 +170,7 @@ internal static class ClusterBackupCommands
         string? after = null;
         do
         {
-            CatalogPage page = await RequestAsync(cluster, home, BackupCatalog.Request(parsed.GetValue(Target)!, after), timeout, token);
+            CatalogPage page = await RequestAsync(cluster, home, BackupCatalog.Request(target, after), timeout, token);
             backups.AddRange(page.Error is null ? page.Entries : throw new CommandException(ExitCode.Failed, page.Error));
             page.Warnings.ToList().ForEach(warning => Console.Error.WriteLine(Printable.Of(warning)));
             after = page.Next;

@@ -4,10 +4,11 @@ using Colo.Kubernetes;
 
 namespace Colo.Cli.Snapshots;
 
-/// <summary>One of Kubernetes' own types, as raw JSON.</summary>
-internal sealed class ClusterObjects(ClusterConnection cluster, string group, string plural, string kind)
+/// <summary>The objects of one type, as raw JSON.</summary>
+internal sealed class ClusterObjects(ClusterConnection cluster, string group, string plural, string kind, string version = "v1")
 {
-    private readonly ResourceClient<JsonObject> client = new(cluster.Client, new(group, "v1", plural)) { RequestTimeout = cluster.Timeout };
+    private readonly ResourceClient<JsonObject> client =
+        new(cluster.Client, new(group, version, plural)) { RequestTimeout = cluster.Timeout };
 
     public static ClusterObjects Claims(ClusterConnection cluster) => new(cluster, "", "persistentvolumeclaims", "PersistentVolumeClaim");
 

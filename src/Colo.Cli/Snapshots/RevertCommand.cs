@@ -22,8 +22,14 @@ internal static class RevertCommand
     private static async Task RunAsync(ParseResult parsed, CancellationToken token)
     {
         using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
-        (SnapshotClient client, VolumeClient volumes) = (new(cluster), new(cluster));
-        IReadOnlyList<SnapshotRow> rows = await client.NamedAsync(parsed.GetValue(SnapshotOptions.Snapshot)!, token);
+        SnapshotClient client = new(cluster);
+        await RevertAsync(parsed, client, await client.NamedAsync(parsed.GetValue(SnapshotOptions.Snapshot)!, token), token);
+    }
+
+    public static async Task RevertAsync(
+        ParseResult parsed, SnapshotClient client, IReadOnlyList<SnapshotRow> rows, CancellationToken token)
+    {
+        VolumeClient volumes = new(client.Cluster);
         if (rows.Count > 1 && rows.Count != rows[0].Snapshot.Spec.GroupSize)
         {
             throw new CommandException(ExitCode.Failed, "some snapshots of this group were deleted. Revert the others one by one");
@@ -71,7 +77,7 @@ internal static class RevertCommand
         }
     }
 
-    private static async Task<ClusterVolume> RequireRevertibleAsync(VolumeClient volumes, SnapshotRow row, CancellationToken token)
+    public static async Task<ClusterVolume> RequireRevertibleAsync(VolumeClient volumes, SnapshotRow row, CancellationToken token)
     {
         ClusterVolume? volume = row.Snapshot.Spec.Volume is { } name ? await volumes.FindAsync(row.Key.Namespace, name, token) : null;
         string restore = $"Use `{CalledAs.Command} snapshot restore`";

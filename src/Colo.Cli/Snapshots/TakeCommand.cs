@@ -19,7 +19,7 @@ internal static class TakeCommand
         CompletionSources = { VolumeNames.Complete },
     };
 
-    private static readonly Option<string?> Target = new("--backup-target")
+    public static readonly Option<string?> Target = new("--backup-target")
     {
         Description = "Also upload it to this backup target of the chart",
         HelpName = "NAME",
@@ -128,7 +128,7 @@ internal static class TakeCommand
         }
     }
 
-    private static async Task<string> WaitAsync(ParseResult parsed, SnapshotClient client, SnapshotRow row, CancellationToken token)
+    public static async Task<string> WaitAsync(ParseResult parsed, SnapshotClient client, SnapshotRow row, CancellationToken token)
     {
         string cancel = $"It is taken as soon as possible. To cancel it, run `{CalledAs.Command} snapshot delete {row.Name}`";
         await client.UntilAsync(row, status => status?.Time is not null, parsed.TimeoutOfRequest(), cancel, token);

@@ -35,6 +35,9 @@ public sealed record CatalogEntry(string Reference, DateTimeOffset Time, long Si
     /// <summary>KEY=VALUE, separated by commas.</summary>
     public string? ClaimLabels { get; init; }
 
+    /// <summary>The VM whose definition the backup holds, or null.</summary>
+    public string? Vm { get; init; }
+
     /// <summary>The backups of one group have this name and the same time.</summary>
     public string? Group { get; init; }
 

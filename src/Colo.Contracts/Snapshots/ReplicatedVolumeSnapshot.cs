@@ -18,6 +18,9 @@ public sealed record ReplicatedVolumeSnapshot
     /// </summary>
     public const string RevertAnnotation = "colo.dev/revert";
 
+    /// <summary>Annotation on a snapshot. The operator records <c>status.consistency</c> in it, together with the ID.</summary>
+    public const string ConsistencyAnnotation = "colo.dev/consistency";
+
     /// <summary>API group and version of the object.</summary>
     public string ApiVersion { get; init; } = ReplicatedVolume.GroupVersion;
 
@@ -49,6 +52,17 @@ public sealed record SnapshotSpec
     [Immutable]
     [Bounds(Min = "1", Max = "32")]
     public int GroupSize { get; init; } = 1;
+
+    /// <summary>
+    /// Name of a ProtectedVirtualMachine whose disks are exactly the volumes of the group. Each member then also holds the VM's definition.
+    /// `kubectl colo vm snapshot` sets it.
+    /// </summary>
+    [Immutable]
+    [Text(63, Pattern = VolumeRules.NamePattern, Allowed = "the name of a VM in the same namespace")]
+    public string? Vm { get; init; }
+
+    /// <summary>Whether the guest agent of that VM freezes its filesystems. The default is IfPossible.</summary>
+    public FreezePolicy? Freeze { get; init; }
 
     /// <summary>
     /// Name of a backup target of the chart. The snapshot is Ready when its upload is complete. If you change or remove the name, the
@@ -88,6 +102,12 @@ public sealed record SnapshotStatus
 
     /// <summary>Size of the disk at that time. A volume that is restored from it needs at least this size.</summary>
     public ByteQuantity? Size { get; init; }
+
+    /// <summary>State of the guest at that time. Only the snapshot of a VM has it.</summary>
+    public SnapshotConsistency? Consistency { get; init; }
+
+    /// <summary>For an imported backup of a VM, the value that the annotation colo.dev/vm-definition had.</summary>
+    public string? VmDefinition { get; init; }
 
     /// <summary>Nodes that hold the snapshot.</summary>
     public IReadOnlyList<string> Nodes { get; init; } = [];

@@ -1,6 +1,6 @@
 namespace Colo.Contracts;
 
-/// <summary>Takes snapshots of the claims in its namespace at fixed times, and deletes the old ones. Its deletion keeps them.</summary>
+/// <summary>Takes snapshots of its namespace's claims or VMs at fixed times, and deletes old ones. Its deletion keeps them.</summary>
 public sealed record SnapshotSchedule
 {
     public const string KindName = "SnapshotSchedule";
@@ -26,6 +26,18 @@ public sealed record ScheduleSpec
     /// <summary>Selects claims by their labels. If it is empty, all bound claims of this driver in the namespace are selected.</summary>
     public ClaimSelector Selector { get; init; } = new();
 
+    /// <summary>Selects VMs instead of claims, and all if it is empty. It excludes selector, className and group.</summary>
+    public ClaimSelector? Vms { get; init; }
+
+    /// <summary>Only with vms. Name of a backup target of the chart, to which each snapshot is uploaded.</summary>
+    public string? BackupTarget { get; init; }
+
+    /// <summary>Only with backupTarget. If false, the nodes keep only the newest snapshot, and the target keeps the others.</summary>
+    public bool? KeepLocal { get; init; }
+
+    /// <summary>Only with vms. Whether the guest agent freezes the filesystems. The default is IfPossible.</summary>
+    public FreezePolicy? Freeze { get; init; }
+
     /// <summary>Minute, hour, day of the month, month and day of the week, such as `30 2 * * *`, or a macro such as `@hourly`.</summary>
     public required string Cron { get; init; }
 
@@ -41,16 +53,16 @@ public sealed record ScheduleSpec
     /// <summary>If true, the schedule neither creates nor deletes snapshots.</summary>
     public bool Suspend { get; init; }
 
-    /// <summary>The ready snapshots to keep for each claim. A snapshot stays if any rule keeps it. At least one rule must be set.</summary>
+    /// <summary>The ready snapshots to keep for each claim or VM. One stays if any rule keeps it. At least one rule must be set.</summary>
     public required Retention Keep { get; init; }
 }
 
 public sealed record ClaimSelector
 {
-    /// <summary>Labels that a claim must have.</summary>
+    /// <summary>Labels that a claim or a VM must have.</summary>
     public IReadOnlyDictionary<string, string>? MatchLabels { get; init; }
 
-    /// <summary>Requirements that a claim's labels must meet.</summary>
+    /// <summary>Requirements that its labels must meet.</summary>
     public IReadOnlyList<LabelRequirement>? MatchExpressions { get; init; }
 }
 
@@ -100,7 +112,7 @@ public sealed record ScheduleStatus
     /// <summary>Due time of the next run. It is absent while the schedule is suspended or invalid.</summary>
     public DateTimeOffset? NextScheduleTime { get; init; }
 
-    /// <summary>Each selected claim has had a ready snapshot that was due at this time or later.</summary>
+    /// <summary>Each selected claim or VM has had a ready snapshot that was due at this time or later.</summary>
     public DateTimeOffset? LastSuccessTime { get; init; }
 
     /// <summary>Newest due time of the snapshots taken while a clock was ahead. Runs up to this time get names that end in `-2`.</summary>

@@ -1,3 +1,5 @@
+using System.Text.Json.Serialization;
+
 namespace Colo.Contracts;
 
 /// <summary>A virtual machine that survives the loss of its node. Its disks are ReplicatedVolumes, and it runs on their nodes.</summary>
@@ -5,6 +7,12 @@ public sealed record ProtectedVirtualMachine
 {
     public const string KindName = "ProtectedVirtualMachine";
     public const string Plural = "protectedvirtualmachines";
+
+    /// <summary>Annotation on a VM. Replaces its UID in its default MAC addresses, so that a restored VM keeps them.</summary>
+    public const string MacSeedAnnotation = "colo.dev/mac-seed";
+
+    /// <summary>Annotation on a VM. The snapshot to which its disks are being reverted. The VM does not boot meanwhile.</summary>
+    public const string RevertAnnotation = "colo.dev/reverting-to";
 
     /// <summary>API group and version of the object.</summary>
     public string ApiVersion { get; init; } = ReplicatedVolume.GroupVersion;
@@ -19,4 +27,7 @@ public sealed record ProtectedVirtualMachine
 
     /// <summary>Current state of the VM. The operator writes it.</summary>
     public VmStatus? Status { get; init; }
+
+    [JsonIgnore]
+    public string MacSeed => Metadata.Annotations?.GetValueOrDefault(MacSeedAnnotation) ?? Metadata.Uid!;
 }

@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using System.Text.Json.Serialization;
 
 namespace Colo.Contracts;
@@ -36,6 +38,10 @@ public sealed record VmNetworkSpec
 
     [JsonIgnore]
     public bool IsPodNetwork => (Bridge ?? NetworkAttachmentDefinition) is null;
+
+    /// <summary>The MAC address with its default. The first byte marks a locally administered unicast address.</summary>
+    public string MacWith(string seed) =>
+        Mac ?? "52" + string.Concat(SHA256.HashData(Encoding.UTF8.GetBytes($"{seed}/{Name}")).Take(5).Select(b => $":{b:x2}"));
 
     /// <summary>A record would compare the list of ports by reference.</summary>
     public bool Equals(VmNetworkSpec? other) => other is not null && VolumeDocument.ToJson(this) == VolumeDocument.ToJson(other);

@@ -12,6 +12,12 @@ public static class VmVolumes
     /// <summary>Label on a volume. Selects the volumes that were created for the VM of this name.</summary>
     public const string VmLabel = ReplicatedVolume.Group + "/disk-of";
 
+    /// <summary>
+    /// Annotation on a VM. The key ends with a disk's name, and the value names its volume once that is ready. A backup keeps annotations,
+    /// so a restored VM waits for its volumes instead of getting new ones.
+    /// </summary>
+    public const string UsedPrefix = "disk." + ReplicatedVolume.Group + "/";
+
     private const int MaxNameLength = 63;
     private const int HashLength = 8;
 

@@ -14,7 +14,13 @@ public sealed partial class SnapshotReconciler
     /// </summary>
     /// <returns>The snapshots, in the order of the orders.</returns>
     /// <exception cref="SnapshotException">No snapshot was taken.</exception>
-    public static async Task<IReadOnlyList<SnapshotIdentity>> TakeAsync(IReadOnlyList<SnapshotOrder> orders, CancellationToken token)
+    public static Task<IReadOnlyList<SnapshotIdentity>> TakeAsync(IReadOnlyList<SnapshotOrder> orders, CancellationToken token) =>
+        TakeAsync(orders, cut => cut(), token);
+
+    /// <inheritdoc cref="TakeAsync(IReadOnlyList{SnapshotOrder}, CancellationToken)"/>
+    /// <param name="around">Runs the cut, once all volumes have admitted it. If it throws afterwards, the attempt is discarded.</param>
+    public static async Task<IReadOnlyList<SnapshotIdentity>> TakeAsync(
+        IReadOnlyList<SnapshotOrder> orders, Func<Func<Task>, Task> around, CancellationToken token)
     {
         if (orders.DistinctBy(order => order.Volume.Uid, StringComparer.Ordinal).Count() < orders.Count)
         {
@@ -31,7 +37,7 @@ public sealed partial class SnapshotReconciler
                 held.Add(order.Volume.turn);
             }
 
-            return await CutAsync(await Task.WhenAll(orders.Select(order => order.Volume.AdmitAsync(order, token))), token);
+            return await CutAsync(await Task.WhenAll(orders.Select(order => order.Volume.AdmitAsync(order, token))), around, token);
         }
         finally
         {
@@ -40,14 +46,20 @@ public sealed partial class SnapshotReconciler
     }
 
     /// <summary>All primaries of a group hold their writes until the last one has switched.</summary>
-    private static async Task<IReadOnlyList<SnapshotIdentity>> CutAsync(Attempt[] attempts, CancellationToken token)
+    private static async Task<IReadOnlyList<SnapshotIdentity>> CutAsync(
+        Attempt[] attempts, Func<Func<Task>, Task> around, CancellationToken token)
     {
         try
         {
-            long time = attempts.Max(attempt => attempt.EarliestTime);
-            await Task.WhenAll(attempts.Select(attempt => attempt.PrepareAsync(time, token)));
-            await Task.WhenAll(attempts.Select(attempt => attempt.SwitchAsync(hold: attempts.Length > 1, token)));
-            return await Task.WhenAll(attempts.Select(attempt => attempt.CompleteAsync(token)));
+            SnapshotIdentity[] taken = [];
+            await around(async () =>
+            {
+                long time = attempts.Max(attempt => attempt.EarliestTime);
+                await Task.WhenAll(attempts.Select(attempt => attempt.PrepareAsync(time, token)));
+                await Task.WhenAll(attempts.Select(attempt => attempt.SwitchAsync(hold: attempts.Length > 1, token)));
+                taken = await Task.WhenAll(attempts.Select(attempt => attempt.CompleteAsync(token)));
+            });
+            return taken;
         }
         catch (SnapshotException)
         {

@@ -170,7 +170,7 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
     {
         SnapshotAction.Remove remove => RemoveAsync(remove, token),
         SnapshotAction.Fetch fetch => FetchAsync(fetch, token),
-        _ => CutAsync([new(this, input, owner: "")], token),
+        _ => CutAsync([new(this, input, owner: "")], cut => cut(), token),
     };
 
     private Task<FetchSnapshotReply> FetchAsync(SnapshotAction.Fetch fetch, CancellationToken token)

@@ -1,5 +1,3 @@
-using System.Security.Cryptography;
-using System.Text;
 using System.Text.RegularExpressions;
 using Colo.Contracts;
 
@@ -25,7 +23,7 @@ internal static partial class VmHardware
                 input.Disks,
                 (d, seen) => new VmDisk { Name = d.Name, Device = d.Device, Volume = seen.Volume, Uid = seen.Uid, Term = seen.Term }),
         ],
-        Networks = [.. input.Spec.Networks.Select(network => network with { Mac = network.Mac ?? MacOf(input.Uid, network.Name) })],
+        Networks = [.. input.Spec.Networks.Select(network => network with { Mac = network.MacWith(input.MacSeed ?? input.Uid) })],
     };
 
     /// <summary>The machine type with its version, or null. It becomes an argument of every later QEMU.</summary>
@@ -58,8 +56,4 @@ internal static partial class VmHardware
 
     [GeneratedRegex(VmRules.MachineTypePattern, RegexOptions.ExplicitCapture, matchTimeoutMilliseconds: 1000)]
     private static partial Regex MachineType();
-
-    /// <summary>The first byte marks a locally administered unicast address.</summary>
-    private static string MacOf(string uid, string network) =>
-        "52" + string.Concat(SHA256.HashData(Encoding.UTF8.GetBytes($"{uid}/{network}")).Take(5).Select(b => $":{b:x2}"));
 }

@@ -15,6 +15,8 @@ public sealed record VmInput(string Uid, VmSpec Spec, VmRecord Record, IReadOnly
 
     public bool IsDeleted { get; init; }
 
+    public string? MacSeed { get; init; }
+
     public string Image { get; init; } = "";
 
     /// <summary>Why the host does not boot this spec, or null.</summary>

@@ -111,7 +111,10 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             Request = request,
             IsDeleted = vm.Metadata.DeletionTimestamp is not null,
             Image = host.Image,
-            Obstacle = host.ObstacleTo(vm.Spec),
+            MacSeed = vm.MacSeed,
+            Obstacle = vm.Metadata.Annotations?.GetValueOrDefault(ProtectedVirtualMachine.RevertAnnotation) is { } snapshot
+                ? new(VmStatusReason.Reverting, $"it is being reverted. To complete that, run `vm revert {Printable.Of(snapshot, 63)}`")
+                : host.ObstacleTo(vm.Spec),
             AcceptsVms = host.AcceptsVms,
             TryReserveMigration = () => host.TryReserveMigration(record.Primary!.Node),
             KeptFromMigratingFor = keptFromMigratingSince is { } kept ? time.GetElapsedTime(kept) : TimeSpan.Zero,

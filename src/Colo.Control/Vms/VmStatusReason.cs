@@ -81,6 +81,9 @@ public static class VmStatusReason
     /// <summary>A volume could not be filled from its source.</summary>
     public const string ImportFailed = "ImportFailed";
 
+    /// <summary>The VM's disks are being reverted. If that command has ended, repeat it.</summary>
+    public const string Reverting = "Reverting";
+
     /// <summary>A volume does not exist.</summary>
     public const string VolumeMissing = "VolumeMissing";
 

@@ -73,13 +73,18 @@ internal sealed class BackupConnection : IDisposable
         CancellationToken.None);
 
     /// <summary>Joins all pages. Below a prefix, it lists only the backups of the namespace with which the prefix begins.</summary>
-    public async Task<ListBackupsReply> ListAsync(string prefix, CancellationToken token)
+    public async Task<ListBackupsReply> ListAsync(string prefix, string describes, CancellationToken token)
     {
         ListBackupsReply all = new(), page = new();
         do
         {
-            ListBackupsRequest request =
-                new() { Prefix = prefix, Namespace = StoredBackup.NamespaceIn(prefix), PageToken = page.NextPageToken };
+            ListBackupsRequest request = new()
+            {
+                Prefix = prefix,
+                Namespace = StoredBackup.NamespaceIn(prefix),
+                PageToken = page.NextPageToken,
+                Describes = describes,
+            };
             page = await CallAsync(options => client.ListAsync(request, options), failure => new() { Failure = failure }, token);
             all.MergeFrom(page);
         }

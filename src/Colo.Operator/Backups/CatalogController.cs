@@ -68,7 +68,7 @@ internal sealed class CatalogController : IControllerSource, IReconciler
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, token);
         try
         {
-            return CatalogPages.Encode(await target.ListAsync("", either.Token), after);
+            return CatalogPages.Encode(await target.ListAsync("", describes: "", either.Token), after);
         }
         catch (OperationCanceledException) when (!token.IsCancellationRequested)
         {

@@ -79,6 +79,7 @@ internal static class CatalogPages
             AccessModes = TextOrNull(tags.AccessModes),
             ClaimLabels = TextOrNull(tags.ClaimLabels),
             GivenName = TextOrNull(tags.GivenName),
+            Vm = TextOrNull(tags.Vm),
             Group = TextOrNull(tags.Group),
             GroupSize = int.TryParse(tags.GroupSize, CultureInfo.InvariantCulture, out int size) ? size : null,
         };

@@ -143,6 +143,7 @@ internal sealed class SnapshotBackups(
             Sources = { (local?.Locations ?? []).Select(location => location.For(ExportTicket.BackupReader)) },
             Full = snapshot.Value.Spec.FullBackup == true && snapshot.Value.Status?.Backup?.Damage is null,
             Tags = tagger.TagsOf(snapshot, volume),
+            VmDefinition = BackupTagger.DefinitionOf(snapshot),
         };
         UploadBackupReply? reply = await target.Uploads.PollAsync(snapshot.Uid, () => target.Connection.UploadAsync(request), token);
         if (reply?.Reference.Length > 0)
@@ -164,7 +165,8 @@ internal sealed class SnapshotBackups(
         }
 
         string repository = StoredBackup.RepositoryIn(reference);
-        if (await target.Lists.PollAsync(repository, () => target.Connection.ListAsync(repository, CancellationToken.None), token)
+        (string call, string described) = snapshot.Value.Spec.Vm is null ? (repository, "") : (reference, reference);
+        if (await target.Lists.PollAsync(call, () => target.Connection.ListAsync(repository, described, CancellationToken.None), token)
             is not { } listed)
         {
             return new(snapshot.Value.Status?.Backup ?? new());
@@ -182,7 +184,11 @@ internal sealed class SnapshotBackups(
         return BackupOwners.RefusalOf(found) is { } foreign ? Failed(foreign) : new(
             Complete(reference, found.StoredBytes, found.CompletedUnixMilliseconds),
             DateTimeOffset.FromUnixTimeMilliseconds(found.Snapshot.TimeUnixMilliseconds),
-            found.Snapshot.SizeBytes);
+            found.Snapshot.SizeBytes)
+        {
+            Consistency = found.Tags?.Consistency,
+            VmDefinition = found.VmDefinition is { Length: > 0 and <= VmDefinition.MaxEncodedLength } definition ? definition : null,
+        };
     }
 
     /// <summary>Null if the object owns no backup. The ID also finds an upload that was complete before its status said so.</summary>

@@ -90,7 +90,7 @@ public static class EventReason
     /// <summary>Warning on a volume. A deletion skipped an unreachable node. <c>kubectl colo orphans</c> lists such copies.</summary>
     public const string ReplicaLeftBehind = "ReplicaLeftBehind";
 
-    /// <summary>Warning on a volume. The guest could not be frozen or thawed for a checkpoint.</summary>
+    /// <summary>Warning on a volume or a snapshot. The guest could not be frozen or thawed for a checkpoint or a snapshot.</summary>
     public const string QuiesceFailed = "QuiesceFailed";
 
     /// <summary>Warning on a volume. A verify found different blocks. They are copied from the primary.</summary>

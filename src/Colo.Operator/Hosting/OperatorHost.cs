@@ -195,6 +195,7 @@ public static class OperatorHost
             services.AddSingleton<VmWatch>();
             services.AddSingleton<IVolumeInput, DiskGroups>();
             services.AddSingleton<VmObjects>();
+            services.AddSingleton<ISnapshotVms, SnapshotVms>();
             services.AddSingleton<IControllerSource, VmController>();
             services.AddSingleton<IControllerSource, VmServiceController>();
         }

@@ -16,6 +16,7 @@ internal static class ScheduleCondition
     public static VolumeCondition Of(ScheduleInput input, string? refusal, (string Claim, int MaxCount)? exceeded, DateTimeOffset now)
     {
         VolumeCondition state = refusal is not null ? NotReady(ScheduleReason.WriteFailed, refusal)
+            : input is { Claims.Count: 0, Spec.Vms: not null } ? NotReady(ScheduleReason.NoVms, "spec.vms matches no VM.")
             : input.Claims.Count == 0 ? NotReady(ScheduleReason.NoClaims, "spec.selector matches no bound claim of this driver.")
             : SchedulePlanner.Awaited(input).FirstOrDefault(s => s.Error is not null) is { } failed
             ? NotReady(ScheduleReason.SnapshotFailed, $"{failed.Name}: {failed.Error}")
@@ -24,7 +25,7 @@ internal static class ScheduleCondition
                 Type = ConditionType.Ready,
                 Status = "True",
                 Reason = exceeded is null ? ScheduleReason.Scheduled : ScheduleReason.KeepsTooMany,
-                Message = $"Selected claims: {input.Claims.Count}",
+                Message = $"Selected {(input.Spec.Vms is null ? "claims" : "VMs")}: {input.Claims.Count}",
             };
         string message = Warnings(input, exceeded, now).Aggregate(state.Message, (text, warning) => $"{text.TrimEnd('.')}. {warning}.");
         return state with { Message = message };
@@ -34,8 +35,11 @@ internal static class ScheduleCondition
     {
         if (exceeded is var (claim, maxCount))
         {
-            yield return $"spec.keep keeps too many snapshots. The volume of the claim {claim} holds at most {maxCount}, including the "
-                + "next run's. Keep fewer, or set spec.className to a class with keepLocal: \"false\"";
+            (string kind, string remedy) = input.Spec.Vms is null
+                ? ("claim", "spec.className to a class with keepLocal: \"false\"")
+                : ("VM", "spec.backupTarget, and spec.keepLocal to false");
+            yield return $"spec.keep keeps too many snapshots. The volume of the {kind} {claim} holds at most {maxCount}, including the "
+                + $"next run's. Keep fewer, or set {remedy}";
         }
 
         if (input.Timetable.RestrictsBothDays)
@@ -43,10 +47,10 @@ internal static class ScheduleCondition
             yield return BothDays;
         }
 
-        if (ImpossibleValue(input.Spec.Selector) is { } value)
+        if (ImpossibleValue(input.Spec.Vms ?? input.Spec.Selector) is { } value)
         {
-            yield return $"spec.selector has the value '{Printable.Of(value)}', which no label can have. A value has only ASCII letters "
-                + "and digits, and '-', '_' or '.' between them";
+            yield return $"spec.{(input.Spec.Vms is null ? "selector" : "vms")} has the value '{Printable.Of(value)}', "
+                + "which no label can have. A value has only ASCII letters and digits, and '-', '_' or '.' between them";
         }
 
         if (input.Misdated.FirstOrDefault(s => StoredTime.IsAhead(s.Due, now)) is { } future)

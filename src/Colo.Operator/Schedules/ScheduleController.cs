@@ -5,6 +5,7 @@ using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Csi.Snapshots;
 using Colo.Operator.Csi.Volumes;
+using Colo.Operator.Vms;
 using k8s;
 
 namespace Colo.Operator.Schedules;
@@ -15,7 +16,7 @@ namespace Colo.Operator.Schedules;
 /// </summary>
 internal sealed class ScheduleController(
     IKubernetes api, ServedTypes served, StorageWatch storage, DriverVolumes driver, ScheduleMetrics metrics, TimeProvider time,
-    SnapshotWatch watch, ILogger<ScheduleController> log) : IControllerSource, IReconciler
+    SnapshotWatch watch, ILogger<ScheduleController> log, VmWatch? vms = null) : IControllerSource, IReconciler
 {
     // Snapshots and claims are not watched. A run is polled, less often the longer it takes.
     private static readonly TimeSpan ShortestPoll = TimeSpan.FromSeconds(1);
@@ -44,7 +45,9 @@ internal sealed class ScheduleController(
     [
         new("snapshotschedule", this)
         {
-            Watches = [WatchAsync], Synced = Task.WhenAll(storage.Synced, watch.Synced), Retries = new() { MaxDelay = LongestPoll },
+            Watches = [WatchAsync],
+            Synced = Task.WhenAll(storage.Synced, watch.Synced),
+            Retries = new() { MaxDelay = LongestPoll },
         },
     ];
 
@@ -111,8 +114,8 @@ internal sealed class ScheduleController(
         ScheduleInput input;
         try
         {
-            input = spec.Keep == new Retention()
-                ? throw new FormatException("spec.keep would keep no snapshot. Set last, daily, weekly or monthly.")
+            input = FaultOf(spec) is { } fault
+                ? throw new FormatException(fault)
                 : new(spec, Timetable.Parse(spec.Cron, spec.TimeZone), handled, [], []);
         }
         catch (FormatException e)
@@ -138,6 +141,14 @@ internal sealed class ScheduleController(
         Resource<SnapshotSchedule> schedule, ScheduleStatus status, ScheduleInput input, DateTimeOffset now, CancellationToken token)
     {
         ScheduleSpec spec = input.Spec;
+        if (spec.Vms is not null)
+        {
+            // A run that saw only some of the VMs would count as done.
+            await vms!.Synced.WaitAsync(LongestPoll, time, token);
+            ScheduledVms ofVms = new(schedule, watch, vms);
+            return await RunAsync(ofVms, ofVms.Select(), _ => Task.FromResult(ofVms.ExceededLimit(input.Timetable)));
+        }
+
         ResourceType<StandardSnapshot>[] versions =
             spec.Group ? [.. SnapshotResources.GroupVersions.Select(SnapshotResources.GroupSnapshots)] : [SnapshotResources.Snapshots];
         if (await served.FindAsync(versions, token) is not { } type)
@@ -146,8 +157,26 @@ internal sealed class ScheduleController(
             return (With(status, ScheduleReason.SnapshotApiMissing, advice), SchedulePlanner.Overdue(input, now));
         }
 
-        ScheduledSnapshots snapshots = new(new(api, type, time), schedule, watch, driver.Namespace);
-        SortedDictionary<string, string> volumes = await SelectAsync(schedule, token);
+        SortedDictionary<string, string> selected = await SelectAsync(schedule, token);
+        return await RunAsync(
+            new ScheduledSnapshots(new(api, type, time), schedule, watch, driver.Namespace), selected,
+            run => ExceededLimitAsync(run, selected, type.Version, token));
+
+        async Task<(ScheduleStatus, TimeSpan)> RunAsync(
+            IScheduledSnapshots snapshots, SortedDictionary<string, string> volumes, Func<ScheduleInput, Task<(string, int)?>> limit)
+        {
+            (input, status, string? refusal) = await CreateAndDeleteAsync(schedule.Key, status, input, snapshots, volumes, now, token);
+            return (status with { Conditions = [ScheduleCondition.Of(input, refusal, await limit(input), now)] },
+                SchedulePlanner.Overdue(input, now));
+        }
+    }
+
+    /// <param name="volumes">The selected claims or VMs, each with its volumes.</param>
+    private async Task<(ScheduleInput Input, ScheduleStatus Status, string? Refusal)> CreateAndDeleteAsync(
+        ObjectKey schedule, ScheduleStatus status, ScheduleInput input, IScheduledSnapshots snapshots,
+        SortedDictionary<string, string> volumes, DateTimeOffset now, CancellationToken token)
+    {
+        ScheduleSpec spec = input.Spec;
         input = input with { Claims = [.. volumes.Keys], Snapshots = await snapshots.ListAsync(token) };
         input = SchedulePlanner.SetAsideMisdated(input, status.MisdatedUntil, now);
 
@@ -156,11 +185,11 @@ internal sealed class ScheduleController(
             ? $"No snapshot is deleted, because the operator cannot read {unknown.Key.Name}: {unknown.Reason}"
             : !watch.IsInstalled ? $"No snapshot is deleted, because the operator cannot list {ReplicatedVolumeSnapshot.Plural}."
             : await ForEachAsync(SchedulePlanner.Expired(input), snapshots.DeleteAsync, token);
-        if (SchedulePlanner.DueRun(schedule.Key.Name, input, now) is [{ Due: var due }, ..] run)
+        if (SchedulePlanner.DueRun(schedule.Name, input, now) is [{ Due: var due }, ..] run)
         {
             ScheduledSnapshot[] missing =
             [
-                .. run.ExceptBy(input.Snapshots.Select(s => s.Name), s => s.Name)
+                .. run.ExceptBy(input.Snapshots.Where(s => !s.IsPartial).Select(s => s.Name), s => s.Name)
                     .Select(s => s with { Volumes = spec.Group ? string.Join(',', volumes.Values) : volumes[s.Series] }),
             ];
             if (await ForEachAsync(missing, snapshots.CreateAsync, token) is { } fault)
@@ -171,7 +200,7 @@ internal sealed class ScheduleController(
             {
                 input = input with { HandledUntil = due, Snapshots = [.. input.Snapshots, .. missing] };
                 status = status with { LastScheduleTime = due };
-                started[schedule.Key] = now;
+                started[schedule] = now;
             }
         }
 
@@ -179,10 +208,21 @@ internal sealed class ScheduleController(
         {
             LastSuccessTime = SchedulePlanner.LastSuccess(input) ?? status.LastSuccessTime,
             MisdatedUntil = input.MisdatedUntil,
-            Conditions = [ScheduleCondition.Of(input, refusal, await ExceededLimitAsync(input, volumes, type.Version, token), now)],
         };
-        return (status, SchedulePlanner.Overdue(input, now));
+        return (input, status, refusal);
     }
+
+    private string? FaultOf(ScheduleSpec spec) => spec switch
+    {
+        _ when spec.Keep == new Retention() => "spec.keep would keep no snapshot. Set last, daily, weekly or monthly.",
+        { Vms: null } and not { BackupTarget: null, KeepLocal: null, Freeze: null } =>
+            "spec.backupTarget, keepLocal and freeze need spec.vms. For claims, the class in spec.className has these settings.",
+        { Vms: null } => null,
+        not { Group: false, ClassName: null, Selector: { MatchLabels: null or { Count: 0 }, MatchExpressions: null or [] } } =>
+            "spec.vms excludes spec.selector, className and group. Create another schedule for claims.",
+        { KeepLocal: false, BackupTarget: null } => "spec.keepLocal needs spec.backupTarget.",
+        _ => vms is null ? "spec.vms needs the chart's value vm.enabled." : null,
+    };
 
     /// <summary>Returns the claim with the lowest limit of snapshots, if the schedule will leave no room there for a run.</summary>
     private async Task<(string Claim, int MaxCount)?> ExceededLimitAsync(

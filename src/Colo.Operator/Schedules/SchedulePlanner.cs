@@ -4,8 +4,8 @@ using Colo.Control;
 
 namespace Colo.Operator.Schedules;
 
-/// <summary>A VolumeSnapshot or VolumeGroupSnapshot of a schedule that is not being deleted.</summary>
-/// <param name="Series">The name of its claim, or <see cref="SchedulePlanner.GroupSeries"/>. Retention applies to each series.</param>
+/// <summary>A VolumeSnapshot, a VolumeGroupSnapshot or the snapshot of a VM, which is not being deleted.</summary>
+/// <param name="Series">The name of its claim or VM, or <see cref="SchedulePlanner.GroupSeries"/>. Retention applies to each.</param>
 internal sealed record ScheduledSnapshot(string Name, string Series, DateTimeOffset Due, bool IsReady = false, string? Error = null)
 {
     /// <summary>The PersistentVolumes, with commas. A claim that was created again must not displace the former one's.</summary>
@@ -13,10 +13,13 @@ internal sealed record ScheduledSnapshot(string Name, string Series, DateTimeOff
 
     /// <summary>Its backup, or that of a member, has lost data. Kubernetes still shows it as ready.</summary>
     public bool IsDamaged { get; init; }
+
+    /// <summary>It lacks the object of a VM's disk.</summary>
+    public bool IsPartial { get; init; }
 }
 
 /// <param name="HandledUntil">The runs up to this time need no more snapshots.</param>
-/// <param name="Claims">The names of the selected claims.</param>
+/// <param name="Claims">The names of the selected claims or VMs.</param>
 internal sealed record ScheduleInput(
     ScheduleSpec Spec, Timetable Timetable, DateTimeOffset HandledUntil, IReadOnlyList<string> Claims,
     IReadOnlyList<ScheduledSnapshot> Snapshots)

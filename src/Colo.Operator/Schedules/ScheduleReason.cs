@@ -21,6 +21,9 @@ internal static class ScheduleReason
     /// <summary>The selector matches no bound claim.</summary>
     public const string NoClaims = "NoClaims";
 
+    /// <summary>spec.vms matches no VM.</summary>
+    public const string NoVms = "NoVms";
+
     /// <summary>A snapshot cannot be created or deleted.</summary>
     public const string WriteFailed = "WriteFailed";
 

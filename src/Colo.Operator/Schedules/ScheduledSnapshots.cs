@@ -11,8 +11,9 @@ namespace Colo.Operator.Schedules;
 /// <summary>Reads and writes the VolumeSnapshots or VolumeGroupSnapshots of one schedule during one reconcile.</summary>
 internal sealed class ScheduledSnapshots(
     ResourceClient<StandardSnapshot> client, Resource<SnapshotSchedule> schedule, SnapshotWatch watch, string driverNamespace)
+    : IScheduledSnapshots
 {
-    /// <summary>Label on a VolumeSnapshot. The name of the schedule that deletes it. Remove the label to keep the snapshot.</summary>
+    /// <summary>Label on a snapshot. The name of the schedule that deletes it. Remove the label to keep the snapshot.</summary>
     public const string ScheduleLabel = "colo.dev/schedule";
 
     /// <summary>Annotation on a VolumeSnapshot. The time at which its schedule was due.</summary>
@@ -23,12 +24,10 @@ internal sealed class ScheduledSnapshots(
 
     private readonly Dictionary<string, string> uids = new(StringComparer.Ordinal);
 
-    /// <summary>One of the snapshots that <see cref="ListAsync"/> has left out, or null.</summary>
     public UnreadableObject? Unknown { get; private set; }
 
     private ScheduleSpec Spec => schedule.Value.Spec;
 
-    /// <summary>Reads from the API server, because a deletion must not count on a snapshot that is gone.</summary>
     public async Task<List<ScheduledSnapshot>> ListAsync(CancellationToken token)
     {
         List<ScheduledSnapshot> found = [];
@@ -55,7 +54,6 @@ internal sealed class ScheduledSnapshots(
         return found;
     }
 
-    /// <summary>The snapshot gets no owner, so that it outlives its schedule.</summary>
     public async Task CreateAsync(ScheduledSnapshot snapshot, CancellationToken token)
     {
         JsonObject spec = new()

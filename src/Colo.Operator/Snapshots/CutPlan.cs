@@ -18,13 +18,22 @@ internal sealed record CutPlan(IReadOnlyList<Resource<ReplicatedVolumeSnapshot>>
     /// <summary>By UID, the IDs of an attempt that another member has recorded. Without them and an obstacle, the group is cut.</summary>
     public IReadOnlyDictionary<string, string>? Ids { get; private init; }
 
+    /// <summary>The annotations about the VM that were recorded with those IDs.</summary>
+    public IReadOnlyDictionary<string, string?> Facts { get; private init; } = new Dictionary<string, string?>(StringComparer.Ordinal);
+
     public static CutPlan Of(IReadOnlyList<Resource<ReplicatedVolumeSnapshot>> group)
     {
         Resource<ReplicatedVolumeSnapshot>[] waiting =
             [.. group.Where(member => member.AwaitsCut()).OrderBy(member => member.Key.Name, StringComparer.Ordinal)];
-        if (group.Select(IdsIn).FirstOrDefault(ids => waiting.Any(member => ids.ContainsKey(member.Uid))) is { } recorded)
+        if (group.FirstOrDefault(other => waiting.Any(member => IdsIn(other).ContainsKey(member.Uid))) is { } first)
         {
-            return new([.. waiting.Where(member => recorded.ContainsKey(member.Uid))]) { Ids = recorded };
+            Dictionary<string, string> recorded = IdsIn(first);
+            return new([.. waiting.Where(member => recorded.ContainsKey(member.Uid))])
+            {
+                Ids = recorded,
+                Facts = new[] { VmDefinition.Annotation, ReplicatedVolumeSnapshot.ConsistencyAnnotation }
+                    .ToDictionary(key => key, first.AnnotatedWith, StringComparer.Ordinal),
+            };
         }
 
         return new(waiting) { Obstacle = waiting.Length == 0 ? null : ObstacleOf(waiting, group.Count(member => !member.IsBeingDeleted)) };
@@ -43,6 +52,8 @@ internal sealed record CutPlan(IReadOnlyList<Resource<ReplicatedVolumeSnapshot>>
         (string? name, int size) = (waiting[0].Value.Spec.Group, waiting[0].Value.Spec.GroupSize);
         string? fault = count > waiting.Length ? "was taken without this snapshot. Create it again with another group"
             : waiting.Any(member => member.Value.Spec.GroupSize != size) ? "has members with different values of groupSize"
+            : waiting.DistinctBy(member => (member.Value.Spec.Vm, member.Value.Spec.Freeze)).Count() > 1
+                ? "has members with different values of vm or freeze"
             : count > size ? $"has {count} members, but groupSize is {size}"
             : waiting.DistinctBy(member => member.Value.Spec.Volume, StringComparer.Ordinal).Count() < count ? "names a volume twice"
             : null;

@@ -6,7 +6,12 @@ namespace Colo.Operator.Snapshots;
 
 /// <param name="Time">Of an imported backup, which no node can describe.</param>
 /// <param name="SizeBytes">Of an imported backup.</param>
-internal sealed record BackupProgress(BackupStatus Status, DateTimeOffset? Time = null, long? SizeBytes = null);
+internal sealed record BackupProgress(BackupStatus Status, DateTimeOffset? Time = null, long? SizeBytes = null)
+{
+    public string? Consistency { get; init; }
+
+    public string? VmDefinition { get; init; }
+}
 
 /// <summary>
 /// The backups of snapshots that have spec.backupTarget. There is no such service if the operator has no target. The calls return

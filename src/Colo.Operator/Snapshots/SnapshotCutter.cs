@@ -10,12 +10,18 @@ namespace Colo.Operator.Snapshots;
 
 /// <summary>Takes the snapshots that have no ID, and records their IDs. <see cref="SnapshotWorker"/> writes the status.</summary>
 internal sealed class SnapshotCutter(
-    IKubernetes api, SnapshotQueues queues, SnapshotVolumes volumes, EventRecorder events, TimeProvider time) : IReconciler
+    IKubernetes api, SnapshotQueues queues, SnapshotVolumes volumes, EventRecorder events, TimeProvider time,
+    ISnapshotVms? vms = null) : IReconciler
 {
+    private static readonly TimeSpan TurnRecheck = TimeSpan.FromMilliseconds(500);
+
     private readonly ResourceClient<ReplicatedVolumeSnapshot> objects = new(api, SnapshotWatch.Type, time);
     private readonly FinalizerPatcher<ReplicatedVolumeSnapshot> finalizers = new(api, SnapshotWatch.Type, time);
     private readonly ConcurrentDictionary<ObjectKey, Wait> waits = new();
     private readonly ConcurrentDictionary<ObjectKey, bool> running = new();
+
+    /// <summary>The namespaces that wait for a guest. That can take long, so each gets only one worker for it.</summary>
+    private readonly ConcurrentDictionary<string, bool> freezing = new(StringComparer.Ordinal);
 
     private sealed record Wait(SnapshotObstacle Obstacle, IReadOnlyList<string> Uids, int Attempts);
 
@@ -57,6 +63,12 @@ internal sealed class SnapshotCutter(
             return ReconcileResult.Done;
         }
 
+        bool isOfVm = plan.Members is [{ Value.Spec.Vm: not null }, ..];
+        if (isOfVm && !freezing.TryAdd(key.Namespace, true))
+        {
+            return ReconcileResult.After(TurnRecheck);
+        }
+
         try
         {
             await (plan.Members.Count > 0 ? CutAndRecordAsync(plan, token) : Task.CompletedTask);
@@ -66,6 +78,10 @@ internal sealed class SnapshotCutter(
         catch (SnapshotException e)
         {
             return ReconcileResult.After(SnapshotWorker.RetryDelay(Postpone(key, plan, new(e.Reason, e.Message))));
+        }
+        finally
+        {
+            _ = isOfVm && freezing.TryRemove(key.Namespace, out _);
         }
     }
 
@@ -79,21 +95,38 @@ internal sealed class SnapshotCutter(
             return;
         }
 
-        IReadOnlyDictionary<string, string> ids = plan.Ids ?? await CutAsync(plan.Members, token);
+        Dictionary<string, string?> facts = new(plan.Facts, StringComparer.Ordinal);
+        IReadOnlyDictionary<string, string> ids = plan.Ids ?? await CutAsync(plan.Members, facts, token);
         foreach (Resource<ReplicatedVolumeSnapshot>? member in members)
         {
-            if (!await RecordAsync(member!, ids, token))
+            if (!await RecordAsync(member!, ids, facts, token))
             {
                 return;
             }
         }
     }
 
+    /// <param name="facts">Receives the annotations about the VM.</param>
     private async Task<Dictionary<string, string>> CutAsync(
-        IReadOnlyList<Resource<ReplicatedVolumeSnapshot>> members, CancellationToken token)
+        IReadOnlyList<Resource<ReplicatedVolumeSnapshot>> members, Dictionary<string, string?> facts, CancellationToken token)
     {
-        IReadOnlyList<SnapshotIdentity> taken = await SnapshotReconciler.TakeAsync([.. members.Select(OrderOf)], token);
+        SnapshotSpec spec = members[0].Value.Spec;
+        IReadOnlyList<SnapshotIdentity> taken =
+            await SnapshotReconciler.TakeAsync([.. members.Select(OrderOf)], spec.Vm is null ? cut => cut() : CutVmAsync, token);
         return taken.ToDictionary(snapshot => snapshot.Owner, snapshot => snapshot.Id, StringComparer.Ordinal);
+
+        async Task CutVmAsync(Func<Task> cut)
+        {
+            ObjectKey vm = new(members[0].Key.Namespace, spec.Vm);
+            facts[VmDefinition.Annotation] = vms?.Describe(vm, members.Select(member => member.Value.Spec.Volume!))
+                ?? throw new SnapshotException(SnapshotReason.VmUnusable, "spec.vm needs the chart's value vm.enabled");
+            (SnapshotConsistency state, string? fault) = await vms.CutAsync(vm, spec.Freeze ?? FreezePolicy.IfPossible, cut, token);
+            facts[ReplicatedVolumeSnapshot.ConsistencyAnnotation] = $"{state}";
+            if (fault is not null)
+            {
+                Report(members[0], EventType.Warning, EventReason.QuiesceFailed, $"the snapshot is only crash-consistent: {fault}");
+            }
+        }
     }
 
     private SnapshotOrder OrderOf(Resource<ReplicatedVolumeSnapshot> member) => volumes.Find(member.KeyOfVolume()!.Value) is { } found
@@ -102,12 +135,13 @@ internal sealed class SnapshotCutter(
 
     /// <returns>False if the member is gone, or has the ID of another attempt.</returns>
     private async Task<bool> RecordAsync(
-        Resource<ReplicatedVolumeSnapshot> member, IReadOnlyDictionary<string, string> ids, CancellationToken token)
+        Resource<ReplicatedVolumeSnapshot> member, IReadOnlyDictionary<string, string> ids, Dictionary<string, string?> facts,
+        CancellationToken token)
     {
         string id = ids[member.Uid];
         while (member.RecordedId() is null)
         {
-            JsonObject annotations = new()
+            JsonObject annotations = new(facts.Select(fact => KeyValuePair.Create(fact.Key, (JsonNode?)fact.Value)))
             {
                 [ReplicatedVolumeSnapshot.IdAnnotation] = id,
                 [CutPlan.GroupIdsAnnotation] = ids.Count > 1 ? CutPlan.Format(ids) : null,

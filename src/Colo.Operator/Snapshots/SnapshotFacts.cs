@@ -59,12 +59,18 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
             Id = before.Id ?? Local?.Id,
             Time = Local?.Time ?? before.Time ?? Progress?.Time,
             Size = (Local?.Identity.SizeBytes ?? before.Size?.Bytes ?? Progress?.SizeBytes) is { } bytes ? new ByteQuantity(bytes) : null,
+            Consistency = before.Consistency ?? ConsistencyIn(
+                Progress?.Consistency ?? (IsTaken ? Snapshot.AnnotatedWith(ReplicatedVolumeSnapshot.ConsistencyAnnotation) : null)),
+            VmDefinition = before.VmDefinition ?? Progress?.VmDefinition,
             Nodes = Local?.Nodes ?? [],
             UsedBytes = Local?.UsedBytes ?? 0,
             Backup = Backup,
             Conditions = [Condition(ConditionType.Ready, phase == SnapshotPhase.Ready, reason, message), Protection()],
         };
     }
+
+    private static SnapshotConsistency? ConsistencyIn(string? text) =>
+        Enum.GetValues<SnapshotConsistency>().Cast<SnapshotConsistency?>().FirstOrDefault(known => $"{known}" == text);
 
     private (SnapshotPhase Phase, string Reason, string Message) Summary()
     {

@@ -8,6 +8,8 @@ internal static class SnapshotReason
     public const string GroupIncomplete = "GroupIncomplete";
     public const string InvalidGroup = "InvalidGroup";
     public const string InvalidId = "InvalidId";
+    public const string VmUnusable = "VmUnusable";
+    public const string NotFrozen = "NotFrozen";
     public const string NoTarget = "NoTarget";
 
     public const string Complete = "Complete";

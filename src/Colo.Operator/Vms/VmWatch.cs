@@ -71,6 +71,9 @@ internal sealed class VmWatch : IDisposable
 
     public Resource<ProtectedVirtualMachine>? Vm(ObjectKey key) => vms.Select(v => v.Get(key)).FirstOrDefault(v => v is not null);
 
+    public IEnumerable<Resource<ProtectedVirtualMachine>> VmsIn(string name) =>
+        vms.SelectMany(v => v.List()).Where(vm => vm.Key.Namespace == name);
+
     /// <summary>True if a drain of the node waits for a VM, which only the operator can move or release.</summary>
     public bool IsHeld(string node) =>
         vms.SelectMany(v => v.List()).Any(vm => vm.Value.Status is { HoldsNode: true } status && status.Record.Primary?.Node == node);

@@ -95,12 +95,15 @@ public sealed class TenantPolicyTests(AdmissionPolicies policies) : IAsyncLifeti
         "patch replicatedvolumes.colo.dev", "create replicatedvolumesnapshots.colo.dev")]
     [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/snapshot-id': '1'}}}", "delete replicatedvolumesnapshots.colo.dev")]
     [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/group-ids': 'a=1'}}}", "delete replicatedvolumesnapshots.colo.dev")]
+    [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/vm-definition': 'a'}}}", "delete replicatedvolumesnapshots.colo.dev")]
     [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/keep-backup': 'true', 'example.com/note': 'a'}}}")]
     [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/check-backup': 'repair-1'}}}")]
     [InlineData(Schedule, "{'spec': {'keep': {'last': 1}}}",
         "create volumesnapshots.snapshot.storage.k8s.io", "delete volumesnapshots.snapshot.storage.k8s.io")]
     [InlineData(Schedule, "{'spec': {'group': true}}",
         "create volumegroupsnapshots.groupsnapshot.storage.k8s.io", "delete volumegroupsnapshots.groupsnapshot.storage.k8s.io")]
+    [InlineData(Schedule, "{'spec': {'vms': {}}}", "get protectedvirtualmachines.colo.dev", "patch protectedvirtualmachines.colo.dev",
+        "get replicatedvolumes.colo.dev", "create replicatedvolumesnapshots.colo.dev", "delete replicatedvolumesnapshots.colo.dev")]
     [InlineData(Schedule, "{'spec': {'suspend': true}}")]
     [InlineData(Vm, "{'spec': {'running': false}}")]
     [InlineData(Vm, "{'spec': {'cloudInit': {'secretName': 's'}}}", "get secrets")]
@@ -121,6 +124,10 @@ public sealed class TenantPolicyTests(AdmissionPolicies policies) : IAsyncLifeti
     [Theory]
     [InlineData(Snapshot, "'spec': {'volume': 'v'}", "get replicatedvolumes.colo.dev")]
     [InlineData(Snapshot, $"'spec': {{'backupTarget': 't', 'backup': '{Backup}'}}", "delete replicatedvolumesnapshots.colo.dev")]
+    [InlineData(Snapshot, "'spec': {'volume': 'v', 'vm': 'm'}",
+        "get replicatedvolumes.colo.dev", "get protectedvirtualmachines.colo.dev", "patch protectedvirtualmachines.colo.dev")]
+    [InlineData(Snapshot, "'spec': {'volume': 'v', 'vm': 'm', 'freeze': 'Never'}",
+        "get replicatedvolumes.colo.dev", "get protectedvirtualmachines.colo.dev")]
     [InlineData(Volume, "'spec': {'size': '1Gi'}")]
     [InlineData(Volume, "'spec': {'size': '1Gi', 'source': {'volume': 'v'}}", "get replicatedvolumes.colo.dev")]
     [InlineData(Volume, "'spec': {'size': '1Gi', 'source': {'snapshot': 's'}}", "get replicatedvolumesnapshots.colo.dev")]

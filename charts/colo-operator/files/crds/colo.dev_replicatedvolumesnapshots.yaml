@@ -92,6 +92,18 @@ spec:
                 minimum: 1
                 maximum: 32
                 default: 1
+              vm:
+                description: "Name of a ProtectedVirtualMachine whose disks are exactly the volumes of the group. Each member then also holds the VM's definition. `kubectl colo vm snapshot` sets it. This field cannot be changed."
+                type: string
+                maxLength: 63
+                pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
+              freeze:
+                description: "Whether the guest agent of that VM freezes its filesystems. The default is IfPossible. IfPossible: The snapshot is crash-consistent if the guest agent does not freeze the filesystems. Required: The snapshot is attempted again until the guest agent has frozen them, or the VM is stopped. Never: The guest is not frozen."
+                type: string
+                enum:
+                - IfPossible
+                - Required
+                - Never
               backupTarget:
                 description: Name of a backup target of the chart. The snapshot is Ready when its upload is complete. If you change or remove the name, the backup stays in the former target, and no longer belongs to this object.
                 type: string
@@ -134,6 +146,9 @@ spec:
             - rule: "has(self.groupSize) ? has(oldSelf.groupSize) && self.groupSize == oldSelf.groupSize : !has(oldSelf.groupSize)"
               message: cannot be changed
               fieldPath: .groupSize
+            - rule: "has(self.vm) ? has(oldSelf.vm) && self.vm == oldSelf.vm : !has(oldSelf.vm)"
+              message: cannot be changed
+              fieldPath: .vm
             - rule: "has(self.backup) ? has(oldSelf.backup) && self.backup == oldSelf.backup : !has(oldSelf.backup)"
               message: cannot be changed
               fieldPath: .backup
@@ -166,6 +181,16 @@ spec:
                 - type: integer
                 - type: string
                 x-kubernetes-int-or-string: true
+              consistency:
+                description: "State of the guest at that time. Only the snapshot of a VM has it. CrashConsistent: The disks are as after a power loss. Frozen: The guest agent had frozen the filesystems throughout. Stopped: The VM did not run."
+                type: string
+                enum:
+                - CrashConsistent
+                - Frozen
+                - Stopped
+              vmDefinition:
+                description: For an imported backup of a VM, the value that the annotation colo.dev/vm-definition had.
+                type: string
               nodes:
                 description: Nodes that hold the snapshot.
                 type: array

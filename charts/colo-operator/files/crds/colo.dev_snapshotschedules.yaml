@@ -27,7 +27,7 @@ spec:
     - {name: Message, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].message', priority: 1}
     schema:
       openAPIV3Schema:
-        description: Takes snapshots of the claims in its namespace at fixed times, and deletes the old ones. Its deletion keeps them.
+        description: Takes snapshots of its namespace's claims or VMs at fixed times, and deletes old ones. Its deletion keeps them.
         type: object
         required: [spec]
         properties:
@@ -75,6 +75,52 @@ spec:
                           type: array
                           maxItems: 32
                           items: {type: string, maxLength: 63}
+              vms:
+                description: Selects VMs instead of claims, and all if it is empty. It excludes selector, className and group.
+                type: object
+                properties:
+                  matchLabels:
+                    description: Labels that a VM must have.
+                    type: object
+                    maxProperties: 32
+                    additionalProperties: {type: string, maxLength: 63}
+                  matchExpressions:
+                    description: Requirements that a VM's labels must meet.
+                    type: array
+                    maxItems: 16
+                    items:
+                      type: object
+                      required: [key, operator]
+                      x-kubernetes-validations:
+                      - rule: (self.operator in ['In', 'NotIn']) == (has(self.values) && size(self.values) > 0)
+                        message: must have values for In and NotIn, and only then
+                      properties:
+                        key:
+                          description: Key of the label.
+                          type: string
+                          minLength: 1
+                          maxLength: 317
+                        operator:
+                          description: Relation between the label and the values.
+                          type: string
+                          enum: [In, NotIn, Exists, DoesNotExist]
+                        values:
+                          description: Values for In and NotIn.
+                          type: array
+                          maxItems: 32
+                          items: {type: string, maxLength: 63}
+              backupTarget:
+                description: Only with vms. Name of a backup target of the chart, to which each snapshot is uploaded.
+                type: string
+                maxLength: 63
+                pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'
+              keepLocal:
+                description: Only with backupTarget. If false, the nodes keep only the newest snapshot, and the target keeps the others.
+                type: boolean
+              freeze:
+                description: Only with vms. Whether the guest agent freezes the filesystems. The default is IfPossible.
+                type: string
+                enum: [IfPossible, Required, Never]
               cron:
                 description: Minute, hour, day of the month, month and day of the week, such as `30 2 * * *`, or a macro such as `@hourly`.
                 type: string
@@ -99,7 +145,7 @@ spec:
                 type: boolean
                 default: false
               keep:
-                description: The ready snapshots to keep for each claim. A snapshot stays if any rule keeps it. At least one rule must be set.
+                description: The ready snapshots to keep for each claim or VM. One stays if any rule keeps it. At least one rule must be set.
                 type: object
                 properties:
                   last:
@@ -139,7 +185,7 @@ spec:
                 type: string
                 format: date-time
               lastSuccessTime:
-                description: Each selected claim has had a ready snapshot that was due at this time or later.
+                description: Each selected claim or VM has had a ready snapshot that was due at this time or later.
                 type: string
                 format: date-time
               misdatedUntil:

@@ -6,12 +6,6 @@ namespace Colo.Operator.Vms.Disks;
 /// <summary>The operator's next step for the volume of a disk that has a size.</summary>
 internal sealed record DiskPlan
 {
-    /// <summary>
-    /// Annotation on a VM. The key ends with a disk's name, and the value names its volume once that is ready. A backup keeps annotations,
-    /// so a restored VM waits for its volumes instead of getting new ones.
-    /// </summary>
-    public const string UsedPrefix = "disk." + ReplicatedVolume.Group + "/";
-
     public ReplicatedVolume? Create { get; private init; }
 
     public ReplicatedVolumeSpec? Update { get; private init; }
@@ -31,7 +25,7 @@ internal sealed record DiskPlan
             return new();
         }
 
-        DiskPlan plan = new() { IsUsed = vm.Metadata.Annotations?.GetValueOrDefault(UsedPrefix + disk.Name) == name };
+        DiskPlan plan = new() { IsUsed = vm.Metadata.Annotations?.GetValueOrDefault(VmVolumes.UsedPrefix + disk.Name) == name };
         return volume switch
         {
             _ when vm.NameConflictOf(disk, volume) is { } conflict =>
@@ -41,7 +35,7 @@ internal sealed record DiskPlan
                 Obstacle = new(
                     VmStatusReason.VolumeMissing,
                     $"the volume {name} held the disk {disk.Name}, but does not exist now. Restore it, or have it created again with "
-                    + $"`kubectl annotate pvm -n {vm.Metadata.Namespace} {vm.Metadata.Name} {UsedPrefix}{disk.Name}-`"),
+                    + $"`kubectl annotate pvm -n {vm.Metadata.Namespace} {vm.Metadata.Name} {VmVolumes.UsedPrefix}{disk.Name}-`"),
             },
             null => plan with { Create = wanted, Obstacle = new(VmStatusReason.VolumeNotReady, $"the volume {name} is being created") },
             { Metadata.DeletionTimestamp: not null } => plan,

@@ -58,11 +58,11 @@ internal sealed class DiskProvisioner(
             warnings.AddRange(plan.Warning is { } warning ? [warning] : []);
             if (plan.IsUsed)
             {
-                used[DiskPlan.UsedPrefix + disk.Name] = name;
+                used[VmVolumes.UsedPrefix + disk.Name] = name;
             }
         }
 
-        if (await TryAsync(DiskPlan.UsedPrefix, async () => vm = await AnnotateAsync(vm, used, token)) is { } refusal)
+        if (await TryAsync(VmVolumes.UsedPrefix, async () => vm = await AnnotateAsync(vm, used, token)) is { } refusal)
         {
             warnings.Add($"The VM cannot be annotated with its volumes: {refusal}");
         }
@@ -113,7 +113,7 @@ internal sealed class DiskProvisioner(
         IReadOnlyDictionary<string, string>? present = vm.Value.Metadata.Annotations;
         JsonObject changes = new(
             from key in used.Keys.Union(present?.Keys ?? [], StringComparer.Ordinal)
-            where key.StartsWith(DiskPlan.UsedPrefix, StringComparison.Ordinal)
+            where key.StartsWith(VmVolumes.UsedPrefix, StringComparison.Ordinal)
             where used.GetValueOrDefault(key) != present?.GetValueOrDefault(key)
             select KeyValuePair.Create(key, (JsonNode?)used.GetValueOrDefault(key)));
         JsonObject metadata = new() { ["resourceVersion"] = vm.ResourceVersion, ["annotations"] = changes };

@@ -1,7 +1,6 @@
 using Colo.Contracts;
 using Colo.Testing;
 using Colo.Testing.Kube;
-using Colo.Testing.Local;
 
 namespace Colo.Operator.Tests.Backups;
 
@@ -109,13 +108,5 @@ public sealed class BackupCheckTests(KubeApiServerFixture kube) : BackupClusterT
         await Cluster.PhaseAsync(volume, "Protected");
         string uri = (await Cluster.StatusAsync(volume, "endpoint.uri"))!;
         (await Tool.RunAsync("qemu-img", "compare", "-f", "raw", "-F", "raw", Expected, uri)).EnsureSuccess();
-    }
-
-    private async Task<ToolResult> ColoAsync(params string[] arguments)
-    {
-        ToolResult result = await Tool.RunAsync(
-            Built.Program("Colo.Cli", "coloctl"), [.. arguments, "--kubeconfig", Cluster.Server.AdminKubeconfig, "-n", Cluster.Namespace]);
-        Say($"$ {string.Join(' ', arguments)}\n{result.Output}{result.Error}");
-        return result;
     }
 }

@@ -47,6 +47,7 @@ public abstract class BackupClusterTest(KubeApiServerFixture kube) : ClusterTest
         await StartBackupAsync(CertificateNames.Backup);
         await AddNodeAsync("a");
         await AddNodeAsync("b");
+        await InstallAsync();
         await HostOperatorAsync(
         [
             $"--tls-directory={await CertificateAsync(TestAuthority.OperatorName)}", $"--backup-target={Target}=127.0.0.1:{backupPort}",
@@ -65,6 +66,9 @@ public abstract class BackupClusterTest(KubeApiServerFixture kube) : ClusterTest
         Authority.Dispose();
         GC.SuppressFinalize(this);
     }
+
+    /// <summary>Runs before the operator starts.</summary>
+    protected virtual Task InstallAsync() => Task.CompletedTask;
 
     protected async Task<AgentUnderTest> AddNodeAsync(string letter, params IReadOnlyList<string> more)
     {
@@ -99,6 +103,14 @@ public abstract class BackupClusterTest(KubeApiServerFixture kube) : ClusterTest
             Say($"---- colo-backup\n{BackupLog}");
             await backup.DisposeAsync();
         }
+    }
+
+    protected async Task<ToolResult> ColoAsync(params string[] arguments)
+    {
+        ToolResult result = await Tool.RunAsync(
+            Built.Program("Colo.Cli", "coloctl"), [.. arguments, "--kubeconfig", Cluster.Server.AdminKubeconfig, "-n", Cluster.Namespace]);
+        Say($"$ {string.Join(' ', arguments)}\n{result.Output}{result.Error}");
+        return result;
     }
 
     protected async Task WriteAsync(string command)

@@ -9,7 +9,7 @@ public sealed class DiskPlanTests
     public void A_volume_that_is_restored_from_a_backup_does_not_get_the_first_image_of_its_disk()
     {
         VmDiskSpec disk = new() { Name = "root", Size = new(1 << 20), Source = new() { Url = "https://images.example/first" } };
-        Dictionary<string, string> used = new(StringComparer.Ordinal) { [DiskPlan.UsedPrefix + "root"] = "erp-root" };
+        Dictionary<string, string> used = new(StringComparer.Ordinal) { [VmVolumes.UsedPrefix + "root"] = "erp-root" };
         ProtectedVirtualMachine vm = new()
         {
             Metadata = new() { Name = "erp", Annotations = used },

@@ -1,0 +1,179 @@
+using System.CommandLine;
+using System.Diagnostics;
+using Colo.Cli.Cluster;
+using Colo.Cli.Nodes;
+using Colo.Contracts;
+using Colo.Control;
+
+namespace Colo.Cli.Snapshots;
+
+/// <summary>Creates a VM and its volumes from a snapshot, with the user's own rights.</summary>
+internal static class VmRestoreCommands
+{
+    /// <summary>Annotation on a VM. The snapshot from which it was created, so that a repeated command completes it.</summary>
+    private const string SourceAnnotation = "colo.dev/restored-from";
+
+    private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(250);
+
+    /// <summary>The operator first has to see the VM and all its volumes.</summary>
+    private static readonly TimeSpan PlacementTime = TimeSpan.FromSeconds(5);
+
+    private static readonly Argument<string> Snapshot =
+        new("snapshot") { Description = "Name of a VM's snapshot. With --target, the VM's name selects its newest complete backup" };
+
+    private static readonly Option<string?> Target =
+        new("--target") { Description = "Look for the snapshot in this backup target of the chart", HelpName = "NAME" };
+
+    private static readonly Option<bool> Start = new("--start") { Description = "Boot the VM afterwards" };
+
+    public static Command Restore()
+    {
+        Option<string?> name = new("--name") { Description = "Name of the VM (default: its former one)", HelpName = "NAME" };
+        Command command = new("restore", "Create a VM again from its snapshot or backup, with its MAC addresses and new volumes")
+        {
+            Snapshot, Target, name, Start, NodeClient.OperatorNamespace,
+        };
+        command.SetAction((parsed, token) => RunAsync(parsed, parsed.GetValue(name), isClone: false, token));
+        return command.OnCluster();
+    }
+
+    public static Command Clone()
+    {
+        Argument<string> name = new("new-name") { Description = "Name of the new VM" };
+        Command command = new("clone", "Create another VM from a snapshot or backup, with new MAC addresses")
+        {
+            Snapshot, name, Target, Start, NodeClient.OperatorNamespace,
+        };
+        command.SetAction((parsed, token) => RunAsync(parsed, parsed.GetValue(name), isClone: true, token));
+        return command.OnCluster();
+    }
+
+    /// <summary>The annotations keep the operator from creating empty volumes for the disks.</summary>
+    public static ProtectedVirtualMachine ManifestOf(VmSnapshot snapshot, string inNamespace, string name, bool isClone)
+    {
+        ProtectedVirtualMachine vm = snapshot.Definition.ToVm(inNamespace, name);
+        Dictionary<string, string> annotations = new(isClone ? [] : vm.Metadata.Annotations!, StringComparer.Ordinal)
+        {
+            [SourceAnnotation] = snapshot.Name,
+        };
+        foreach (VmDiskSpec disk in vm.Spec.Disks.Where(disk => disk.Size is not null))
+        {
+            annotations[VmVolumes.UsedPrefix + disk.Name] = vm.VolumeNameOf(disk);
+        }
+
+        return vm with
+        {
+            Metadata = vm.Metadata with { Annotations = annotations },
+            Spec = !isClone ? vm.Spec
+                : vm.Spec with { Networks = [.. vm.Spec.Networks.Select(n => n with { Mac = null, Address = null })] },
+        };
+    }
+
+    private static async Task RunAsync(ParseResult parsed, string? newName, bool isClone, CancellationToken token)
+    {
+        newName = newName is null ? null : SnapshotNames.RequireForVolume(newName);
+        using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
+        (VmClient vms, VolumeClient volumes) = (new(cluster), new(cluster));
+        VmSnapshot snapshot = parsed.GetValue(Target) is { } target
+            ? await VmSnapshot.ImportAsync(parsed, new(cluster), target, parsed.GetValue(Snapshot)!, token)
+            : await VmSnapshot.FindAsync(new(cluster), parsed.GetValue(Snapshot)!, token);
+        ProtectedVirtualMachine wanted = ManifestOf(snapshot, cluster.Namespace, newName ?? snapshot.Definition.Name, isClone);
+        ProtectedVirtualMachine? vm = await vms.FindAsync(wanted.Metadata.Name, token);
+        string advice = $"Choose another name, or run `{CalledAs.Command} vm revert {snapshot.Name}` to keep the name and the volumes";
+        if (vm is { Metadata: var taken }
+            && (taken.DeletionTimestamp is not null || taken.Annotations?.GetValueOrDefault(SourceAnnotation) != snapshot.Name))
+        {
+            throw new CommandException(ExitCode.Usage, $"a VM '{vm.Metadata.Name}' exists already. {advice}");
+        }
+
+        List<ReplicatedVolume> missing = [];
+        foreach (ReplicatedVolume volume in VolumesOf(wanted, snapshot))
+        {
+            ReplicatedVolume? found = (await volumes.FindAsync(cluster.Namespace, volume.Metadata.Name, token))?.Volume;
+            missing.AddRange(found is null ? [volume]
+                : vm is not null && found is { Metadata.DeletionTimestamp: null } && found.Spec.Source == volume.Spec.Source ? []
+                : throw new CommandException(ExitCode.Usage, $"a volume '{volume.Metadata.Name}' exists already. {advice}"));
+        }
+
+        await VmSnapshot.RequireSurroundingsAsync(cluster, wanted, token);
+        vm = await CreateAsync(parsed, cluster, vm ?? wanted, missing, token);
+        foreach (string name in vm.VolumeNames())
+        {
+            await new FillWatch(name, cancel => volumes.TryReadStatusAsync(cluster.Namespace, name, cancel))
+                .UntilReadyAsync(parsed.TimeoutOfCopy(), token);
+        }
+
+        Console.WriteLine($"{cluster.Namespace}/{vm.Metadata.Name} is {(isClone ? "cloned" : "restored")} from {snapshot.Name}"
+            + (parsed.GetValue(Start) || vm.Spec.Running ? "" : $". Boot it with `{CalledAs.Command} vm start {vm.Metadata.Name}`"));
+        if (parsed.GetValue(Start))
+        {
+            await ClusterVmCommands.ApplyAsync(parsed, cluster, vm, "start", VmChange.Start(), waits: true, token);
+        }
+    }
+
+    private static IEnumerable<ReplicatedVolume> VolumesOf(ProtectedVirtualMachine vm, VmSnapshot snapshot) => vm.Spec.Disks.Zip(
+        snapshot.Disks,
+        (disk, source) => new ReplicatedVolume
+        {
+            Metadata = vm.NewVolumeFor(disk)?.Metadata ?? new() { Name = vm.VolumeNameOf(disk), Namespace = vm.Metadata.Namespace },
+            Spec = RestoreCommand.SpecFor(source.Row, source.Volume),
+        });
+
+    /// <summary>The VM comes first, so that its volumes get the same two nodes. If one is refused or has no room, nothing stays.</summary>
+    /// <param name="vm">It exists if it has a UID.</param>
+    private static async Task<ProtectedVirtualMachine> CreateAsync(
+        ParseResult parsed, ClusterConnection cluster, ProtectedVirtualMachine vm, List<ReplicatedVolume> missing, CancellationToken token)
+    {
+        (VmClient vms, VolumeClient volumes) = (new(cluster), new(cluster));
+        ClusterObjects objects =
+            new(cluster, ReplicatedVolume.Group, ReplicatedVolume.Plural, ReplicatedVolume.KindName, ReplicatedVolume.Version);
+        ProtectedVirtualMachine stored = vm.Metadata.Uid is null ? await vms.CreateAsync(vm, token) : vm;
+        List<string> created = [];
+        try
+        {
+            foreach (ReplicatedVolume volume in missing)
+            {
+                await volumes.CreateAsync(volume, token);
+                created.Add(volume.Metadata.Name);
+            }
+
+            await RequireRoomAsync(volumes, cluster.Namespace, created, parsed.TimeoutOfRequest(), token);
+            return stored;
+        }
+        catch (CommandException e) when (e.Code != ExitCode.NotRunning)
+        {
+            await (vm.Metadata.Uid is null ? vms.DeleteAsync(stored, token) : Task.CompletedTask);
+            foreach (string name in created)
+            {
+                if (await objects.FindAsync(new(cluster.Namespace, name), token) is { } found)
+                {
+                    await objects.DeleteAsync(found, token);
+                }
+            }
+
+            throw;
+        }
+    }
+
+    /// <summary>Only the first volume shows why, because the others wait for its nodes.</summary>
+    private static async Task RequireRoomAsync(
+        VolumeClient volumes, string inNamespace, List<string> names, TimeSpan timeout, CancellationToken token)
+    {
+        for (long start = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(start) < timeout; await Task.Delay(Poll, token))
+        {
+            ReplicatedVolumeStatus?[] statuses =
+                await Task.WhenAll(names.Select(name => volumes.TryReadStatusAsync(inNamespace, name, token)));
+            if (statuses.All(status => status?.CurrentPrimary.Length > 0))
+            {
+                return;
+            }
+
+            if (statuses.All(status => status?.Conditions.Any(c => c.Reason == UnappliedSpec.NoPlacement) == true)
+                && Stopwatch.GetElapsedTime(start) > PlacementTime)
+            {
+                throw new CommandException(
+                    ExitCode.Failed, Printable.Of($"the volume {names[0]} cannot be placed: {statuses[0]!.Message}"));
+            }
+        }
+    }
+}

@@ -1,0 +1,126 @@
+using System.CommandLine;
+using Colo.Cli.Cluster;
+using Colo.Contracts;
+
+namespace Colo.Cli.Snapshots;
+
+/// <summary>A complete snapshot of a VM.</summary>
+/// <param name="Disks">One for each disk of the definition, in its order.</param>
+internal sealed record VmSnapshot(string Name, VmDefinition Definition, IReadOnlyList<(SnapshotRow Row, ReplicatedVolumeSpec Volume)> Disks)
+{
+    public static async Task<VmSnapshot> FindAsync(SnapshotClient client, string name, CancellationToken token)
+    {
+        IReadOnlyList<SnapshotRow> rows = await client.NamedAsync(name, token);
+
+        // The list shows the members, so a user may name one of them.
+        rows = rows is [{ Snapshot.Spec.Group: { } group }] && group != name ? await client.NamedAsync(group, token) : rows;
+        return rows[0].Snapshot.Spec switch
+        {
+            { Vm: null } => throw new CommandException(
+                ExitCode.Usage, $"{name} is no snapshot of a VM. `{CalledAs.Command} snapshot restore` restores its disks"),
+            { Backup: not null } imported => throw new CommandException(
+                ExitCode.Usage, $"{name} is the backup of one disk. Run `vm restore {imported.Vm} --target {imported.BackupTarget}`"),
+            var spec => Of(spec.Group ?? name, [.. rows.Select(row => (row.Snapshot.Spec.Volume!, row))]),
+        };
+    }
+
+    /// <summary>Imports the newest complete backup of the VM with this name, or else the backup of that snapshot.</summary>
+    public static async Task<VmSnapshot> ImportAsync(
+        ParseResult parsed, SnapshotClient client, string target, string name, CancellationToken token)
+    {
+        (CatalogEntry[] backups, string home) = await ClusterBackupCommands.ReadOwnAsync(parsed, client.Cluster, target, token);
+        CatalogEntry[] chosen = Newest(backups, name, warning => Console.Error.WriteLine(Printable.Of(warning)))
+            ?? throw new CommandException(
+                ExitCode.Usage,
+                $"the target {target} has no complete backup of a VM or snapshot '{name}' in namespace '{client.Cluster.Namespace}'");
+        List<(string, SnapshotRow)> members = [];
+        foreach (CatalogEntry backup in chosen)
+        {
+            SnapshotRow row = await ClusterBackupCommands.EnsureAsync(client, backup, target, home, token);
+            SnapshotStatus? status =
+                await client.UntilAsync(row, seen => seen?.Time is not null, parsed.TimeoutOfRequest(), "Repeat this command", token);
+            members.Add((backup.Volume ?? "", new(row.Snapshot with { Status = status })));
+        }
+
+        Console.WriteLine(Printable.Of($"the backup {chosen[0].Group} of {chosen[0].Vm} is from {chosen[0].Time:u}"));
+        return Of(chosen[0].Group ?? name, members);
+    }
+
+    /// <param name="backups">Oldest first.</param>
+    public static CatalogEntry[]? Newest(IEnumerable<CatalogEntry> backups, string name, Action<string> warn)
+    {
+        foreach (CatalogEntry[] group in backups.Where(backup => backup.Vm is not null && (backup.Vm == name || backup.Group == name))
+            .GroupBy(backup => (backup.Group, backup.Time))
+            .Select(members => members.DistinctBy(member => member.Volume, StringComparer.Ordinal).ToArray()).Reverse())
+        {
+            if (group.Length >= (group[0].GroupSize ?? 1))
+            {
+                return group;
+            }
+
+            warn($"the backup {group[0].Group} has {group.Length} of its {group[0].GroupSize} disks, so it is skipped");
+        }
+
+        return null;
+    }
+
+    /// <summary>Fails if the VM could not boot, or would disturb another one.</summary>
+    public static async Task RequireSurroundingsAsync(ClusterConnection cluster, ProtectedVirtualMachine vm, CancellationToken token)
+    {
+        if (vm.Spec.CloudInit?.SecretName is { } secret
+            && await new ClusterObjects(cluster, "", "secrets", "Secret").FindAsync(new(cluster.Namespace, secret), token) is null)
+        {
+            throw new CommandException(
+                ExitCode.Failed, $"the VM needs the Secret {secret}, which a snapshot does not hold. Create it first");
+        }
+
+        string? seed = vm.Metadata.Annotations?.GetValueOrDefault(ProtectedVirtualMachine.MacSeedAnnotation);
+        string[] macs = [.. vm.Spec.Networks.Where(network => !network.IsPodNetwork && seed is not null).Select(n => n.MacWith(seed!))];
+        foreach (ProtectedVirtualMachine other in macs.Length == 0 ? [] : await new VmClient(cluster).ListVisibleAsync(token))
+        {
+            if (other.Spec.Running && (other.Metadata.Namespace, other.Metadata.Name) != (vm.Metadata.Namespace, vm.Metadata.Name)
+                && other.Spec.Networks.Select(n => n.MacWith(other.MacSeed)).Intersect(macs, StringComparer.Ordinal).FirstOrDefault()
+                    is { } mac)
+            {
+                throw new CommandException(
+                    ExitCode.Failed,
+                    $"the VM {other.Metadata.Namespace}/{other.Metadata.Name} runs with the MAC address {mac}. Stop it, or use `vm clone`");
+            }
+        }
+    }
+
+    private static VmSnapshot Of(string name, List<(string Volume, SnapshotRow Row)> members)
+    {
+        if (members.Select(member => member.Row).FirstOrDefault(row => row.Phase is not (SnapshotPhase.Ready or SnapshotPhase.Uploading))
+            is { } unready)
+        {
+            throw new CommandException(
+                ExitCode.Failed, $"the snapshot {unready.Name} is {unready.Phase}. {unready.Status.Message}".TrimEnd());
+        }
+
+        VmDefinition definition = DefinitionIn(members[0].Row);
+        return new(name, definition, [.. definition.ToVm("", definition.Name).VolumeNames().Select(DiskOf)]);
+
+        (SnapshotRow, ReplicatedVolumeSpec) DiskOf(string volume) =>
+            members.Find(member => member.Volume == volume).Row is { } row
+            && definition.Volumes.TryGetValue(volume, out ReplicatedVolumeSpec? spec)
+                ? (row, spec)
+                : throw new CommandException(
+                    ExitCode.Failed, Printable.Of($"the snapshot {name} is incomplete. It lacks the volume {volume}"));
+    }
+
+    private static VmDefinition DefinitionIn(SnapshotRow row)
+    {
+        try
+        {
+            return VmDefinition.Decode(
+                row.Status.VmDefinition ?? row.Annotation(VmDefinition.Annotation) ?? throw new InvalidDataException("it is missing"));
+        }
+        catch (InvalidDataException e)
+        {
+            throw new CommandException(
+                ExitCode.Failed,
+                $"the VM's definition in {row.Name} cannot be read: {e.Message}. `{CalledAs.Command} snapshot restore` restores the disks");
+        }
+    }
+}

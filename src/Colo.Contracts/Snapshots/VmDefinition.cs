@@ -1,0 +1,117 @@
+using System.IO.Compression;
+using System.Text;
+using System.Text.Json;
+
+namespace Colo.Contracts;
+
+/// <summary>What a restore needs besides the disks. It names Secrets, and holds none. Each snapshot of a VM's disk has a copy.</summary>
+/// <param name="MacSeed">The text from which the default MAC addresses are derived.</param>
+/// <param name="Volumes">The settings of the volume of each disk, by the volume's name.</param>
+public sealed record VmDefinition(string Name, string MacSeed, VmSpec Spec, IReadOnlyDictionary<string, ReplicatedVolumeSpec> Volumes)
+{
+    /// <summary>Annotation on a snapshot. The definition of its VM, as JSON in gzip and Base64.</summary>
+    public const string Annotation = "colo.dev/vm-definition";
+
+    /// <summary>A snapshot's object has at most 64 KiB.</summary>
+    public const int MaxEncodedLength = 24 << 10;
+
+    private const int CurrentVersion = 1;
+    private const int MaxJsonBytes = 256 << 10;
+
+    public int Version { get; init; } = CurrentVersion;
+
+    public IReadOnlyDictionary<string, string>? Labels { get; init; }
+
+    /// <summary>Fixes the hardware that the VM has by default. It omits the sources of the disks, because a URL can hold a token.</summary>
+    public static VmDefinition Of(ProtectedVirtualMachine vm, Func<string, ReplicatedVolumeSpec> volume) => new(
+        vm.Metadata.Name,
+        vm.MacSeed,
+        vm.Spec with
+        {
+            HardwareVersion = vm.Status?.Record is { Primary: not null, Machine: { } machine }
+                ? machine.HardwareVersion
+                : vm.Spec.EffectiveHardwareVersion,
+            MachineType = vm.Spec.MachineType ?? vm.Status?.Record.MachineType,
+            Disks = [.. vm.Spec.Disks.Select(disk => disk with { Source = null })],
+        },
+        vm.VolumeNames().ToDictionary(name => name, name => volume(name) with { Source = new() }, StringComparer.Ordinal))
+    {
+        Labels = vm.Metadata.Labels,
+    };
+
+    /// <exception cref="InvalidDataException">The text is damaged, or is from a later release.</exception>
+    public static VmDefinition Decode(string text)
+    {
+        try
+        {
+            using GZipStream gzip = new(new MemoryStream(Convert.FromBase64String(text)), CompressionMode.Decompress);
+            byte[] json = new byte[MaxJsonBytes];
+            int length = gzip.ReadAtLeast(json, json.Length, throwOnEndOfStream: false);
+            VmDefinition read = VolumeDocument.FromJson<VmDefinition>(Encoding.UTF8.GetString(json, 0, length));
+            return read is { Version: CurrentVersion, Name: not null, MacSeed: not null, Spec: not null, Volumes: not null }
+                ? read
+                : throw new InvalidDataException($"it is incomplete, or has version {read.Version} instead of {CurrentVersion}");
+        }
+        catch (Exception e) when (e is FormatException or JsonException)
+        {
+            throw new InvalidDataException(e.Message, e);
+        }
+    }
+
+    public string Encode()
+    {
+        using MemoryStream packed = new();
+        using (GZipStream gzip = new(packed, CompressionLevel.SmallestSize, leaveOpen: true))
+        {
+            JsonSerializer.Serialize(gzip, this, VolumeDocument.JsonOptions);
+        }
+
+        return Convert.ToBase64String(packed.ToArray());
+    }
+
+    /// <summary>The VM as it was, but stopped. With another name, each disk gets the volume VM-DISK.</summary>
+    public ProtectedVirtualMachine ToVm(string inNamespace, string name) => new()
+    {
+        Metadata = new()
+        {
+            Name = name,
+            Namespace = inNamespace,
+            Labels = Labels,
+            Annotations = new Dictionary<string, string>(StringComparer.Ordinal) { [ProtectedVirtualMachine.MacSeedAnnotation] = MacSeed },
+        },
+        Spec = Spec with
+        {
+            Running = false,
+            Disks =
+            [
+                .. Spec.Disks.Select(disk => name == Name || disk.Volume is not { } former
+                    ? disk
+                    : disk with { Volume = null, Size = disk.Size ?? Volumes[former].Size }),
+            ],
+        },
+    };
+}
+
+public enum FreezePolicy
+{
+    /// <summary>The snapshot is crash-consistent if the guest agent does not freeze the filesystems.</summary>
+    IfPossible,
+
+    /// <summary>The snapshot is attempted again until the guest agent has frozen them, or the VM is stopped.</summary>
+    Required,
+
+    /// <summary>The guest is not frozen.</summary>
+    Never,
+}
+
+public enum SnapshotConsistency
+{
+    /// <summary>The disks are as after a power loss.</summary>
+    CrashConsistent,
+
+    /// <summary>The guest agent had frozen the filesystems throughout.</summary>
+    Frozen,
+
+    /// <summary>The VM did not run.</summary>
+    Stopped,
+}

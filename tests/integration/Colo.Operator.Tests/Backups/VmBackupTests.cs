@@ -1,0 +1,131 @@
+using Colo.Contracts;
+using Colo.Operator.Tests.Snapshots;
+using Colo.Testing;
+using Colo.Testing.Kube;
+using Colo.Testing.Local;
+
+namespace Colo.Operator.Tests.Backups;
+
+/// <summary>A stopped VM, whose disks qemu-io writes. Schedules need the provisioner, so these tests have their own API server.</summary>
+public sealed class VmBackupTests(KubeApiServerFixture kube) : BackupClusterTest(kube), IClassFixture<KubeApiServerFixture>
+{
+    protected override IReadOnlyList<string> MoreOperatorArguments => ["--vm-image=colo-vm:1", "--vm-allowed-bridges=br0", "--csi=true"];
+
+    private ClusterSnapshots Snapshots => new(Cluster);
+
+    [Fact]
+    public async Task A_VM_is_reverted_cloned_and_restored_from_its_backup()
+    {
+        await CreateVmAsync();
+        string seed = (await VmAsync("shop")).MacSeed;
+        (await ColoAsync("vm", "snapshot", "shop", "--name=monday", $"--backup-target={Target}")).EnsureSuccess()
+            .ShouldContain("The VM was stopped");
+        await Snapshots.GuestAsync("shop-root", "write -P 9 0 1M");
+        await KubectlAsync("patch", "pvm", "shop", "--type=merge", "-p", """{"spec": {"memory": "2Gi"}}""");
+
+        (await ColoAsync("vm", "revert", "monday")).EnsureSuccess();
+        (await VmAsync("shop")).Spec.Memory.Bytes.ShouldBe(1 << 30);
+        await HasDataAsync("shop-root", "v");
+
+        (await ColoAsync("vm", "restore", "monday")).Error.ShouldContain("a VM 'shop' exists already");
+        (await ColoAsync("vm", "clone", "monday", "copy")).EnsureSuccess();
+        (await ColoAsync("vm", "clone", "monday", "copy")).EnsureSuccess();
+        (await VmAsync("copy")).MacSeed.ShouldNotBe(seed);
+        await HasDataAsync("copy-root", "copy-data");
+
+        await Task.WhenAll(LeaveBackupAsync("monday-root"), LeaveBackupAsync("monday-data"));
+        await KubectlAsync("delete", "pvm,replicatedvolumesnapshots,rvol", "--all");
+        (await ColoAsync("vm", "restore", "shop", $"--target={Target}", $"--operator-namespace={Cluster.Namespace}")).EnsureSuccess();
+        (await VmAsync("shop")).MacSeed.ShouldBe(seed);
+        await HasDataAsync("shop-root", "v");
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_restore_without_a_Secret_a_disk_or_room_creates_nothing()
+    {
+        await CreateVmAsync("cloudInit: {secretName: login},");
+        (await ColoAsync("vm", "snapshot", "shop", "--name=monday")).EnsureSuccess();
+
+        (await ColoAsync("vm", "clone", "monday", "copy")).Error.ShouldContain("needs the Secret login");
+        await KubectlAsync("create", "secret", "generic", "login");
+        await KubectlAsync("cordon", Cluster.Node("b"));
+        (await ColoAsync("vm", "clone", "monday", "copy")).Error.ShouldContain("cannot be placed");
+        await DeleteAsync("monday-data");
+        (await ColoAsync("vm", "clone", "monday", "copy")).Error.ShouldContain("lacks the volume v");
+
+        await Eventually.TrueAsync(
+            async () => !(await KubectlAsync("get", "pvm,rvol", "-o=name")).Contains("copy", StringComparison.Ordinal), "nothing is left");
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_schedule_backs_up_and_expires_whole_VMs()
+    {
+        await CreateVmAsync();
+        await Cluster.Admin.ApplyAsync(
+            $$"""
+            apiVersion: colo.dev/v1alpha1
+            kind: SnapshotSchedule
+            metadata: {name: often, namespace: {{Cluster.Namespace}}}
+            spec: {vms: {}, backupTarget: {{Target}}, cron: "@yearly", keep: {last: 1}, suspend: true}
+            """);
+
+        string[] first = await RunAsync("@yearly", []);
+        string[] second = await RunAsync("* * * * *", first);
+
+        second.Select(name => name.Split('.')[^1]).ShouldBe(["data", "root"]);
+        (await ColoAsync("vm", "clone", "shop", "copy", $"--target={Target}", $"--operator-namespace={Cluster.Namespace}")).EnsureSuccess();
+        await HasDataAsync("copy-root", "copy-data");
+
+        // The schedule makes up its last missed run.
+        async Task<string[]> RunAsync(string cron, string[] expired)
+        {
+            const string LongAgo = """{"status": {"lastScheduleTime": "2020-01-01T00:00:00Z"}}""";
+            await PatchAsync("""{"spec": {"suspend": true}}""");
+            await KubectlAsync("wait", "snapshotschedule/often", "--for=jsonpath={.status.conditions[0].reason}=Suspended");
+            await PatchAsync(LongAgo, "--subresource=status");
+            await PatchAsync($$$"""{"spec": {"suspend": false, "cron": "{{{cron}}}"}}""");
+            string[] names = [];
+            await Eventually.TrueAsync(
+                async () => (names = await Snapshots.NamesAsync()).Length == 2 && !names.Intersect(expired).Any(), "one run is left");
+            await Task.WhenAll(names.Select(name => StatusAsync(name, status => status.Backup?.Reference is not null)));
+            return names;
+        }
+
+        Task PatchAsync(string patch, params string[] more) =>
+            KubectlAsync(["patch", "snapshotschedule/often", "--type=merge", "-p", patch, .. more]);
+    }
+
+    protected override async Task InstallAsync()
+    {
+        await Cluster.Admin.OutputAsync("apply", "--server-side", "--force-conflicts", "-k", Path.Combine(Built.Repository, "crds"));
+        await Cluster.Admin.OutputAsync("wait", "--for=condition=Established", "crd", "--all");
+        await Cluster.InstallAsync(["rbac-operator.yaml", "rbac-vm.yaml", "rbac-csi.yaml"], "--set", "vm.enabled=true");
+    }
+
+    private async Task CreateVmAsync(string more = "")
+    {
+        await Cluster.Admin.ApplyAsync(
+            $$"""
+            apiVersion: colo.dev/v1alpha1
+            kind: ProtectedVirtualMachine
+            metadata: {name: shop, namespace: {{Cluster.Namespace}}}
+            spec: { {{more}} running: false, memory: 1Gi, disks: [{name: root, size: 8Mi}, {name: data, volume: v}],
+                    networks: [{name: lan, bridge: br0}] }
+            """);
+        await Eventually.TrueAsync(() => Cluster.ExistsAsync("shop-root"), "the VM has its volume");
+        await Cluster.PhaseAsync("shop-root", "Protected");
+        await Snapshots.GuestAsync("shop-root", "write -P 7 0 1M");
+    }
+
+    private async Task HasDataAsync(string root, string data)
+    {
+        await Snapshots.GuestAsync(root, "read -P 7 0 1M");
+        string uri = (await Cluster.StatusAsync(data, "endpoint.uri"))!;
+        (await Tool.RunAsync("qemu-img", "compare", "-f", "raw", "-F", "raw", Expected, uri)).EnsureSuccess();
+    }
+
+    private async Task<ProtectedVirtualMachine> VmAsync(string name) =>
+        VolumeDocument.FromJson<ProtectedVirtualMachine>(await KubectlAsync("get", "pvm", name, "-o=json"));
+
+    private Task<string> KubectlAsync(params string[] arguments) => Cluster.Admin.OutputAsync([.. arguments, "-n", Cluster.Namespace]);
+}
