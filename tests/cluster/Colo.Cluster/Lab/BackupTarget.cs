@@ -7,6 +7,8 @@ internal sealed class BackupTarget : IAsyncDisposable
 {
     public const string Name = "offsite";
 
+    private const string SetUp = "set-up-a-backup-target.md";
+
     private readonly Bucket bucket = new();
     private readonly TempDirectory directory = new();
 
@@ -19,6 +21,28 @@ internal sealed class BackupTarget : IAsyncDisposable
     {
         await File.WriteAllTextAsync(Values, await KubeCluster.RunAsync("helm", "get", "values", ClusterSettings.Release, "-o", "yaml"));
         await bucket.StartAsync();
+    }
+
+    public async Task AddAsync(KubeCluster cluster)
+    {
+        await RunAsync(SetUp, "Add the target");
+        await cluster.HealthyAsync();
+        await RunAsync(SetUp, "Check the target");
+    }
+
+    public async Task ReplaceClusterAsync(KubeCluster cluster)
+    {
+        await ClusterSettings.ScriptAsync("reset.sh", "--with-disks");
+        cluster.Nodes.ShouldAllBe(node => !Directory.Exists(node.OnDisk("/var/lib/colo")));
+
+        // Each node first imports its images again.
+        await Poll.UntilAsync(
+            "all nodes have joined",
+            async () => (await cluster.Kubectl.JsonAsync("get", "nodes"))["items"]!.AsArray().Count < cluster.Nodes.Count ? "no" : null,
+            3 * Poll.StepTimeout);
+        await KubeCluster.RunAsync(
+            "helm", "install", ClusterSettings.Release, ClusterSettings.Chart, "--create-namespace", "-f", Values);
+        await cluster.HealthyAsync();
     }
 
     public Task HangDuringAsync(Func<Task> work) => bucket.HangDuringAsync(work);

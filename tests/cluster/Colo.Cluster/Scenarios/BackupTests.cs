@@ -20,7 +20,7 @@ public sealed class BackupTests(KubeCluster cluster) : Scenario(cluster)
         await target.StartAsync();
         await controller.InstallAsync();
         await target.RunAsync(SetUp, "Choose a password");
-        await AddAsync(target);
+        await target.AddAsync(Cluster);
         await using DatabaseClient client = new(Cluster.Nodes);
         Claim claim = await ClaimAsync(DatabaseClient.Server);
         await client.WaitForCommitsAsync();
@@ -49,9 +49,9 @@ public sealed class BackupTests(KubeCluster cluster) : Scenario(cluster)
         await target.ResticAsync("Restore the disk", reference);
         new FileInfo(Path.Combine(target.Restored, "disk.raw")).Length.ShouldBe(256 << 20);
 
-        await ReplaceClusterAsync(target);
+        await target.ReplaceClusterAsync(Cluster);
         await controller.InstallAsync();
-        await AddAsync(target);
+        await target.AddAsync(Cluster);
         string imported = (await target.RunAsync(NewCluster, "Import the backups")).Trim().Split("is the snapshot default/")[1];
         await client.VerifyAsync(await RestoreAsync(target, imported, fromBucket), committed);
     }
@@ -62,7 +62,7 @@ public sealed class BackupTests(KubeCluster cluster) : Scenario(cluster)
         BackupTarget target = Own(new BackupTarget());
         await target.StartAsync();
         await target.RunAsync(SetUp, "Choose a password");
-        await AddAsync(target);
+        await target.AddAsync(Cluster);
         Volume volume = await VolumeAsync();
         await volume.WriteAsync("1M");
         await using OnCall onCall = await OnCall.StartAsync();
@@ -91,13 +91,6 @@ public sealed class BackupTests(KubeCluster cluster) : Scenario(cluster)
             metadata: {name: {{name}}}
             spec: {volume: {{volume.Name}}, backupTarget: {{backupTarget}}}
             """);
-    }
-
-    private async Task AddAsync(BackupTarget target)
-    {
-        await target.RunAsync(SetUp, "Add the target");
-        await Cluster.HealthyAsync();
-        await target.RunAsync(SetUp, "Check the target");
     }
 
     /// <returns>The backup's reference.</returns>
@@ -155,20 +148,5 @@ public sealed class BackupTests(KubeCluster cluster) : Scenario(cluster)
         await DatabaseClient.WaitForServerAsync(node);
         Measurements.Add($"restore of {claim.Name} to a running database", Stopwatch.GetElapsedTime(start));
         return node;
-    }
-
-    private async Task ReplaceClusterAsync(BackupTarget target)
-    {
-        await ClusterSettings.ScriptAsync("reset.sh", "--with-disks");
-        Cluster.Nodes.ShouldAllBe(node => !Directory.Exists(node.OnDisk("/var/lib/colo")));
-
-        // Each node first imports its images again.
-        await Poll.UntilAsync(
-            "all nodes have joined",
-            async () => (await Cluster.Kubectl.JsonAsync("get", "nodes"))["items"]!.AsArray().Count < Cluster.Nodes.Count ? "no" : null,
-            3 * Poll.StepTimeout);
-        await KubeCluster.RunAsync(
-            "helm", "install", ClusterSettings.Release, ClusterSettings.Chart, "--create-namespace", "-f", target.Values);
-        await Cluster.HealthyAsync();
     }
 }
