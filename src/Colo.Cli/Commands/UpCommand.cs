@@ -125,6 +125,9 @@ internal static class UpCommand
         return state;
     }
 
+    /// <summary>Throws if the manifests would be rejected.</summary>
+    public static void Check(LocalLayout layout, Manifests manifests) => Merge(layout, LocalState.Load(layout), manifests, restart: false);
+
     public static void StartLoop(BackgroundProcess loop, LocalLayout layout) =>
         loop.Start(ProgramPath.Self(), ["local", "control", "--dir", layout.Root]);
 
@@ -237,7 +240,7 @@ internal static class UpCommand
                     ? $"one of its volumes belongs to the VM {user.Name}"
                 : null;
             vms.Add(fault is null
-                ? new(old?.Uid ?? Guid.NewGuid().ToString("D"), vm)
+                ? new(old?.Uid ?? Guid.NewGuid().ToString("D"), old?.Replace(vm) ?? vm)
                 : throw new CommandException(ExitCode.Usage, $"{vm.Metadata.Name}: {fault}"));
         }
 

@@ -27,6 +27,10 @@ internal static class VmCommands
         MigrateOptions.AddTo(Power(VmRequest.Migrate, MigrateOptions.Description, "vm-request", MigrateOptions.ChangeOf)),
         Request(VmRequest.Failover, "Move the VM to the other node. In mode Restart, the guest shuts down and boots there"),
         Request(VmRequest.TestFailover, "Kill the VM's QEMU, and wait until the VM runs on the other node"),
+        LocalVmSnapshotCommands.Take(Name()),
+        LocalVmSnapshotCommands.Revert(),
+        LocalVmRestoreCommands.Restore(),
+        LocalVmRestoreCommands.Clone(),
         KillNode(),
         Power("down", "The same as stop", "vm-stop", VmChange.Stop),
     };

@@ -32,7 +32,7 @@ public sealed class ControlLoop : IDisposable
         agents =
             state.Agents.ToDictionary(a => a.Node, a => new AgentConnection("unix:" + layout.AgentSocket(a.Node)), StringComparer.Ordinal);
         polled = new PolledAgents(agents, time);
-        snapshots = new(layout, new(layout, state), () => vmLoops.Values.Select(vm => vm.Latest));
+        snapshots = new(layout, new(layout, state), polled, () => vmLoops.Values.Select(vm => vm.Latest));
     }
 
     public async Task RunAsync(CancellationToken token)
@@ -80,7 +80,7 @@ public sealed class ControlLoop : IDisposable
                 FindSnapshot = snapshots.FindSourceAsync,
             };
             loops.Add(volume.Name, loop);
-            snapshots.Add(loop, polled);
+            snapshots.Add(loop);
         }
 
         running.AddRange(loops.Values.Select(loop => loop.RunAsync(token)));

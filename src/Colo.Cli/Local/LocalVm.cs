@@ -10,6 +10,16 @@ public sealed record LocalVm(string Uid, ProtectedVirtualMachine Manifest)
 
     public LocalVm WithRunning(bool runs) => this with { Manifest = Manifest with { Spec = Manifest.Spec with { Running = runs } } };
 
+    /// <summary>A restored VM keeps its MAC addresses if its former manifest is applied, as it does in a cluster.</summary>
+    public ProtectedVirtualMachine Replace(ProtectedVirtualMachine next)
+    {
+        Dictionary<string, string> annotations = new(next.Metadata.Annotations?.AsEnumerable() ?? [], StringComparer.Ordinal);
+        return Manifest.Metadata.Annotations?.GetValueOrDefault(ProtectedVirtualMachine.MacSeedAnnotation) is { } seed
+            && annotations.TryAdd(ProtectedVirtualMachine.MacSeedAnnotation, seed)
+            ? next with { Metadata = next.Metadata with { Annotations = annotations } }
+            : next;
+    }
+
     public VmRecord LoadRecord(LocalLayout layout)
     {
         try

@@ -11,7 +11,7 @@ namespace Colo.Cli.Snapshots;
 internal static class VmRestoreCommands
 {
     /// <summary>Annotation on a VM. The snapshot from which it was created, so that a repeated command completes it.</summary>
-    private const string SourceAnnotation = "colo.dev/restored-from";
+    public const string SourceAnnotation = "colo.dev/restored-from";
 
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(250);
 
@@ -24,7 +24,7 @@ internal static class VmRestoreCommands
     private static readonly Option<string?> Target =
         new("--target") { Description = "Look for the snapshot in this backup target of the chart", HelpName = "NAME" };
 
-    private static readonly Option<bool> Start = new("--start") { Description = "Boot the VM afterwards" };
+    public static readonly Option<bool> Start = new("--start") { Description = "Boot the VM afterwards" };
 
     public static Command Restore()
     {
@@ -111,7 +111,7 @@ internal static class VmRestoreCommands
         }
     }
 
-    private static IEnumerable<ReplicatedVolume> VolumesOf(ProtectedVirtualMachine vm, VmSnapshot snapshot) => vm.Spec.Disks.Zip(
+    public static IEnumerable<ReplicatedVolume> VolumesOf(ProtectedVirtualMachine vm, VmSnapshot snapshot) => vm.Spec.Disks.Zip(
         snapshot.Disks,
         (disk, source) => new ReplicatedVolume
         {

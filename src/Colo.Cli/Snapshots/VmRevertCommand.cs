@@ -66,7 +66,7 @@ internal static class VmRevertCommand
     };
 
     /// <summary>A volume never shrinks.</summary>
-    private static VmDiskSpec WithPresentSize(VmDiskSpec disk, ProtectedVirtualMachine vm) =>
+    public static VmDiskSpec WithPresentSize(VmDiskSpec disk, ProtectedVirtualMachine vm) =>
         vm.Spec.Disks.FirstOrDefault(now => (now.Name, now.Volume) == (disk.Name, disk.Volume)) is { } same
             ? same with { Device = disk.Device }
             : disk;

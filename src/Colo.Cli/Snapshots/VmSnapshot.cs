@@ -74,9 +74,15 @@ internal sealed record VmSnapshot(string Name, VmDefinition Definition, IReadOnl
                 ExitCode.Failed, $"the VM needs the Secret {secret}, which a snapshot does not hold. Create it first");
         }
 
+        RequireUnusedMacs(vm, vm.Spec.Networks.All(n => n.IsPodNetwork) ? [] : await new VmClient(cluster).ListVisibleAsync(token));
+    }
+
+    /// <summary>A clone has no seed, because its addresses follow from its future UID.</summary>
+    public static void RequireUnusedMacs(ProtectedVirtualMachine vm, IEnumerable<ProtectedVirtualMachine> all)
+    {
         string? seed = vm.Metadata.Annotations?.GetValueOrDefault(ProtectedVirtualMachine.MacSeedAnnotation);
         string[] macs = [.. vm.Spec.Networks.Where(network => !network.IsPodNetwork && seed is not null).Select(n => n.MacWith(seed!))];
-        foreach (ProtectedVirtualMachine other in macs.Length == 0 ? [] : await new VmClient(cluster).ListVisibleAsync(token))
+        foreach (ProtectedVirtualMachine other in all)
         {
             if (other.Spec.Running && (other.Metadata.Namespace, other.Metadata.Name) != (vm.Metadata.Namespace, vm.Metadata.Name)
                 && other.Spec.Networks.Select(n => n.MacWith(other.MacSeed)).Intersect(macs, StringComparer.Ordinal).FirstOrDefault()
@@ -89,7 +95,7 @@ internal sealed record VmSnapshot(string Name, VmDefinition Definition, IReadOnl
         }
     }
 
-    private static VmSnapshot Of(string name, List<(string Volume, SnapshotRow Row)> members)
+    public static VmSnapshot Of(string name, List<(string Volume, SnapshotRow Row)> members)
     {
         if (members.Select(member => member.Row).FirstOrDefault(row => row.Phase is not (SnapshotPhase.Ready or SnapshotPhase.Uploading))
             is { } unready)

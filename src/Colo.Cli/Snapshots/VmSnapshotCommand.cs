@@ -7,7 +7,7 @@ namespace Colo.Cli.Snapshots;
 
 internal static class VmSnapshotCommand
 {
-    private static readonly Option<FreezePolicy?> Freeze =
+    public static readonly Option<FreezePolicy?> Freeze =
         CommonOptions.Choice<FreezePolicy>("Whether the guest agent freezes the filesystems (default: if possible)", "--freeze");
 
     public static Command Create(Argument<string> vm)

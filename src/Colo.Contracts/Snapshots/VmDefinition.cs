@@ -15,6 +15,8 @@ public sealed record VmDefinition(string Name, string MacSeed, VmSpec Spec, IRea
     /// <summary>A snapshot's object has at most 64 KiB.</summary>
     public const int MaxEncodedLength = 24 << 10;
 
+    public const string TooLarge = "is too large for a snapshot. Move its data for cloud-init into a Secret";
+
     private const int CurrentVersion = 1;
     private const int MaxJsonBytes = 256 << 10;
 

@@ -13,11 +13,43 @@ public sealed class GuestFreeze(IAgents agents, string vmUid, VmInstance instanc
 
     private readonly long id = Random.Shared.NextInt64(1, ReportCheck.MaxNumber);
 
+    /// <summary>Runs the cut while the guest is frozen. With the policy Required, the caller must discard a cut that has a fault.</summary>
+    /// <param name="vm">Returns the VM's present state.</param>
+    /// <returns>The guest's state, and why it was not frozen although it should have been.</returns>
+    public static async Task<(SnapshotConsistency State, string? Fault)> CutAsync(
+        IAgents agents, Func<ProtectedVirtualMachine> vm, FreezePolicy policy, Func<Task> cut, TimeProvider time, CancellationToken token)
+    {
+        ProtectedVirtualMachine before = vm();
+        VmRecord record = before.Status?.Record ?? new();
+        if ((record.Primary ?? record.Secondary) is not { } instance || policy == FreezePolicy.Never)
+        {
+            await cut();
+            return IsStopped(before) && vm() is var after && IsStopped(after) && after.Metadata.Generation == before.Metadata.Generation
+                ? (SnapshotConsistency.Stopped, null)
+                : (SnapshotConsistency.CrashConsistent, policy == FreezePolicy.Never ? null : "it does not run, but is not stopped");
+        }
+
+        GuestFreeze freeze = new(agents, before.Metadata.Uid!, instance, record.Machine!, time);
+        string? fault = await freeze.BeginAsync(token);
+        try
+        {
+            await (fault is null || policy != FreezePolicy.Required ? cut() : Task.CompletedTask);
+        }
+        finally
+        {
+            fault ??= await freeze.EndAsync(token);
+        }
+
+        return (fault is null ? SnapshotConsistency.Frozen : SnapshotConsistency.CrashConsistent, fault);
+
+        static bool IsStopped(ProtectedVirtualMachine seen) => !seen.Spec.Running && seen.Status?.Phase == VmPhase.Stopped;
+    }
+
     /// <returns>Null if the guest is frozen, or else the reason.</returns>
-    public Task<string?> BeginAsync(CancellationToken token) => AwaitAsync(FreezeState.Frozen, token);
+    private Task<string?> BeginAsync(CancellationToken token) => AwaitAsync(FreezeState.Frozen, token);
 
     /// <returns>Null if the guest was frozen until now, or else the reason.</returns>
-    public Task<string?> EndAsync(CancellationToken token) => AwaitAsync(FreezeState.Held, token);
+    private Task<string?> EndAsync(CancellationToken token) => AwaitAsync(FreezeState.Held, token);
 
     private async Task<string?> AwaitAsync(FreezeState wanted, CancellationToken token)
     {

@@ -24,43 +24,20 @@ internal sealed class SnapshotVms(VmWatch watch, TimeProvider time) : ISnapshotV
         string text = VmDefinition.Of(
             found,
             name => watch.Cluster.Volume(new(vm.Namespace, name))?.Value.Spec ?? throw Unusable(vm, $"lacks the volume {name}")).Encode();
-        return text.Length <= VmDefinition.MaxEncodedLength
-            ? text
-            : throw Unusable(vm, "is too large for a snapshot. Move its data for cloud-init into a Secret");
+        return text.Length <= VmDefinition.MaxEncodedLength ? text : throw Unusable(vm, VmDefinition.TooLarge);
     }
 
     public async Task<(SnapshotConsistency State, string? Fault)> CutAsync(
         ObjectKey vm, FreezePolicy policy, Func<Task> cut, CancellationToken token)
     {
-        ProtectedVirtualMachine found = Require(vm);
-        VmRecord record = found.Status?.Record ?? new();
-        if ((record.Primary ?? record.Secondary) is null || policy == FreezePolicy.Never)
-        {
-            await cut();
-            bool isStopped = !found.Spec.Running && found.Status?.Phase == VmPhase.Stopped
-                && watch.Vm(vm)?.Metadata.Generation == found.Metadata.Generation;
-            return isStopped ? (SnapshotConsistency.Stopped, null) : Unfrozen(policy, "it does not run, but is not stopped");
-        }
-
+        VmRecord record = Require(vm).Status?.Record ?? new();
         IAgents agents = new VolumeAgents(
-            watch.Cluster.Agents, [.. record.Machine!.Disks.Select(disk => new VolumeId(vm.Namespace, disk.Volume, disk.Uid))]);
-        GuestFreeze freeze = new(agents, found.Metadata.Uid!, (record.Primary ?? record.Secondary)!, record.Machine, time);
-        string? fault = await freeze.BeginAsync(token);
-        try
-        {
-            await (fault is null || policy != FreezePolicy.Required ? cut() : Task.CompletedTask);
-        }
-        finally
-        {
-            fault ??= await freeze.EndAsync(token);
-        }
-
-        return fault is null ? (SnapshotConsistency.Frozen, null) : Unfrozen(policy, fault);
+            watch.Cluster.Agents, [.. (record.Machine?.Disks ?? []).Select(disk => new VolumeId(vm.Namespace, disk.Volume, disk.Uid))]);
+        (SnapshotConsistency state, string? fault) = await GuestFreeze.CutAsync(agents, () => Require(vm), policy, cut, time, token);
+        return fault is not null && policy == FreezePolicy.Required
+            ? throw new SnapshotException(SnapshotReason.NotFrozen, $"spec.freeze is Required, but the guest is not frozen: {fault}")
+            : (state, fault);
     }
-
-    private static (SnapshotConsistency, string?) Unfrozen(FreezePolicy policy, string fault) => policy == FreezePolicy.Required
-        ? throw new SnapshotException(SnapshotReason.NotFrozen, $"spec.freeze is Required, but the guest is not frozen: {fault}")
-        : (SnapshotConsistency.CrashConsistent, policy == FreezePolicy.Never ? null : fault);
 
     private static SnapshotException Unusable(ObjectKey vm, string why) => new(SnapshotReason.VmUnusable, $"the VM {vm.Name} {why}");
 

@@ -106,11 +106,17 @@ internal sealed class BackupProcess : IAsyncDisposable
         return [.. backups.OrderBy(backup => backup.Snapshot.TimeUnixMilliseconds)];
     }
 
+    /// <summary>The encoded definition of the VM in a backup, or null.</summary>
+    public async Task<string?> DefinitionOfAsync(string reference, CancellationToken token) =>
+        (await ListAllAsync(reference, token)).Backups.FirstOrDefault(backup => backup.VmDefinition.Length > 0)?.VmDefinition;
+
+    public Task<ListBackupsReply> ListAllAsync(CancellationToken token) => ListAllAsync("", token);
+
     /// <summary>Joins all pages.</summary>
-    public async Task<ListBackupsReply> ListAllAsync(CancellationToken token)
+    private async Task<ListBackupsReply> ListAllAsync(string describes, CancellationToken token)
     {
         ListBackupsReply all = new();
-        ListBackupsRequest request = new();
+        ListBackupsRequest request = new() { Describes = describes };
         do
         {
             ListBackupsReply page = await CallAsync((client, options) => client.ListAsync(request, options), token);

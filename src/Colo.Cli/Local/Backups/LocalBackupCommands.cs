@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Diagnostics;
+using System.Globalization;
 using Colo.Cli.Commands;
 using Colo.Cli.Nodes;
 using Colo.Cli.Snapshots;
@@ -121,7 +122,16 @@ internal static class LocalBackupCommands
                 SizeBytes = snapshot.SizeBytes,
                 TimeUnixMilliseconds = snapshot.Time!.Value.ToUnixTimeMilliseconds(),
             },
-            Tags = new() { Volume = volume.Name, SnapshotName = snapshot.Name, Group = snapshot.Group ?? "" },
+            Tags = new()
+            {
+                Volume = volume.Name,
+                SnapshotName = snapshot.Name,
+                Group = snapshot.Group ?? (snapshot.Vm is null ? "" : snapshot.Name),
+                GroupSize = $"{snapshot.Vm?.Disks}",
+                Vm = snapshot.Vm?.Name ?? "",
+                Consistency = $"{snapshot.Vm?.Consistency}",
+            },
+            VmDefinition = snapshot.Vm?.Definition ?? "",
         };
         SnapshotRequest locate = new(SnapshotVerb.Locate, snapshot.Name);
         ProgressLines lines = new(volume.Name);
@@ -194,24 +204,32 @@ internal static class LocalBackupCommands
     private static async Task RestoreAsync(
         LocalLayout layout, BackupProcess backups, CatalogEntry backup, string name, bool skips, CancellationToken token)
     {
-        string source = LocalSnapshots.BackupPrefix + backup.Id();
         ReplicatedVolume volume = new()
         {
             Metadata = new() { Name = name },
-            Spec = new() { Size = new(backup.SizeBytes), Source = new() { Snapshot = source } },
+            Spec = new() { Size = new(backup.SizeBytes), Source = new() { Snapshot = SourceOf(backup) } },
         };
 
         // A backup that cannot be opened must leave no volume behind.
         OpenBackupRequest request = new() { Reference = backup.Reference, SkipDamaged = skips };
         await OpenAsync(backups, request, token);
         await LocalSnapshotCommands.AddVolumesAsync(layout, [volume], token);
-        FillWatch watch = new(name, OfferAsync) { Afterwards = "Repeat this command to continue the restore" };
-        LocalSnapshotCommands.Announce(name, await watch.UntilReadyAsync(TimeSpan.MaxValue, token));
+        LocalSnapshotCommands.Announce(name, await FillAsync(layout, backups, request, SourceOf(backup), name, token));
         if (skips)
         {
             BackupDamage? skipped = (await OpenAsync(backups, request, token)).Skipped;
             CheckReport.WriteSkipped(name, skipped is null ? null : BackupLoss.Of(skipped, int.MaxValue));
         }
+    }
+
+    public static string SourceOf(CatalogEntry backup) => LocalSnapshots.BackupPrefix + backup.Id();
+
+    /// <summary>Offers the backup until the volume has its content.</summary>
+    public static Task<ReplicatedVolumeStatus> FillAsync(
+        LocalLayout layout, BackupProcess backups, OpenBackupRequest request, string source, string name, CancellationToken token)
+    {
+        FillWatch watch = new(name, OfferAsync) { Afterwards = "Repeat this command to continue the restore" };
+        return watch.UntilReadyAsync(TimeSpan.MaxValue, token);
 
         // The offer is repeated, because a restarted control loop has forgotten it.
         async Task<ReplicatedVolumeStatus?> OfferAsync(CancellationToken cancel)
@@ -222,7 +240,7 @@ internal static class LocalBackupCommands
         }
     }
 
-    private static async Task<OpenBackupReply> OpenAsync(BackupProcess backups, OpenBackupRequest request, CancellationToken token)
+    public static async Task<OpenBackupReply> OpenAsync(BackupProcess backups, OpenBackupRequest request, CancellationToken token)
     {
         for (; ; await Task.Delay(Poll, token))
         {
@@ -242,6 +260,9 @@ internal static class LocalBackupCommands
         {
             Snapshot = backup.Tags?.SnapshotName,
             Volume = backup.Tags?.Volume,
+            Vm = backup.Tags?.Vm is [_, ..] vm ? vm : null,
+            Group = backup.Tags is { Vm: [_, ..], Group: var group } ? group : null,
+            GroupSize = int.TryParse(backup.Tags?.GroupSize, CultureInfo.InvariantCulture, out int size) ? size : null,
         };
 
     /// <summary>Does not create it, because a missing directory may be a disk that is not mounted.</summary>

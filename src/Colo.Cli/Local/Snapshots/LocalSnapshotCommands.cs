@@ -104,22 +104,23 @@ internal static class LocalSnapshotCommands
         {
             SnapshotOptions.Snapshot, timeout,
         };
-        command.SetAction(async (parsed, token) =>
-        {
-            (LocalLayout layout, string name) = (parsed.Layout(), parsed.GetValue(SnapshotOptions.Snapshot)!);
-            SnapshotReply begun = await new SnapshotRequest(SnapshotVerb.Revert, name).SendAsync(layout, parsed.GetValue(timeout), token);
-            LocalSnapshot first = begun.Taken[0];
-            Console.WriteLine(first.Name == name || first.Group == name
-                ? "this replaces the revert that had not ended"
-                : $"the snapshot {first.Group ?? first.Name} holds the former content");
-            foreach (LocalVolume volume in LocalState.LoadRequired(layout).Volumes.Where(v => begun.Taken.Any(s => s.VolumeUid == v.Uid)))
-            {
-                await new FillWatch(volume.Name, t => RevertStatusAsync(layout, volume, t))
-                    .UntilReadyAsync(parsed.GetValue(timeout), token);
-                Console.WriteLine($"{volume.Name} is reverted to {name}");
-            }
-        });
+        command.SetAction((parsed, token) =>
+            RevertAsync(parsed.Layout(), parsed.GetValue(SnapshotOptions.Snapshot)!, parsed.GetValue(timeout), token));
         return command;
+    }
+
+    public static async Task RevertAsync(LocalLayout layout, string name, TimeSpan timeout, CancellationToken token)
+    {
+        SnapshotReply begun = await new SnapshotRequest(SnapshotVerb.Revert, name).SendAsync(layout, timeout, token);
+        LocalSnapshot first = begun.Taken[0];
+        Console.WriteLine(first.Name == name || first.Group == name
+            ? "this replaces the revert that had not ended"
+            : $"the snapshot {first.Group ?? first.Name} holds the former content");
+        foreach (LocalVolume volume in LocalState.LoadRequired(layout).Volumes.Where(v => begun.Taken.Any(s => s.VolumeUid == v.Uid)))
+        {
+            await new FillWatch(volume.Name, t => RevertStatusAsync(layout, volume, t)).UntilReadyAsync(timeout, token);
+            Console.WriteLine($"{volume.Name} is reverted to {name}");
+        }
     }
 
     /// <summary>Reads the record first, because the status may still be the one from before the revert.</summary>

@@ -8,7 +8,8 @@ namespace Colo.Cli.Local;
 
 /// <summary>The snapshots of an installation, in its control loop. It answers the commands, and finds the sources of restores.</summary>
 /// <param name="vms">Returns the VMs with their current spec.</param>
-internal sealed class LocalSnapshots(LocalLayout layout, SnapshotStore store, Func<IEnumerable<ProtectedVirtualMachine>> vms)
+internal sealed class LocalSnapshots(
+    LocalLayout layout, SnapshotStore store, IAgents agents, Func<IEnumerable<ProtectedVirtualMachine>> vms)
 {
     /// <summary>Begins the value of spec.source.snapshot for a volume that is restored from a backup.</summary>
     public const string BackupPrefix = "backup.";
@@ -23,7 +24,7 @@ internal sealed class LocalSnapshots(LocalLayout layout, SnapshotStore store, Fu
     private readonly ConcurrentDictionary<string, (SnapshotLocation Location, long At)> offers = new(StringComparer.Ordinal);
 
     /// <summary>Add all volumes before any other call.</summary>
-    public void Add(VolumeLoop volume, IAgents agents) => loops.Add(new(layout, volume, store, agents));
+    public void Add(VolumeLoop volume) => loops.Add(new(layout, volume, store, agents));
 
     public IEnumerable<Task> Start(CancellationToken token) => [.. loops.Select(loop => loop.RunAsync(token))];
 
@@ -94,7 +95,26 @@ internal sealed class LocalSnapshots(LocalLayout layout, SnapshotStore store, Fu
         SnapshotOptions.RequireGroup(volumes);
         string subject = request.Vm ?? (volumes is [var one] ? one : "group");
         IReadOnlyList<LocalSnapshot> reserved = Reserve([.. volumes.Select(LoopOf)], request.Name, subject, request.BackupDirectory);
-        return new(ExitCode.Ok) { Taken = await TakeAsync(reserved, "no snapshot was taken", token) };
+        Func<Func<Task>, Task<SnapshotOfVm>>? ofVm =
+            request is { Vm: { } whole, Freeze: { } policy } ? cut => CutVmAsync(whole, policy, cut, token) : null;
+        return new(ExitCode.Ok) { Taken = await TakeAsync(reserved, ofVm, "no snapshot was taken", token) };
+    }
+
+    private async Task<SnapshotOfVm> CutVmAsync(string name, FreezePolicy policy, Func<Task> cut, CancellationToken token)
+    {
+        VmDefinition definition = VmDefinition.Of(Vm(), volume => LoopOf(volume).Volume.Latest.Spec);
+        string text = definition.Encode();
+        if (text.Length > VmDefinition.MaxEncodedLength)
+        {
+            throw new CommandException(ExitCode.Failed, $"the VM {name} {VmDefinition.TooLarge}");
+        }
+
+        (SnapshotConsistency state, string? fault) = await GuestFreeze.CutAsync(agents, Vm, policy, cut, TimeProvider.System, token);
+        return fault is not null && policy == FreezePolicy.Required
+            ? throw new CommandException(ExitCode.Failed, $"no snapshot was taken, because the guest is not frozen: {fault}")
+            : new(name, definition.Spec.Disks.Count, text, state, fault);
+
+        ProtectedVirtualMachine Vm() => vms().First(vm => vm.Metadata.Name == name);
     }
 
     private SnapshotReply Delete(IReadOnlyList<LocalSnapshot> snapshots)
@@ -123,7 +143,8 @@ internal sealed class LocalSnapshots(LocalLayout layout, SnapshotStore store, Fu
         bool[] isReverting = await Task.WhenAll(volumes.Select(loop => loop.Reconciler.IsRevertingAsync(token)));
         SnapshotLoop[] intact = [.. volumes.Where((_, i) => !isReverting[i])];
         IReadOnlyList<LocalSnapshot> safety = intact.Length == 0 ? [] : await TakeAsync(
-            Reserve(intact, name: null, "before-revert", backupDirectory: null), "the present content cannot be saved first", token);
+            Reserve(intact, name: null, "before-revert", backupDirectory: null), ofVm: null,
+            "the present content cannot be saved first", token);
         await BeginAsync(checksOnly: false, volumes.Length > 1 ? ", although others of its group may be" : "");
         return new(ExitCode.Ok) { Taken = [.. safety, .. snapshots] };
 
@@ -176,15 +197,17 @@ internal sealed class LocalSnapshots(LocalLayout layout, SnapshotStore store, Fu
     }
 
     private async Task<IReadOnlyList<LocalSnapshot>> TakeAsync(
-        IReadOnlyList<LocalSnapshot> reserved, string failure, CancellationToken token)
+        IReadOnlyList<LocalSnapshot> reserved, Func<Func<Task>, Task<SnapshotOfVm>>? ofVm, string failure, CancellationToken token)
     {
         SnapshotOrder[] orders =
             [.. reserved.Select(s => new SnapshotOrder(LoopOf(s).Reconciler, s.Uid, LoopOf(s).Volume.Latest.Spec.Snapshots))];
         try
         {
             IReadOnlyList<SnapshotIdentity> identities = [];
-            await RetryAsync(async () => identities = await SnapshotReconciler.TakeAsync(orders, token), failure, token);
-            LocalSnapshot[] taken = [.. reserved.Zip(identities, (snapshot, identity) => snapshot.TakenAs(identity))];
+            SnapshotOfVm? vm = null;
+            Func<Func<Task>, Task> around = ofVm is null ? cut => cut() : async cut => vm = await ofVm(cut);
+            await RetryAsync(async () => identities = await SnapshotReconciler.TakeAsync(orders, around, token), failure, token);
+            LocalSnapshot[] taken = [.. reserved.Zip(identities, (snapshot, identity) => snapshot.TakenAs(identity) with { Vm = vm })];
             store.Change(all => all.Select(known => taken.FirstOrDefault(snapshot => snapshot.Uid == known.Uid) ?? known));
             return taken;
         }

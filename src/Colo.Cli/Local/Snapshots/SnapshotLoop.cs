@@ -83,6 +83,7 @@ internal sealed class SnapshotLoop(LocalLayout layout, VolumeLoop volume, Snapsh
             Spec = new()
             {
                 Volume = volume.Name,
+                Vm = snapshot.Vm?.Name,
                 Group = snapshot.Group,
                 GroupSize = snapshot.Group is null ? 1 : store.All.Count(s => (s.Group, s.Time) == (snapshot.Group, snapshot.Time)),
             },
@@ -91,6 +92,8 @@ internal sealed class SnapshotLoop(LocalLayout layout, VolumeLoop volume, Snapsh
                 Phase = phase,
                 Message = message,
                 Id = snapshot.Id,
+                Consistency = snapshot.Vm?.Consistency,
+                VmDefinition = snapshot.Vm?.Definition,
                 Time = snapshot.Time,
                 Size = snapshot.Id is null ? null : new ByteQuantity(snapshot.SizeBytes),
                 Nodes = seen?.Nodes ?? [],

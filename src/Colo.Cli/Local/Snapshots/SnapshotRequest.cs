@@ -24,6 +24,9 @@ public sealed record SnapshotRequest(SnapshotVerb Verb, string? Name = null)
 
     public string? Vm { get; init; }
 
+    /// <summary>With it, the snapshot also holds the definition of that VM.</summary>
+    public FreezePolicy? Freeze { get; init; }
+
     /// <inheritdoc cref="LocalSnapshot.BackupDirectory"/>
     public string? BackupDirectory { get; init; }
 

@@ -18,6 +18,9 @@ public sealed record LocalSnapshot(string Name, string Uid, string VolumeUid)
 
     public string? Group { get; init; }
 
+    /// <summary>Only for a snapshot of a whole VM.</summary>
+    public SnapshotOfVm? Vm { get; init; }
+
     /// <summary>The directory for whose backup it was taken. The next backup into that directory deletes it.</summary>
     public string? BackupDirectory { get; init; }
 
@@ -36,6 +39,10 @@ public sealed record LocalSnapshot(string Name, string Uid, string VolumeUid)
         SizeBytes = taken.SizeBytes,
     };
 }
+
+/// <param name="Definition">An encoded <see cref="VmDefinition"/>.</param>
+/// <param name="Fault">Why the guest was not frozen although it should have been.</param>
+public sealed record SnapshotOfVm(string Name, int Disks, string Definition, SnapshotConsistency Consistency, string? Fault = null);
 
 /// <summary>
 /// The content of snapshots.json, which only the control loop writes. It is no part of state.json, because an older coloctl rewrites that

@@ -1,0 +1,110 @@
+using System.CommandLine;
+using Colo.Cli.Commands;
+using Colo.Cli.Snapshots;
+using Colo.Contracts;
+using Colo.Contracts.Yaml;
+
+namespace Colo.Cli.Local;
+
+/// <summary>Creates a VM and its volumes from a snapshot, or from backups in a directory.</summary>
+internal static class LocalVmRestoreCommands
+{
+    private static readonly Argument<string> Snapshot =
+        new("snapshot") { Description = "Name of a VM's snapshot. With --from, the VM's name selects its newest complete backup" };
+
+    private static readonly Option<string> From = new("--from") { Description = "Look for it in these backups", HelpName = "DIR" };
+
+    private static readonly Option<string[]> Secrets =
+        new("--file", "-f") { Description = "Manifest of the Secret that the VM names", HelpName = "secret.yaml" };
+
+    private static readonly Option<Duration> Timeout = LocalSnapshotCommands.CopyTimeout();
+
+    public static Command Restore()
+    {
+        Option<string?> name = new("--name") { Description = "Name of the VM (default: its former one)", HelpName = "NAME" };
+        Command command = new("restore", "Create a VM again from its snapshot or backup, with its MAC addresses and new volumes")
+        {
+            Snapshot, name, From, BackupPassword.File, Secrets, VmRestoreCommands.Start, Timeout,
+        };
+        command.SetAction((parsed, token) => RunAsync(parsed, parsed.GetValue(name), isClone: false, token));
+        return command;
+    }
+
+    public static Command Clone()
+    {
+        Argument<string> name = new("new-name") { Description = "Name of the new VM" };
+        Command command = new("clone", "Create another VM from a snapshot or backup, with new MAC addresses")
+        {
+            Snapshot, name, From, BackupPassword.File, Secrets, VmRestoreCommands.Start, Timeout,
+        };
+        command.SetAction((parsed, token) => RunAsync(parsed, parsed.GetValue(name), isClone: true, token));
+        return command;
+    }
+
+    private static async Task RunAsync(ParseResult parsed, string? newName, bool isClone, CancellationToken token)
+    {
+        (LocalLayout layout, string given) = (parsed.Layout(), parsed.GetValue(Snapshot)!);
+        newName = newName is null ? null : SnapshotNames.RequireForVolume(newName);
+        IReadOnlyList<SecretManifest> secrets = ManifestFiles.Read(parsed.GetValue(Secrets) ?? []).Secrets;
+        await using BackupProcess? backups = parsed.GetValue(From) is null
+            ? null
+            : await BackupProcess.StartAsync(LocalBackupCommands.DirectoryOf(parsed, From), BackupPassword.Read(parsed), token);
+        VmSnapshot snapshot =
+            backups is null ? await LocalVmSnapshotCommands.FindAsync(layout, given, token) : await FindAsync(backups, given, token);
+        ProtectedVirtualMachine vm = VmRestoreCommands.ManifestOf(
+            snapshot, snapshot.Disks[0].Row.Key.Namespace, newName ?? snapshot.Definition.Name, isClone);
+        ReplicatedVolume[] volumes = [.. VmRestoreCommands.VolumesOf(vm, snapshot)];
+        LocalState? state = LocalState.Load(layout);
+        bool isRepeated = state is not null && IsRepeated(state, vm, snapshot.Name);
+        await UpCommand.ApplyAsync(
+            layout, isRepeated ? new([], []) : new(volumes, [vm]) { Secrets = secrets }, foreground: false, restart: false, token);
+
+        await Task.WhenAll(volumes.Zip(snapshot.Disks, (volume, disk) => FillAsync(volume.Metadata.Name, disk.Row)));
+        Console.WriteLine($"{vm.Metadata.Name} is {(isClone ? "cloned" : "restored")} from {snapshot.Name}"
+            + (parsed.GetValue(VmRestoreCommands.Start) ? "" : $". Boot it with `coloctl local vm start {vm.Metadata.Name}`"));
+        if (parsed.GetValue(VmRestoreCommands.Start))
+        {
+            await LocalVmSnapshotCommands.PowerAsync(layout, vm.Metadata.Name, runs: true, parsed.GetValue(Timeout), token);
+        }
+
+        Task FillAsync(string name, SnapshotRow source) => backups is null
+            ? new FillWatch(name, async t => await LocalSnapshotCommands.StatusAsync(layout, name, t))
+                .UntilReadyAsync(parsed.GetValue(Timeout), token)
+            : LocalBackupCommands.FillAsync(layout, backups, new() { Reference = source.Snapshot.Spec.Backup }, source.Name, name, token);
+    }
+
+    /// <summary>True if an earlier run has created the VM. Throws if anything else has its names or its addresses.</summary>
+    private static bool IsRepeated(LocalState state, ProtectedVirtualMachine vm, string snapshot)
+    {
+        const string Advice = "exists already. Choose another name, or use `coloctl local vm revert`";
+        if (state.Vms.FirstOrDefault(known => known.Name == vm.Metadata.Name) is { Manifest.Metadata: var found })
+        {
+            return found.Annotations?.GetValueOrDefault(VmRestoreCommands.SourceAnnotation) == snapshot
+                ? true
+                : throw new CommandException(ExitCode.Usage, $"a VM '{found.Name}' {Advice}");
+        }
+
+        VmSnapshot.RequireUnusedMacs(vm, state.Vms.Select(v => v.Manifest with { Metadata = v.Manifest.Metadata with { Uid = v.Uid } }));
+        return vm.VolumeNames().FirstOrDefault(name => state.Volumes.Any(volume => volume.Name == name)) is { } taken
+            ? throw new CommandException(ExitCode.Usage, $"a volume '{taken}' {Advice}")
+            : false;
+    }
+
+    /// <summary>Opens each backup, so that one that is unreadable leaves no VM behind.</summary>
+    private static async Task<VmSnapshot> FindAsync(BackupProcess backups, string name, CancellationToken token)
+    {
+        CatalogEntry[] chosen = VmSnapshot.Newest(
+            (await backups.ListAsync(token)).Select(LocalBackupCommands.EntryOf), name, text => Console.Error.WriteLine(Printable.Of(text)))
+            ?? throw new CommandException(ExitCode.Usage, $"no complete backup of a VM or its snapshot '{name}'");
+        await Task.WhenAll(chosen.Select(backup => LocalBackupCommands.OpenAsync(backups, new() { Reference = backup.Reference }, token)));
+        string? definition = await backups.DefinitionOfAsync(chosen[0].Reference, token);
+        return VmSnapshot.Of(chosen[0].Group ?? name, [.. chosen.Select(backup => (backup.Volume ?? "", RowOf(backup)))]);
+
+        SnapshotRow RowOf(CatalogEntry backup) => new(new()
+        {
+            Metadata = new() { Name = LocalBackupCommands.SourceOf(backup) },
+            Spec = new() { Backup = backup.Reference },
+            Status = new() { Phase = SnapshotPhase.Ready, Size = new(backup.SizeBytes), VmDefinition = definition },
+        });
+    }
+}

@@ -1,0 +1,94 @@
+using System.CommandLine;
+using Colo.Cli.Commands;
+using Colo.Cli.Snapshots;
+using Colo.Contracts;
+
+namespace Colo.Cli.Local;
+
+internal static class LocalVmSnapshotCommands
+{
+    private static readonly TimeSpan Timeout = LocalSnapshotCommands.RequestTimeout;
+
+    public static Command Take(Argument<string?> vm)
+    {
+        Command command = new("snapshot", "Take a snapshot of all disks and of the VM's definition")
+        {
+            vm, SnapshotOptions.Name, VmSnapshotCommand.Freeze,
+        };
+        command.SetAction(async (parsed, token) =>
+        {
+            SnapshotRequest request = new(SnapshotVerb.Create, parsed.GetValue(SnapshotOptions.Name))
+            {
+                Vm = (await VmCommands.SendAsync(parsed.Layout(), new("vm-find", parsed.GetValue(vm)), token))[0].Metadata.Name,
+                Freeze = parsed.GetValue(VmSnapshotCommand.Freeze) ?? FreezePolicy.IfPossible,
+            };
+            LocalSnapshot taken = (await request.SendAsync(parsed.Layout(), Timeout, token)).Taken[0];
+            Console.WriteLine($"snapshot {taken.Group ?? taken.Name} of {request.Vm} is complete. " + taken.Vm switch
+            {
+                { Consistency: SnapshotConsistency.Frozen } => "The guest was frozen",
+                { Consistency: SnapshotConsistency.Stopped } => "The VM was stopped",
+                { Fault: null } => "It is crash-consistent",
+                { Fault: var fault } => $"It is crash-consistent, because the guest was not frozen: {Printable.Of(fault)}",
+                null => throw new CommandException(
+                    ExitCode.Failed, "the snapshot has only the disks, because the control loop is older. Run `coloctl local up`"),
+            });
+        });
+        return command;
+    }
+
+    public static Command Revert()
+    {
+        Option<Duration> timeout = LocalSnapshotCommands.CopyTimeout();
+        Command command = new("revert", "Stop the VM, and return its disks and its definition to a snapshot. New snapshots keep the disks")
+        {
+            SnapshotOptions.Snapshot, timeout,
+        };
+        command.SetAction((parsed, token) =>
+            RevertAsync(parsed.Layout(), parsed.GetValue(SnapshotOptions.Snapshot)!, parsed.GetValue(timeout), token));
+        return command;
+    }
+
+    /// <param name="name">Of the snapshot, or of one of its members.</param>
+    public static async Task<VmSnapshot> FindAsync(LocalLayout layout, string name, CancellationToken token)
+    {
+        LocalSnapshot first = SnapshotStore.Named(SnapshotStore.Load(layout, LocalState.LoadRequired(layout)), name)[0];
+        string whole = first.Vm is not null ? first.Group ?? first.Name : throw new CommandException(
+            ExitCode.Usage, $"{name} is no snapshot of a VM. `coloctl local snapshot restore` restores its disks");
+        return VmSnapshot.Of(
+            whole,
+            [
+                .. from member in (await new SnapshotRequest(SnapshotVerb.List).SendAsync(layout, Timeout, token)).Listed
+                   where (member.Spec.Group ?? member.Metadata.Name) == whole && member.Status?.Time == first.Time
+                   select (member.Spec.Volume!, new SnapshotRow(member)),
+            ]);
+    }
+
+    public static async Task PowerAsync(LocalLayout layout, string vm, bool runs, TimeSpan timeout, CancellationToken token)
+    {
+        await UntilLoopAnswersAsync(layout, token);
+        await VmCommands.SendAsync(layout, new(runs ? "vm-start" : "vm-stop", vm), token);
+        await VmCommands.WaitAsync(layout, vm, VmCommands.IsAsSpecified, timeout, token);
+    }
+
+    /// <summary>Applying a manifest restarts the control loop.</summary>
+    private static Task UntilLoopAnswersAsync(LocalLayout layout, CancellationToken token) =>
+        new VolumeWaiter(layout, TextWriter.Null).UntilAsync(null, _ => true, Timeout, token);
+
+    private static async Task RevertAsync(LocalLayout layout, string name, TimeSpan timeout, CancellationToken token)
+    {
+        VmSnapshot snapshot = await FindAsync(layout, name, token);
+        IReadOnlyList<ProtectedVirtualMachine> all = await VmCommands.SendAsync(layout, new("vm-status"), token);
+        ProtectedVirtualMachine now = (await VmCommands.SendAsync(layout, new("vm-find", snapshot.Definition.Name), token))[0];
+        ProtectedVirtualMachine wanted = snapshot.Definition.ToVm(now.Metadata.Namespace, now.Metadata.Name);
+        VmDiskSpec[] disks = [.. wanted.Spec.Disks.Select(disk => VmRevertCommand.WithPresentSize(disk, now))];
+        wanted = wanted with { Spec = wanted.Spec with { Disks = disks } };
+        VmSnapshot.RequireUnusedMacs(wanted, all);
+        UpCommand.Check(layout, new([], [wanted]));
+
+        await PowerAsync(layout, now.Metadata.Name, runs: false, timeout, token);
+        await LocalSnapshotCommands.RevertAsync(layout, snapshot.Name, timeout, token);
+        await UpCommand.ApplyAsync(layout, new([], [wanted]), foreground: false, restart: false, token);
+        Console.WriteLine($"{now.Metadata.Name} is reverted to {snapshot.Name}");
+        await PowerAsync(layout, now.Metadata.Name, now.Spec.Running, timeout, token);
+    }
+}
