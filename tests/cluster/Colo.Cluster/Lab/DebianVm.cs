@@ -65,7 +65,8 @@ internal sealed class DebianVm(KubeCluster cluster, string name) : IAsyncDisposa
     public async ValueTask DisposeAsync()
     {
         user.Dispose();
-        await KubeCluster.RunAsync("kubectl", "delete", "-n", "default", "pvm,replicatedvolumesnapshots,rvol", "--all");
+        await KubeCluster.RunAsync("kubectl", "delete", "-n", "default", "pvm", "--all");
+        await KubeCluster.RunAsync("kubectl", "delete", "-n", "default", "replicatedvolumesnapshots,rvol", "--all");
     }
 
     /// <summary>Waits while the guest boots. Both clients have a code for a failed connection.</summary>
