@@ -42,7 +42,9 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
             ? form == "in the stream" ? ProxyAnswer.GoneInStream : ProxyAnswer.Gone
             : null;
 
-        await Eventually.TrueAsync(() => following.Changes.Contains("+comes"), "the list after the expiry is delivered");
+        // The deletions follow the list's objects.
+        await Eventually.TrueAsync(() => following.Changes.Contains("-goes"), "the list after the expiry is delivered");
+        await Eventually.TrueAsync(() => following.Changes.Contains("+comes"), "its new object is delivered");
         following.Names.ShouldBe(["comes", "returns", "stays"]);
         Changes(following, "goes").ShouldBe(["+goes", "-goes"]);
         Changes(following, "returns")
