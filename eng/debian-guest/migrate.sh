@@ -22,7 +22,7 @@ gaps_of() {
   boot=$(boot_id)
   for load in idle writing; do
     if [[ $load == writing ]]; then
-      pgbench --no-vacuum --client 4 --time $patience --file - "$database" <<<'INSERT INTO load VALUES (1)' >"$work/pgbench" 2>&1 &
+      pgbench --no-vacuum --client 4 --time "$patience" --file - "$database" <<<'INSERT INTO load VALUES (1)' >"$work/pgbench" 2>&1 &
       writer=$!
     fi
     for _ in $(seq "$migrations"); do longest_gap "${@:2}"; done >"$work/gaps"

@@ -15,7 +15,8 @@ public sealed class VmMigrationPlannerTests
     private static readonly VmInput Running = new(
         "uid", Spec, new() { Term = 1, LastToken = 1, Machine = Machine, Primary = Instance("a", 1) }, [Disk("a", "b")], Now)
     {
-        Primary = Reports(VmState.Running, partner: 0), Image = "new",
+        Primary = Reports(VmState.Running, partner: 0),
+        Image = "new",
     };
 
     private static readonly VmInput Cordoned = Running with { AcceptsVms = node => node != "a" };
@@ -27,7 +28,8 @@ public sealed class VmMigrationPlannerTests
             LastToken = Target,
             Migration = new() { Node = "b", StartTime = Now.AddSeconds(-9), Image = "new", Target = Instance("b", Target) },
         },
-        Primary = Reports(VmState.Migrating), Secondary = Reports(VmState.Listening),
+        Primary = Reports(VmState.Migrating),
+        Secondary = Reports(VmState.Listening),
     };
 
     private static readonly VmInput Copied = Copying with { Primary = Reports(VmState.Migrated), Secondary = Reports(VmState.Migrated) };
@@ -168,7 +170,8 @@ public sealed class VmMigrationPlannerTests
     [Fact]
     public void A_vm_that_has_waited_long_holds_its_node_again_while_a_disk_is_copied() => VmPlanner.HoldsNode(Cordoned with
     {
-        Disks = [Disk("a", "b") with { IsProtected = false, IsBeingCopied = true }], KeptFromMigratingFor = VmPlanner.MigrationWait,
+        Disks = [Disk("a", "b") with { IsProtected = false, IsBeingCopied = true }],
+        KeptFromMigratingFor = VmPlanner.MigrationWait,
     }).ShouldBeTrue();
 
     [Fact]
