@@ -164,8 +164,13 @@ internal sealed class SnapshotWorker(
             : snapshot.IsBeingDeleted && !snapshot.IsBeingRemoved() ? 5 * BusyRecheck
             : backups is null || snapshot.Value.Spec.BackupTarget is null || snapshot.AwaitsCut() ? refresh
             : snapshot.Value.Status is { Backup.Reference: not null, Phase: SnapshotPhase.Ready or SnapshotPhase.Unavailable }
-                && !snapshot.HasChangedTarget() ? snapshot.RequestedCheck() is null ? refresh : BusyRecheck
+                && !snapshot.HasChangedTarget() ? DelayOfComplete(snapshot)
             : snapshot.Value.Status is { Phase: SnapshotPhase.Unavailable } or { Backup.Reason: not null } ? 5 * BusyRecheck
             : BusyRecheck;
+
+        // The upload of another snapshot can repair a backup at any time, and a restore waits until the status says so.
+        TimeSpan DelayOfComplete(Resource<ReplicatedVolumeSnapshot> snapshot) => snapshot.RequestedCheck() is not null ? BusyRecheck
+            : snapshot.Value.Status?.Backup?.Damage is null ? refresh
+            : 5 * BusyRecheck;
     }
 }
