@@ -381,7 +381,7 @@ spec:
                 type: object
                 properties:
                   fallback:
-                    description: "What a drain or an evacuation does if the VM cannot migrate. Reboot: The guest shuts down, and boots on the other node. Block: The drain waits, and the operator keeps trying."
+                    description: "Action of a drain or an evacuation if the VM cannot migrate. Reboot: The guest shuts down, and boots on the other node. Block: The drain waits, and the operator keeps trying."
                     type: string
                     enum:
                     - Reboot

@@ -8,7 +8,7 @@ namespace Colo.Cli.Snapshots;
 internal static class VmSnapshotCommand
 {
     public static readonly Option<FreezePolicy?> Freeze =
-        CommonOptions.Choice<FreezePolicy>("Whether the guest agent freezes the filesystems (default: if possible)", "--freeze");
+        CommonOptions.Choice<FreezePolicy>("Policy for freezing the filesystems of the guest (default: if possible)", "--freeze");
 
     public static Command Create(Argument<string> vm)
     {

@@ -61,7 +61,7 @@ public sealed record SnapshotSpec
     [Text(63, Pattern = VolumeRules.NamePattern, Allowed = "the name of a VM in the same namespace")]
     public string? Vm { get; init; }
 
-    /// <summary>Whether the guest agent of that VM freezes its filesystems. The default is IfPossible.</summary>
+    /// <summary>Policy for freezing the filesystems of that VM through its guest agent. The default is IfPossible.</summary>
     public FreezePolicy? Freeze { get; init; }
 
     /// <summary>

@@ -35,7 +35,7 @@ public sealed record ScheduleSpec
     /// <summary>Only with backupTarget. If false, the nodes keep only the newest snapshot, and the target keeps the others.</summary>
     public bool? KeepLocal { get; init; }
 
-    /// <summary>Only with vms. Whether the guest agent freezes the filesystems. The default is IfPossible.</summary>
+    /// <summary>Only with vms. Policy for freezing the filesystems of the guest. The default is IfPossible.</summary>
     public FreezePolicy? Freeze { get; init; }
 
     /// <summary>Minute, hour, day of the month, month and day of the week, such as `30 2 * * *`, or a macro such as `@hourly`.</summary>

@@ -4,7 +4,7 @@ using System.Text.Json;
 
 namespace Colo.Contracts;
 
-/// <summary>What a restore needs besides the disks. It names Secrets, and holds none. Each snapshot of a VM's disk has a copy.</summary>
+/// <summary>A VM's settings for a restore. They name Secrets, and hold none. Each snapshot of a VM's disk has a copy.</summary>
 /// <param name="MacSeed">The text from which the default MAC addresses are derived.</param>
 /// <param name="Volumes">The settings of the volume of each disk, by the volume's name.</param>
 public sealed record VmDefinition(string Name, string MacSeed, VmSpec Spec, IReadOnlyDictionary<string, ReplicatedVolumeSpec> Volumes)

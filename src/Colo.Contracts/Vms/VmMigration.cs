@@ -6,7 +6,7 @@ public sealed record MigrationSpec
 {
     internal static readonly TimeSpan TimePerGibibyte = TimeSpan.FromSeconds(150);
 
-    /// <summary>What a drain or an evacuation does if the VM cannot migrate.</summary>
+    /// <summary>Action of a drain or an evacuation if the VM cannot migrate.</summary>
     public MigrationFallback Fallback { get; init; } = MigrationFallback.Reboot;
 
     /// <summary>Maximum rate at which the memory is copied. A change applies at once.</summary>

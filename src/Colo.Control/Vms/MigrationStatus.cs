@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>What the status and the Events say about migrations.</summary>
+/// <summary>Describes migrations for the status and the Events.</summary>
 internal static class MigrationStatus
 {
     public static VmMigrationProgress? ProgressOf(VmInput input) =>

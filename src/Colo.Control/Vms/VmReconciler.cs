@@ -277,6 +277,6 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
 /// <param name="Recheck">The next reconcile is due after this time, or when a keeper, a pod or a volume has changed.</param>
 public sealed record VmOutcome(VmStatus Status, IReadOnlyList<VolumeEvent> Events, TimeSpan Recheck)
 {
-    /// <summary>What the VM does while a drain or an evacuation waits for it, or null.</summary>
+    /// <summary>The VM's activity while a drain or an evacuation waits for it, or null.</summary>
     public string? WaitOfDrain { get; init; }
 }

@@ -98,7 +98,7 @@ spec:
                 maxLength: 63
                 pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
               freeze:
-                description: "Whether the guest agent of that VM freezes its filesystems. The default is IfPossible. IfPossible: The snapshot is crash-consistent if the guest agent does not freeze the filesystems. Required: The snapshot is attempted again until the guest agent has frozen them, or the VM is stopped. Never: The guest is not frozen."
+                description: "Policy for freezing the filesystems of that VM through its guest agent. The default is IfPossible. IfPossible: The snapshot is crash-consistent if the guest agent does not freeze the filesystems. Required: The snapshot is attempted again until the guest agent has frozen them, or the VM is stopped. Never: The guest is not frozen."
                 type: string
                 enum:
                 - IfPossible

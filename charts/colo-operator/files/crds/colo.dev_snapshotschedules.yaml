@@ -118,7 +118,7 @@ spec:
                 description: Only with backupTarget. If false, the nodes keep only the newest snapshot, and the target keeps the others.
                 type: boolean
               freeze:
-                description: Only with vms. Whether the guest agent freezes the filesystems. The default is IfPossible.
+                description: Only with vms. Policy for freezing the filesystems of the guest. The default is IfPossible.
                 type: string
                 enum: [IfPossible, Required, Never]
               cron:
