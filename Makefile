@@ -79,10 +79,12 @@ rare: deps build ## Costly tests of rare combinations of faults
 	@TESTS=rare eng/test.sh
 
 .PHONY: large
-large: deps build ## Run the operator beside 5 GB of a tenant's objects (needs 20 GB of memory)
+large: deps build ## Run the operator beside 5 GB of a tenant's objects, and read a file from a backup of 8 GiB (needs 20 GB of memory, and guestfish)
 	@eng/kube.sh >/dev/null
 	@tests/integration/Colo.Operator.Tests/bin/$(CONFIGURATION)/net10.0/Colo.Operator.Tests -noColor -noLogo -showLiveOutput \
 		-explicit only -class '*.LargeObjectTests'
+	@tests/integration/Colo.Cli.Tests/bin/$(CONFIGURATION)/net10.0/Colo.Cli.Tests -noColor -noLogo -showLiveOutput \
+		-explicit only -class '*.LocalExportTests'
 
 seeds: build ## A short run of the fault simulator, and its search for planted bugs
 	@TESTS=seeds eng/test.sh

@@ -998,7 +998,7 @@ spec:
                 items:
                   type: string
               conditions:
-                description: The conditions Ready, Protected and Migratable.
+                description: The conditions Ready, Protected and Migratable, and Bootable if that is False.
                 type: array
                 items:
                   type: object

@@ -120,6 +120,7 @@ runc                         runc
 containernetworking-plugins  /usr/lib/cni/bridge
 ethtool                      ethtool
 haproxy                      haproxy
+guestfish                    guestfish
 catatonit                    catatonit
 buildah                      buildah
 LIST

@@ -174,7 +174,7 @@ vm:
   accelerator: kvm                # kvm | tcg | auto. The emulator tcg does not isolate guests. auto uses it if KVM cannot run a guest
   allowedBridges: []              # the bridges of the nodes to which the VMs of all namespaces may connect
   serviceSubnets: []              # the IPv4 subnets of those bridges and of Multus. Only guests in them can be the endpoint of a Service
-  accessApi: auto                 # auto | true | false. The API for console, vnc and ssh (docs/vms/access.md). auto: if rbac.create
+  accessApi: auto                 # auto | true | false. The API for console, vnc, ssh and snapshot export (docs/vms/access.md). auto: if vm.enabled and rbac.create
   # The resource of a device plugin, such as devices.kubevirt.io/kvm.
   kvmResource: ""                 # empty: the pods are privileged, unless the accelerator is tcg
   # The resource of a device plugin, such as devices.kubevirt.io/tun.

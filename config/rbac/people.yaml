@@ -35,3 +35,6 @@ rules:
   - apiGroups: [colo.dev]
     resources: [replicatedvolumes, replicatedvolumesnapshots, imagesources, protectedvirtualmachines]
     verbs: [create, update, patch, delete]
+  - apiGroups: [subresources.colo.dev]
+    resources: [replicatedvolumesnapshots/export, volumesnapshots/export]
+    verbs: [get, create]

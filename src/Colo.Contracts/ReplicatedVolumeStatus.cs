@@ -398,4 +398,7 @@ public static class ConditionType
 
     /// <summary>Only on a VM. True if it can migrate to its other node now, or is migrating.</summary>
     public const string Migratable = "Migratable";
+
+    /// <summary>Only on a VM, and only while it is False. Its spec or its surroundings would prevent its next boot.</summary>
+    public const string Bootable = "Bootable";
 }

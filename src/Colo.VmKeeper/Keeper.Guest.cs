@@ -54,11 +54,13 @@ internal sealed partial class Keeper
     {
         if (freeze?.Id != received.FreezeId)
         {
-            if (received.EndsFreeze || freeze is { IsOver: false })
+            if (received.EndsFreeze)
             {
-                return FreezeLease.Failed(received.EndsFreeze ? "its keeper has restarted" : "another freeze is in progress");
+                return FreezeLease.Failed("its keeper has restarted, or another freeze has begun");
             }
 
+            // An operator runs one freeze of a VM at a time, so the former one has been given up.
+            freeze?.End();
             freeze = new(received.FreezeId);
             freezeRequested.TrySetResult();
         }

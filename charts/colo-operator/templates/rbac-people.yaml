@@ -29,6 +29,9 @@ rules:
   - apiGroups: [colo.dev]
     resources: [replicatedvolumes, replicatedvolumesnapshots, imagesources, protectedvirtualmachines]
     verbs: [create, update, patch, delete]
+  - apiGroups: [subresources.colo.dev]
+    resources: [replicatedvolumesnapshots/export, volumesnapshots/export]
+    verbs: [get, create]
   {{- if .Values.vm.enabled }}
   - apiGroups: [subresources.colo.dev]
     resources: [protectedvirtualmachines/console, protectedvirtualmachines/vnc, protectedvirtualmachines/ssh]

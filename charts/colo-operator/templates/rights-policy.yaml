@@ -62,6 +62,9 @@ spec:
       (list "take a snapshot of a VM" "variables.kind == 'ReplicatedVolumeSnapshot' && variables.takesVm" "get" $vms "variables.spec.?vm.orValue('')")
       (list "freeze a VM" "variables.kind == 'ReplicatedVolumeSnapshot' && variables.takesVm && variables.spec.?freeze.orValue('') != 'Never'"
         "patch" $vms "variables.spec.?vm.orValue('')")
+      (list "freeze a filesystem"
+        "variables.kind == 'ReplicatedVolumeSnapshot' && !has(variables.spec.vm) && variables.spec.?freeze.orValue('Never') != 'Never' && variables.spec.?freeze != variables.old.?freeze"
+        "patch" $volumes "variables.spec.?volume.orValue('')")
       (list "run a schedule of VMs" "variables.schedulesVms" "get" $vms $any)
       (list "run a schedule of VMs" "variables.schedulesVms" "patch" $vms $any)
       (list "run a schedule of VMs" "variables.schedulesVms" "get" $volumes $any)

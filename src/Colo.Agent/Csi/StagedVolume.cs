@@ -55,6 +55,15 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
     /// <summary>Held while a sync for a snapshot runs.</summary>
     public SemaphoreSlim Syncing { get; } = new(1);
 
+    /// <summary>Guards the next two.</summary>
+    public Lock Freezing { get; } = new();
+
+    /// <summary>The latest freeze for a snapshot.</summary>
+    public FilesystemFreeze? Freeze { get; set; }
+
+    /// <summary>The programs that freeze or thaw the filesystem. They run one after the other.</summary>
+    public Task FreezePrograms { get; set; } = Task.CompletedTask;
+
     /// <summary>When the kubelet last tried to stage, publish or unpublish the volume, as a timestamp of the TimeProvider.</summary>
     public long LastWanted { get; set; }
 

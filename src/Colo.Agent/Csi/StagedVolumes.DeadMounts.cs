@@ -28,6 +28,7 @@ internal sealed partial class StagedVolumes
         using PeriodicTimer timer = new(WatchInterval, time);
         while (await timer.WaitForNextTickAsync(token))
         {
+            ThawAbandoned();
             StagedVolume[] used = [.. volumes.Values.Where(v => !isStopping && v.State is { IsComplete: true, Targets.IsEmpty: false })];
             dead = [.. used.Select(v => (Volume: v, Fault: LastingFaultOf(v))).Where(v => v.Fault != MountFault.Unspecified)];
             foreach (StagedVolume volume in used.Except(dead.Select(d => d.Volume)).Where(v => v.State.Filesystem.Length > 0))

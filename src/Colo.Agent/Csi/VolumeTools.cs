@@ -40,6 +40,26 @@ internal sealed partial class VolumeTools(string socketPath, string key)
         E2FSCK_CONFIG=/proc/self/fd/0 e2fsck "$@"
         """;
 
+    /// <summary>
+    /// Ends the freeze that the note $3 records. It exits unless the device $2 is mounted at $1, because fsfreeze would then act on the
+    /// node's own filesystem.
+    /// </summary>
+    private const string EndFreeze = """
+        cd "$1" && [ "$(stat -c %Hd:%Ld .)" = "$(stat -c %Hr:%Lr "$2")" ] || { rm -f "$3"; echo 'it is not mounted' >&2; exit 1; }
+        [ ! -e "$3" ] || fsfreeze --unfreeze . 2>/dev/null
+        rm -f "$3"
+
+        """;
+
+    /// <summary>The freeze lasts until the agent removes $4. A freeze by a pod makes fsfreeze fail, and is left alone.</summary>
+    private const string HoldFrozen = EndFreeze + """
+        touch "$3" && fsfreeze --freeze . || { rm -f "$3"; exit 1; }
+        touch "$4" && timeout 10 sh -c 'while [ -e "$1" ]; do sleep 0.01; done' sh "$4" || fault='the snapshot took longer than 10 s'
+        fsfreeze --unfreeze . 2>/dev/null || fault='another program has thawed it early'
+        rm -f "$3" "$4"
+        [ -z "$fault" ] || { echo "$fault" >&2; exit 1; }
+        """;
+
     private const string IoError = "Input/output error";
 
     /// <summary>An Event holds about a thousand characters.</summary>
@@ -240,6 +260,19 @@ internal sealed partial class VolumeTools(string socketPath, string key)
 
     /// <summary>A pod may have ended while it had the filesystem frozen. The filesystem would then never release its device.</summary>
     public Task ThawAsync(string path) => TryRunAsync("fsfreeze", "--unfreeze", path);
+
+    /// <summary>Runs the program of a <see cref="FilesystemFreeze"/>.</summary>
+    /// <returns>Null if the filesystem was frozen until the file <paramref name="held"/> was removed, or else the reason.</returns>
+    public async Task<string?> HoldFrozenAsync(string path, LoopDevice device, string note, string held) =>
+        await TryRunAsync("sh", "-c", HoldFrozen, "sh", path, device.Path, note, held) switch
+        {
+            { ExitCode: 0 } => null,
+            { Error: "" } => "its program in the keeper's pod was killed",
+            var failed => Quote(failed),
+        };
+
+    public Task EndFreezeAsync(string path, LoopDevice device, string note) =>
+        TryRunAsync("sh", "-c", EndFreeze, "sh", path, device.Path, note);
 
     /// <summary>Writes the filesystem's dirty pages. An unmount does not, if another mount namespace has a copy of the mount.</summary>
     /// <remarks>Ignores errors of the device, because they must not prevent the unmount.</remarks>

@@ -125,7 +125,7 @@ public static class AgentHost
         builder.Services.AddSingleton<FrontReports>();
         builder.Services.AddSingleton<IVolumeFronts, VolumeFronts>();
         builder.Services.AddSingleton<FillablePrimaries>().AddSingleton<SourceAddresses>().AddSingleton<VolumeFiller>();
-        builder.Services.AddSingleton<SnapshotExports>().AddSingleton(services => new SnapshotCalls(
+        builder.Services.AddSingleton<SnapshotExports>().AddSingleton<SnapshotSessions>().AddSingleton(services => new SnapshotCalls(
             services.GetRequiredService<ReplicaRegistry>().RequireForSnapshots,
             services.GetRequiredService<SnapshotExports>(),
             services.GetRequiredService<PeerClients>().OptionsFor));

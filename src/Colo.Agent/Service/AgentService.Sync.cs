@@ -19,4 +19,10 @@ public sealed partial class AgentService
 
             return new SyncFilesystemReply();
         });
+
+    public override Task<FreezeReport> FreezeFilesystem(FreezeFilesystemRequest request, ServerCallContext context) =>
+        HandleAsync(context, () => Task.FromResult(
+            context.GetHttpContext().RequestServices.GetService<StagedVolumes>()
+                ?.Freeze(PrepareParser.ParseUid(request.Uid), request.FreezeId, request.EndsFreeze)
+            ?? FilesystemFreeze.Failed("it has no mounted filesystem")));
 }

@@ -117,15 +117,6 @@ public sealed partial class AgentService(
         return report;
     }
 
-    public override async Task ConnectVm(
-        IAsyncStreamReader<VmChunk> requestStream, IServerStreamWriter<VmChunk> responseStream, ServerCallContext context)
-    {
-        // An open session must not delay the shutdown, because the guests wait for the restart.
-        using CancellationTokenSource end =
-            CancellationTokenSource.CreateLinkedTokenSource(context.CancellationToken, lifetime.ApplicationStopping);
-        await VmAccessCall.RelayAsync(options.SocketDirectory, requestStream, responseStream, end.Token);
-    }
-
     public override Task Watch(WatchRequest request, IServerStreamWriter<WatchEvent> responseStream, ServerCallContext context) =>
         HandleAsync(context, async () =>
         {

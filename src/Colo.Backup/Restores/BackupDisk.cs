@@ -3,17 +3,19 @@ using Colo.Blocks;
 
 namespace Colo.Backup.Restores;
 
-/// <summary>A backup as a read-only disk for sequential readers. It loads windows of several blobs, and the next ones in advance.</summary>
+/// <summary>A backup as a read-only disk. It loads windows of blobs, and the next ones in advance.</summary>
+/// <param name="isRandom">The reader wants only parts. A window is then one blob, and only a sequence reads ahead.</param>
 /// <param name="windowsAhead">Returns this disk's current share of the memory.</param>
 /// <param name="failed">Receives the cause of each failed read, because NBD only reports EIO.</param>
-internal sealed class BackupDisk(BackupReader reader, Func<int> windowsAhead, Action<Exception> failed) : IBlockDevice
+internal sealed class BackupDisk(BackupReader reader, bool isRandom, Func<int> windowsAhead, Action<Exception> failed) : IBlockDevice
 {
-    private const int WindowBlobs = 8;
-    private const int WindowBytes = WindowBlobs * DiskContent.BlobBytes;
+    /// <summary>Concurrent requests may still need the former window. A random reader returns to a filesystem's metadata.</summary>
+    private const int BlobsBehind = 16;
 
-    /// <summary>Concurrent requests may still need the former window.</summary>
-    private const int WindowsBehind = 2;
+    /// <summary>A random reader counts as sequential once it has read this many windows in a row.</summary>
+    private const int SequenceWindows = 4;
 
+    private readonly int windowBlobs = isRandom ? 1 : 8;
     private readonly Lock gate = new();
     private readonly CancellationTokenSource closed = new();
 
@@ -23,6 +25,8 @@ internal sealed class BackupDisk(BackupReader reader, Func<int> windowsAhead, Ac
     public long LengthBytes { get; } = reader.Backup.Stored.Snapshot.SizeBytes;
 
     public DeviceCapabilities Capabilities { get; } = new(IsReadOnly: true, CanDiscard: false, CanZeroFast: false);
+
+    private int WindowBytes => windowBlobs * DiskContent.BlobBytes;
 
     public async ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
     {
@@ -93,20 +97,21 @@ internal sealed class BackupDisk(BackupReader reader, Func<int> windowsAhead, Ac
         int ahead = windowsAhead(), blobs = (int)((LengthBytes + DiskContent.BlobBytes - 1) / DiskContent.BlobBytes);
         lock (gate)
         {
+            bool isSequence = !isRandom || windows.Count(w => w.Number < number && w.Number >= number - SequenceWindows) == SequenceWindows;
             Window window = Touch(number, ahead);
             window.Readers++;
-            for (int i = 0, position = (number + 1) * WindowBlobs; i < ahead && position < blobs; i++)
+            for (int i = 0, position = (number + 1) * windowBlobs; isSequence && i < ahead && position < blobs; i++)
             {
                 // A reader that skips holes continues with the next data. The search is bounded, because it runs for each request.
-                if (reader.CountAlike(position, WindowBlobs << 10, out bool isZeroes) is int count && isZeroes)
+                if (reader.CountAlike(position, windowBlobs << 10, out bool isZeroes) is int count && isZeroes)
                 {
                     position += count;
                 }
 
                 if (position < blobs)
                 {
-                    Touch(position / WindowBlobs, ahead);
-                    position = ((position / WindowBlobs) + 1) * WindowBlobs;
+                    Touch(position / windowBlobs, ahead);
+                    position = ((position / windowBlobs) + 1) * windowBlobs;
                 }
             }
 
@@ -138,7 +143,8 @@ internal sealed class BackupDisk(BackupReader reader, Func<int> windowsAhead, Ac
         else
         {
             byte[]? bytes = null;
-            while (windows.Count > ahead + WindowsBehind && windows.Find(w => w.Readers == 0 && w.Loaded.IsCompleted) is { } unused)
+            while (windows.Count > ahead + (BlobsBehind / windowBlobs)
+                && windows.Find(w => w.Readers == 0 && w.Loaded.IsCompleted) is { } unused)
             {
                 windows.Remove(unused);
                 bytes = unused.Bytes;
@@ -157,7 +163,7 @@ internal sealed class BackupDisk(BackupReader reader, Func<int> windowsAhead, Ac
         try
         {
             int length = (int)Math.Min(WindowBytes, LengthBytes - ((long)number * WindowBytes));
-            await reader.ReadAsync(number * WindowBlobs, bytes.AsMemory(0, length), closed.Token);
+            await reader.ReadAsync(number * windowBlobs, bytes.AsMemory(0, length), closed.Token);
         }
         catch (Exception e) when (e is not OperationCanceledException)
         {

@@ -1,5 +1,7 @@
 using System.Collections.Concurrent;
+using System.Net.Sockets;
 using System.Security.Cryptography;
+using Colo.Backup.Hosting;
 using Colo.Backup.Restic;
 using Colo.Contracts;
 using Colo.Hosting;
@@ -8,23 +10,26 @@ using Colo.Nbd.Server;
 namespace Colo.Backup.Restores;
 
 /// <summary>The backups that are open for a restore. Each is an NBD export with an <see cref="ExportTicket"/>. Thread-safe.</summary>
-internal sealed class RestoreExports(TlsOptions tls, TimeProvider time, ILogger<RestoreExports> log) : INbdExportProvider
+internal sealed class RestoreExports(BackupOptions options, TimeProvider time, ILogger<RestoreExports> log) : INbdExportProvider
 {
     /// <summary>Windows of 4 MiB that are read in advance, by one restore and by all.</summary>
     private const int MaxWindowsAhead = 6, TotalWindowsAhead = 24;
+
+    /// <summary>Each holds the index of its repository, and a user may look into many backups in a row.</summary>
+    private const int MaxIdleRandom = 4;
 
     private static readonly TimeSpan IdleLifetime = TimeSpan.FromMinutes(10);
 
     /// <summary>The cause of a failed read is reported for this long. The next read of a silent store fails within that time.</summary>
     private static readonly TimeSpan FailureLifetime = TimeSpan.FromMinutes(1);
 
-    private readonly ConcurrentDictionary<(string Reference, bool SkipsDamaged), Entry> byReference = new();
+    private readonly ConcurrentDictionary<(string Reference, bool SkipsDamaged, bool IsRandom), Entry> byReference = new();
     private int connections;
 
     /// <returns>Null if the backup is not open, or belongs to another namespace. The location lacks its address.</returns>
     public OpenBackupReply? TryDescribe(OpenBackupRequest request)
     {
-        if (!byReference.TryGetValue((request.Reference, request.SkipDamaged), out Entry? entry)
+        if (!byReference.TryGetValue((request.Reference, request.SkipDamaged, request.RandomAccess), out Entry? entry)
             || !entry.Backup.BelongsTo(request.Namespace))
         {
             return null;
@@ -40,11 +45,18 @@ internal sealed class RestoreExports(TlsOptions tls, TimeProvider time, ILogger<
         };
     }
 
-    public void Add(BackupReader reader)
+    public async Task AddAsync(BackupReader reader, bool isRandom)
     {
+        Entry[] excess =
+        [
+            .. byReference.Where(open => open.Key.IsRandom && open.Value.Export.Connections.Count == 0).Select(open => open.Value)
+                .OrderByDescending(idle => idle.UsedAt).Skip(MaxIdleRandom),
+        ];
+        await CloseAsync(excess.Contains);
         Entry entry = new(reader) { UsedAt = time.GetTimestamp() };
         BackupDisk disk = new(
             reader,
+            isRandom,
             () => Math.Min(MaxWindowsAhead, TotalWindowsAhead / Math.Max(1, Volatile.Read(ref connections))),
             e => (entry.Failure, entry.FailedAt) = (log.Report($"reading {entry.Backup.Reference}", e), time.GetTimestamp()));
         entry.Export = new(entry.Backup.Snapshot.Id, disk)
@@ -62,7 +74,7 @@ internal sealed class RestoreExports(TlsOptions tls, TimeProvider time, ILogger<
                 }
             },
         };
-        if (byReference.TryAdd((entry.Backup.Reference, reader.SkipsDamaged), entry))
+        if (byReference.TryAdd((entry.Backup.Reference, reader.SkipsDamaged, isRandom), entry))
         {
             log.Opened(entry.Backup.Reference);
         }
@@ -83,7 +95,7 @@ internal sealed class RestoreExports(TlsOptions tls, TimeProvider time, ILogger<
 
     private async Task CloseAsync(Predicate<Entry> isUnwanted)
     {
-        foreach (((string, bool) key, Entry entry) in byReference)
+        foreach (((string, bool, bool) key, Entry entry) in byReference)
         {
             if (entry.Export.Connections.Count == 0 && isUnwanted(entry) && byReference.TryRemove(key, out _))
             {
@@ -98,7 +110,12 @@ internal sealed class RestoreExports(TlsOptions tls, TimeProvider time, ILogger<
     public ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken)
     {
         string? reader = null;
-        Entry? found = byReference.Values.FirstOrDefault(entry => ExportTicket.Opens(name, entry.Ticket.Reveal(), out reader));
+        TlsOptions tls = options.Tls;
+
+        // A unix socket is protected by its mode.
+        Entry? found = name.Length == 0 && options.EndPointOf(options.NbdListen) is UnixDomainSocketEndPoint
+            ? byReference.Values.ToArray() is [var only] ? only : null
+            : byReference.Values.FirstOrDefault(entry => ExportTicket.Opens(name, entry.Ticket.Reveal(), out reader));
         if (peer.Certificate is { } certificate
             && CertificateNames.Refusal(certificate, tls.AgentNames, found is null ? null : reader, tls.NodeNamesRequired) is { } refusal)
         {

@@ -123,12 +123,15 @@ internal sealed class BackupApi(
         OpenBackupReply? reply = exports.TryDescribe(request);
         if (reply is null)
         {
-            string name = JobName($"opening {(request.SkipDamaged ? "the rest of " : "")}{reference}", request.Namespace);
+            string name = JobName(
+                $"opening {(request.RandomAccess ? "parts of " : "")}{(request.SkipDamaged ? "the rest of " : "")}{reference}",
+                request.Namespace);
             (Job job, _) = await jobs.PollAsync(name, request, async (_, token) =>
             {
                 try
                 {
-                    exports.Add(await BackupReader.OpenAsync(repositories, files, reference, request, token));
+                    BackupReader reader = await BackupReader.OpenAsync(repositories, files, reference, request, token);
+                    await exports.AddAsync(reader, request.RandomAccess);
                 }
                 catch (BackupException e) when (e.Reason is FailureReason.DamagedRepository or FailureReason.NoSuchBackup)
                 {

@@ -29,8 +29,8 @@ internal static class VmCommands
         Request(VmRequest.TestFailover, "Kill the VM's QEMU, and wait until the VM runs on the other node"),
         LocalVmSnapshotCommands.Take(Name()),
         LocalVmSnapshotCommands.Revert(),
-        LocalVmRestoreCommands.Restore(),
-        LocalVmRestoreCommands.Clone(),
+        LocalVmRestoreCommands.Create(isClone: false),
+        LocalVmRestoreCommands.Create(isClone: true),
         KillNode(),
         Power("down", "The same as stop", "vm-stop", VmChange.Stop),
     };

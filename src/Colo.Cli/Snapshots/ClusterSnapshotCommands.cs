@@ -9,7 +9,7 @@ internal static class ClusterSnapshotCommands
 {
     public static Command Create() => new("snapshot", "Take snapshots of volumes, claims and VMs, and return to them")
     {
-        TakeCommand.Create(), List(), Delete(), RevertCommand.Create(), RestoreCommand.Create(),
+        TakeCommand.Create(), List(), Delete(), RevertCommand.Create(), RestoreCommand.Create(), ExportCommand.Create(),
     };
 
     public static TimeSpan TimeoutOfCopy(this ParseResult parsed) =>

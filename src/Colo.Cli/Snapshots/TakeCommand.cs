@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text.Json.Nodes;
 using Colo.Cli.Cluster;
+using Colo.Cli.Commands;
 using Colo.Cli.Nodes;
 using Colo.Cli.Status;
 using Colo.Contracts;
@@ -25,11 +26,14 @@ internal static class TakeCommand
         HelpName = "NAME",
     };
 
+    private static readonly Option<FreezePolicy?> Freeze =
+        CommonOptions.Choice<FreezePolicy>("Policy for freezing the filesystem of a claim (default: never)", "--freeze");
+
     public static Command Create()
     {
         Command command = new("create", "Take a snapshot while the volume is in use")
         {
-            Volumes, SnapshotOptions.Vm, SnapshotOptions.Name, Target, CheckReport.Full, ClusterOptions.Wait,
+            Volumes, SnapshotOptions.Vm, SnapshotOptions.Name, Target, CheckReport.Full, Freeze, ClusterOptions.Wait,
         };
         command.SetAction(RunAsync);
         return command.OnCluster();
@@ -53,8 +57,17 @@ internal static class TakeCommand
             throw new CommandException(ExitCode.Usage, "name either volumes and claims, or a VM with --vm");
         }
 
-        SnapshotSpec backup =
-            new() { BackupTarget = parsed.GetValue(Target), FullBackup = parsed.GetValue(CheckReport.Full) ? true : null };
+        SnapshotSpec backup = new()
+        {
+            BackupTarget = parsed.GetValue(Target),
+            FullBackup = parsed.GetValue(CheckReport.Full) ? true : null,
+            Freeze = parsed.GetValue(Freeze),
+        };
+        if (vm is not null && backup.Freeze is not null)
+        {
+            throw new CommandException(ExitCode.Usage, $"--freeze is for claims. `{CalledAs.Command} vm snapshot` freezes a VM");
+        }
+
         if (backup is { FullBackup: true, BackupTarget: null })
         {
             throw new CommandException(ExitCode.Usage, "--full needs --backup-target");
@@ -77,7 +90,9 @@ internal static class TakeCommand
         foreach (SnapshotRow row in rows)
         {
             string outcome = parsed.GetValue(ClusterOptions.Wait) ? await WaitAsync(parsed, client, row, token) : "is requested";
-            Console.WriteLine($"snapshot {row.Namespace}/{row.Name} {outcome}{(rows.Count > 1 ? $", in the group {group}" : "")}");
+            SnapshotConsistency? state = backup.Freeze is null ? null : (await client.FindAsync(row.Key, token))?.Status?.Consistency;
+            Console.WriteLine($"snapshot {row.Namespace}/{row.Name} {outcome}{(rows.Count > 1 ? $", in the group {group}" : "")}"
+                + (state is null ? "" : $" ({state})"));
         }
     }
 

@@ -26,26 +26,29 @@ internal static class VmRestoreCommands
 
     public static readonly Option<bool> Start = new("--start") { Description = "Boot the VM afterwards" };
 
-    public static Command Restore()
-    {
-        Option<string?> name = new("--name") { Description = "Name of the VM (default: its former one)", HelpName = "NAME" };
-        Command command = new("restore", "Create a VM again from its snapshot or backup, with its MAC addresses and new volumes")
-        {
-            Snapshot, Target, name, Start, NodeClient.OperatorNamespace,
-        };
-        command.SetAction((parsed, token) => RunAsync(parsed, parsed.GetValue(name), isClone: false, token));
-        return command.OnCluster();
-    }
+    /// <summary>Gets the new name, and whether the VM is a clone.</summary>
+    public delegate Task Run(ParseResult parsed, string? newName, bool isClone, CancellationToken token);
 
-    public static Command Clone()
+    public static Command Create(bool isClone) => Declare(isClone, Snapshot, [Target, NodeClient.OperatorNamespace], RunAsync).OnCluster();
+
+    /// <summary>`vm restore` or `vm clone`, on a cluster or on one machine.</summary>
+    public static Command Declare(bool isClone, Argument<string> snapshot, Option[] options, Run run)
     {
-        Argument<string> name = new("new-name") { Description = "Name of the new VM" };
-        Command command = new("clone", "Create another VM from a snapshot or backup, with new MAC addresses")
+        Option<string?> former = new("--name") { Description = "Name of the VM (default: its former one)", HelpName = "NAME" };
+        Argument<string> other = new("new-name") { Description = "Name of the new VM" };
+        Command command = isClone
+            ? new("clone", "Create another VM from a snapshot or backup, with new MAC addresses") { snapshot, other, Start }
+            : new("restore", "Create a VM again from its snapshot or backup, with its MAC addresses and new volumes")
+            {
+                snapshot, former, Start,
+            };
+        Array.ForEach(options, command.Options.Add);
+        command.SetAction((parsed, token) =>
         {
-            Snapshot, name, Target, Start, NodeClient.OperatorNamespace,
-        };
-        command.SetAction((parsed, token) => RunAsync(parsed, parsed.GetValue(name), isClone: true, token));
-        return command.OnCluster();
+            string? name = isClone ? parsed.GetValue(other) : parsed.GetValue(former);
+            return run(parsed, name is null ? null : SnapshotNames.RequireForVolume(name), isClone, token);
+        });
+        return command;
     }
 
     /// <summary>The annotations keep the operator from creating empty volumes for the disks.</summary>
@@ -71,7 +74,6 @@ internal static class VmRestoreCommands
 
     private static async Task RunAsync(ParseResult parsed, string? newName, bool isClone, CancellationToken token)
     {
-        newName = newName is null ? null : SnapshotNames.RequireForVolume(newName);
         using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
         (VmClient vms, VolumeClient volumes) = (new(cluster), new(cluster));
         VmSnapshot snapshot = parsed.GetValue(Target) is { } target
@@ -131,6 +133,7 @@ internal static class VmRestoreCommands
         List<string> created = [];
         try
         {
+            await RequireBridgesAsync(vms, stored, parsed.TimeoutOfRequest(), token);
             foreach (ReplicatedVolume volume in missing)
             {
                 await volumes.CreateAsync(volume, token);
@@ -152,6 +155,22 @@ internal static class VmRestoreCommands
             }
 
             throw;
+        }
+    }
+
+    /// <summary>Only the operator knows which bridges the cluster offers.</summary>
+    private static async Task RequireBridgesAsync(VmClient vms, ProtectedVirtualMachine vm, TimeSpan timeout, CancellationToken token)
+    {
+        long start = Stopwatch.GetTimestamp();
+        while (vm.Spec.Networks.Any(n => n.Bridge is not null) && vm.Status is null && Stopwatch.GetElapsedTime(start) < timeout)
+        {
+            await Task.Delay(Poll, token);
+            vm = await vms.GetAsync(vm.Metadata.Name, token);
+        }
+
+        if (vm.Status?.Conditions.FirstOrDefault(c => c.Reason == VmStatusReason.BridgeNotAllowed) is { } refusal)
+        {
+            throw new CommandException(ExitCode.Failed, Printable.Of($"the VM could not boot: {refusal.Message}"));
         }
     }
 

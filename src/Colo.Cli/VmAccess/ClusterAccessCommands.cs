@@ -99,24 +99,7 @@ internal static class ClusterAccessCommands
     }
 
     private static Task<Stream> ConnectAsync(ClusterConnection cluster, RunningVm vm, VmChannel channel, CancellationToken token) =>
-        ClusterFault.ExplainedAsync(cluster, async () =>
-        {
-            try
-            {
-                string path = VmAccessApi.PathOf(vm.Metadata.Namespace, vm.Metadata.Name, channel);
-                return await ApiWebSocket.OpenAsync(cluster.Client, path, cluster.Timeout, token);
-            }
-            catch (ApiException e) when (e.Kind is not (ApiErrorKind.Unreachable or ApiErrorKind.Forbidden))
-            {
-                // Each refusal of the operator has a reason.
-                throw e.Reason is not null
-                    ? new CommandException(ExitCode.Failed, e.Message)
-                    : new CommandException(
-                        ExitCode.NotRunning,
-                        $"the cluster does not serve the API for VM access ({e.Message}). "
-                        + $"Check the chart's value vm.accessApi, and `kubectl get apiservice {VmAccessApi.ApiServiceName}`");
-            }
-        });
+        SessionProxy.OpenAsync(cluster, VmAccessApi.PathOf(vm.Metadata.Namespace, vm.Metadata.Name, channel), token);
 
     private static async Task<V1Pod?> TryFindPodAsync(
         ClusterConnection cluster, RunningVm vm, string operatorNamespace, CancellationToken token)

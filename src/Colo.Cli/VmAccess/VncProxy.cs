@@ -42,7 +42,7 @@ internal static class VncProxy
         // Report missing rights here. A viewer would only show a closed connection.
         await (await connect()).DisposeAsync();
         Console.WriteLine(Invariant($"The screen of {vm.Metadata.Name} is at vnc://127.0.0.1:{port}"));
-        Task accepting = AcceptAsync(listener, connect, token);
+        Task accepting = SessionProxy.AcceptAsync(listener.Server, connect, token);
         if (!parsed.GetValue(ProxyOnly))
         {
             if (HasDisplay && Viewers.FirstOrDefault(viewer => UserProgram.Find(viewer.Program) is not null) is ({ } program, var address))
@@ -72,37 +72,6 @@ internal static class VncProxy
         {
             listener.Dispose();
             throw new CommandException(ExitCode.Failed, Invariant($"cannot listen on 127.0.0.1:{port}: {e.Message}"));
-        }
-    }
-
-    private static async Task AcceptAsync(TcpListener listener, Func<Task<Stream>> connect, CancellationToken token)
-    {
-        try
-        {
-            while (true)
-            {
-                _ = ServeAsync(await listener.AcceptSocketAsync(token), connect, token);
-            }
-        }
-        catch (OperationCanceledException)
-        {
-            // Ctrl-C is the normal end.
-        }
-    }
-
-    private static async Task ServeAsync(Socket accepted, Func<Task<Stream>> connect, CancellationToken token)
-    {
-        await using NetworkStream viewer = new(accepted, ownsSocket: true);
-        accepted.NoDelay = true;
-        try
-        {
-            await using Stream screen = await connect();
-            await ByteRelay.JoinAsync(viewer, screen, token);
-            await SessionEnd.ReportAsync(screen);
-        }
-        catch (Exception e) when (e is CommandException or IOException)
-        {
-            await Console.Error.WriteLineAsync($"{CalledAs.Command}: {Printable.Of(e.Message)}");
         }
     }
 }

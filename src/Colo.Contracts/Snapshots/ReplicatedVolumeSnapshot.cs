@@ -61,7 +61,10 @@ public sealed record SnapshotSpec
     [Text(63, Pattern = VolumeRules.NamePattern, Allowed = "the name of a VM in the same namespace")]
     public string? Vm { get; init; }
 
-    /// <summary>Policy for freezing the filesystems of that VM through its guest agent. The default is IfPossible.</summary>
+    /// <summary>
+    /// Policy for freezing the filesystems of that VM through its guest agent, or else the filesystem of a claim. The default is IfPossible
+    /// for a VM, and otherwise Never.
+    /// </summary>
     public FreezePolicy? Freeze { get; init; }
 
     /// <summary>
@@ -103,7 +106,7 @@ public sealed record SnapshotStatus
     /// <summary>Size of the disk at that time. A volume that is restored from it needs at least this size.</summary>
     public ByteQuantity? Size { get; init; }
 
-    /// <summary>State of the guest at that time. Only the snapshot of a VM has it.</summary>
+    /// <summary>State of the filesystems at that time. Only the snapshot of a VM, or one that was to be frozen, has it.</summary>
     public SnapshotConsistency? Consistency { get; init; }
 
     /// <summary>For an imported backup of a VM, the value that the annotation colo.dev/vm-definition had.</summary>

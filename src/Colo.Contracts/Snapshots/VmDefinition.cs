@@ -96,13 +96,13 @@ public sealed record VmDefinition(string Name, string MacSeed, VmSpec Spec, IRea
 
 public enum FreezePolicy
 {
-    /// <summary>The snapshot is crash-consistent if the guest agent does not freeze the filesystems.</summary>
+    /// <summary>The snapshot is crash-consistent if the filesystems cannot be frozen.</summary>
     IfPossible,
 
-    /// <summary>The snapshot is attempted again until the guest agent has frozen them, or the VM is stopped.</summary>
+    /// <summary>The snapshot is attempted again until they are frozen, or unused.</summary>
     Required,
 
-    /// <summary>The guest is not frozen.</summary>
+    /// <summary>They are not frozen.</summary>
     Never,
 }
 
@@ -111,9 +111,9 @@ public enum SnapshotConsistency
     /// <summary>The disks are as after a power loss.</summary>
     CrashConsistent,
 
-    /// <summary>The guest agent had frozen the filesystems throughout.</summary>
+    /// <summary>The filesystems were frozen throughout.</summary>
     Frozen,
 
-    /// <summary>The VM did not run.</summary>
+    /// <summary>The VM did not run, or no pod used the claim.</summary>
     Stopped,
 }

@@ -4,11 +4,20 @@ using Grpc.Core;
 
 namespace Colo.Contracts;
 
-/// <summary>Copies the bytes of a VM's session. A copy completes normally if its source ends, a side fails, or it is cancelled.</summary>
+/// <summary>Copies the bytes of a session. A copy completes normally if its source ends, a side fails, or it is cancelled.</summary>
 public static class ByteRelay
 {
     /// <summary>Half of the largest message that an agent accepts.</summary>
     public const int ChunkBytes = 32 << 10;
+
+    /// <summary>Sends the first message of a session, and waits until the agent confirms it.</summary>
+    /// <exception cref="RpcException">The agent has refused.</exception>
+    public static async Task StartAsync(AsyncDuplexStreamingCall<VmChunk, VmChunk> call, VmChunk start, CancellationToken token)
+    {
+        // If the write fails, the reply has the reason.
+        await call.RequestStream.WriteAsync(start, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await call.ResponseStream.MoveNext(token);
+    }
 
     /// <summary>Returns when one direction has ended. Dispose both streams to end the other one.</summary>
     public static Task JoinAsync(Stream first, Stream second, CancellationToken token) =>

@@ -1,16 +1,24 @@
 namespace Colo.Contracts;
 
-/// <summary>Names of the aggregated API whose subresources are WebSockets to a VM. A CRD cannot have such subresources.</summary>
+/// <summary>Names of the aggregated API whose subresources are WebSockets to a VM or a snapshot. A CRD cannot have them.</summary>
 public static class VmAccessApi
 {
     public const string Group = "subresources." + ReplicatedVolume.Group;
     public const string GroupVersion = Group + "/" + ReplicatedVolume.Version;
     public const string ApiServiceName = ReplicatedVolume.Version + "." + Group;
+    public const string Export = "export";
+    public const string VolumeSnapshots = "volumesnapshots";
+
+    /// <summary>The HTTP status "Too Early". A backup is being opened, so the client repeats its request.</summary>
+    public const int OpeningStatus = 425;
 
     public static IReadOnlyList<VmChannel> Channels { get; } = [VmChannel.Console, VmChannel.Vnc, VmChannel.Ssh];
 
     public static string SubresourceOf(VmChannel channel) => channel.ToString().ToLowerInvariant();
 
     public static string PathOf(string @namespace, string name, VmChannel channel) =>
-        $"apis/{GroupVersion}/namespaces/{@namespace}/{ProtectedVirtualMachine.Plural}/{name}/{SubresourceOf(channel)}";
+        PathOf(@namespace, ProtectedVirtualMachine.Plural, name, SubresourceOf(channel));
+
+    public static string PathOf(string @namespace, string plural, string name, string subresource) =>
+        $"apis/{GroupVersion}/namespaces/{@namespace}/{plural}/{name}/{subresource}";
 }

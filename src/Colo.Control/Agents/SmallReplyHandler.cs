@@ -30,7 +30,8 @@ internal sealed class SmallReplyHandler(HttpMessageHandler inner) : DelegatingHa
             return await ReadAsync(request, ReportLimits.MaxSmallReplyBytes, cancellationToken);
         }
 
-        if (request.RequestUri!.AbsolutePath.EndsWith("/Watch", StringComparison.Ordinal))
+        // These replies are streams.
+        if (request.RequestUri!.Segments[^1] is "Watch" or "ServeSnapshot")
         {
             return await base.SendAsync(request, cancellationToken);
         }

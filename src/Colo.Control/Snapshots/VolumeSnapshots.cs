@@ -58,6 +58,9 @@ public sealed class SnapshotException(string reason, string message, Exception? 
 /// <param name="Fault">Why it cannot be read, and what to do.</param>
 public sealed record SourceSnapshot(SnapshotLocation? Location, string? Fault = null)
 {
+    /// <summary>It has no location yet, because its backup's index is being read.</summary>
+    public bool IsOpening { get; init; }
+
     /// <summary>Its version changes with the location, so that a running fill gets the new one.</summary>
     internal SourceSecret? SecretFor(string node) => Location?.For(node) is not { } bound ? null
         : new(new FillAccess { Snapshot = bound, Version = VolumeFill.IdOf(bound.Address, bound.Export) });

@@ -257,6 +257,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
                     isReady ? new(VmStatusReason.Running, $"Runs on {input.Record.Primary!.Node}") : plan.Reason),
                 Condition(ConditionType.Protected, plan.Phase == VmPhase.Protected, plan.Reason),
                 Condition(ConditionType.Migratable, isMigratable, ofMigration),
+                .. input.Obstacle is { } obstacle ? [Condition(ConditionType.Bootable, false, obstacle)] : Array.Empty<VolumeCondition>(),
             ],
             ObservedGeneration = vm.Metadata.Generation,
         };

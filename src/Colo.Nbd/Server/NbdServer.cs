@@ -75,6 +75,9 @@ public sealed class NbdServer : IAsyncDisposable
     /// <summary>Serves an existing stream until it ends, then disposes it. The simulator connects this way.</summary>
     public Task Serve(Stream stream, NbdPeer peer) => Begin(stream, peer, null);
 
+    /// <summary>Serves a connected socket like one that it has accepted, and closes it in the end.</summary>
+    public void Serve(Socket socket) => Admit(socket);
+
     /// <summary>
     /// Stops accepting, drains the connections and flushes the devices. Clients see a disconnect instead of an I/O error, so they can
     /// reconnect. Connections that exceed the timeout are aborted.

@@ -66,11 +66,8 @@ internal sealed class BackupConnection : IDisposable
     public Task<CheckBackupReply> CheckAsync(CheckBackupRequest request) =>
         CallAsync(options => client.CheckAsync(request, options), failure => new() { Failure = failure }, CancellationToken.None);
 
-    public Task<OpenBackupReply> OpenAsync(string reference, bool skipsDamaged) => CallAsync(
-        options => client.OpenAsync(
-            new() { Reference = reference, Namespace = StoredBackup.NamespaceIn(reference), SkipDamaged = skipsDamaged }, options),
-        failure => new() { Failure = failure },
-        CancellationToken.None);
+    public Task<OpenBackupReply> OpenAsync(OpenBackupRequest request) =>
+        CallAsync(options => client.OpenAsync(request, options), failure => new() { Failure = failure }, CancellationToken.None);
 
     /// <summary>Joins all pages. Below a prefix, it lists only the backups of the namespace with which the prefix begins.</summary>
     public async Task<ListBackupsReply> ListAsync(string prefix, string describes, CancellationToken token)

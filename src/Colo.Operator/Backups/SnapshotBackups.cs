@@ -66,7 +66,7 @@ internal sealed class SnapshotBackups(
         return reply is { Done: true };
     }
 
-    public async Task<SourceSnapshot> LocateAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token)
+    public async Task<SourceSnapshot> LocateAsync(Resource<ReplicatedVolumeSnapshot> snapshot, bool isRandom, CancellationToken token)
     {
         if (snapshot.Value.Status?.Backup?.Reference is not { } reference)
         {
@@ -76,8 +76,10 @@ internal sealed class SnapshotBackups(
         Target? target = TargetOf(snapshot);
         BackupFailure? refusal = target is null ? UnknownTargetOf(snapshot) : RefusalOf(snapshot, reference);
         bool skips = snapshot.Value.Spec.SkipDamaged == true;
+        OpenBackupRequest request =
+            new() { Reference = reference, Namespace = StoredBackup.NamespaceIn(reference), SkipDamaged = skips, RandomAccess = isRandom };
         OpenBackupReply? reply = refusal is not null ? new() { Failure = refusal }
-            : await target!.Opens.PollAsync($"{reference} {skips}", () => target.Connection.OpenAsync(reference, skips), token);
+            : await target!.Opens.PollAsync($"{reference} {skips} {isRandom}", () => target.Connection.OpenAsync(request), token);
         if (reply?.Backup is { } opened && BackupOwners.RefusalOf(opened) is { } foreign)
         {
             reply = new() { Failure = foreign };
@@ -89,7 +91,7 @@ internal sealed class SnapshotBackups(
             : null;
         return reply?.Location is { } location
             ? new(new() { Id = location.Id, Address = location.Address, Export = location.Export, CanBind = location.CanBind }, fault)
-            : new(null, fault ?? $"the backup of {snapshot.Key} is being opened");
+            : new(null, fault ?? $"the backup of {snapshot.Key} is being opened") { IsOpening = fault is null };
     }
 
     /// <summary>Follows the checks of a complete backup, and uploads it again if it has lost data.</summary>

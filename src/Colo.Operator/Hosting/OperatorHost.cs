@@ -203,7 +203,8 @@ public static class OperatorHost
         if (options.Vm.AccessListen is not null)
         {
             services.AddSingleton<ApiRegistration>().AddHostedService(s => s.GetRequiredService<ApiRegistration>());
-            services.AddSingleton<AgentTunnels>().AddSingleton<AccessEndpoint>().AddHostedService<AccessListener>();
+            services.AddSingleton<AgentTunnels>().AddSingleton<Subresources>().AddSingleton<AccessEndpoint>();
+            services.AddHostedService<AccessListener>();
         }
     }
 

@@ -36,7 +36,7 @@ public sealed class VmOptions
     [Option("NAME", "priority class of the VMs' pods")]
     public string PriorityClass { get; init; } = "";
 
-    [Option("IP:PORT", "listen address of the aggregated API for the VMs' consoles, screens and SSH (default: none)")]
+    [Option("IP:PORT", "listen address of the aggregated API for consoles, screens, SSH and exports of snapshots (default: none)")]
     public IPEndPoint? AccessListen { get; init; }
 
     public bool IsEnabled => Image.Length > 0;

@@ -30,5 +30,6 @@ internal interface ISnapshotBackups
     Task<bool> ReleaseAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token);
 
     /// <summary>The export of status.backup.reference for a restore, or why there is none. Called in each reconcile of the fill.</summary>
-    Task<SourceSnapshot> LocateAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token);
+    /// <param name="isRandom">The reader wants only parts of it.</param>
+    Task<SourceSnapshot> LocateAsync(Resource<ReplicatedVolumeSnapshot> snapshot, bool isRandom, CancellationToken token);
 }

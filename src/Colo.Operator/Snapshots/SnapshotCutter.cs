@@ -4,13 +4,14 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
+using Colo.Operator.Options;
 using k8s;
 
 namespace Colo.Operator.Snapshots;
 
 /// <summary>Takes the snapshots that have no ID, and records their IDs. <see cref="SnapshotWorker"/> writes the status.</summary>
 internal sealed class SnapshotCutter(
-    IKubernetes api, SnapshotQueues queues, SnapshotVolumes volumes, EventRecorder events, TimeProvider time,
+    IKubernetes api, SnapshotQueues queues, SnapshotVolumes volumes, EventRecorder events, OperatorOptions options, TimeProvider time,
     ISnapshotVms? vms = null) : IReconciler
 {
     private static readonly TimeSpan TurnRecheck = TimeSpan.FromMilliseconds(500);
@@ -20,7 +21,7 @@ internal sealed class SnapshotCutter(
     private readonly ConcurrentDictionary<ObjectKey, Wait> waits = new();
     private readonly ConcurrentDictionary<ObjectKey, bool> running = new();
 
-    /// <summary>The namespaces that wait for a guest. That can take long, so each gets only one worker for it.</summary>
+    /// <summary>The namespaces that wait for a freeze. That can take long, so each gets only one worker for it.</summary>
     private readonly ConcurrentDictionary<string, bool> freezing = new(StringComparer.Ordinal);
 
     private sealed record Wait(SnapshotObstacle Obstacle, IReadOnlyList<string> Uids, int Attempts);
@@ -63,8 +64,10 @@ internal sealed class SnapshotCutter(
             return ReconcileResult.Done;
         }
 
-        bool isOfVm = plan.Members is [{ Value.Spec.Vm: not null }, ..];
-        if (isOfVm && !freezing.TryAdd(key.Namespace, true))
+        string? freezer = plan.Members is [var first, ..] && MayFreeze(first.Value.Spec)
+            ? DriverMarks.ClaimNamespaceOf(first, options.Namespace) ?? key.Namespace
+            : null;
+        if (freezer is not null && !freezing.TryAdd(freezer, true))
         {
             return ReconcileResult.After(TurnRecheck);
         }
@@ -81,7 +84,7 @@ internal sealed class SnapshotCutter(
         }
         finally
         {
-            _ = isOfVm && freezing.TryRemove(key.Namespace, out _);
+            _ = freezer is not null && freezing.TryRemove(freezer, out _);
         }
     }
 
@@ -106,28 +109,45 @@ internal sealed class SnapshotCutter(
         }
     }
 
-    /// <param name="facts">Receives the annotations about the VM.</param>
+    /// <param name="facts">Receives the annotations about the VM and the consistency.</param>
     private async Task<Dictionary<string, string>> CutAsync(
         IReadOnlyList<Resource<ReplicatedVolumeSnapshot>> members, Dictionary<string, string?> facts, CancellationToken token)
     {
         SnapshotSpec spec = members[0].Value.Spec;
+        SnapshotOrder[] orders = [.. members.Select(OrderOf)];
         IReadOnlyList<SnapshotIdentity> taken =
-            await SnapshotReconciler.TakeAsync([.. members.Select(OrderOf)], spec.Vm is null ? cut => cut() : CutVmAsync, token);
+            await SnapshotReconciler.TakeAsync(orders, MayFreeze(spec) ? CutFrozenAsync : cut => cut(), token);
         return taken.ToDictionary(snapshot => snapshot.Owner, snapshot => snapshot.Id, StringComparer.Ordinal);
 
-        async Task CutVmAsync(Func<Task> cut)
+        async Task CutFrozenAsync(Func<Task> cut)
         {
-            ObjectKey vm = new(members[0].Key.Namespace, spec.Vm);
-            facts[VmDefinition.Annotation] = vms?.Describe(vm, members.Select(member => member.Value.Spec.Volume!))
-                ?? throw new SnapshotException(SnapshotReason.VmUnusable, "spec.vm needs the chart's value vm.enabled");
-            (SnapshotConsistency state, string? fault) = await vms.CutAsync(vm, spec.Freeze ?? FreezePolicy.IfPossible, cut, token);
+            FreezePolicy policy = spec.Freeze ?? FreezePolicy.IfPossible;
+            (SnapshotConsistency state, string? fault) = spec.Vm is null
+                ? await SnapshotReconciler.CutFrozenAsync([.. orders.Select(order => order.Volume)], policy, cut, token)
+                : await CutVmAsync(new(members[0].Key.Namespace, spec.Vm), policy, cut);
+            if (fault is not null && policy == FreezePolicy.Required)
+            {
+                throw new SnapshotException(
+                    SnapshotReason.NotFrozen,
+                    $"spec.freeze is Required, but the {(spec.Vm is null ? "filesystem" : "guest")} is not frozen: {fault}");
+            }
+
             facts[ReplicatedVolumeSnapshot.ConsistencyAnnotation] = $"{state}";
             if (fault is not null)
             {
                 Report(members[0], EventType.Warning, EventReason.QuiesceFailed, $"the snapshot is only crash-consistent: {fault}");
             }
         }
+
+        Task<(SnapshotConsistency, string?)> CutVmAsync(ObjectKey vm, FreezePolicy policy, Func<Task> cut)
+        {
+            facts[VmDefinition.Annotation] = vms?.Describe(vm, members.Select(member => member.Value.Spec.Volume!))
+                ?? throw new SnapshotException(SnapshotReason.VmUnusable, "spec.vm needs the chart's value vm.enabled");
+            return vms.CutAsync(vm, policy, cut, token);
+        }
     }
+
+    private static bool MayFreeze(SnapshotSpec spec) => spec is { Vm: not null } or { Freeze: not (null or FreezePolicy.Never) };
 
     private SnapshotOrder OrderOf(Resource<ReplicatedVolumeSnapshot> member) => volumes.Find(member.KeyOfVolume()!.Value) is { } found
         ? new(found.Reconciler, member.Uid, found.Volume.Value.Spec.Snapshots)

@@ -38,6 +38,10 @@ internal sealed class SnapshotSources : IVolumeInput
     public async ValueTask<ReconcileRequest> AddAsync(ReconcileRequest request, VolumeSession session, CancellationToken token) =>
         request with { SourceSnapshot = await LocateAsync(session, token) };
 
+    /// <summary>The place from which a user's export reads.</summary>
+    public async Task<SourceSnapshot> LocateForExportAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token) =>
+        await FindAsync(snapshot, token) is { } local ? new(local.Locations[0]) : await LocateBackupAsync(snapshot, isRandom: true, token);
+
     private async Task<string?> ClaimOrVolumeOfAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token) =>
         restores is not null && await restores.ClaimOfAsync(snapshot, token) is { } claim ? $"the claim {claim}" : ReaderOf(snapshot);
 
@@ -86,11 +90,15 @@ internal sealed class SnapshotSources : IVolumeInput
             return new(location);
         }
 
-        return !snapshot.HasCompleteBackup() && !snapshot.Value.Spec.IsSalvaged(snapshot.Value.Status?.Backup)
-            ? new(null, $"The snapshot {key} cannot be read yet: {Explain(snapshot.Value.Status)}.")
-            : backups is null ? new(null, $"The snapshot {key} is only in a backup, but the operator has no backup target.")
-            : await backups.LocateAsync(snapshot, token);
+        return await LocateBackupAsync(snapshot, isRandom: false, token);
     }
+
+    private async Task<SourceSnapshot> LocateBackupAsync(
+        Resource<ReplicatedVolumeSnapshot> snapshot, bool isRandom, CancellationToken token) =>
+        !snapshot.HasCompleteBackup() && !snapshot.Value.Spec.IsSalvaged(snapshot.Value.Status?.Backup)
+            ? new(null, $"The snapshot {snapshot.Key} cannot be read yet: {Explain(snapshot.Value.Status)}.")
+            : backups is null ? new(null, $"The snapshot {snapshot.Key} is only in a backup, but the operator has no backup target.")
+            : await backups.LocateAsync(snapshot, isRandom, token);
 
     /// <summary>Null once the volume has its content. A revert is a later fill that needs no source.</summary>
     private static ObjectKey? SourceOf(Resource<ReplicatedVolume> volume) =>

@@ -9,7 +9,8 @@ using Microsoft.AspNetCore.Server.Kestrel.Https;
 namespace Colo.Operator.VmAccess;
 
 /// <summary>The HTTPS server of <see cref="VmAccessApi"/>. Standby operators run it too, because the Service selects all of them.</summary>
-internal sealed class AccessListener(OperatorOptions options, ApiRegistration registration, AccessEndpoint endpoint, ILoggerFactory logs)
+internal sealed class AccessListener(
+    OperatorOptions options, ApiRegistration registration, AccessEndpoint endpoint, Subresources subresources, ILoggerFactory logs)
     : IHostedService, IAsyncDisposable
 {
     /// <summary>Connections without the API server's certificate. A new one replaces an old one.</summary>
@@ -38,10 +39,10 @@ internal sealed class AccessListener(OperatorOptions options, ApiRegistration re
         server = builder.Build();
         server.UseWebSockets(new() { KeepAliveInterval = KeepAliveInterval });
         server.MapGet($"/apis/{VmAccessApi.GroupVersion}", DiscoverAsync);
-        foreach (VmChannel channel in VmAccessApi.Channels)
+        foreach (Subresource served in subresources.All)
         {
-            server.MapGet(VmAccessApi.PathOf("{namespace}", "{name}", channel), context => endpoint.ServeAsync(
-                context, new((string)context.GetRouteValue("namespace")!, (string)context.GetRouteValue("name")!), channel));
+            server.MapGet(VmAccessApi.PathOf("{namespace}", served.Plural, "{name}", served.Name), context => endpoint.ServeAsync(
+                context, new((string)context.GetRouteValue("namespace")!, (string)context.GetRouteValue("name")!), served));
         }
 
         return server.StartAsync(cancellationToken);
@@ -89,18 +90,18 @@ internal sealed class AccessListener(OperatorOptions options, ApiRegistration re
         });
     }
 
-    private static Task DiscoverAsync(HttpContext context) => context.Response.WriteAsJsonAsync(
+    private Task DiscoverAsync(HttpContext context) => context.Response.WriteAsJsonAsync(
         new
         {
             apiVersion = "v1",
             kind = "APIResourceList",
             groupVersion = VmAccessApi.GroupVersion,
-            resources = VmAccessApi.Channels.Select(channel => new
+            resources = subresources.All.Select(served => new
             {
-                name = $"{ProtectedVirtualMachine.Plural}/{VmAccessApi.SubresourceOf(channel)}",
+                name = $"{served.Plural}/{served.Name}",
                 singularName = "",
                 namespaced = true,
-                kind = ProtectedVirtualMachine.KindName,
+                kind = served.Kind,
                 verbs = (string[])["get"],
             }),
         },

@@ -17,12 +17,13 @@ internal sealed class AgentTunnels(AgentWatcher agents, TimeProvider time, Agent
 
     /// <param name="accept">Called when the guest is connected. Returns the user's side.</param>
     /// <exception cref="AccessRefusedException">Only before <paramref name="accept"/> is called.</exception>
-    public async Task RelayAsync(string node, VmTarget target, Func<Task<WebSocket>> accept, CancellationToken token)
+    public async Task RelayAsync(SessionRoute route, Func<Task<WebSocket>> accept, CancellationToken token)
     {
-        using GrpcChannel channel = ChannelTo(node);
+        using GrpcChannel channel = ChannelTo(route.Node);
+        Contracts.Agent.AgentClient agent = new(channel);
         using AsyncDuplexStreamingCall<VmChunk, VmChunk> call =
-            new Contracts.Agent.AgentClient(channel).ConnectVm(cancellationToken: token);
-        await OpenAsync(call, node, target, token);
+            route.Start.Snapshot is null ? agent.ConnectVm(cancellationToken: token) : agent.ServeSnapshot(cancellationToken: token);
+        await OpenAsync(call, route.Node, route.Start, token);
         await Session.RelayAsync(await accept(), call.ResponseStream, call.RequestStream, time, token);
     }
 
@@ -50,16 +51,13 @@ internal sealed class AgentTunnels(AgentWatcher agents, TimeProvider time, Agent
     }
 
     private static async Task OpenAsync(
-        AsyncDuplexStreamingCall<VmChunk, VmChunk> call, string node, VmTarget target, CancellationToken token)
+        AsyncDuplexStreamingCall<VmChunk, VmChunk> call, string node, VmChunk start, CancellationToken token)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
         limit.CancelAfter(AnswerTimeout);
         try
         {
-            // If the write fails, the reply has the reason.
-            await call.RequestStream.WriteAsync(new() { Target = target }, limit.Token)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            await call.ResponseStream.MoveNext(limit.Token);
+            await ByteRelay.StartAsync(call, start, limit.Token);
         }
         catch (RpcException e)
         {

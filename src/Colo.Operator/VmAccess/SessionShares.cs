@@ -3,7 +3,7 @@ using Colo.Kubernetes;
 
 namespace Colo.Operator.VmAccess;
 
-/// <summary>Divides the sessions of each node among namespaces and VMs.</summary>
+/// <summary>Divides the sessions of each node among namespaces and VMs. A snapshot counts as a VM.</summary>
 internal sealed class SessionShares
 {
     /// <summary>An agent accepts 32 connections of one operator. The rest is reserved for the volumes.</summary>
@@ -36,7 +36,7 @@ internal sealed class SessionShares
         int held = open.Count(share => share.Node == node && share.Vm.Namespace == vm.Namespace);
         if (open.Count(share => share.Vm == vm) >= MaxPerVm)
         {
-            return $"A VM can have {MaxPerVm}";
+            return $"A VM or a snapshot can have {MaxPerVm}";
         }
 
         // A namespace gets half of what the others leave, so one without sessions finds room.

@@ -27,16 +27,13 @@ internal sealed class SnapshotVms(VmWatch watch, TimeProvider time) : ISnapshotV
         return text.Length <= VmDefinition.MaxEncodedLength ? text : throw Unusable(vm, VmDefinition.TooLarge);
     }
 
-    public async Task<(SnapshotConsistency State, string? Fault)> CutAsync(
+    public Task<(SnapshotConsistency State, string? Fault)> CutAsync(
         ObjectKey vm, FreezePolicy policy, Func<Task> cut, CancellationToken token)
     {
         VmRecord record = Require(vm).Status?.Record ?? new();
         IAgents agents = new VolumeAgents(
             watch.Cluster.Agents, [.. (record.Machine?.Disks ?? []).Select(disk => new VolumeId(vm.Namespace, disk.Volume, disk.Uid))]);
-        (SnapshotConsistency state, string? fault) = await GuestFreeze.CutAsync(agents, () => Require(vm), policy, cut, time, token);
-        return fault is not null && policy == FreezePolicy.Required
-            ? throw new SnapshotException(SnapshotReason.NotFrozen, $"spec.freeze is Required, but the guest is not frozen: {fault}")
-            : (state, fault);
+        return GuestFreeze.CutAsync(agents, () => Require(vm), policy, cut, time, token);
     }
 
     private static SnapshotException Unusable(ObjectKey vm, string why) => new(SnapshotReason.VmUnusable, $"the VM {vm.Name} {why}");

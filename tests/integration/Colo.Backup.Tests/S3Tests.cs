@@ -1,4 +1,7 @@
+using Colo.Blocks;
+using Colo.Nbd.Client;
 using Colo.Testing.Tls;
+using Microsoft.AspNetCore.Http;
 using static Colo.Backup.Tests.TestTarget;
 
 namespace Colo.Backup.Tests;
@@ -29,6 +32,30 @@ public sealed class S3Tests(SeaweedFs store) : IClassFixture<SeaweedFs>, IAsyncL
     {
         await target.DisposeAsync();
         await proxy.DisposeAsync();
+    }
+
+    [Fact]
+    public async Task A_random_reader_downloads_only_the_blobs_that_it_reads()
+    {
+        await target.StartAsync();
+        byte[] disk = RandomBytes(32 * MiB), read = new byte[disk.Length];
+        string reference = (await target.UploadAsync(target.Agent.Serve(1, ComputedDisk.Of(disk)))).Reference;
+        await using NbdClientDevice export = await target.ConnectAsync(reference, random: true);
+        long downloaded = 0;
+        proxy.Fault = request =>
+        {
+            Interlocked.Add(ref downloaded, request.GetTypedHeaders().Range?.Ranges.Sum(range => range.To - range.From) ?? 0);
+            return StoreFault.None;
+        };
+
+        foreach (int offset in (int[])[0, 9 * MiB, 4096, 20 * MiB, 0])
+        {
+            (await export.ReadAsync(offset, read.AsMemory(offset, 4096))).ShouldBe(BlockStatus.Ok);
+        }
+
+        downloaded.ShouldBeInRange(3 * Blob, (3 * Blob) + 4096);
+        (await export.ReadAsync(0, read)).ShouldBe(BlockStatus.Ok);
+        read.AsSpan().SequenceEqual(disk).ShouldBeTrue();
     }
 
     [Fact, Trait("Sample", "ci")]

@@ -90,18 +90,18 @@ internal sealed class TestTarget : IAsyncDisposable
     public Task ForgetAsync(ForgetBackupRequest request) =>
         Eventually.TrueAsync(async () => (await Api.ForgetAsync(request)).Done, "forgotten");
 
-    public async Task<OpenBackupReply> OpenAsync(string reference, string asker = "", bool skipDamaged = false)
+    public async Task<OpenBackupReply> OpenAsync(string reference, string asker = "", bool skipDamaged = false, bool random = false)
     {
-        OpenBackupRequest request = new() { Reference = reference, Namespace = asker, SkipDamaged = skipDamaged };
+        OpenBackupRequest request = new() { Reference = reference, Namespace = asker, SkipDamaged = skipDamaged, RandomAccess = random };
         OpenBackupReply reply = new();
         await Eventually.TrueAsync(
             async () => (reply = await Api.OpenAsync(request)) is not { Location: null, Failure: null }, "opened");
         return reply;
     }
 
-    public async Task<NbdClientDevice> ConnectAsync(string reference, bool skipDamaged = false)
+    public async Task<NbdClientDevice> ConnectAsync(string reference, bool skipDamaged = false, bool random = false)
     {
-        OpenBackupReply reply = await OpenAsync(reference, skipDamaged: skipDamaged);
+        OpenBackupReply reply = await OpenAsync(reference, skipDamaged: skipDamaged, random: random);
         SnapshotLocation location = reply.Location.ShouldNotBeNull(reply.ToString());
         return await NbdClient.ConnectAsync(
             new NbdClientOptions { Endpoint = NbdEndpoint.Unix(location.Address["unix:".Length..], location.Export) });

@@ -20,7 +20,7 @@ internal sealed class TestNode : IAsyncDisposable
 
     private static readonly string[] Programs =
         ["findmnt", "blkid", "mkfs.ext4", "mkfs.xfs", "e2fsck", "mount", "umount", "losetup", "mkdir", "rmdir", "mktemp", "rm", "touch",
-            "stat", "sync", "dd", "sh", "resize2fs", "xfs_growfs", "blockdev", "fsfreeze"];
+            "stat", "sync", "dd", "sh", "resize2fs", "xfs_growfs", "blockdev", "fsfreeze", "timeout", "sleep"];
 
     private readonly TempDirectory directory = new();
     private RunningTool? keeper;

@@ -98,7 +98,7 @@ spec:
                 maxLength: 63
                 pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
               freeze:
-                description: "Policy for freezing the filesystems of that VM through its guest agent. The default is IfPossible. IfPossible: The snapshot is crash-consistent if the guest agent does not freeze the filesystems. Required: The snapshot is attempted again until the guest agent has frozen them, or the VM is stopped. Never: The guest is not frozen."
+                description: "Policy for freezing the filesystems of that VM through its guest agent, or else the filesystem of a claim. The default is IfPossible for a VM, and otherwise Never. IfPossible: The snapshot is crash-consistent if the filesystems cannot be frozen. Required: The snapshot is attempted again until they are frozen, or unused. Never: They are not frozen."
                 type: string
                 enum:
                 - IfPossible
@@ -182,7 +182,7 @@ spec:
                 - type: string
                 x-kubernetes-int-or-string: true
               consistency:
-                description: "State of the guest at that time. Only the snapshot of a VM has it. CrashConsistent: The disks are as after a power loss. Frozen: The guest agent had frozen the filesystems throughout. Stopped: The VM did not run."
+                description: "State of the filesystems at that time. Only the snapshot of a VM, or one that was to be frozen, has it. CrashConsistent: The disks are as after a power loss. Frozen: The filesystems were frozen throughout. Stopped: The VM did not run, or no pod used the claim."
                 type: string
                 enum:
                 - CrashConsistent

@@ -37,7 +37,7 @@ internal sealed class BackupProcess : IAsyncDisposable
             "--directory", directory,
             "--password-file", $"/proc/{Environment.ProcessId}/fd/{password.SafeFileHandle.DangerousGetHandle()}",
             "--grpc-listen", "unix:" + ApiSocket,
-            "--nbd-listen", "unix:" + Path.Combine(sockets.FullName, "nbd.sock"),
+            "--nbd-listen", "unix:" + NbdSocket,
         ];
         ProcessStartInfo info = new("/bin/sh", arguments)
         {
@@ -54,13 +54,15 @@ internal sealed class BackupProcess : IAsyncDisposable
         process.BeginOutputReadLine();
         channel = GrpcChannel.ForAddress("http://localhost", new()
         {
-            HttpHandler = new SocketsHttpHandler { UseProxy = false, ConnectCallback = (_, token) => ConnectAsync(token) },
+            HttpHandler = new SocketsHttpHandler { UseProxy = false, ConnectCallback = (_, token) => ConnectAsync(ApiSocket, token) },
             DisposeHttpClient = true,
             MaxReceiveMessageSize = null,
         });
     }
 
     private string ApiSocket => Path.Combine(sockets.FullName, "grpc.sock");
+
+    private string NbdSocket => Path.Combine(sockets.FullName, "nbd.sock");
 
     public static async Task<BackupProcess> StartAsync(string directory, Secret password, CancellationToken token)
     {
@@ -112,6 +114,9 @@ internal sealed class BackupProcess : IAsyncDisposable
 
     public Task<ListBackupsReply> ListAllAsync(CancellationToken token) => ListAllAsync("", token);
 
+    /// <summary>Returns an NBD connection whose default export is the only open backup.</summary>
+    public ValueTask<Stream> ConnectToBackupAsync(CancellationToken token) => ConnectAsync(NbdSocket, token);
+
     /// <summary>Joins all pages.</summary>
     private async Task<ListBackupsReply> ListAllAsync(string describes, CancellationToken token)
     {
@@ -153,7 +158,7 @@ internal sealed class BackupProcess : IAsyncDisposable
         {
             try
             {
-                await (await ConnectAsync(token)).DisposeAsync();
+                await (await ConnectAsync(ApiSocket, token)).DisposeAsync();
                 return;
             }
             catch (SocketException) when (process.HasExited)
@@ -172,12 +177,12 @@ internal sealed class BackupProcess : IAsyncDisposable
         }
     }
 
-    private async ValueTask<Stream> ConnectAsync(CancellationToken token)
+    private static async ValueTask<Stream> ConnectAsync(string path, CancellationToken token)
     {
         Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         try
         {
-            await socket.ConnectAsync(new UnixDomainSocketEndPoint(ApiSocket), token);
+            await socket.ConnectAsync(new UnixDomainSocketEndPoint(path), token);
             return new NetworkStream(socket, ownsSocket: true);
         }
         catch

@@ -30,9 +30,12 @@ internal static class LocalBackupCommands
         Required = true,
     };
 
+    public static Argument<string> Backup { get; } =
+        new("backup") { Description = "ID of a backup, or a volume or snapshot for its newest backup" };
+
     public static Command Create() => new("backup", "Keep encrypted, incremental backups in a directory, in restic's format")
     {
-        Take(), List(), Restore(), LocalCheckCommands.Check(), LocalCheckCommands.Repair(),
+        Take(), List(), Restore(), LocalExportCommands.OfBackup(), LocalCheckCommands.Check(), LocalCheckCommands.Repair(),
     };
 
     public static string RepositoryOf(LocalVolume volume) => $"{StoredBackup.LocalNamespace}/{volume.Uid}";
@@ -177,7 +180,6 @@ internal static class LocalBackupCommands
 
     private static Command Restore()
     {
-        Argument<string> backup = new("backup") { Description = "ID of a backup, or a volume or snapshot for its newest backup" };
         Argument<string?> target = new("new-volume")
         {
             Description = "Name of the new volume (default: the former name)",
@@ -185,16 +187,12 @@ internal static class LocalBackupCommands
         };
         Command command = new("restore", "Copy a backup into a new volume. Starts the agents if necessary, like `up`")
         {
-            backup, target, From, BackupPassword.File, CheckReport.SkipDamaged,
+            Backup, target, From, BackupPassword.File, CheckReport.SkipDamaged,
         };
         command.SetAction(async (parsed, token) =>
         {
             await using BackupProcess backups = await StartReaderAsync(parsed, token);
-            string wanted = parsed.GetValue(backup)!;
-            CatalogEntry[] all = [.. (await backups.ListAsync(token)).Select(EntryOf)];
-            CatalogEntry found = all.LastOrDefault(entry => entry.HasId(wanted)) ?? all.LastOrDefault(entry => entry.Volume == wanted)
-                ?? all.LastOrDefault(entry => entry.Snapshot == wanted)
-                ?? throw new CommandException(ExitCode.Usage, $"no backup '{wanted}'. See `coloctl local backup list`");
+            CatalogEntry found = await FindAsync(parsed, backups, token);
             string name = SnapshotNames.RequireForVolume(parsed.GetValue(target) ?? found.Volume ?? "");
             await RestoreAsync(parsed.Layout(), backups, found, name, parsed.GetValue(CheckReport.SkipDamaged), token);
         });
@@ -220,6 +218,15 @@ internal static class LocalBackupCommands
             BackupDamage? skipped = (await OpenAsync(backups, request, token)).Skipped;
             CheckReport.WriteSkipped(name, skipped is null ? null : BackupLoss.Of(skipped, int.MaxValue));
         }
+    }
+
+    public static async Task<CatalogEntry> FindAsync(ParseResult parsed, BackupProcess backups, CancellationToken token)
+    {
+        string wanted = parsed.GetValue(Backup)!;
+        CatalogEntry[] all = [.. (await backups.ListAsync(token)).Select(EntryOf)];
+        return all.LastOrDefault(entry => entry.HasId(wanted)) ?? all.LastOrDefault(entry => entry.Volume == wanted)
+            ?? all.LastOrDefault(entry => entry.Snapshot == wanted)
+            ?? throw new CommandException(ExitCode.Usage, $"no backup '{wanted}'. See `coloctl local backup list`");
     }
 
     public static string SourceOf(CatalogEntry backup) => LocalSnapshots.BackupPrefix + backup.Id();

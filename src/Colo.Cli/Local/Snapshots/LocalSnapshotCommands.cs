@@ -13,7 +13,7 @@ internal static class LocalSnapshotCommands
 
     public static Command Create() => new("snapshot", "Take snapshots of volumes, and return to them")
     {
-        Take(), List(), Delete(), Revert(), Restore(),
+        Take(), List(), Delete(), Revert(), Restore(), LocalExportCommands.OfSnapshot(),
     };
 
     public static Argument<string[]> Volumes() => new("volume")

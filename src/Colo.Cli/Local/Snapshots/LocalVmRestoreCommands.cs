@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Net.NetworkInformation;
 using Colo.Cli.Commands;
 using Colo.Cli.Snapshots;
 using Colo.Contracts;
@@ -19,32 +20,12 @@ internal static class LocalVmRestoreCommands
 
     private static readonly Option<Duration> Timeout = LocalSnapshotCommands.CopyTimeout();
 
-    public static Command Restore()
-    {
-        Option<string?> name = new("--name") { Description = "Name of the VM (default: its former one)", HelpName = "NAME" };
-        Command command = new("restore", "Create a VM again from its snapshot or backup, with its MAC addresses and new volumes")
-        {
-            Snapshot, name, From, BackupPassword.File, Secrets, VmRestoreCommands.Start, Timeout,
-        };
-        command.SetAction((parsed, token) => RunAsync(parsed, parsed.GetValue(name), isClone: false, token));
-        return command;
-    }
-
-    public static Command Clone()
-    {
-        Argument<string> name = new("new-name") { Description = "Name of the new VM" };
-        Command command = new("clone", "Create another VM from a snapshot or backup, with new MAC addresses")
-        {
-            Snapshot, name, From, BackupPassword.File, Secrets, VmRestoreCommands.Start, Timeout,
-        };
-        command.SetAction((parsed, token) => RunAsync(parsed, parsed.GetValue(name), isClone: true, token));
-        return command;
-    }
+    public static Command Create(bool isClone) =>
+        VmRestoreCommands.Declare(isClone, Snapshot, [From, BackupPassword.File, Secrets, Timeout], RunAsync);
 
     private static async Task RunAsync(ParseResult parsed, string? newName, bool isClone, CancellationToken token)
     {
         (LocalLayout layout, string given) = (parsed.Layout(), parsed.GetValue(Snapshot)!);
-        newName = newName is null ? null : SnapshotNames.RequireForVolume(newName);
         IReadOnlyList<SecretManifest> secrets = ManifestFiles.Read(parsed.GetValue(Secrets) ?? []).Secrets;
         await using BackupProcess? backups = parsed.GetValue(From) is null
             ? null
@@ -53,6 +34,12 @@ internal static class LocalVmRestoreCommands
             backups is null ? await LocalVmSnapshotCommands.FindAsync(layout, given, token) : await FindAsync(backups, given, token);
         ProtectedVirtualMachine vm = VmRestoreCommands.ManifestOf(
             snapshot, snapshot.Disks[0].Row.Key.Namespace, newName ?? snapshot.Definition.Name, isClone);
+        if (vm.Spec.Networks.Select(network => network.Bridge).OfType<string>()
+            .Except(NetworkInterface.GetAllNetworkInterfaces().Select(found => found.Name)).FirstOrDefault() is { } bridge)
+        {
+            throw new CommandException(ExitCode.Failed, Printable.Of($"the VM needs the bridge {bridge}. Create it first"));
+        }
+
         ReplicatedVolume[] volumes = [.. VmRestoreCommands.VolumesOf(vm, snapshot)];
         LocalState? state = LocalState.Load(layout);
         bool isRepeated = state is not null && IsRepeated(state, vm, snapshot.Name);

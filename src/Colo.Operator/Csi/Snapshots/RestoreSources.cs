@@ -37,6 +37,10 @@ internal sealed class RestoreSources(
                 $"The VolumeSnapshot {key} has volumeMode {mode}, and this claim has {volumeMode}. Create it again with that mode.");
     }
 
+    /// <param name="key">A VolumeSnapshot.</param>
+    public async Task<Resource<ReplicatedVolumeSnapshot>> BoundToAsync(ObjectKey key, CancellationToken token) =>
+        await GetAsync((await ContentOfAsync(key, token)).Value.SnapshotHandle!, token);
+
     /// <summary>The volume mode is the caller's task, as it is for the stock provisioner.</summary>
     public async Task RequireFitAsync(string name, VolumeOrder order, CancellationToken token)
     {

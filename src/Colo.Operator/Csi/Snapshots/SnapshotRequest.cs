@@ -10,6 +10,7 @@ internal sealed record SnapshotRequest(string Name, SnapshotSpec Spec)
 {
     private const string BackupTarget = "backupTarget";
     private const string KeepLocal = "keepLocal";
+    private const string Freeze = "freeze";
 
     /// <summary>Such parameters are meant for the sidecar, or added by it.</summary>
     private const string SidecarPrefix = "csi.storage.k8s.io/";
@@ -59,7 +60,9 @@ internal sealed record SnapshotRequest(string Name, SnapshotSpec Spec)
                 BackupTarget => throw Invalid(name, "must be the name of a backup target of the chart"),
                 KeepLocal when bool.TryParse(text, out bool keeps) => spec with { KeepLocal = keeps },
                 KeepLocal => throw Invalid(name, "must be true or false"),
-                _ => throw Invalid(name, $"is unknown (allowed: {BackupTarget}, {KeepLocal})"),
+                Freeze when Choice.Parse<FreezePolicy>(text) is { } policy => spec with { Freeze = policy },
+                Freeze => throw Invalid(name, "must be IfPossible, Required or Never"),
+                _ => throw Invalid(name, $"is unknown (allowed: {BackupTarget}, {KeepLocal}, {Freeze})"),
             };
         }
 

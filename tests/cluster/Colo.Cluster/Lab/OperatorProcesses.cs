@@ -23,5 +23,7 @@ internal sealed class OperatorProcesses
     }
 
     /// <summary>SIGKILL. The kubelets start them again.</summary>
-    public Task KillAsync() => Tool.RunAsync("/bin/kill", ["-KILL", .. pids]);
+    public Task KillAsync() => SignalAsync("KILL");
+
+    public Task SignalAsync(string signal) => Tool.RunAsync("/bin/kill", [$"-{signal}", .. pids]);
 }

@@ -12,6 +12,10 @@ public sealed class VmBackupTests(KubeCluster cluster) : Scenario(cluster)
     private const string Page = "../vms/snapshots.md";
     private const string Name = "shop";
     private const string Mac = "cat /sys/class/net/e*/address";
+    private const string BootId = "cat /proc/sys/kernel/random/boot_id";
+
+    private const string AwaitFrozen =
+        "while [ freeze = $(cat /run/step) ]; do : >probe; done & until grep -qs percpu_rwsem /proc/$!/wchan; do :; done; echo frozen; ";
 
     [Fact]
     public async Task Vm_with_Debian_is_reverted_and_cloned_and_its_scheduled_backup_outlives_the_cluster()
@@ -37,6 +41,7 @@ public sealed class VmBackupTests(KubeCluster cluster) : Scenario(cluster)
 
         await vm.SqlAsync("DROP TABLE confirmed");
         await Poll.UntilAsync("the schedule's backup is complete", MissingBackupsAsync, 3 * Poll.StepTimeout);
+        await ReadsFilesAsync(target, "monday");
         await RunAsync(target, "Revert");
         await HasRowsAsync();
         (await RefusalAsync("restore", "monday")).ShouldContain("a VM 'shop' exists already");
@@ -50,6 +55,12 @@ public sealed class VmBackupTests(KubeCluster cluster) : Scenario(cluster)
         (await vm.RunAsync(Mac)).ShouldBe(mac);
         (await vm.RunAsync("sudo dmesg")).ShouldNotContain("recovery complete", customMessage: "a frozen filesystem is clean");
 
+        JsonNode imported = (await Cluster.Kubectl.JsonAsync("get", "replicatedvolumesnapshots"))["items"]!.AsArray()
+            .Single(member => (string?)member!["status"]!["size"] == "256Mi")!;
+        await ReadsFilesAsync(target, (string)imported["spec"]!["group"]!);
+        await target.ResticAsync("Restore the disk", (string)imported["spec"]!["backup"]!);
+        (await Tool.RunAsync("e2fsck", "-fn", Path.Combine(target.Restored, "disk.raw"))).EnsureSuccess().ShouldContain("data: ");
+
         async Task HasRowsAsync() =>
             int.Parse(await vm.SqlAsync($"SELECT count(*) FROM confirmed WHERE n <= {confirmed}"), CultureInfo.InvariantCulture)
                 .ShouldBe(confirmed);
@@ -57,7 +68,7 @@ public sealed class VmBackupTests(KubeCluster cluster) : Scenario(cluster)
 
     /// <summary>The agent's hook waits at a gate, so that the guest freezes after the death.</summary>
     [Fact]
-    public async Task Vm_with_Debian_is_thawed_after_its_keeper_or_the_operator_died_during_a_freeze()
+    public async Task Vm_with_Debian_is_thawed_after_a_death_or_a_migration_during_a_freeze()
     {
         DebianVm vm = Own(new DebianVm(Cluster, Name));
         await vm.CreateAsync();
@@ -71,14 +82,28 @@ public sealed class VmBackupTests(KubeCluster cluster) : Scenario(cluster)
             systemctl restart qemu-guest-agent
             END
             """);
-        JsonNode status = (await Cluster.Kubectl.JsonAsync("get", "pvm", Name))["status"]!;
-        Node node = Cluster.NodeOf((string)status["record"]!["primary"]!["node"]!);
+        Node node = await NodeAsync();
         OperatorProcesses operators = await OperatorProcesses.FindAsync(Cluster.Nodes);
 
         await FreezeAsync("keeper", () => node.SignalAsync("KILL", "colo-vm-keeper.dll"));
         await FreezeAsync("operator", operators.KillAsync);
+        await FreezeAsync("migration", () => SucceedsAsync("migrate", Name));
+        (await NodeAsync()).ShouldNotBe(node);
 
-        async Task FreezeAsync(string victim, Func<Task> kill)
+        // The stopped operators cannot end the freeze, so the secondary takes over a frozen guest.
+        await SucceedsAsync("protect", Name, "--timeout=4m");
+        (await SucceedsAsync("snapshot", Name, "--name=lockstep")).ShouldContain("The guest was frozen");
+        (node, operators) = (await NodeAsync(), await OperatorProcesses.FindAsync(Cluster.Nodes));
+        string boot = await vm.RunAsync(BootId);
+        await FreezeAsync("node", () => operators.SignalAsync("STOP"), whileFrozen: async () =>
+        {
+            await node.KillAsync();
+            await operators.SignalAsync("CONT");
+        });
+        (await vm.RunAsync(BootId)).ShouldBe(boot);
+        await node.BootAsync();
+
+        async Task FreezeAsync(string victim, Func<Task> kill, Func<Task>? whileFrozen = null)
         {
             await vm.RunAsync("sudo sh -c 'rm -f /run/step; mkfifo -m 666 /run/gate'");
             await using RunningTool command = await VmTests.ColoctlAsync("snapshot", Name, $"--name={victim}", "--timeout=3m");
@@ -86,15 +111,21 @@ public sealed class VmBackupTests(KubeCluster cluster) : Scenario(cluster)
             [
                 $"debian@{DebianVm.Address}",
                 "until grep -qs freeze /run/step; do sleep 0.1; done; exec 3>/run/gate; sudo rm /run/gate; echo held; read go; exec 3>&-; "
+                + (whileFrozen is null ? "" : AwaitFrozen)
                 + "until grep -qs thaw /run/step; do sleep 0.1; done; echo thawed",
             ]);
             await Eventually.TrueAsync(() => guest.Output.Contains("held", StringComparison.Ordinal), "the hook runs");
             await kill();
             long start = Stopwatch.GetTimestamp();
             await guest.Process.StandardInput.WriteLineAsync("go");
+            if (whileFrozen is not null)
+            {
+                await Eventually.TrueAsync(() => guest.Output.Contains("frozen", StringComparison.Ordinal), "a write waits");
+                await whileFrozen();
+            }
 
             (await guest.WaitAsync(Poll.StepTimeout)).EnsureSuccess().ShouldContain("thawed");
-            Measurements.Add($"kill of the {victim} to the thaw", Stopwatch.GetElapsedTime(start));
+            Measurements.Add($"{victim}: thawed after", Stopwatch.GetElapsedTime(start));
             await vm.SqlAsync("INSERT INTO confirmed SELECT count(*) FROM confirmed");
             Measurements.Add((await command.WaitAsync(3 * Poll.StepTimeout)).EnsureSuccess().Trim().Split('\n')[^1]);
         }
@@ -108,6 +139,34 @@ public sealed class VmBackupTests(KubeCluster cluster) : Scenario(cluster)
         return output;
     }
 
+    /// <summary>Runs the commands of read-a-file-from-a-snapshot.md.</summary>
+    private static async Task ReadsFilesAsync(BackupTarget target, string group)
+    {
+        using TempDirectory folder = new();
+        long start = Stopwatch.GetTimestamp();
+        await using RunningTool export = RunningTool.Start(
+            ClusterSettings.Plugin, ["--kubeconfig", ClusterSettings.Kubeconfig, "snapshot", "export", group]);
+        await Eventually.TrueAsync(() => export.Error.EndsWith('\n'), "the export listens");
+        export.Error.ShouldContain("read-only");
+
+        await CopyAsync("Read a file of a VM", "root.sock", "/etc/hostname");
+        await CopyAsync("Read a file of a claim", "data.sock", "/tables");
+
+        (await File.ReadAllTextAsync(folder.File("hostname"))).Trim().ShouldBe(Name);
+        Directory.GetFiles(folder.File("tables"), "*", SearchOption.AllDirectories).ShouldNotBeEmpty();
+        Measurements.Add($"two copies from {group}", Stopwatch.GetElapsedTime(start));
+
+        Task CopyAsync(string heading, string socket, string file) => target.RunAsync(
+            "read-a-file-from-a-snapshot.md", heading, $"FILE={file}", $"FOLDER={folder.Path}",
+            $"SOCKET={export.Output.Split('\n').Single(line => line.EndsWith(socket, StringComparison.Ordinal)).Split('=')[^1]}");
+    }
+
+    private static async Task<string> SucceedsAsync(params string[] arguments)
+    {
+        await using RunningTool command = await VmTests.ColoctlAsync(arguments);
+        return (await command.WaitAsync(3 * Poll.StepTimeout)).EnsureSuccess();
+    }
+
     private static async Task<string> RefusalAsync(params string[] arguments)
     {
         await using RunningTool command = await VmTests.ColoctlAsync(arguments);
@@ -115,6 +174,9 @@ public sealed class VmBackupTests(KubeCluster cluster) : Scenario(cluster)
         result.ExitCode.ShouldNotBe(0);
         return result.Error;
     }
+
+    private async Task<Node> NodeAsync() =>
+        Cluster.NodeOf((string)(await Cluster.Kubectl.JsonAsync("get", "pvm", Name))["status"]!["record"]!["primary"]!["node"]!);
 
     private async Task TakeScheduledAsync()
     {

@@ -5,6 +5,8 @@ public sealed class VmAccessTests
     [Theory]
     [InlineData("vm.accessApi=null", true)]
     [InlineData("vm.accessApi=false", false)]
+    [InlineData("vm.enabled=false", false)]
+    [InlineData("vm.enabled=false,vm.accessApi=true", true)]
     [InlineData("operator.replicas=0", false)]
     [InlineData("rbac.create=false", false)]
     public async Task The_API_is_registered_only_if_an_operator_can_serve_it(string value, bool isServed)

@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using Colo.Contracts;
 using Colo.Operator.Tests.Snapshots;
 using Colo.Testing;
@@ -58,6 +59,20 @@ public sealed class VmBackupTests(KubeApiServerFixture kube) : BackupClusterTest
     }
 
     [Fact, Trait("Run", "rare")]
+    public async Task A_restore_without_its_bridge_creates_nothing()
+    {
+        await CreateVmAsync();
+        await KubectlAsync("patch", "pvm", "shop", "--type=merge", "-p", """{"spec": {"networks": [{"name": "lan", "bridge": "br9"}]}}""");
+        await KubectlAsync("wait", "pvm/shop", "--for=condition=Bootable=False");
+        (await ColoAsync("vm", "snapshot", "shop", "--name=monday")).EnsureSuccess();
+
+        (await ColoAsync("vm", "clone", "monday", "copy")).Error.ShouldContain("the bridge br9 is not allowed");
+
+        await Eventually.TrueAsync(
+            async () => !(await KubectlAsync("get", "pvm,rvol", "-o=name")).Contains("copy", StringComparison.Ordinal), "nothing is left");
+    }
+
+    [Fact, Trait("Run", "rare")]
     public async Task A_schedule_backs_up_and_expires_whole_VMs()
     {
         await CreateVmAsync();
@@ -93,6 +108,33 @@ public sealed class VmBackupTests(KubeApiServerFixture kube) : BackupClusterTest
 
         Task PatchAsync(string patch, params string[] more) =>
             KubectlAsync(["patch", "snapshotschedule/often", "--type=merge", "-p", patch, .. more]);
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task The_metrics_of_the_alerts_show_a_scheduled_backup_of_a_VM_that_fails_and_is_late()
+    {
+        await CreateVmAsync();
+        await Cluster.Admin.ApplyAsync(
+            $$"""
+            apiVersion: colo.dev/v1alpha1
+            kind: SnapshotSchedule
+            metadata: {name: late, namespace: {{Cluster.Namespace}}}
+            spec: {vms: {}, backupTarget: nowhere, cron: "* * * * *", keep: {last: 1}, suspend: true}
+            """);
+        await KubectlAsync("wait", "snapshotschedule/late", "--for=jsonpath={.status.conditions[0].reason}=Suspended");
+        const string LongAgo = """{"status": {"lastScheduleTime": "2020-01-01T00:00:00Z"}}""";
+        await KubectlAsync("patch", "snapshotschedule/late", "--type=merge", "--subresource=status", "-p", LongAgo);
+        await KubectlAsync("patch", "snapshotschedule/late", "--type=merge", "-p", """{"spec": {"suspend": false}}""");
+
+        using HttpClient http = new();
+        foreach (string series in (string[])[
+            "colo_backup_failing{.*volume=\"shop-root\".*} 1", "colo_snapshot_schedule_overdue_seconds{.*schedule=\"late\"} [1-9]"])
+        {
+            await Eventually.TrueAsync(
+                async () => Regex.IsMatch(
+                    await http.GetStringAsync($"http://127.0.0.1:{MetricsPort}/metrics"), series, RegexOptions.None, Eventually.Bound),
+                series);
+        }
     }
 
     protected override async Task InstallAsync()

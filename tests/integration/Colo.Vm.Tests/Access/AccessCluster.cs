@@ -29,6 +29,8 @@ public sealed class AccessCluster : IAsyncLifetime
 
     public OperatorProcess? Standby { get; private set; }
 
+    public ColoCluster Nodes { get; private set; } = null!;
+
     public async ValueTask InitializeAsync()
     {
         if (!await KubePrograms.AreAvailableAsync())
@@ -38,14 +40,14 @@ public sealed class AccessCluster : IAsyncLifetime
 
         server = Own(await StartServerAsync());
         await Server.Admin.OutputAsync("create", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_protectedvirtualmachines.yaml"));
-        ColoCluster cluster = Own(await ColoCluster.StartAsync(Server, "default"));
+        ColoCluster cluster = Nodes = Own(await ColoCluster.StartAsync(Server, "default"));
         using TestAuthority authority = new("colo-ca");
         AgentUnderTest agent = await cluster.AddNodeAsync("a", await TlsAsync(authority, TestAuthority.AgentName));
         await GrantAsync("owner", "get, create");
         await GrantAsync("reader", "get");
         await CreateVmAsync("mine", cluster.Node("a"), agent);
         await CreateVmAsync("other", cluster.Node("a"), agent);
-        await cluster.InstallAsync(["rbac-vm.yaml", "vm-access.yaml"], "--set", "vm.enabled=true");
+        await cluster.InstallAsync(["rbac-vm.yaml", "rbac-csi.yaml", "vm-access.yaml"], "--set", "vm.enabled=true");
 
         // The Service has no pods here.
         await PatchAsync(ApiService, VolumeDocument.ToJson(new { spec = new { service = new { port = Port } } }));
@@ -64,12 +66,14 @@ public sealed class AccessCluster : IAsyncLifetime
     public async Task<string> BundleAsync() => System.Text.Encoding.ASCII.GetString(
         Convert.FromBase64String((string?)(await Server.SendAsync(HttpMethod.Get, ApiService)).Body["spec"]!["caBundle"] ?? ""));
 
+    public Task<RunningTool> ColoctlAsync(string user, params string[] arguments) => RunAsAsync(user, ["vm", .. arguments]);
+
     /// <summary>The kubeconfig's name has characters that ssh or a shell would interpret in a ProxyCommand.</summary>
-    public async Task<RunningTool> ColoctlAsync(string user, params string[] arguments)
+    public async Task<RunningTool> RunAsAsync(string user, params string[] arguments)
     {
         string kubeconfig = files.File($"{user}'s 100%h $config");
         File.Copy(await Server.KubeconfigForUserAsync(user, "staff", user + "s"), kubeconfig, overwrite: true);
-        return RunningTool.Start(Built.Program("Colo.Cli", "coloctl"), ["--kubeconfig", kubeconfig, "vm", .. arguments]);
+        return RunningTool.Start(Built.Program("Colo.Cli", "coloctl"), ["--kubeconfig", kubeconfig, .. arguments]);
     }
 
     public async ValueTask DisposeAsync()
@@ -113,6 +117,11 @@ public sealed class AccessCluster : IAsyncLifetime
           - {apiGroups: [colo.dev], resources: [protectedvirtualmachines], verbs: [get]}
           - apiGroups: [subresources.colo.dev]
             resources: [protectedvirtualmachines/console, protectedvirtualmachines/vnc, protectedvirtualmachines/ssh]
+            resourceNames: [mine]
+            verbs: [{{verbs}}]
+          - {apiGroups: [colo.dev], resources: [replicatedvolumesnapshots], verbs: [list]}
+          - apiGroups: [subresources.colo.dev]
+            resources: [replicatedvolumesnapshots/export, volumesnapshots/export]
             resourceNames: [mine]
             verbs: [{{verbs}}]
         ---

@@ -1,0 +1,27 @@
+using Colo.Agent.Volumes;
+using Colo.Contracts;
+using Grpc.Core;
+
+namespace Colo.Agent.Service;
+
+public sealed partial class AgentService
+{
+    public override async Task ConnectVm(
+        IAsyncStreamReader<VmChunk> requestStream, IServerStreamWriter<VmChunk> responseStream, ServerCallContext context)
+    {
+        using CancellationTokenSource end = EndOfSession(context);
+        await new SessionCalls(requestStream, responseStream).RelayVmAsync(options.SocketDirectory, end.Token);
+    }
+
+    public override async Task ServeSnapshot(
+        IAsyncStreamReader<VmChunk> requestStream, IServerStreamWriter<VmChunk> responseStream, ServerCallContext context)
+    {
+        using CancellationTokenSource end = EndOfSession(context);
+        await new SessionCalls(requestStream, responseStream)
+            .RelaySnapshotAsync(context.GetHttpContext().RequestServices.GetRequiredService<SnapshotSessions>(), end.Token);
+    }
+
+    /// <summary>An open session must not delay the shutdown, because the guests wait for the restart.</summary>
+    private CancellationTokenSource EndOfSession(ServerCallContext context) =>
+        CancellationTokenSource.CreateLinkedTokenSource(context.CancellationToken, lifetime.ApplicationStopping);
+}

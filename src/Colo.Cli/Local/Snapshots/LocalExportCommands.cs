@@ -1,0 +1,86 @@
+using System.CommandLine;
+using System.Net.Sockets;
+using Colo.Cli.Commands;
+using Colo.Cli.Snapshots;
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Linux;
+using Grpc.Core;
+
+namespace Colo.Cli.Local;
+
+internal static class LocalExportCommands
+{
+    public static Command OfSnapshot()
+    {
+        Command command = new("export", ExportSockets.Description) { SnapshotOptions.Snapshot, ExportSockets.Directory };
+        command.SetAction(async (parsed, token) =>
+        {
+            LocalLayout layout = parsed.Layout();
+            IReadOnlyList<LocalSnapshot> snapshots = SnapshotStore.Named(
+                SnapshotStore.Load(layout, LocalState.LoadRequired(layout)), parsed.GetValue(SnapshotOptions.Snapshot)!);
+            await ExportSockets.RunAsync(
+                parsed, [.. snapshots.Select(s => new ExportedDisk(s.Name, () => ConnectAsync(layout, s, token)))], token);
+        });
+        return command;
+    }
+
+    public static Command OfBackup()
+    {
+        Command command = new("export", ExportSockets.Description)
+        {
+            LocalBackupCommands.Backup, LocalBackupCommands.From, BackupPassword.File, ExportSockets.Directory,
+        };
+        command.SetAction(async (parsed, token) =>
+        {
+            await using BackupProcess backups = await LocalBackupCommands.StartReaderAsync(parsed, token);
+            CatalogEntry found = await LocalBackupCommands.FindAsync(parsed, backups, token);
+
+            // A tag is foreign text, and must not choose the socket's directory.
+            string name = found.Volume is { } volume && VolumeRules.IsName(volume) ? volume : found.ShortId();
+            await ExportSockets.RunAsync(parsed, [new(name, ConnectAsync)], token);
+
+            async Task<Stream> ConnectAsync()
+            {
+                await LocalBackupCommands.OpenAsync(backups, new() { Reference = found.Reference, RandomAccess = true }, token);
+                return await backups.ConnectToBackupAsync(token);
+            }
+        });
+        return command;
+    }
+
+    private static async Task<Stream> ConnectAsync(LocalLayout layout, LocalSnapshot snapshot, CancellationToken token)
+    {
+        SnapshotReply reply =
+            await new SnapshotRequest(SnapshotVerb.Locate, snapshot.Name).SendAsync(layout, LocalSnapshotCommands.RequestTimeout, token);
+        SnapshotLocation location = reply.Locations.FirstOrDefault(one => one.Id == snapshot.Id)
+            ?? throw new CommandException(ExitCode.Failed, $"no node that answers holds the snapshot {snapshot.Name}");
+        AgentConnection agent = new("unix:" + layout.AgentSocket(location.Node));
+        AsyncDuplexStreamingCall<VmChunk, VmChunk> call = agent.Client.ServeSnapshot(cancellationToken: token);
+        try
+        {
+            await ByteRelay.StartAsync(call, new() { Snapshot = location.For(location.Node) }, token);
+        }
+        catch (RpcException e)
+        {
+            agent.Dispose();
+            throw new CommandException(ExitCode.Failed, $"the agent of {location.Node} cannot export it: {e.Status.Detail}");
+        }
+
+        (Socket near, Socket far) = SocketPair.Create();
+        _ = RelayAsync();
+        return new NetworkStream(near, ownsSocket: true);
+
+        async Task RelayAsync()
+        {
+            using (agent)
+            using (call)
+            {
+                await using NetworkStream client = new(far, ownsSocket: true);
+                await Task.WhenAny(
+                    ByteRelay.CopyAsync(client, call.RequestStream, null, token),
+                    ByteRelay.CopyAsync(call.ResponseStream, client, null, token));
+            }
+        }
+    }
+}

@@ -1,0 +1,37 @@
+using System.CommandLine;
+using Colo.Cli.Cluster;
+using Colo.Cli.VmAccess;
+using Colo.Contracts;
+
+namespace Colo.Cli.Snapshots;
+
+internal static class ExportCommand
+{
+    private const string StandardPrefix = "volumesnapshot/";
+
+    public static Command Create()
+    {
+        Argument<string> snapshot = new("snapshot")
+        {
+            Description = $"Name of a snapshot or a group. {StandardPrefix}NAME needs no rights in the operator's namespace",
+        };
+        Command command = new("export", ExportSockets.Description) { snapshot, ExportSockets.Directory };
+        command.SetAction(async (parsed, token) =>
+        {
+            using ClusterConnection cluster = parsed.Connect(parsed.TimeoutOfRequest());
+            string name = parsed.GetValue(snapshot)!;
+            ExportedDisk[] disks = name.StartsWith(StandardPrefix, StringComparison.OrdinalIgnoreCase)
+                ? [Disk(name.Split('/')[^1], cluster.Namespace, VmAccessApi.VolumeSnapshots, name[StandardPrefix.Length..])]
+                :
+                [
+                    .. (await new SnapshotClient(cluster).NamedAsync(name, token))
+                        .Select(row => Disk(row.Name, row.Key.Namespace, ReplicatedVolumeSnapshot.Plural, row.Key.Name)),
+                ];
+            await ExportSockets.RunAsync(parsed, disks, token);
+
+            ExportedDisk Disk(string shown, string inNamespace, string plural, string stored) => new(shown, () => SessionProxy.OpenAsync(
+                cluster, VmAccessApi.PathOf(inNamespace, plural, Uri.EscapeDataString(stored), VmAccessApi.Export), token));
+        });
+        return command.OnCluster();
+    }
+}

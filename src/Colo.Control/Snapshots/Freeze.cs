@@ -1,0 +1,61 @@
+using Colo.Contracts;
+using Grpc.Core;
+
+namespace Colo.Control;
+
+/// <summary>One freeze on one node. The node thaws by itself, so a caller may die at any time.</summary>
+/// <param name="order">Sends the freeze's ID, and whether it ends. An older node returns null.</param>
+/// <param name="server">Names the program that answers, such as "its keeper on node-a".</param>
+internal sealed class Freeze(Func<long, bool, CallOptions, Task<FreezeReport?>> order, string server, TimeProvider time)
+{
+    /// <summary>A keeper gives the guest agent 30 s, and may first have to end another command of 10 s.</summary>
+    private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(45);
+    private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(20);
+
+    private readonly long id = Random.Shared.NextInt64(1, ReportCheck.MaxNumber);
+
+    /// <summary>Runs the cut while all are frozen. With the policy Required, the caller must discard a cut that has a fault.</summary>
+    /// <returns>Null if all were frozen throughout, or else the reason.</returns>
+    public static async Task<string?> CutAsync(IReadOnlyList<Freeze> all, FreezePolicy policy, Func<Task> cut, CancellationToken token)
+    {
+        string?[] faults = await Task.WhenAll(all.Select(freeze => freeze.AwaitAsync(FreezeState.Frozen, token)));
+        try
+        {
+            await (faults.All(fault => fault is null) || policy != FreezePolicy.Required ? cut() : Task.CompletedTask);
+        }
+        finally
+        {
+            faults = await Task.WhenAll(
+                all.Zip(faults, async (freeze, fault) => fault ?? await freeze.AwaitAsync(FreezeState.Held, token)));
+        }
+
+        return faults.FirstOrDefault(fault => fault is not null);
+    }
+
+    /// <returns>Null if the freeze has reached that state, or else the reason.</returns>
+    private async Task<string?> AwaitAsync(FreezeState wanted, CancellationToken token)
+    {
+        try
+        {
+            for (long start = time.GetTimestamp(); time.GetElapsedTime(start) < AnswerTimeout; await Task.Delay(Poll, time, token))
+            {
+                switch (await order(id, wanted == FreezeState.Held, new(deadline: DateTime.UtcNow + CallTimeout, cancellationToken: token)))
+                {
+                    case null:
+                        return $"{server} is not upgraded yet";
+                    case { State: FreezeState.Failed } failed:
+                        return ReportCheck.Cut(failed.Fault);
+                    case var freeze when freeze.State == wanted:
+                        return null;
+                }
+            }
+
+            return $"the freeze takes longer than {AnswerTimeout.TotalSeconds} s";
+        }
+        catch (Exception e) when (e is RpcException or ObjectDisposedException && !token.IsCancellationRequested)
+        {
+            return $"{server} {(e is RpcException { StatusCode: StatusCode.Unimplemented } ? "is not upgraded yet" : "does not answer")}";
+        }
+    }
+}

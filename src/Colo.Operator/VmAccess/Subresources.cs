@@ -1,0 +1,83 @@
+using System.Net;
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Kubernetes;
+using Colo.Operator.Cluster;
+using Colo.Operator.Csi.Snapshots;
+using Colo.Operator.Options;
+using Colo.Operator.Snapshots;
+using Colo.Operator.Vms;
+using Grpc.Core;
+using k8s;
+
+namespace Colo.Operator.VmAccess;
+
+/// <param name="Node">Its agent relays the session.</param>
+/// <param name="Start">The first message to that agent.</param>
+internal sealed record SessionRoute(string Node, VmChunk Start);
+
+/// <param name="RouteAsync">Throws an <see cref="AccessRefusedException"/> if the object cannot be reached.</param>
+internal sealed record Subresource(
+    string Kind, string Plural, string Name, Func<ObjectKey, CancellationToken, Task<SessionRoute>> RouteAsync);
+
+/// <summary>The kinds of sessions, and the way to each. It needs no state of the leader.</summary>
+internal sealed class Subresources(
+    IKubernetes api, SnapshotSources sources, RestoreSources volumeSnapshots, AgentWatcher agents, OperatorOptions options)
+{
+    private readonly ResourceClient<ProtectedVirtualMachine> vms = new(api, VmWatch.Type);
+    private readonly ResourceClient<ReplicatedVolumeSnapshot> snapshots = new(api, SnapshotWatch.Type);
+
+    public IEnumerable<Subresource> All =>
+    [
+        .. VmAccessApi.Channels.Select(channel => new Subresource(
+            ProtectedVirtualMachine.KindName, ProtectedVirtualMachine.Plural, VmAccessApi.SubresourceOf(channel),
+            (key, token) => RouteToVmAsync(key, channel, token))),
+        new(ReplicatedVolumeSnapshot.KindName, ReplicatedVolumeSnapshot.Plural, VmAccessApi.Export, RouteToSnapshotAsync),
+        new(SnapshotResources.Snapshots.Kind!, VmAccessApi.VolumeSnapshots, VmAccessApi.Export, RouteToVolumeSnapshotAsync),
+    ];
+
+    private async Task<SessionRoute> RouteToVmAsync(ObjectKey key, VmChannel channel, CancellationToken token)
+    {
+        ProtectedVirtualMachine vm = (IsManaged(key) ? await vms.FindAsync(key, token) : null)?.Value
+            ?? throw new AccessRefusedException(HttpStatusCode.NotFound, $"the operator manages no VM {key}");
+        return vm.Status?.Record.Primary is { } primary
+            ? new(primary.Node, new() { Target = new() { VmUid = vm.Metadata.Uid, Token = primary.Token, Channel = channel } })
+            : throw new AccessRefusedException(HttpStatusCode.Conflict, $"{key.Name} does not run. {vm.Status?.Message}");
+    }
+
+    private async Task<SessionRoute> RouteToSnapshotAsync(ObjectKey key, CancellationToken token) => await RouteToAsync(
+        (IsManaged(key) ? await snapshots.FindAsync(key, token) : null)
+            ?? throw new AccessRefusedException(HttpStatusCode.NotFound, $"the operator manages no snapshot {key}"),
+        token);
+
+    private async Task<SessionRoute> RouteToVolumeSnapshotAsync(ObjectKey key, CancellationToken token)
+    {
+        try
+        {
+            return await RouteToAsync(await volumeSnapshots.BoundToAsync(key, token), token);
+        }
+        catch (RpcException e)
+        {
+            throw new AccessRefusedException(
+                e.StatusCode == StatusCode.NotFound ? HttpStatusCode.NotFound : HttpStatusCode.Conflict, e.Status.Detail);
+        }
+    }
+
+    private async Task<SessionRoute> RouteToAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token)
+    {
+        SourceSnapshot found = snapshot.IsBeingDeleted
+            ? new(null, $"the snapshot {snapshot.Key} is being deleted")
+            : await sources.LocateForExportAsync(snapshot, token);
+        SnapshotLocation location = found.Location ?? throw new AccessRefusedException(
+            found.IsOpening ? (HttpStatusCode)VmAccessApi.OpeningStatus : HttpStatusCode.Conflict, found.Fault!);
+
+        // Any agent can read a backup.
+        string node = location.Node.Length > 0 ? location.Node
+            : agents.Nodes.Where(name => agents.Describe(name).Answers).Shuffle().FirstOrDefault()
+            ?? throw new AccessRefusedException(HttpStatusCode.BadGateway, "no agent answers");
+        return new(node, new() { Snapshot = location.For(node) });
+    }
+
+    private bool IsManaged(ObjectKey key) =>
+        options.WatchNamespaces.Count == 0 || options.WatchNamespaces.Contains(key.Namespace, StringComparer.Ordinal);
+}
