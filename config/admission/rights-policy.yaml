@@ -91,6 +91,18 @@ spec:
       reason: Forbidden
       message: to freeze a VM, you need the right to patch protectedvirtualmachines.colo.dev in this namespace
     - expression: >-
+        !('colo.dev/vm-definition' in variables.newAnnotations)
+        || authorizer.group('colo.dev').resource('protectedvirtualmachines').namespace(request.namespace)
+        .name('').check('patch').allowed()
+      reason: Forbidden
+      message: to write a VM's definition, you need the right to patch protectedvirtualmachines.colo.dev in this namespace
+    - expression: >-
+        !('colo.dev/vm-definition' in variables.newAnnotations)
+        || authorizer.group('').resource('secrets').namespace(request.namespace)
+        .name('').check('get').allowed()
+      reason: Forbidden
+      message: to write a VM's definition, you need the right to get secrets in this namespace
+    - expression: >-
         !(variables.kind == 'ReplicatedVolumeSnapshot' && !has(variables.spec.vm) && variables.spec.?freeze.orValue('Never') != 'Never' && variables.spec.?freeze != variables.old.?freeze)
         || authorizer.group('colo.dev').resource('replicatedvolumes').namespace(request.namespace)
         .name(variables.spec.?volume.orValue('')).check('patch').allowed()

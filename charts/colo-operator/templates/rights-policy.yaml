@@ -62,6 +62,8 @@ spec:
       (list "take a snapshot of a VM" "variables.kind == 'ReplicatedVolumeSnapshot' && variables.takesVm" "get" $vms "variables.spec.?vm.orValue('')")
       (list "freeze a VM" "variables.kind == 'ReplicatedVolumeSnapshot' && variables.takesVm && variables.spec.?freeze.orValue('') != 'Never'"
         "patch" $vms "variables.spec.?vm.orValue('')")
+      (list "write a VM's definition" "'colo.dev/vm-definition' in variables.newAnnotations" "patch" $vms $any)
+      (list "write a VM's definition" "'colo.dev/vm-definition' in variables.newAnnotations" "get" "secrets" $any)
       (list "freeze a filesystem"
         "variables.kind == 'ReplicatedVolumeSnapshot' && !has(variables.spec.vm) && variables.spec.?freeze.orValue('Never') != 'Never' && variables.spec.?freeze != variables.old.?freeze"
         "patch" $volumes "variables.spec.?volume.orValue('')")

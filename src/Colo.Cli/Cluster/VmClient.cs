@@ -31,7 +31,8 @@ internal sealed class VmClient(ClusterConnection cluster)
         ExplainedAsync(() => resources.DeleteAsync(new(cluster.Namespace, vm.Metadata.Name), vm.Metadata.Uid, token));
 
     /// <summary>Unlike a merge, this also removes the fields that the new spec lacks.</summary>
-    public async Task<ProtectedVirtualMachine> ReplaceSpecAsync(ProtectedVirtualMachine vm, VmSpec spec, CancellationToken token)
+    public async Task<ProtectedVirtualMachine> ReplaceSpecAsync(
+        ProtectedVirtualMachine vm, VmSpec spec, bool isDry, CancellationToken token)
     {
         JsonNode? value = JsonSerializer.SerializeToNode(spec, VolumeDocument.JsonOptions);
         JsonArray patch =
@@ -40,7 +41,8 @@ internal sealed class VmClient(ClusterConnection cluster)
             new JsonObject { ["op"] = "add", ["path"] = "/spec", ["value"] = value },
         ];
         ObjectKey key = new(vm.Metadata.Namespace, vm.Metadata.Name);
-        return (await ExplainedAsync(() => resources.JsonPatchAsync(key, patch, subresource: null, token))).Value;
+        return (await ExplainedAsync(
+            () => isDry ? resources.DryRunAsync(key, patch, token) : resources.JsonPatchAsync(key, patch, subresource: null, token))).Value;
     }
 
     /// <summary>The VMs of all namespaces, or of the current one if the user may list only those.</summary>

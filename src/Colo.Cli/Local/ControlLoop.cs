@@ -206,8 +206,9 @@ public sealed class ControlLoop : IDisposable
         else if (request.Verb is "vm-start" or "vm-stop")
         {
             (string? uid, bool runs) = (loop.Latest.Metadata.Uid, request.Verb == "vm-start");
-            Save(known => known with { Vms = [.. known.Vms.Select(vm => vm.Uid == uid ? vm.WithRunning(runs) : vm)] });
-            loop.SetRunning(runs);
+            LocalVm Changed(LocalVm vm) => vm.With(runs, request.Annotations);
+            Save(known => known with { Vms = [.. known.Vms.Select(vm => vm.Uid == uid ? Changed(vm) : vm)] });
+            loop.Change(Changed);
         }
 
         return new(true, "") { Vms = [loop.Latest] };

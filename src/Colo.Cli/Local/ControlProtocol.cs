@@ -24,6 +24,9 @@ public sealed record ControlRequest(string Verb, string? Volume = null)
 
     public VmRequest? VmRequest { get; init; }
 
+    /// <summary>vm-start and vm-stop store these on the VM in the same write. Null removes one.</summary>
+    public IReadOnlyDictionary<string, string?>? Annotations { get; init; }
+
     public SnapshotRequest? Snapshot { get; init; }
 
     /// <summary>A request can wait in the socket of a frozen loop for any time. Null for an older client.</summary>

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Colo.Cli.Snapshots;
 using Colo.Contracts;
 
 namespace Colo.Cli.Local;
@@ -8,17 +9,18 @@ public sealed record LocalVm(string Uid, ProtectedVirtualMachine Manifest)
 {
     public string Name => Manifest.Metadata.Name;
 
-    public LocalVm WithRunning(bool runs) => this with { Manifest = Manifest with { Spec = Manifest.Spec with { Running = runs } } };
-
-    /// <summary>A restored VM keeps its MAC addresses if its former manifest is applied, as it does in a cluster.</summary>
-    public ProtectedVirtualMachine Replace(ProtectedVirtualMachine next)
+    /// <param name="annotations">Null removes one.</param>
+    public LocalVm With(bool runs, IReadOnlyDictionary<string, string?>? annotations) => this with
     {
-        Dictionary<string, string> annotations = new(next.Metadata.Annotations?.AsEnumerable() ?? [], StringComparer.Ordinal);
-        return Manifest.Metadata.Annotations?.GetValueOrDefault(ProtectedVirtualMachine.MacSeedAnnotation) is { } seed
-            && annotations.TryAdd(ProtectedVirtualMachine.MacSeedAnnotation, seed)
-            ? next with { Metadata = next.Metadata with { Annotations = annotations } }
-            : next;
-    }
+        Manifest = Annotated(Manifest, annotations?.AsEnumerable() ?? []) with { Spec = Manifest.Spec with { Running = runs } },
+    };
+
+    /// <summary>The annotations of a restore or a revert stay if a manifest without them is applied, as they do in a cluster.</summary>
+    public ProtectedVirtualMachine Replace(ProtectedVirtualMachine next) => Annotated(
+        next,
+        from key in VmRevertCommand.Guard(null, ran: false).Keys.Append(ProtectedVirtualMachine.MacSeedAnnotation)
+        where next.Metadata.Annotations?.ContainsKey(key) != true && Manifest.Metadata.Annotations?.ContainsKey(key) == true
+        select KeyValuePair.Create<string, string?>(key, Manifest.Metadata.Annotations![key]));
 
     public VmRecord LoadRecord(LocalLayout layout)
     {
@@ -34,5 +36,17 @@ public sealed record LocalVm(string Uid, ProtectedVirtualMachine Manifest)
         {
             throw new CommandException(ExitCode.Failed, $"{layout.VmRecord(Uid)}: {e.Message}");
         }
+    }
+
+    private static ProtectedVirtualMachine Annotated(ProtectedVirtualMachine vm, IEnumerable<KeyValuePair<string, string?>> changes)
+    {
+        foreach ((string key, string? value) in changes)
+        {
+            Dictionary<string, string> all = new(vm.Metadata.Annotations?.Where(pair => pair.Key != key) ?? [], StringComparer.Ordinal);
+            _ = value is not null && all.TryAdd(key, value);
+            vm = vm with { Metadata = vm.Metadata with { Annotations = all.Count > 0 ? all : null } };
+        }
+
+        return vm;
     }
 }

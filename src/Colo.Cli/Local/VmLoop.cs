@@ -14,12 +14,11 @@ public sealed class VmLoop(
     private readonly TimeProvider time = TimeProvider.System;
     private readonly SemaphoreSlim wake = new(0);
     private readonly VolumeEvents events = new(vm.Name, TimeProvider.System, log);
-    private volatile VmSpec spec = vm.Manifest.Spec;
+    private volatile LocalVm? changed;
     private volatile VmStatus status = new() { Record = vm.LoadRecord(layout), Message = "not reconciled yet" };
     private volatile VmRequest? request;
 
-    public ProtectedVirtualMachine Latest =>
-        vm.Manifest with { Metadata = vm.Manifest.Metadata with { Uid = vm.Uid }, Spec = spec, Status = status };
+    public ProtectedVirtualMachine Latest => WithStatus((changed ?? vm).Manifest);
 
     public string Image => "";
 
@@ -60,11 +59,14 @@ public sealed class VmLoop(
         Wake();
     }
 
-    public void SetRunning(bool runs)
+    public void Change(Func<LocalVm, LocalVm> change)
     {
-        spec = spec with { Running = runs };
+        changed = change(changed ?? vm);
         Wake();
     }
+
+    private ProtectedVirtualMachine WithStatus(ProtectedVirtualMachine manifest) =>
+        manifest with { Metadata = manifest.Metadata with { Uid = vm.Uid }, Status = status };
 
     public ReplicatedVolume? FindVolume(string name)
     {

@@ -23,11 +23,12 @@ internal static class RevertCommand
     {
         using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
         SnapshotClient client = new(cluster);
-        await RevertAsync(parsed, client, await client.NamedAsync(parsed.GetValue(SnapshotOptions.Snapshot)!, token), token);
+        await RevertAsync(parsed, client, await client.NamedAsync(parsed.GetValue(SnapshotOptions.Snapshot)!, token), _ => { }, token);
     }
 
+    /// <param name="mayHaveBegun">Gets true before the first request, and false if the operator refuses that one.</param>
     public static async Task RevertAsync(
-        ParseResult parsed, SnapshotClient client, IReadOnlyList<SnapshotRow> rows, CancellationToken token)
+        ParseResult parsed, SnapshotClient client, IReadOnlyList<SnapshotRow> rows, Action<bool> mayHaveBegun, CancellationToken token)
     {
         VolumeClient volumes = new(client.Cluster);
         if (rows.Count > 1 && rows.Count != rows[0].Snapshot.Spec.GroupSize)
@@ -40,11 +41,13 @@ internal static class RevertCommand
         foreach (SnapshotRow row in rows)
         {
             string time = DateTime.UtcNow.ToString("yyyy-MM-ddTHH:mm:ss.fffZ", CultureInfo.InvariantCulture);
+            mayHaveBegun(true);
             await client.AnnotateAsync(row, [new(ReplicatedVolumeSnapshot.RevertAnnotation, time)], token);
             const string Expiry = "The request expires after a minute";
             RevertStatus answer =
                 (await client.UntilAsync(row, s => s?.LastRevert?.RequestedAt == time, parsed.TimeoutOfRequest(), Expiry, token))!
                     .LastRevert!;
+            mayHaveBegun(answer.Done || row != rows[0]);
             string others = row == rows[0] ? "" : ", unlike the volumes above";
             Console.WriteLine(answer.Done
                 ? Printable.Of($"{row.Source}: {answer.Message}")

@@ -10,8 +10,8 @@ namespace Colo.Cli.Snapshots;
 /// <summary>Creates a VM and its volumes from a snapshot, with the user's own rights.</summary>
 internal static class VmRestoreCommands
 {
-    /// <summary>Annotation on a VM. The snapshot from which it was created, so that a repeated command completes it.</summary>
-    public const string SourceAnnotation = "colo.dev/restored-from";
+    /// <summary>Annotation on a VM. Names the restore or clone that has not ended, so that a repeated command completes it.</summary>
+    public const string SourceAnnotation = "colo.dev/restoring";
 
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(250);
 
@@ -57,7 +57,7 @@ internal static class VmRestoreCommands
         ProtectedVirtualMachine vm = snapshot.Definition.ToVm(inNamespace, name);
         Dictionary<string, string> annotations = new(isClone ? [] : vm.Metadata.Annotations!, StringComparer.Ordinal)
         {
-            [SourceAnnotation] = snapshot.Name,
+            [SourceAnnotation] = snapshot.MarkOf(isClone),
         };
         foreach (VmDiskSpec disk in vm.Spec.Disks.Where(disk => disk.Size is not null))
         {
@@ -82,8 +82,7 @@ internal static class VmRestoreCommands
         ProtectedVirtualMachine wanted = ManifestOf(snapshot, cluster.Namespace, newName ?? snapshot.Definition.Name, isClone);
         ProtectedVirtualMachine? vm = await vms.FindAsync(wanted.Metadata.Name, token);
         string advice = $"Choose another name, or run `{CalledAs.Command} vm revert {snapshot.Name}` to keep the name and the volumes";
-        if (vm is { Metadata: var taken }
-            && (taken.DeletionTimestamp is not null || taken.Annotations?.GetValueOrDefault(SourceAnnotation) != snapshot.Name))
+        if (vm is not null && !IsUnfinished(vm, wanted))
         {
             throw new CommandException(ExitCode.Usage, $"a VM '{vm.Metadata.Name}' exists already. {advice}");
         }
@@ -107,11 +106,13 @@ internal static class VmRestoreCommands
 
         Console.WriteLine($"{cluster.Namespace}/{vm.Metadata.Name} is {(isClone ? "cloned" : "restored")} from {snapshot.Name}"
             + (parsed.GetValue(Start) || vm.Spec.Running ? "" : $". Boot it with `{CalledAs.Command} vm start {vm.Metadata.Name}`"));
-        if (parsed.GetValue(Start))
-        {
-            await ClusterVmCommands.ApplyAsync(parsed, cluster, vm, "start", VmChange.Start(), waits: true, token);
-        }
+        await VmRevertCommand.FinishAsync(parsed, cluster, vm, parsed.GetValue(Start), new() { [SourceAnnotation] = null }, token);
     }
+
+    /// <summary>True if an interrupted command has created this VM from the same snapshot. A guest that has run has changed it.</summary>
+    public static bool IsUnfinished(ProtectedVirtualMachine found, ProtectedVirtualMachine wanted) =>
+        found is { Metadata.DeletionTimestamp: null, Status: null or { Record.Term: 0 } }
+        && found.Metadata.Annotations?.GetValueOrDefault(SourceAnnotation) == wanted.Metadata.Annotations![SourceAnnotation];
 
     public static IEnumerable<ReplicatedVolume> VolumesOf(ProtectedVirtualMachine vm, VmSnapshot snapshot) => vm.Spec.Disks.Zip(
         snapshot.Disks,

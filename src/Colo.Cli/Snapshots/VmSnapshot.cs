@@ -8,6 +8,10 @@ namespace Colo.Cli.Snapshots;
 /// <param name="Disks">One for each disk of the definition, in its order.</param>
 internal sealed record VmSnapshot(string Name, VmDefinition Definition, IReadOnlyList<(SnapshotRow Row, ReplicatedVolumeSpec Volume)> Disks)
 {
+    /// <summary>Identifies the work of a restore or a clone. A later snapshot can have the same name.</summary>
+    public string MarkOf(bool isClone) => string.Join(
+        ' ', [isClone ? "clone" : "restore", Name, .. Disks.Take(1).Select(disk => disk.Row.Snapshot.Spec.Backup ?? disk.Row.Status.Id)]);
+
     public static async Task<VmSnapshot> FindAsync(SnapshotClient client, string name, CancellationToken token)
     {
         IReadOnlyList<SnapshotRow> rows = await client.NamedAsync(name, token);
@@ -105,6 +109,11 @@ internal sealed record VmSnapshot(string Name, VmDefinition Definition, IReadOnl
         }
 
         VmDefinition definition = DefinitionIn(members[0].Row);
+        if (members[0].Row.Snapshot.Spec.Vm is { } vm && vm != definition.Name)
+        {
+            throw new CommandException(ExitCode.Failed, $"the snapshot {name} of {vm} has the definition of another VM");
+        }
+
         return new(name, definition, [.. definition.ToVm("", definition.Name).VolumeNames().Select(DiskOf)]);
 
         (SnapshotRow, ReplicatedVolumeSpec) DiskOf(string volume) =>

@@ -80,6 +80,13 @@ internal static class VmSnapshotCommand
             throw new CommandException(ExitCode.Usage, $"another snapshot is named {spec.Group}. Choose another name");
         }
 
+        if (rows.Select(row => row.Status.Time).FirstOrDefault(time => time is not null) is { } taken)
+        {
+            Console.WriteLine(rows.Exists(row => row.Phase is SnapshotPhase.Pending or SnapshotPhase.Uploading)
+                ? $"snapshot {spec.Group} was taken at {taken:u}, and is not complete yet"
+                : throw new CommandException(ExitCode.Usage, $"a snapshot '{spec.Group}' exists already. It was taken at {taken:u}"));
+        }
+
         int existing = rows.Count;
         try
         {

@@ -19,7 +19,7 @@ internal sealed class Freeze(Func<long, bool, CallOptions, Task<FreezeReport?>> 
     /// <returns>Null if all were frozen throughout, or else the reason.</returns>
     public static async Task<string?> CutAsync(IReadOnlyList<Freeze> all, FreezePolicy policy, Func<Task> cut, CancellationToken token)
     {
-        string?[] faults = await Task.WhenAll(all.Select(freeze => freeze.AwaitAsync(FreezeState.Frozen, token)));
+        string?[] faults = await Task.WhenAll(all.Select(freeze => freeze.BeginAsync(token)));
         try
         {
             await (faults.All(fault => fault is null) || policy != FreezePolicy.Required ? cut() : Task.CompletedTask);
@@ -33,6 +33,17 @@ internal sealed class Freeze(Func<long, bool, CallOptions, Task<FreezeReport?>> 
         return faults.FirstOrDefault(fault => fault is not null);
     }
 
+    /// <summary>A node that has answered too late would otherwise stay frozen until its own limit.</summary>
+    private async Task<string?> BeginAsync(CancellationToken token)
+    {
+        string? fault = await AwaitAsync(FreezeState.Frozen, token);
+        await (fault is null ? Task.CompletedTask : SendAsync(ends: true, token)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return fault;
+    }
+
+    private Task<FreezeReport?> SendAsync(bool ends, CancellationToken token) =>
+        order(id, ends, new(deadline: DateTime.UtcNow + CallTimeout, cancellationToken: token));
+
     /// <returns>Null if the freeze has reached that state, or else the reason.</returns>
     private async Task<string?> AwaitAsync(FreezeState wanted, CancellationToken token)
     {
@@ -40,7 +51,7 @@ internal sealed class Freeze(Func<long, bool, CallOptions, Task<FreezeReport?>> 
         {
             for (long start = time.GetTimestamp(); time.GetElapsedTime(start) < AnswerTimeout; await Task.Delay(Poll, time, token))
             {
-                switch (await order(id, wanted == FreezeState.Held, new(deadline: DateTime.UtcNow + CallTimeout, cancellationToken: token)))
+                switch (await SendAsync(ends: wanted == FreezeState.Held, token))
                 {
                     case null:
                         return $"{server} is not upgraded yet";

@@ -18,7 +18,7 @@ public sealed partial class SnapshotReconciler
         TakeAsync(orders, cut => cut(), token);
 
     /// <inheritdoc cref="TakeAsync(IReadOnlyList{SnapshotOrder}, CancellationToken)"/>
-    /// <param name="around">Runs the cut, once all volumes have admitted it. If it throws afterwards, the attempt is discarded.</param>
+    /// <param name="around">Runs the cut, once all copies have prepared it. If it throws, the attempt is discarded.</param>
     public static async Task<IReadOnlyList<SnapshotIdentity>> TakeAsync(
         IReadOnlyList<SnapshotOrder> orders, Func<Func<Task>, Task> around, CancellationToken token)
     {
@@ -52,10 +52,10 @@ public sealed partial class SnapshotReconciler
         try
         {
             SnapshotIdentity[] taken = [];
+            long time = attempts.Max(attempt => attempt.EarliestTime);
+            await Task.WhenAll(attempts.Select(attempt => attempt.PrepareAsync(time, token)));
             await around(async () =>
             {
-                long time = attempts.Max(attempt => attempt.EarliestTime);
-                await Task.WhenAll(attempts.Select(attempt => attempt.PrepareAsync(time, token)));
                 await Task.WhenAll(attempts.Select(attempt => attempt.SwitchAsync(hold: attempts.Length > 1, token)));
                 taken = await Task.WhenAll(attempts.Select(attempt => attempt.CompleteAsync(token)));
             });

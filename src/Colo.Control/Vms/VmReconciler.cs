@@ -113,7 +113,9 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             Image = host.Image,
             MacSeed = vm.MacSeed,
             Obstacle = vm.Metadata.Annotations?.GetValueOrDefault(ProtectedVirtualMachine.RevertAnnotation) is { } snapshot
-                ? new(VmStatusReason.Reverting, $"it is being reverted. To complete that, run `vm revert {Printable.Of(snapshot, 63)}`")
+                ? new(
+                    VmStatusReason.Reverting,
+                    $"it is being reverted. Run `vm revert {Printable.Of(snapshot, 63)}` to complete that, or name another snapshot")
                 : host.ObstacleTo(vm.Spec),
             AcceptsVms = host.AcceptsVms,
             TryReserveMigration = () => host.TryReserveMigration(record.Primary!.Node),

@@ -143,6 +143,10 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
         SendAsync(HttpMethod.Patch, Type.ObjectPath(key, subresource),
             Json(patch, "application/json-patch+json", isConditional: patch.Any(NamesVersion)), token);
 
+    /// <summary>Runs the validation and the admission of a JSON patch, and stores nothing.</summary>
+    public Task<Resource<T>> DryRunAsync(ObjectKey key, JsonArray patch, CancellationToken token) => SendAsync(
+        HttpMethod.Patch, Type.ObjectPath(key, null) + "?dryRun=All", Json(patch, "application/json-patch+json"), token);
+
     public Task<bool> DeleteAsync(ObjectKey key, string? uid, CancellationToken token) => DeleteAsync(key, uid, null, token);
 
     /// <summary>Deletes without a grace period. A pod is then removed without the consent of its kubelet.</summary>

@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Text;
 using Colo.Blocks;
 using Colo.Nbd.Server;
+using Colo.Nbd.Transmission;
 using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Handshake;
@@ -59,7 +60,8 @@ internal static class InfoReplies
         uint preferred =
             (uint)Math.Max(capabilities.PreferredBlockBytes, Math.Max(AssumedMinimumBlockBytes, capabilities.MinimumBlockBytes));
         BinaryPrimitives.WriteUInt32BigEndian(data.AsSpan(6), preferred);
-        BinaryPrimitives.WriteUInt32BigEndian(data.AsSpan(10), NbdLimits.MaxPayloadBytes);
+        int maximum = export.WantsSmallRequests ? ExportMemory.SmallRequestBytes : NbdLimits.MaxPayloadBytes;
+        BinaryPrimitives.WriteUInt32BigEndian(data.AsSpan(10), (uint)maximum);
         return data;
     }
 

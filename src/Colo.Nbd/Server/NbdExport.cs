@@ -134,6 +134,9 @@ public sealed class NbdExport
     /// <summary>A logical clock. Each connection draws a number when it enters, and another at its first change.</summary>
     internal long Entries => Volatile.Read(ref entries);
 
+    /// <summary>Advises clients to send only requests that never wait for the memory of another connection.</summary>
+    public bool WantsSmallRequests { get; init; }
+
     internal ExportMemory Memory => Budget.Memory;
 
     internal bool IsClosed

@@ -128,14 +128,15 @@ internal static class SchedulePlanner
     ];
 
     /// <summary>
-    /// The rules apply separately to the snapshots of volumes that have left the series. A former group keeps only its newest, because
-    /// it takes room on the volumes that have stayed.
+    /// The rules apply separately to the snapshots of volumes that have left the series. A former group or set of disks keeps only its
+    /// newest, because it takes room on the volumes that have stayed.
     /// </summary>
     private static IEnumerable<ScheduledSnapshot> KeptOfSeries(ScheduledSnapshot[] newestFirst, ScheduleInput input)
     {
         string[] present = [.. VolumesOf(newestFirst[0])];
         return newestFirst.GroupBy(s => VolumesOf(s).Except(present, StringComparer.Ordinal).Any() ? s.Volumes : null)
-            .SelectMany(same => same is { Key: not null } && same.First().Series == GroupSeries
+            .SelectMany(same => same.Key is not null
+                && (same.First().Series == GroupSeries || VolumesOf(same.First()).Any(present.Contains))
                 ? same.Where(s => s.IsReady).Take(1)
                 : Kept([.. same], input));
 

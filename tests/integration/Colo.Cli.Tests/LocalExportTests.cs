@@ -33,7 +33,8 @@ public sealed class LocalExportTests
             File.GetUnixFileMode(socket).ShouldBe(UnixFileMode.UserRead | UnixFileMode.UserWrite);
             (await Tool.RunAsync("qemu-io", "-r", "-f", "raw", "-c", "read -P 0 0 1M", "-c", "read -P 1 1M 2M", uri)).EnsureSuccess()
                 .ShouldNotContain("failed");
-            (await Tool.RunAsync("nbdinfo", "--is", "read-only", uri)).EnsureSuccess();
+            (await Tool.RunAsync("nbdinfo", uri)).EnsureSuccess()
+                .ShouldMatch($"(?s)is_read_only: true.*block_size_maximum: {(name == "disk" ? 32 << 20 : 1 << 20)}");
             (await Tool.RunAsync("/bin/kill", "-TERM", $"{export.Pid}")).EnsureSuccess();
             (await export.WaitAsync()).EnsureSuccess();
             Path.Exists(socket).ShouldBeFalse();

@@ -31,7 +31,7 @@ public sealed class LocalVmSnapshotTests
 
             (await TryAsync(first, "vm", "restore", "monday")).Error.ShouldContain("a VM 'shop' exists already");
             await LocalAsync(first, "vm", "clone", "monday", "copy");
-            await LocalAsync(first, "vm", "clone", "monday", "copy");
+            (await TryAsync(first, "vm", "clone", "monday", "copy")).Error.ShouldContain("a VM 'copy' exists already");
             (await VmAsync(first, "copy")).MacSeed.ShouldNotBe(seed);
             await GuestAsync(first, "copy", "read -P 1");
 
@@ -67,6 +67,11 @@ public sealed class LocalVmSnapshotTests
         long token = vm.Status.Record.Primary!.Token;
 
         (await vm.RunAsync("vm", "snapshot", "--name=monday")).ShouldContain("crash-consistent, because the guest was not frozen");
+
+        // The timeout interrupts the revert after its first step.
+        await Should.ThrowAsync<InvalidOperationException>(() => vm.RunAsync("vm", "revert", "monday", "--timeout=1ms"));
+        await vm.UntilAsync(status => status.Phase == VmPhase.Stopped, "the VM has stopped");
+        vm.Status.Conditions.ShouldContain(condition => condition.Type == ConditionType.Bootable && condition.Reason == "Reverting");
         await vm.RunAsync("vm", "revert", "monday");
 
         await vm.UntilAsync(status => status.Record.Primary?.Token > token, "the VM has booted again");

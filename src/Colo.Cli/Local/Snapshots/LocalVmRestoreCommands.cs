@@ -42,17 +42,16 @@ internal static class LocalVmRestoreCommands
 
         ReplicatedVolume[] volumes = [.. VmRestoreCommands.VolumesOf(vm, snapshot)];
         LocalState? state = LocalState.Load(layout);
-        bool isRepeated = state is not null && IsRepeated(state, vm, snapshot.Name);
+        bool isRepeated = state is not null && IsRepeated(layout, state, vm);
         await UpCommand.ApplyAsync(
             layout, isRepeated ? new([], []) : new(volumes, [vm]) { Secrets = secrets }, foreground: false, restart: false, token);
 
         await Task.WhenAll(volumes.Zip(snapshot.Disks, (volume, disk) => FillAsync(volume.Metadata.Name, disk.Row)));
         Console.WriteLine($"{vm.Metadata.Name} is {(isClone ? "cloned" : "restored")} from {snapshot.Name}"
             + (parsed.GetValue(VmRestoreCommands.Start) ? "" : $". Boot it with `coloctl local vm start {vm.Metadata.Name}`"));
-        if (parsed.GetValue(VmRestoreCommands.Start))
-        {
-            await LocalVmSnapshotCommands.PowerAsync(layout, vm.Metadata.Name, runs: true, parsed.GetValue(Timeout), token);
-        }
+        await LocalVmSnapshotCommands.PowerAsync(
+            layout, vm.Metadata.Name, parsed.GetValue(VmRestoreCommands.Start), new() { [VmRestoreCommands.SourceAnnotation] = null },
+            parsed.GetValue(Timeout), token);
 
         Task FillAsync(string name, SnapshotRow source) => backups is null
             ? new FillWatch(name, async t => await LocalSnapshotCommands.StatusAsync(layout, name, t))
@@ -61,12 +60,12 @@ internal static class LocalVmRestoreCommands
     }
 
     /// <summary>True if an earlier run has created the VM. Throws if anything else has its names or its addresses.</summary>
-    private static bool IsRepeated(LocalState state, ProtectedVirtualMachine vm, string snapshot)
+    private static bool IsRepeated(LocalLayout layout, LocalState state, ProtectedVirtualMachine vm)
     {
         const string Advice = "exists already. Choose another name, or use `coloctl local vm revert`";
-        if (state.Vms.FirstOrDefault(known => known.Name == vm.Metadata.Name) is { Manifest.Metadata: var found })
+        if (state.Vms.FirstOrDefault(known => known.Name == vm.Metadata.Name) is { } found)
         {
-            return found.Annotations?.GetValueOrDefault(VmRestoreCommands.SourceAnnotation) == snapshot
+            return VmRestoreCommands.IsUnfinished(found.Manifest with { Status = new() { Record = found.LoadRecord(layout) } }, vm)
                 ? true
                 : throw new CommandException(ExitCode.Usage, $"a VM '{found.Name}' {Advice}");
         }

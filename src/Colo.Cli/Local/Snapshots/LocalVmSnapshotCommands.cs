@@ -63,10 +63,11 @@ internal static class LocalVmSnapshotCommands
             ]);
     }
 
-    public static async Task PowerAsync(LocalLayout layout, string vm, bool runs, TimeSpan timeout, CancellationToken token)
+    public static async Task PowerAsync(
+        LocalLayout layout, string vm, bool runs, Dictionary<string, string?> annotations, TimeSpan timeout, CancellationToken token)
     {
         await UntilLoopAnswersAsync(layout, token);
-        await VmCommands.SendAsync(layout, new(runs ? "vm-start" : "vm-stop", vm), token);
+        await VmCommands.SendAsync(layout, new(runs ? "vm-start" : "vm-stop", vm) { Annotations = annotations }, token);
         await VmCommands.WaitAsync(layout, vm, VmCommands.IsAsSpecified, timeout, token);
     }
 
@@ -84,11 +85,29 @@ internal static class LocalVmSnapshotCommands
         wanted = wanted with { Spec = wanted.Spec with { Disks = disks } };
         VmSnapshot.RequireUnusedMacs(wanted, all);
         UpCommand.Check(layout, new([], [wanted]));
+        LocalVolume[] volumes = [.. LocalState.LoadRequired(layout).Volumes.Where(volume => wanted.VolumeNames().Contains(volume.Name))];
+        (bool ran, bool hasBegun, long before) = (VmRevertCommand.Ran(now), VmRevertCommand.IsReverting(now), Rounds());
+        IReadOnlyList<ReplicatedVolumeSnapshot> listed =
+            hasBegun ? [] : (await new SnapshotRequest(SnapshotVerb.List).SendAsync(layout, Timeout, token)).Listed;
+        Array.ForEach(volumes, volume => VmRevertCommand.RequireRoomForOneMore(volume.Manifest, listed));
 
-        await PowerAsync(layout, now.Metadata.Name, runs: false, timeout, token);
-        await LocalSnapshotCommands.RevertAsync(layout, snapshot.Name, timeout, token);
+        await PowerAsync(layout, now.Metadata.Name, runs: false, VmRevertCommand.Guard(snapshot.Name, ran), timeout, token);
+        try
+        {
+            await LocalSnapshotCommands.RevertAsync(layout, snapshot.Name, timeout, token);
+        }
+        catch (CommandException e) when (e.Code == ExitCode.Failed && !hasBegun && Rounds() == before)
+        {
+            await FinishAsync();
+            throw;
+        }
+
         await UpCommand.ApplyAsync(layout, new([], [wanted]), foreground: false, restart: false, token);
         Console.WriteLine($"{now.Metadata.Name} is reverted to {snapshot.Name}");
-        await PowerAsync(layout, now.Metadata.Name, now.Spec.Running, timeout, token);
+        await FinishAsync();
+
+        Task FinishAsync() => PowerAsync(layout, now.Metadata.Name, ran, VmRevertCommand.Guard(null, ran: false), timeout, token);
+
+        long Rounds() => volumes.Sum(volume => SnapshotLoop.RecordOf(layout, volume.Uid).Read()?.Fill?.Round ?? 0);
     }
 }

@@ -41,7 +41,7 @@ public sealed class VmBackupTests(KubeCluster cluster) : Scenario(cluster)
 
         await vm.SqlAsync("DROP TABLE confirmed");
         await Poll.UntilAsync("the schedule's backup is complete", MissingBackupsAsync, 3 * Poll.StepTimeout);
-        await ReadsFilesAsync(target, "monday");
+        await ReadsFilesAsync(target, "monday-root", "monday-data");
         await RunAsync(target, "Revert");
         await HasRowsAsync();
         (await RefusalAsync("restore", "monday")).ShouldContain("a VM 'shop' exists already");
@@ -55,10 +55,10 @@ public sealed class VmBackupTests(KubeCluster cluster) : Scenario(cluster)
         (await vm.RunAsync(Mac)).ShouldBe(mac);
         (await vm.RunAsync("sudo dmesg")).ShouldNotContain("recovery complete", customMessage: "a frozen filesystem is clean");
 
-        JsonNode imported = (await Cluster.Kubectl.JsonAsync("get", "replicatedvolumesnapshots"))["items"]!.AsArray()
-            .Single(member => (string?)member!["status"]!["size"] == "256Mi")!;
-        await ReadsFilesAsync(target, (string)imported["spec"]!["group"]!);
-        await target.ResticAsync("Restore the disk", (string)imported["spec"]!["backup"]!);
+        JsonArray imported = (await Cluster.Kubectl.JsonAsync("get", "replicatedvolumesnapshots"))["items"]!.AsArray();
+        (string data, string root) = ((string)imported[0]!["metadata"]!["name"]!, (string)imported[1]!["metadata"]!["name"]!);
+        await ReadsFilesAsync(target, root, data);
+        await target.ResticAsync("Restore the disk", (string)imported[0]!["spec"]!["backup"]!);
         (await Tool.RunAsync("e2fsck", "-fn", Path.Combine(target.Restored, "disk.raw"))).EnsureSuccess().ShouldContain("data: ");
 
         async Task HasRowsAsync() =>
@@ -140,25 +140,27 @@ public sealed class VmBackupTests(KubeCluster cluster) : Scenario(cluster)
     }
 
     /// <summary>Runs the commands of read-a-file-from-a-snapshot.md.</summary>
-    private static async Task ReadsFilesAsync(BackupTarget target, string group)
+    private static async Task ReadsFilesAsync(BackupTarget target, string root, string data)
     {
         using TempDirectory folder = new();
-        long start = Stopwatch.GetTimestamp();
-        await using RunningTool export = RunningTool.Start(
-            ClusterSettings.Plugin, ["--kubeconfig", ClusterSettings.Kubeconfig, "snapshot", "export", group]);
-        await Eventually.TrueAsync(() => export.Error.EndsWith('\n'), "the export listens");
-        export.Error.ShouldContain("read-only");
-
-        await CopyAsync("Read a file of a VM", "root.sock", "/etc/hostname");
-        await CopyAsync("Read a file of a claim", "data.sock", "/tables");
+        await CopyAsync("Read a file of a VM", root, "/etc/hostname");
+        await CopyAsync("Read a file of a claim", data, "/tables");
 
         (await File.ReadAllTextAsync(folder.File("hostname"))).Trim().ShouldBe(Name);
         Directory.GetFiles(folder.File("tables"), "*", SearchOption.AllDirectories).ShouldNotBeEmpty();
-        Measurements.Add($"two copies from {group}", Stopwatch.GetElapsedTime(start));
 
-        Task CopyAsync(string heading, string socket, string file) => target.RunAsync(
-            "read-a-file-from-a-snapshot.md", heading, $"FILE={file}", $"FOLDER={folder.Path}",
-            $"SOCKET={export.Output.Split('\n').Single(line => line.EndsWith(socket, StringComparison.Ordinal)).Split('=')[^1]}");
+        async Task CopyAsync(string heading, string snapshot, string file)
+        {
+            long start = Stopwatch.GetTimestamp();
+            await using RunningTool export = RunningTool.Start(
+                ClusterSettings.Plugin,
+                ["--kubeconfig", ClusterSettings.Kubeconfig, "snapshot", "export", snapshot, "--socket-directory", folder.Path]);
+            await Eventually.TrueAsync(() => export.Error.EndsWith('\n'), "the export listens");
+            export.Error.ShouldContain("read-only");
+            await target.RunAsync(
+                "read-a-file-from-a-snapshot.md", heading, $"FILE={file}", $"FOLDER={folder.Path}", $"SOCKET={folder.File(snapshot)}.sock");
+            Measurements.Add($"{file} from {snapshot}", Stopwatch.GetElapsedTime(start));
+        }
     }
 
     private static async Task<string> SucceedsAsync(params string[] arguments)

@@ -29,7 +29,14 @@ public sealed class VmBackupTests(KubeApiServerFixture kube) : BackupClusterTest
         await HasDataAsync("shop-root", "v");
 
         (await ColoAsync("vm", "restore", "monday")).Error.ShouldContain("a VM 'shop' exists already");
+        (await ColoAsync("vm", "snapshot", "shop", "--name=monday", $"--backup-target={Target}")).Error.ShouldContain("exists already");
         (await ColoAsync("vm", "clone", "monday", "copy")).EnsureSuccess();
+        (await ColoAsync("vm", "clone", "monday", "copy")).Error.ShouldContain("a VM 'copy' exists already");
+
+        // This is the state after an interruption.
+        string? id = (await Snapshots.GetAsync("monday-root")).Status!.Id;
+        await KubectlAsync("annotate", "pvm/copy", $"colo.dev/restoring=clone monday {id}");
+        (await ColoAsync("vm", "restore", "monday", "--name=copy")).Error.ShouldContain("a VM 'copy' exists already");
         (await ColoAsync("vm", "clone", "monday", "copy")).EnsureSuccess();
         (await VmAsync("copy")).MacSeed.ShouldNotBe(seed);
         await HasDataAsync("copy-root", "copy-data");
@@ -56,6 +63,27 @@ public sealed class VmBackupTests(KubeApiServerFixture kube) : BackupClusterTest
 
         await Eventually.TrueAsync(
             async () => !(await KubectlAsync("get", "pvm,rvol", "-o=name")).Contains("copy", StringComparison.Ordinal), "nothing is left");
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_refused_revert_changes_no_disk_and_leaves_the_VM_bootable()
+    {
+        await CreateVmAsync();
+        (await ColoAsync("vm", "snapshot", "shop", "--name=monday")).EnsureSuccess();
+        await Snapshots.GuestAsync("shop-root", "write -P 9 0 1M");
+        await Snapshots.PatchVolumeAsync("v", "{'spec': {'snapshots': {'maxCount': 1}}}");
+        (await ColoAsync("vm", "revert", "monday")).Error.ShouldContain("the present content of v cannot be saved first");
+
+        // Only the operator finds that no further object fits.
+        await Snapshots.PatchVolumeAsync("v", "{'spec': {'snapshots': {'maxCount': 2}}}");
+        await KubectlAsync("create", "quota", "full", "--hard=count/replicatedvolumesnapshots.colo.dev=2");
+        const string Count = """{"count/replicatedvolumesnapshots.colo.dev": "2"}""";
+        string status = $$"""{"status": {"hard": {{Count}}, "used": {{Count}} } }""";
+        await KubectlAsync("patch", "quota/full", "--subresource=status", "--type=merge", "-p", status);
+        (await ColoAsync("vm", "revert", "monday")).Error.ShouldContain("exceeded quota");
+
+        (await VmAsync("shop")).Metadata.Annotations!.Keys.ShouldNotContain(ProtectedVirtualMachine.RevertAnnotation);
+        await Snapshots.GuestAsync("shop-root", "read -P 9 0 1M");
     }
 
     [Fact, Trait("Run", "rare")]

@@ -87,12 +87,13 @@ public sealed class SchedulePlannerTests
         SchedulePlanner.Expired(Input(new() { Last = 1 }, Ready(0), Ready(1), Ready(2) with { Volumes = "former" })).ShouldBe([Ready(1)]);
 
     [Theory]
-    [InlineData("a,b,c")]
-    [InlineData("a,c")]
-    public void A_group_that_changes_its_claims_does_not_keep_a_second_set_of_snapshots(string present) =>
+    [InlineData("", "a,b,c")]
+    [InlineData("", "a,c")]
+    [InlineData("vm", "a")]
+    public void A_group_or_VM_that_changes_its_volumes_does_not_keep_a_second_set_of_snapshots(string series, string present) =>
         SchedulePlanner.Expired(Input(
             new() { Last = 2 },
-            [.. Enumerable.Range(0, 4).Select(age => Ready(age) with { Series = "", Volumes = age == 0 ? present : "a,b" })]))
+            [.. Enumerable.Range(0, 4).Select(age => Ready(age) with { Series = series, Volumes = age == 0 ? present : "a,b" })]))
             .Select(s => s.Name).ShouldBe(["2", "3"]);
 
     [Fact]
