@@ -26,6 +26,6 @@ spec:
     nodePlacement: {nodeSelector: {kubernetes.io/hostname: node3}}
   configuration:
     imagePullPolicy: IfNotPresent
-    developerConfiguration: {useEmulation: true, featureGates: [HotplugVolumes]}
+    developerConfiguration: {useEmulation: true, featureGates: [HotplugVolumes, Snapshot]}
 YAML
 is_available 10m || { api -n kubevirt get pods -o wide >&2; die "KubeVirt did not become available"; }

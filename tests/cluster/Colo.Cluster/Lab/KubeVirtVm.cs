@@ -19,7 +19,9 @@ internal sealed class KubeVirtVm(KubeCluster cluster) : IAsyncDisposable
     private readonly string name = $"vm-{Guid.NewGuid().ToString("N")[..8]}";
     private readonly ImageServer images = new(IPAddress.Parse("10.88.0.1"));
     private readonly List<KubeVirtWriter> writers = [];
+    private readonly List<string> snapshotObjects = [];
     private Claim[] claims = [];
+    private Claim[] restoredClaims = [];
     private string instanceUid = "";
     private string? bootId;
 
@@ -27,6 +29,9 @@ internal sealed class KubeVirtVm(KubeCluster cluster) : IAsyncDisposable
     public static string? Folder => Environment.GetEnvironmentVariable("COLO_KUBEVIRT");
 
     public Node Node { get; private set; } = null!;
+
+    /// <summary>The writer that started last.</summary>
+    public KubeVirtWriter Writer => writers[^1];
 
     /// <summary>Returns when the guest stores records and its volumes are Protected.</summary>
     public async Task StartAsync(bool hotplugsData = false)
@@ -83,6 +88,50 @@ internal sealed class KubeVirtVm(KubeCluster cluster) : IAsyncDisposable
         await WaitProtectedAsync();
     }
 
+    /// <summary>Applies the page's VirtualMachineSnapshot. Returns its included volumes when it is ready.</summary>
+    public async Task<string[]> SnapshotAsync()
+    {
+        await WaitAsync($"vm/{name}", "{.status.volumeSnapshotStatuses[*].enabled}", enabled => enabled == "true true");
+        long start = Stopwatch.GetTimestamp();
+        string snapshot = await CreateAsync("VirtualMachineSnapshot");
+        await WaitAsync(snapshot, "{.status.readyToUse} {.status.error.message}", ready => ready == "true");
+        Measurements.Add("snapshot ready after", Stopwatch.GetElapsedTime(start));
+        return await WordsAsync(snapshot, "{.status.snapshotVolumes.includedVolumes[*]}");
+    }
+
+    /// <summary>Stops the VM and applies the page's VirtualMachineRestore. Returns when the guest writes to new volumes.</summary>
+    public async Task RestoreAsync()
+    {
+        await SetRunStrategyAsync("Halted");
+        await Poll.UntilAsync("the VM has stopped", async () =>
+            (await cluster.Kubectl.OutputAsync("get", "vmi", name, "--ignore-not-found", "-o", "name")).Trim() is { Length: > 0 } instance
+                ? instance : null);
+
+        long start = Stopwatch.GetTimestamp();
+        string restore = await CreateAsync("VirtualMachineRestore");
+        string[] restored = (await WaitAsync(restore, "{.status.restores[*].persistentVolumeClaim}", names => names.Length > 0)).Split(' ');
+        restoredClaims = [.. restored.Select(claim => new Claim(cluster, claim))];
+        await WaitAsync(restore, "{.status.complete} {.status.conditions[*].reason}", now => now.Split(' ')[0] == "true");
+        Measurements.Add("restore complete after", Stopwatch.GetElapsedTime(start));
+        restored.Intersect(claims.Select(claim => claim.Name)).ShouldBeEmpty();
+        (await WordsAsync($"vm/{name}", "{.spec.template.spec.volumes[*].persistentVolumeClaim.claimName}"))
+            .ShouldBe(restored, ignoreOrder: true);
+        (await cluster.Kubectl.OutputAsync(["get", "pvc", .. restored, "-o", "jsonpath={..ownerReferences}"])).Trim().ShouldBeEmpty();
+
+        await SetRunStrategyAsync("Always");
+        await WaitForNewInstanceAsync();
+        await ConnectAsync("answers after", start);
+        await WaitProtectedAsync();
+    }
+
+    /// <summary>Starts another writer on the VM's current pod. Returns when the guest has stored some of its records.</summary>
+    public async Task<KubeVirtWriter> AddWriterAsync()
+    {
+        KubeVirtWriter writer = await NewWriterAsync();
+        await writer.StartAsync();
+        return writer;
+    }
+
     /// <summary>The phases of the VM's virt-launcher pods on a node.</summary>
     public async Task<string[]> LaunchersOnAsync(Node node) => (await cluster.Kubectl.OutputAsync(
         "get", "pods", "-l", $"kubevirt.io/created-by={instanceUid}", "--field-selector", $"spec.nodeName={node.Name}",
@@ -97,11 +146,18 @@ internal sealed class KubeVirtVm(KubeCluster cluster) : IAsyncDisposable
         await images.DisposeAsync();
         if (claims.Length > 0)
         {
-            await cluster.Kubectl.OutputAsync(
-                ["delete", "--wait=false", "--ignore-not-found", $"vm/{name}", .. claims.Select(claim => $"imagesource/{claim.Name}")]);
-            await Task.WhenAll(claims.Select(claim => claim.DisposeAsync().AsTask()));
+            // A volume outlives its claim while it has snapshots, so the claims' check for leftovers covers the snapshots too.
+            string[] objects = [.. snapshotObjects, $"vm/{name}", .. claims.Select(claim => $"imagesource/{claim.Name}")];
+            await cluster.Kubectl.OutputAsync(["delete", "--wait=false", "--ignore-not-found", .. objects]);
+            await Task.WhenAll(claims.Concat(restoredClaims).Select(claim => claim.DisposeAsync().AsTask()));
         }
     }
+
+    /// <summary>The YAML block of docs/kubevirt.md that has an object of this kind.</summary>
+    private static async Task<string> ManifestAsync(string kind) =>
+        (await File.ReadAllTextAsync(Path.Combine(Built.Repository, "docs", "kubevirt.md")))
+            .Split("```yaml\n")[1..].Select(rest => rest.Split("```")[0])
+            .Single(block => block.Contains($"\nkind: {kind}\n", StringComparison.Ordinal));
 
     private async Task ApplyAsync(bool hotplugsData)
     {
@@ -110,8 +166,7 @@ internal sealed class KubeVirtVm(KubeCluster cluster) : IAsyncDisposable
         (await Tool.RunAsync(
             "env", "GUEST_ADDRESS=10.0.2.2/24", "GUEST_ARGUMENTS=gateway=10.0.2.1 hotplug=1",
             Path.Combine(Built.Repository, "eng", "vm-guest", "make.sh"), files.Path)).EnsureSuccess();
-        string page = await File.ReadAllTextAsync(Path.Combine(Built.Repository, "docs", "kubevirt.md"));
-        string[] documents = page.Split("```yaml\n")[1].Split("```")[0].Split("---\n");
+        string[] documents = (await ManifestAsync("VirtualMachine")).Split("---\n");
         claims = [new(cluster, $"{name}-root"), new(cluster, $"{name}-data")];
         foreach ((Claim claim, string image) in claims.Zip(["boot.img", "data.img"]))
         {
@@ -141,6 +196,18 @@ internal sealed class KubeVirtVm(KubeCluster cluster) : IAsyncDisposable
         await cluster.Kubectl.ApplyAsync(vm.ToJsonString());
     }
 
+    /// <returns>The new object as TYPE/NAME.</returns>
+    private async Task<string> CreateAsync(string kind)
+    {
+        string manifest = (await ManifestAsync(kind)).Replace("erp", name, StringComparison.Ordinal);
+        string created = (await cluster.Kubectl.RunWithInputAsync(manifest, "create", "-o", "name", "-f", "-")).EnsureSuccess().Trim();
+        snapshotObjects.Add(created);
+        return created;
+    }
+
+    private Task<string> SetRunStrategyAsync(string strategy) =>
+        cluster.Kubectl.OutputAsync("patch", "vm", name, "--type=merge", "-p", $$"""{"spec": {"runStrategy": "{{strategy}}"} }""");
+
     private async Task WaitForNewInstanceAsync() => instanceUid = (await WaitAsync(
         $"vmi/{name}", "{.metadata.uid} {.status.phase}", now => now.Split(' ') is [var uid, "Running"] && uid != instanceUid))
         .Split(' ')[0];
@@ -148,19 +215,11 @@ internal sealed class KubeVirtVm(KubeCluster cluster) : IAsyncDisposable
     /// <summary>Connects to the VM's current pod, starts writing, and verifies all earlier records.</summary>
     private async Task ContinueAsync(string measurement, long start)
     {
-        Node = cluster.NodeOf(await WaitAsync($"vmi/{name}", "{.status.nodeName}", node => node.Length > 0));
-        KubeVirtWriter writer = new((await cluster.Kubectl.OutputAsync(
-            "get", "pods", "-l", $"kubevirt.io/created-by={instanceUid}", "-o", "jsonpath={.items[0].status.podIP}",
-            "--field-selector", $"spec.nodeName={Node.Name},status.phase=Running")).Trim());
         KubeVirtWriter[] earlier = [.. writers];
-        writers.Add(writer);
-        await Poll.UntilAsync(
-            "the guest answers", async () => (bootId = await writer.AskAsync("boot")) is null ? "silence" : null, StepTimeout);
-        Measurements.Add(measurement, Stopwatch.GetElapsedTime(start));
-        await writer.StartAsync();
+        await ConnectAsync(measurement, start);
         foreach (KubeVirtWriter former in earlier)
         {
-            await former.VerifyAsync(writer);
+            await former.VerifyAsync(Writer);
         }
 
         if (earlier.Length > 0)
@@ -169,7 +228,28 @@ internal sealed class KubeVirtVm(KubeCluster cluster) : IAsyncDisposable
         }
     }
 
-    private Task WaitProtectedAsync() => Task.WhenAll(claims.Select(claim => claim.WaitBoundAsync()));
+    private async Task ConnectAsync(string measurement, long start)
+    {
+        Node = cluster.NodeOf(await WaitAsync($"vmi/{name}", "{.status.nodeName}", node => node.Length > 0));
+        KubeVirtWriter writer = await NewWriterAsync();
+        await Poll.UntilAsync(
+            "the guest answers", async () => (bootId = await writer.AskAsync("boot")) is null ? "silence" : null, StepTimeout);
+        Measurements.Add(measurement, Stopwatch.GetElapsedTime(start));
+        await writer.StartAsync();
+    }
+
+    private async Task<KubeVirtWriter> NewWriterAsync()
+    {
+        writers.Add(new((await cluster.Kubectl.OutputAsync(
+            "get", "pods", "-l", $"kubevirt.io/created-by={instanceUid}", "-o", "jsonpath={.items[0].status.podIP}",
+            "--field-selector", $"spec.nodeName={Node.Name},status.phase=Running")).Trim()));
+        return Writer;
+    }
+
+    private Task WaitProtectedAsync() => Task.WhenAll(claims.Concat(restoredClaims).Select(claim => claim.WaitBoundAsync()));
+
+    private async Task<string[]> WordsAsync(string resource, string fields) =>
+        (await cluster.Kubectl.OutputAsync("get", resource, "-o", $"jsonpath={fields}")).Trim().Split(' ');
 
     private async Task<string> WaitAsync(string resource, string fields, Func<string, bool> holds)
     {

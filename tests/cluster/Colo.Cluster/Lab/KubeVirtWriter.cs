@@ -53,9 +53,12 @@ internal sealed class KubeVirtWriter(string address) : IAsyncDisposable
     public async Task VerifyAsync(KubeVirtWriter successor)
     {
         await DisposeAsync();
-        string stored = (await successor.AskAsync($"check {file}")).ShouldNotBeNull();
-        int.Parse(stored, CultureInfo.InvariantCulture).ShouldBeInRange(Acknowledged, Acknowledged + 1);
+        (await CountStoredAsync(successor)).ShouldBeInRange(Acknowledged, Acknowledged + 1);
     }
+
+    /// <summary>Counts this writer's records on the successor's disk. Returns null if their file does not exist.</summary>
+    public async Task<int?> FindStoredAsync(KubeVirtWriter successor) =>
+        (await successor.AskAsync("run ls /data")).ShouldNotBeNull().Split(' ').Contains(file) ? await CountStoredAsync(successor) : null;
 
     public async ValueTask DisposeAsync()
     {
@@ -68,6 +71,9 @@ internal sealed class KubeVirtWriter(string address) : IAsyncDisposable
         await reader.BaseStream.WriteAsync(Encoding.ASCII.GetBytes(line + "\n"), token);
         return await reader.ReadLineAsync(token);
     }
+
+    private async Task<int> CountStoredAsync(KubeVirtWriter successor) =>
+        int.Parse((await successor.AskAsync($"check {file}")).ShouldNotBeNull(), CultureInfo.InvariantCulture);
 
     private async Task SendAsync()
     {

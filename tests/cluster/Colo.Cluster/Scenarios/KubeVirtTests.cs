@@ -9,8 +9,11 @@ public sealed class KubeVirtTests(KubeCluster cluster) : Scenario(cluster), IAsy
     private const string Reason = "run make e2e-kubevirt";
 
     private readonly KubeVirtVm vm = new(cluster);
+    private readonly SnapshotController snapshotController = new(cluster);
 
     public static bool HasKubeVirt => KubeVirtVm.Folder is not null;
+
+    public static bool HasSnapshots => HasKubeVirt && SnapshotController.IsAvailable;
 
     [Fact(Skip = Reason, SkipUnless = nameof(HasKubeVirt))]
     public async Task KubeVirt_boots_and_migrates()
@@ -52,9 +55,33 @@ public sealed class KubeVirtTests(KubeCluster cluster) : Scenario(cluster), IAsy
         await vm.RestartsAfterAsync(async () => (await Tool.RunAsync("/bin/kill", ["-KILL", .. processes])).EnsureSuccess());
     }
 
-    /// <summary>Repairs the nodes first, because deleting a volume needs its agents.</summary>
+    [Fact(Skip = Reason + " with COLO_SNAPSHOTTER", SkipUnless = nameof(HasSnapshots))]
+    public async Task KubeVirt_restores_a_snapshot_taken_under_writes()
+    {
+        // The chart creates its VolumeSnapshotClass only if the CRDs exist.
+        await snapshotController.InstallAsync();
+        await Cluster.SetValueAsync("csi.snapshotClass.create=true");
+        await vm.StartAsync();
+
+        KubeVirtWriter early = vm.Writer;
+        int before = early.Acknowledged;
+        (await vm.SnapshotAsync()).ShouldBe(["root", "data"], ignoreOrder: true);
+        int after = early.Acknowledged;
+        KubeVirtWriter late = await vm.AddWriterAsync();
+
+        await vm.RestoreAsync();
+
+        // One record may have been on the disk before its answer arrived.
+        int restored = (await early.FindStoredAsync(vm.Writer)).ShouldNotBeNull();
+        restored.ShouldBeInRange(before, after + 1);
+        (await late.FindStoredAsync(vm.Writer)).ShouldBeNull();
+        Measurements.Add(FormattableString.Invariant($"{restored} of {early.Acknowledged} records restored, {before} required"));
+    }
+
+    /// <summary>Repairs the nodes first, because deleting a volume needs its agents. Deleting a snapshot needs the controller.</summary>
     async ValueTask IAsyncDisposable.DisposeAsync()
     {
+        await using (snapshotController)
         await using (vm)
         {
             await DisposeAsync();
