@@ -22,7 +22,7 @@ public static class ExitCode
     public const int NotChecked = 6;
 }
 
-public sealed class CommandException(int code, string message) : Exception(message)
+public sealed class CommandException(int code, string message, Exception? cause = null) : Exception(message, cause)
 {
     public int Code { get; } = code;
 }

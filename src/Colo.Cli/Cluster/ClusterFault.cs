@@ -27,7 +27,7 @@ internal static class ClusterFault
         ApiErrorKind.Unreachable when e.InnerException is OperationCanceledException =>
             new CommandException(ExitCode.NotRunning, $"{Where(cluster)} did not answer within {new Duration(cluster.Timeout)}"),
         ApiErrorKind.Unreachable => new CommandException(ExitCode.NotRunning, $"{Where(cluster)} cannot be reached: {Innermost(e)}"),
-        ApiErrorKind.Forbidden => new CommandException(ExitCode.Failed, $"no access: {AfterForbidden(e.Message)}"),
+        ApiErrorKind.Forbidden => new CommandException(ExitCode.Failed, $"no access: {AfterForbidden(e.Message)}", e),
         ApiErrorKind.Unauthorized => new CommandException(ExitCode.Failed,
             $"{Where(cluster)} does not accept the credentials{(cluster.Context is null ? "" : $" of context '{cluster.Context}'")}"),
         ApiErrorKind.NotFound => new CommandException(ExitCode.NotRunning,

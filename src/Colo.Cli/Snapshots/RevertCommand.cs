@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using Colo.Cli.Cluster;
 using Colo.Contracts;
+using Colo.Kubernetes;
 
 namespace Colo.Cli.Snapshots;
 
@@ -26,7 +27,7 @@ internal static class RevertCommand
         await RevertAsync(parsed, client, await client.NamedAsync(parsed.GetValue(SnapshotOptions.Snapshot)!, token), _ => { }, token);
     }
 
-    /// <param name="mayHaveBegun">Gets true before the first request, and false if the operator refuses that one.</param>
+    /// <param name="mayHaveBegun">Gets true once a request may be stored, and false if the operator refuses the first one.</param>
     public static async Task RevertAsync(
         ParseResult parsed, SnapshotClient client, IReadOnlyList<SnapshotRow> rows, Action<bool> mayHaveBegun, CancellationToken token)
     {
@@ -41,8 +42,17 @@ internal static class RevertCommand
         foreach (SnapshotRow row in rows)
         {
             string time = DateTime.UtcNow.ToString("yyyy-MM-ddTHH:mm:ss.fffZ", CultureInfo.InvariantCulture);
+            try
+            {
+                await client.AnnotateAsync(row, [new(ReplicatedVolumeSnapshot.RevertAnnotation, time)], token);
+            }
+            catch (CommandException e) when (e.InnerException is not ApiException { Kind: ApiErrorKind.Forbidden })
+            {
+                mayHaveBegun(true);
+                throw;
+            }
+
             mayHaveBegun(true);
-            await client.AnnotateAsync(row, [new(ReplicatedVolumeSnapshot.RevertAnnotation, time)], token);
             const string Expiry = "The request expires after a minute";
             RevertStatus answer =
                 (await client.UntilAsync(row, s => s?.LastRevert?.RequestedAt == time, parsed.TimeoutOfRequest(), Expiry, token))!

@@ -134,11 +134,16 @@ internal static class SchedulePlanner
     private static IEnumerable<ScheduledSnapshot> KeptOfSeries(ScheduledSnapshot[] newestFirst, ScheduleInput input)
     {
         string[] present = [.. VolumesOf(newestFirst[0])];
-        return newestFirst.GroupBy(s => VolumesOf(s).Except(present, StringComparer.Ordinal).Any() ? s.Volumes : null)
-            .SelectMany(same => same.Key is not null
+
+        // A run that lacks a volume by mistake never becomes ready, and must not expire the history.
+        bool isReplaced = newestFirst.FirstOrDefault(s => s.IsReady) is { } latest && !HasFormer(latest);
+        return newestFirst.GroupBy(s => HasFormer(s) ? s.Volumes : null)
+            .SelectMany(same => same.Key is not null && isReplaced
                 && (same.First().Series == GroupSeries || VolumesOf(same.First()).Any(present.Contains))
                 ? same.Where(s => s.IsReady).Take(1)
                 : Kept([.. same], input));
+
+        bool HasFormer(ScheduledSnapshot snapshot) => VolumesOf(snapshot).Except(present, StringComparer.Ordinal).Any();
 
         static string[] VolumesOf(ScheduledSnapshot snapshot) => snapshot.Volumes?.Split(',') ?? [];
     }

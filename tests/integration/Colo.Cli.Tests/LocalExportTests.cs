@@ -46,6 +46,7 @@ public sealed class LocalExportTests
     public async Task Guestfish_reads_less_than_2_percent_of_a_backup_of_8_GiB_for_one_file()
     {
         const long DataBytes = 8L << 30;
+        const string Emulated = "LIBGUESTFS_BACKEND_SETTINGS=force_tcg";
         TimeSpan patience = TimeSpan.FromMinutes(15);
         using TempDirectory directory = new();
         string[] store = await CreateStoreAsync(directory);
@@ -72,7 +73,9 @@ public sealed class LocalExportTests
         await using RunningTool export = Start(local, ["backup", "export", "disk", "--from", .. store]);
         string disk = "nbd://?" + (await UriOfAsync(export)).Split('?')[1];
         ToolResult read = await Tool.RunAsync(
-            "guestfish", ["--ro", "--format=raw", "-a", disk, "-m", "/dev/sda", "cat", "/srv/40/small"], patience);
+            "env",
+            [Emulated, "guestfish", "--ro", "--format=raw", "-a", disk, "-m", "/dev/sda", "cat", "/srv/40/small"],
+            patience);
 
         read.EnsureSuccess().Trim().ShouldBe("wanted");
         string pid = (await Tool.RunAsync("pgrep", "-n", "-f", $"colo-backup.* --directory {store[0]}")).EnsureSuccess().Trim();

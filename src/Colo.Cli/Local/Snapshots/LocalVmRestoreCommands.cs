@@ -49,9 +49,10 @@ internal static class LocalVmRestoreCommands
         await Task.WhenAll(volumes.Zip(snapshot.Disks, (volume, disk) => FillAsync(volume.Metadata.Name, disk.Row)));
         Console.WriteLine($"{vm.Metadata.Name} is {(isClone ? "cloned" : "restored")} from {snapshot.Name}"
             + (parsed.GetValue(VmRestoreCommands.Start) ? "" : $". Boot it with `coloctl local vm start {vm.Metadata.Name}`"));
+        bool runs = parsed.GetValue(VmRestoreCommands.Start)
+            || LocalState.LoadRequired(layout).Vms.Any(known => known.Name == vm.Metadata.Name && known.Manifest.Spec.Running);
         await LocalVmSnapshotCommands.PowerAsync(
-            layout, vm.Metadata.Name, parsed.GetValue(VmRestoreCommands.Start), new() { [VmRestoreCommands.SourceAnnotation] = null },
-            parsed.GetValue(Timeout), token);
+            layout, vm.Metadata.Name, runs, new() { [VmRestoreCommands.SourceAnnotation] = null }, parsed.GetValue(Timeout), token);
 
         Task FillAsync(string name, SnapshotRow source) => backups is null
             ? new FillWatch(name, async t => await LocalSnapshotCommands.StatusAsync(layout, name, t))

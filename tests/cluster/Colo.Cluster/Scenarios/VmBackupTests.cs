@@ -91,7 +91,11 @@ public sealed class VmBackupTests(KubeCluster cluster) : Scenario(cluster)
         (await NodeAsync()).ShouldNotBe(node);
 
         // The stopped operators cannot end the freeze, so the secondary takes over a frozen guest.
+        await SucceedsAsync("stop", Name, "--timeout=4m");
+        await SucceedsAsync("protect", Name);
+        await SucceedsAsync("start", Name, "--timeout=4m");
         await SucceedsAsync("protect", Name, "--timeout=4m");
+        await vm.SqlAsync("SELECT 1");
         (await SucceedsAsync("snapshot", Name, "--name=lockstep")).ShouldContain("The guest was frozen");
         (node, operators) = (await NodeAsync(), await OperatorProcesses.FindAsync(Cluster.Nodes));
         string boot = await vm.RunAsync(BootId);
@@ -158,7 +162,8 @@ public sealed class VmBackupTests(KubeCluster cluster) : Scenario(cluster)
             await Eventually.TrueAsync(() => export.Error.EndsWith('\n'), "the export listens");
             export.Error.ShouldContain("read-only");
             await target.RunAsync(
-                "read-a-file-from-a-snapshot.md", heading, $"FILE={file}", $"FOLDER={folder.Path}", $"SOCKET={folder.File(snapshot)}.sock");
+                "read-a-file-from-a-snapshot.md", heading, $"FILE={file}", $"FOLDER={folder.Path}", $"SOCKET={folder.File(snapshot)}.sock",
+                "LIBGUESTFS_BACKEND_SETTINGS=force_tcg");
             Measurements.Add($"{file} from {snapshot}", Stopwatch.GetElapsedTime(start));
         }
     }

@@ -97,6 +97,11 @@ public sealed class SchedulePlannerTests
             .Select(s => s.Name).ShouldBe(["2", "3"]);
 
     [Fact]
+    public void A_run_that_lacks_a_volume_and_is_not_ready_expires_nothing() => SchedulePlanner.Expired(Input(
+        new() { Last = 2 }, Unready(0) with { Volumes = "a" }, Ready(1) with { Volumes = "a,b" }, Ready(2) with { Volumes = "a,b" }))
+        .ShouldBeEmpty();
+
+    [Fact]
     public void The_last_snapshots_stay_while_their_backups_fail() =>
         SchedulePlanner.Expired(Input(new() { Last = 4 }, [.. Enumerable.Range(0, 6).Select(Unready)])).ShouldBe([Unready(4)]);
 
