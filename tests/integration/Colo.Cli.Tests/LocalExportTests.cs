@@ -78,8 +78,11 @@ public sealed class LocalExportTests
             patience);
 
         read.EnsureSuccess().Trim().ShouldBe("wanted");
-        string pid = (await Tool.RunAsync("pgrep", "-n", "-f", $"colo-backup.* --directory {store[0]}")).EnsureSuccess().Trim();
-        long bytes = long.Parse((await File.ReadAllLinesAsync($"/proc/{pid}/io"))[0].Split(' ')[1], CultureInfo.InvariantCulture);
+
+        // A shell that watches the program has the same arguments.
+        string pids = (await Tool.RunAsync("pgrep", "-f", $"colo-backup.* --directory {store[0]}")).EnsureSuccess().Trim();
+        long bytes = pids.Split('\n')
+            .Sum(pid => long.Parse(File.ReadLines($"/proc/{pid}/io").First().Split(' ')[1], CultureInfo.InvariantCulture));
         TestContext.Current.TestOutputHelper!.WriteLine($"colo-backup has read {bytes >> 20} MiB");
         bytes.ShouldBeInRange(512 << 10, DataBytes / 50);
     }
