@@ -35,5 +35,14 @@ public readonly record struct BlockRange
         return FromTo(start, Math.Max(start, end));
     }
 
+    /// <summary>The last piece may be shorter.</summary>
+    public IEnumerable<BlockRange> Split(long pieceBytes)
+    {
+        for (long offset = Offset; offset < End; offset += pieceBytes)
+        {
+            yield return FromTo(offset, Math.Min(offset + pieceBytes, End));
+        }
+    }
+
     public override string ToString() => $"[{Offset}, {End})";
 }

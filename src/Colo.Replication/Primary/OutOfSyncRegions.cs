@@ -34,6 +34,8 @@ internal sealed class OutOfSyncRegions(long lengthBytes)
     /// <summary>The part of <see cref="ToRepair"/> that must be written again. The rest is only suspected.</summary>
     public DirtyBitmap? Damaged => Volatile.Read(ref damaged);
 
+    public bool HasAllContent => ToRepair is not { CountSet: > 0 };
+
     /// <summary>Rises with every mark.</summary>
     public long Marks => Volatile.Read(ref marks);
 

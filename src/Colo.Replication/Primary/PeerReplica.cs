@@ -55,7 +55,7 @@ internal sealed class PeerReplica(
     public TimeSpan UnansweredFor => Calls.Oldest() is { } sent ? time.GetElapsedTime(sent) : TimeSpan.Zero;
 
     /// <summary>Null if it was equal at the attach.</summary>
-    public PrimaryReplica.ResyncCopy? Resync { get; set; }
+    public Resync? Resync { get; set; }
 
     /// <summary>True if both sides keep a lineage, so the secondary knows its generation.</summary>
     public bool KnowsContent { get; } = lineage is not null && decision.Peer is not null;

@@ -69,7 +69,7 @@ public sealed partial class PrimaryReplica
             {
                 if (Attached is { IsReadable: true })
                 {
-                    RepairRecentWrites(request);
+                    repair.RepairRecentWrites(request);
                 }
                 else if (request.Kind != RequestKind.Flush)
                 {
@@ -132,54 +132,22 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>
-    /// The local disk failed a write or flush, and the secondary did not. Linux may have dropped dirty pages and would then read older
-    /// content. So the guest reads all recently written extents from the secondary until read repair has ruled that out. Nothing is
-    /// copied from the failed disk.
-    /// </summary>
-    private void RepairRecentWrites(QuorumRequest failed)
-    {
-        if (failed.Kind != RequestKind.Flush)
-        {
-            if (failed.Local == BlockStatus.NoSpace && (failed.Flags & RequestFlags.MayUnmap) == 0)
-            {
-                outOfSync.MarkNeedsSpace(failed.Range);
-            }
-
-            failedWrites.Add();
-            RepairFailedWrite(failed.Range);
-            RepairPartialPagesFirst(failed.Range);
-        }
-
-        // A full disk has lost nothing.
-        foreach (int extent in failed.Local == BlockStatus.NoSpace ? [] : lineage?.Activity.HotOrCooling() ?? [])
-        {
-            // Linux reports a loss to one flush only, so the success of a later one proves nothing.
-            Action<BlockRange> mark = failed.Kind == RequestKind.Flush ? outOfSync.MarkLocalFailed : outOfSync.MarkSuspected;
-            mark(ActivityLog.RangeOf(extent, LengthBytes));
-            BeginRepair();
-        }
-    }
-
-    /// <summary>
     /// The local disk failed a write that succeeded on a secondary under resync. The local disk is still the only complete copy, so its
     /// content is copied to the secondary. The guest gets an error, so either content is valid. The range stays locked meanwhile.
     /// </summary>
     private async Task RevertOnSecondaryAsync(QuorumRequest request)
     {
-        const int PieceBytes = 1 << 20;
-        BlockRange range = request.Range;
-        for (long offset = range.Offset; offset < range.End; offset += PieceBytes)
+        foreach (BlockRange piece in request.Range.Split(1 << 20))
         {
-            BlockRange piece = BlockRange.FromTo(offset, Math.Min(offset + PieceBytes, range.End));
             using PooledBuffer buffer = await revertMemory.RentAsync((int)piece.Length);
-            if (await quorum.LocalCalls.WaitAsync(local.ReadAsync(offset, buffer.Memory)) is not BlockStatus.Ok and var read)
+            if (await quorum.LocalCalls.WaitAsync(local.ReadAsync(piece.Offset, buffer.Memory)) is not BlockStatus.Ok and var read)
             {
                 // This marks the range for the next resync. It must not be read from the secondary, whose content may be out of date.
                 Degrade($"the primary disk can neither write nor read {piece}", read, ServeState.Replicating);
                 break;
             }
 
-            BlockStatus sent = quorum.Remote is { } remote ? await remote.WriteAsync(offset, buffer.Memory) : BlockStatus.Shutdown;
+            BlockStatus sent = quorum.Remote is { } remote ? await remote.WriteAsync(piece.Offset, buffer.Memory) : BlockStatus.Shutdown;
             if (sent != BlockStatus.Ok)
             {
                 ForwardFailed($"reverting {piece} on the secondary after a local error failed: {sent}", sent);

@@ -81,14 +81,14 @@ public sealed partial class PrimaryReplica
             await NoteRolledBackAsync();
         }
 
-        RequestGrowthIfMissed(link);
+        Losses.RequestGrowthIfMissed(link);
         RequireCompatible(link);
         await WaitUntilAttachableAsync(token);
         await RequireNamedAsync(link.PeerNode, token);
         await StoreLineageAsync(lineage is { Record.NextPeer: not null } ? lineage.AdoptIfNextPeerAsync(link.PeerNode) : default);
         ResyncDecision decision = await DecideAsync(link, mode, token);
         LineageAnnouncement? announcement = await BeginAttachAsync(link, decision);
-        WantsVerify = lineage is { Record.NeedsVerify: true };
+        verifies.IsWanted = lineage is { Record.NeedsVerify: true };
         if (decision.Mode is AttachMode.Full or AttachMode.Bitmap)
         {
             // The attach has marked grains that the activity log does not cover.
@@ -179,7 +179,7 @@ public sealed partial class PrimaryReplica
                     throw new ReplicationException(ReplicationFault.Superseded, serve.Reason);
             }
 
-            await WaitUnlessReopeningAsync(changed, token);
+            await Losses.WaitUnlessReopeningAsync(changed, token);
         }
     }
 
@@ -195,7 +195,7 @@ public sealed partial class PrimaryReplica
         {
             long lastLoss = lineage.Record.Losses.LastUnrecovered;
             LineageAnnouncement? announcement = await lineage.BeginAttachAsync(decision.Plan, options.Node, link.PeerNode, decision.Peer);
-            HasGivenUpWrites |= lineage.Record.Losses.LastUnrecovered > lastLoss;
+            Losses.HasGivenUpWrites |= lineage.Record.Losses.LastUnrecovered > lastLoss;
             return announcement;
         }
         catch (IOException e)
@@ -241,7 +241,7 @@ public sealed partial class PrimaryReplica
             if (added.Mode != AttachMode.None)
             {
                 // Create the copy before the switch, which releases reads that use it.
-                added.Resync = new ResyncCopy(this, added);
+                added.Resync = NewResync(added);
                 Volatile.Write(ref lastResync, added.Resync);
             }
 

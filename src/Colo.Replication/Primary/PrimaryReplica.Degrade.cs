@@ -13,10 +13,10 @@ public sealed partial class PrimaryReplica
     private static readonly TimeSpan HoldReadsAfter = TimeSpan.FromMilliseconds(500);
 
     /// <summary>Allows for a busy disk. It is longer than the peer timeout, because a failover interrupts the guest.</summary>
-    private static readonly TimeSpan DiskTimeout = TimeSpan.FromSeconds(10);
+    internal static readonly TimeSpan DiskTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>A disk call that takes longer may be hung.</summary>
-    private static readonly TimeSpan SlowDiskCall = TimeSpan.FromSeconds(1);
+    internal static readonly TimeSpan SlowDiskCall = TimeSpan.FromSeconds(1);
 
     private ITimer? peerTimeoutTimer;
     private long shutdownPeerTimeoutTicks;
@@ -36,6 +36,18 @@ public sealed partial class PrimaryReplica
     private bool IsHandingOver => Volatile.Read(ref shutdownPeerTimeoutTicks) > 0 && IsRecordedInSync;
 
     internal void BeginShutdown(TimeSpan peerTimeout) => Volatile.Write(ref shutdownPeerTimeoutTicks, peerTimeout.Ticks);
+
+    PeerReplica? IPeerOwner.Secondary => Attached;
+
+    IReplicationLink? IPeerOwner.CompleteSecondary => CompleteSecondary;
+
+    Task<BlockStatus> IPeerOwner.WaitForPeerAsync(Task<BlockStatus> answer, TimeSpan? atLeast) => WaitForPeerAsync(answer, atLeast);
+
+    Task<BlockStatus> IPeerOwner.FlushSecondaryAsync(IReplicationLink remote) => FlushSecondaryAsync(remote);
+
+    Task<bool> IPeerOwner.TryStoreSyncPointAsync(PeerReplica secondary) => TryStoreSyncPointAsync(secondary);
+
+    void IPeerOwner.ForwardFailed(string reason, BlockStatus status, bool isFlush) => ForwardFailed(reason, status, isFlush);
 
     /// <summary>Drops a copy that is still being built. Ignores a former peer, whose requests may end late.</summary>
     private void PeerFailed(PeerReplica peer, string reason, BlockStatus status, bool isFlush = false)
@@ -123,7 +135,7 @@ public sealed partial class PrimaryReplica
                     throw new ReplicationException(ReplicationFault.Superseded, serve.Reason);
             }
 
-            await WaitUnlessReopeningAsync(changed, token);
+            await Losses.WaitUnlessReopeningAsync(changed, token);
         }
     }
 
@@ -133,7 +145,7 @@ public sealed partial class PrimaryReplica
     /// </summary>
     private async Task DegradeAsync(string reason, bool mayHaveLostWrites, ServeState from)
     {
-        BlockRange[] unverified = Volatile.Read(ref verify) is { Progress.State: VerifyState.Running, LateRange: { } late } ? [late] : [];
+        BlockRange[] unverified = verifies.Last is { Progress.State: VerifyState.Running, LateRange: { } late } ? [late] : [];
         if (Interlocked.Exchange(ref hasProbeFailed, false))
         {
             unverified = [.. unverified, new(0, ProbeBytes)];
@@ -157,12 +169,12 @@ public sealed partial class PrimaryReplica
 
         if (lineage is not null)
         {
-            ReportGivenUpWrites();
+            Losses.ReportGivenUpWrites();
             List<BlockRange> doubtful = [.. Doubtful(), .. unverified];
             await StoreUntilDoneAsync(() => lineage.DegradeAsync(doubtful, mayHaveLostWrites));
         }
 
-        await DrainWriteBacksAsync();
+        await repair.DrainWriteBacksAsync();
         tasks.Assert(!HasCandidate || serve.IsOver, "a primary serves alone only if its secondary cannot be promoted");
         tasks.Assert(Lineage is not { Attached: true }, "a primary stores the loss of its secondary before it serves alone");
         outOfSync.Forget();
@@ -172,7 +184,7 @@ public sealed partial class PrimaryReplica
     private async Task<RecordOutcome> RecordStaleAsync(bool mayRecover)
     {
         long decided = time.GetTimestamp();
-        await FlushBeforeStaleAsync(mayRecover);
+        await Losses.FlushBeforeStaleAsync(mayRecover);
 
         // A primary that cannot store its lineage cannot serve alone, so the secondary must stay InSync. At the start of a term, the
         // open has just stored it.
@@ -184,16 +196,17 @@ public sealed partial class PrimaryReplica
                 attempts++;
                 return IsRecordedInSync ? lineage.PrepareDegradeAsync(Doubtful()) : default;
             });
-            await Task.WhenAll(prepared, PollRecordUntilAsync(prepared));
-            bool isLate = Condition.MayBeIncomplete && !HasFailedFlush && time.GetElapsedTime(decided) > GiveUpLifetime;
+            await Task.WhenAll(prepared, Losses.PollRecordUntilAsync(prepared));
+            bool isLate = Losses.Condition.MayBeIncomplete && !Losses.HasFailedFlush
+                && time.GetElapsedTime(decided) > LostWrites.GiveUpLifetime;
             if ((attempts > 1 || isLate) && IsRecordedInSync)
             {
                 // The same fault may have prevented the attach, or the secondary may have returned. It gets another chance.
-                await ReopenIfWritesAreMissingAsync();
+                await Losses.ReopenIfWritesAreMissingAsync();
             }
         }
 
-        using ITimer? expiry = ReopenIfStaleIsDelayed();
+        using ITimer? expiry = Losses.ReopenIfStaleIsDelayed();
         long lost = time.GetTimestamp();
         return await records.SetStaleAsync(() => tasks.Crash is null && IsDiskResponsive(lost), tasks.Closing);
     }
@@ -273,7 +286,7 @@ public sealed partial class PrimaryReplica
 
     private void NotePeerTimeout()
     {
-        IsSecondaryReachable = true;
+        Losses.IsSecondaryReachable = true;
         if (Attached is { IsReadable: false } secondary && !IsRecordedInSync)
         {
             failedResync.Note(secondary, status: null);

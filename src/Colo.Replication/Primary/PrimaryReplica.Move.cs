@@ -146,7 +146,7 @@ public sealed partial class PrimaryReplica
             SyncPoint = announcement.SyncPoint,
             StoringSyncPoint = secondary.StoringSyncPoint,
         };
-        next.Resync = new ResyncCopy(this, next);
+        next.Resync = NewResync(next);
 
         // The copy skips holes without a lock, so it would miss a write that is in flight now.
         await ChangePeersAsync(secondary, () => RequireMovable() == secondary && peers.TryAdd(next, secondary), token);
@@ -174,7 +174,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private async Task CopyToNextAsync(PeerReplica next, ResyncCopy copy)
+    private async Task CopyToNextAsync(PeerReplica next, Resync copy)
     {
         try
         {

@@ -7,7 +7,7 @@ namespace Colo.Replication;
 public sealed partial class PrimaryReplica
 {
     /// <summary>Each may wait for the disk, so a full window would be a long queue. This is twice a file's I/O threads.</summary>
-    private const int UncachedWritesInFlight = 16;
+    internal const int UncachedWritesInFlight = 16;
 
     private readonly SemaphoreSlim uncachedWriteSlots = new(UncachedWritesInFlight);
 
@@ -27,7 +27,7 @@ public sealed partial class PrimaryReplica
             return BlockStatus.Shutdown;
         }
 
-        NoteGuestWrite();
+        Losses.NoteGuestWrite();
         BlockRange range = new(offsetBytes, source.Length);
         return await (IsUncached(range, flags)
             ? WriteInSlotAsync(uncachedWriteSlots, guest, RequestKind.Write, range, source, flags)

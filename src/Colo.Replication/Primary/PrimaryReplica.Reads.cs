@@ -160,7 +160,7 @@ public sealed partial class PrimaryReplica
                 return localStatus;
             }
 
-            RepairFailedRead(new(offsetBytes, destination.Length));
+            repair.RepairFailedRead(new(offsetBytes, destination.Length));
             return BlockStatus.Ok;
         }
         finally

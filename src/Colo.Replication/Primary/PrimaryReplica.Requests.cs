@@ -22,7 +22,7 @@ public sealed partial class PrimaryReplica
             return WritePacedAsync(guest, offsetBytes, source, flags);
         }
 
-        NoteGuestWrite();
+        Losses.NoteGuestWrite();
         if (!gate.TryEnter())
         {
             return WriteSlowAsync(guest, RequestKind.Write, new(offsetBytes, source.Length), source, flags);
@@ -67,7 +67,7 @@ public sealed partial class PrimaryReplica
             flags &= ~RequestFlags.FastOnly;
         }
 
-        NoteGuestWrite();
+        Losses.NoteGuestWrite();
         return ZeroAsync(guest, range, flags);
     }
 

@@ -6,7 +6,7 @@ namespace Colo.Replication;
 public sealed partial class PrimaryReplica
 {
     /// <summary>Outlives its peer, for the status.</summary>
-    private ResyncCopy? lastResync;
+    private Resync? lastResync;
 
     /// <summary>The secondary has seen a newer state of this copy. So it must take over, and is never recorded as Stale.</summary>
     private volatile bool isRolledBack;
@@ -74,7 +74,7 @@ public sealed partial class PrimaryReplica
         if ((isReverted && common < peer.Record.CompleteAt && !isDiscarded) || (isRecordedInSync && HasForgottenGuest(own, peer.Record)))
         {
             // A primary that has not served since its start has nothing to lose.
-            if (isRecordedInSync || MayBeReverted)
+            if (isRecordedInSync || Losses.MayBeReverted)
             {
                 await NoteRolledBackAsync();
             }
@@ -136,9 +136,13 @@ public sealed partial class PrimaryReplica
 
     private static ReplicationException Refused(string message) => new(ReplicationFault.WrongState, message);
 
+    private Resync NewResync(PeerReplica peer) => peer.Mode == AttachMode.Recopy
+        ? new Recopy(resyncs, peer, repair, Losses)
+        : new ForwardCopy(resyncs, peer, this, freesSpaceFirst: failedResync.WasFull(peer.Link.PeerNode));
+
     private void StartResync(PeerReplica secondary)
     {
-        ResyncCopy? copy = secondary.Resync;
+        Resync? copy = secondary.Resync;
         tasks.Assert(copy is not null, "a resync is prepared before it starts");
         ResyncCompletion = Task.Run(() => ResyncAsync(copy, secondary));
         tasks.Own(ResyncCompletion);
@@ -146,7 +150,7 @@ public sealed partial class PrimaryReplica
 
     private async ValueTask<bool> ResyncRangeAsync(BlockRange range)
     {
-        if (Attached is not { Resync: { } running } secondary)
+        if (Attached is not { Resync: Recopy running } secondary)
         {
             return false;
         }
@@ -160,7 +164,7 @@ public sealed partial class PrimaryReplica
         return false;
     }
 
-    private async Task<bool> ResyncAsync(ResyncCopy copy, PeerReplica secondary)
+    private async Task<bool> ResyncAsync(Resync copy, PeerReplica secondary)
     {
         bool done = false;
         try
@@ -226,12 +230,12 @@ public sealed partial class PrimaryReplica
             // Ranges that this disk could not write are still only on the secondary. Keep them logged in case of another crash.
             if (wasRepairing || outOfSync.LocalFailed is { CountSet: > 0 })
             {
-                return !IsRecovering || await FinishAfterRepairAsync(secondary);
+                return !Losses.IsRecovering || await FinishAfterRepairAsync(secondary);
             }
 
             // Store a sync point before the extents in doubt are forgotten. A failure is ignored, because both disks have them now.
             await TryOutdateSnapshotsAsync(secondary);
-            Recovered();
+            Losses.Recovered();
             return await EndMapAsync(secondary);
         }
 
@@ -252,7 +256,7 @@ public sealed partial class PrimaryReplica
 
             await RecordInSyncAsync(secondary, secondary.Stopped);
             secondary.IsReadable = true;
-            (HasGivenUpWrites, reopens) = (false, 0);
+            Losses.Resynced();
             failedResync.Forget();
             return serve.State == ServeState.Replicating;
         }
@@ -274,7 +278,7 @@ public sealed partial class PrimaryReplica
         while (outOfSync.LocalFailed is { CountSet: > 0 })
         {
             secondary.IsStalled = time.GetElapsedTime(began) >= DiskTimeout;
-            await Task.Delay(RepairInterval, time, secondary.Stopped);
+            await Task.Delay(ReadRepair.RepairInterval, time, secondary.Stopped);
         }
 
         secondary.IsStalled = false;
@@ -285,7 +289,7 @@ public sealed partial class PrimaryReplica
     /// <summary>Called when the secondary is durably equal, before InSync is recorded.</summary>
     private async ValueTask<bool> EndMapAsync(PeerReplica secondary) => lineage is null || await lineage.TryEndAsync(secondary.Number);
 
-    private void CopyFailed(PeerReplica peer, ResyncCopy copy)
+    private void CopyFailed(PeerReplica peer, Resync copy)
     {
         if (copy.FailedStatus != BlockStatus.Ok)
         {

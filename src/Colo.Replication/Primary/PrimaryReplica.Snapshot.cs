@@ -15,7 +15,7 @@ public sealed partial class PrimaryReplica
     private WriteHold? lastHold;
 
     /// <summary>The disk is being repaired, and the guest reads other content than it has.</summary>
-    private bool IsDiskBehind => outOfSync.InDoubt is not null || !HasAllContent || HasFailedFlush || IsRecovering;
+    private bool IsDiskBehind => outOfSync.InDoubt is not null || !HasAllContent || Losses.HasFailedFlush || Losses.IsRecovering;
 
     /// <param name="withSecondary">If the secondary is not in sync or fails, only this copy switches.</param>
     /// <param name="holds">Writes keep waiting until <see cref="ConfirmCutAsync"/>.</param>

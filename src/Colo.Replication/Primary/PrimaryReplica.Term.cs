@@ -35,7 +35,7 @@ public sealed partial class PrimaryReplica
         if (await ConfirmTermUntilStoredAsync(isReopened))
         {
             await Task.Delay(options.AttachTimeout, time, tasks.Closing);
-            await WaitForTakeoverAsync(ServeState.Waiting);
+            await Losses.WaitForTakeoverAsync(ServeState.Waiting);
             if (!IsHandingOver)
             {
                 string reason = $"the secondary was not attached within {options.AttachTimeout}";
@@ -92,7 +92,7 @@ public sealed partial class PrimaryReplica
         if (!waits && lineage is not null)
         {
             // The previous process may have died after it recorded Stale and before it started the map.
-            ReportGivenUpWrites();
+            Losses.ReportGivenUpWrites();
             await lineage.DegradeAsync([], peerMayHaveLostWrites: false);
         }
 

@@ -7,7 +7,7 @@ namespace Colo.Replication;
 /// The disk that the guest uses. A write is acknowledged when both disks have it, or when the record says that the secondary is Stale. The
 /// class has one file per concern. Start with Requests, Answers and Degrade.
 /// </summary>
-public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, IActivityOwner
+public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, IActivityOwner, IPeerOwner
 {
     private static readonly ServeState[] LiveStates =
         [ServeState.Confirming, ServeState.Waiting, ServeState.Replicating, ServeState.Suspended, ServeState.Degraded];
@@ -21,8 +21,8 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     /// <summary>Every write and flush is inside this gate until it is answered. An attach and a checkpoint hold it.</summary>
     private readonly RequestGate gate = new();
 
-    /// <summary>Ranges that are being written. Requests and copies of the same range wait for each other.</summary>
-    private readonly RangeLock inFlight = new();
+    /// <inheritdoc cref="OwnDisk.InFlight"/>
+    private readonly RangeLock inFlight;
 
     /// <summary>Serializes attach, checkpoint and stop.</summary>
     private readonly SemaphoreSlim calls = new(1);
@@ -36,7 +36,9 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     private readonly PeerList peers;
     private readonly Quorum quorum;
     private readonly PendingCalls lineageCalls;
-    private readonly ResyncLimit resyncLimit;
+    private readonly ReadRepair repair;
+    private readonly Verifies verifies;
+    private readonly Resyncs resyncs;
     private readonly FailedResync failedResync;
     private readonly GuestConnection defaultConnection;
     private volatile ResyncSpec resyncSettings;
@@ -63,11 +65,15 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         lineageCalls = new PendingCalls(time);
         lineage?.TrackCallsIn(lineageCalls);
         records = new ArbiterClient(options, arbiter, time, observer, lineage);
-        (hasEarlierLoss, reopens) = (options.HasUnreportedLoss, options.Reopens ?? MaxReopens);
+        PrimaryContext context = new(options, time, tasks, serve, observer);
+        OwnDisk disk = new(local, lineage, quorum, errors, serve);
+        inFlight = disk.InFlight;
+        Losses = new LostWrites(context, disk, records, PollRecordAsync);
+        repair = new ReadRepair(context, disk, this, Losses, pacer) { FailedLocally = DropIncompleteCopy };
+        verifies = new Verifies(context, disk, repair);
+        resyncs = new Resyncs(context, disk, verifies);
         resyncSettings = options.ResyncSettings;
-        resyncLimit = new ResyncLimit(resyncSettings.MaxBytesPerSecond);
         (failedResync, failedMove) = (new FailedResync(time), new FailedResync(time));
-        failedWrites = new FailureStreak(time, DiskTimeout);
 
         // Observe the exception, so that an unawaited Confirmed does not raise UnobservedTaskException.
         _ = confirmed.Task.ContinueWith(
@@ -97,7 +103,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         set
         {
             resyncSettings = value;
-            resyncLimit.BytesPerSecond = value.MaxBytesPerSecond;
+            resyncs.Limit.BytesPerSecond = value.MaxBytesPerSecond;
         }
     }
 
@@ -115,14 +121,14 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     public LineageRecord? Lineage => lineage?.Record;
 
     /// <summary>Why another copy should become primary. Null if this one can serve.</summary>
-    public CopyFault? FailoverReason => CopyCondition.Of(Lineage, HasFailedFlush, Fault, AwaitsTakeover).Fault;
+    public CopyFault? FailoverReason => CopyCondition.Of(Lineage, Losses.HasFailedFlush, Fault, Losses.AwaitsTakeover).Fault;
 
     internal OwnedTasks Tasks => tasks;
 
     public long? BytesOutOfSync => lineage is { IsTracking: true } tracked ? tracked.DirtyBytes : null;
 
     /// <summary>False while only the secondary has some content, because the local disk failed to write or to read it.</summary>
-    public bool HasAllContent => outOfSync.ToRepair is not { CountSet: > 0 };
+    public bool HasAllContent => outOfSync.HasAllContent;
 
     public long LengthBytes => local.LengthBytes;
 
@@ -147,10 +153,8 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         bool isReopened = lineage?.Record.Term == options.Term.Value;
         long? lastLoss = lineage?.Record.Losses.LastUnrecovered;
         await (lineage?.BeginTermAsync(options.Term, isForced: options.ForcedTerm == options.Term) ?? ValueTask.CompletedTask);
-        PrimaryReplica replica = new(options, local, arbiter, guard, lineage, time, observer ?? NullObserver.Instance)
-        {
-            HasGivenUpWrites = lineage?.Record.Losses.LastUnrecovered > lastLoss,
-        };
+        PrimaryReplica replica = new(options, local, arbiter, guard, lineage, time, observer ?? NullObserver.Instance);
+        replica.Losses.HasGivenUpWrites = lineage?.Record.Losses.LastUnrecovered > lastLoss;
         replica.Begin(isReopened);
         return replica;
     }
@@ -237,7 +241,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         {
             confirmed.TrySetException(Refused(reason));
             _ = tasks.CancelAsync();
-            reopenRequested.TrySetResult();
+            Losses.RequestReopen();
             peers.CloseAll();
         }
     }

@@ -41,6 +41,10 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
     private int state = (int)ServeState.Confirming;
     private volatile bool holdsReads;
 
+    public RequestGate Requests => requests;
+
+    public OutOfSyncRegions OutOfSync => outOfSyncRegions;
+
     public ServeState State => (ServeState)Volatile.Read(ref state);
 
     public string Reason { get; private set; } = "the arbiter has not confirmed the term yet";

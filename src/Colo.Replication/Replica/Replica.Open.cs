@@ -123,7 +123,7 @@ public sealed partial class Replica
     /// <summary>Reopens a primary that has lost writes and then its secondary, or has missed a growth.</summary>
     private async Task ReopenAsync()
     {
-        (int reopens, long sizeBytes) = (primary!.Replica.Reopens + 1, primary.Replica.ReopenSizeBytes);
+        (int reopens, long sizeBytes) = (primary!.Replica.Losses.Reopens + 1, primary.Replica.Losses.ReopenSizeBytes);
         await CloseLockedAsync("it may lack writes that the secondary has", TimeSpan.Zero);
         await StoreSizeAsync(sizeBytes);
         await OpenAsync("to recover writes from the secondary", reopens: reopens);

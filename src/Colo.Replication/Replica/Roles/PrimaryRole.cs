@@ -350,7 +350,7 @@ public sealed partial class PrimaryRole
             await MapFaultsAsync(() => replica.Confirmed.WaitAsync(token));
             ISecondaryConnection connected = await environment.ConnectAsync(peer, uid, term.Value, token);
             using ITimer overdue = environment.Time.CreateTimer(
-                _ => replica.IsSecondaryReachable = true, null, environment.Limits.PeerTimeout, Timeout.InfiniteTimeSpan);
+                _ => replica.Losses.IsSecondaryReachable = true, null, environment.Limits.PeerTimeout, Timeout.InfiniteTimeSpan);
             try
             {
                 await AttachAsync(connected, requested, isRejoin, token);
@@ -358,14 +358,14 @@ public sealed partial class PrimaryRole
             catch
             {
                 // Whatever has failed, the secondary is there. It must not be given up like one that is away.
-                replica.IsSecondaryReachable |= replica.ServeState == ServeState.Waiting;
+                replica.Losses.IsSecondaryReachable |= replica.ServeState == ServeState.Waiting;
                 throw;
             }
         }
         catch (SecondaryConnectionException e)
         {
             // An agent also rejects the connection while it opens or closes its replica on a slow disk.
-            replica.IsSecondaryReachable = e.Error != SecondaryConnectionError.Unreachable;
+            replica.Losses.IsSecondaryReachable = e.Error != SecondaryConnectionError.Unreachable;
             throw;
         }
         finally
@@ -441,7 +441,7 @@ public sealed partial class PrimaryRole
     /// </summary>
     private async Task WatchForEndAsync(Action<PrimaryRole> ended)
     {
-        if (await Task.WhenAny(replica.Fenced, replica.ReopenRequested).WaitAsync(closing.Token) == replica.Fenced)
+        if (await Task.WhenAny(replica.Fenced, replica.Losses.ReopenRequested).WaitAsync(closing.Token) == replica.Fenced)
         {
             await Task.Delay(environment.Limits.PeerTimeout, environment.Time, closing.Token);
         }

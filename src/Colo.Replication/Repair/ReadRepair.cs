@@ -7,52 +7,75 @@ namespace Colo.Replication;
 /// Copies back from the secondary what the local disk failed to write or to read. Until that has succeeded, only the secondary has this
 /// content, so it must not be detached.
 /// </summary>
-public sealed partial class PrimaryReplica
+internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwner primary, LostWrites losses, WritePacer pacer)
 {
     private const int RepairPieceBytes = 1 << 20;
 
     /// <summary>Pause before the first attempt and after each failed one: the disk has just failed.</summary>
-    private static readonly TimeSpan RepairInterval = TimeSpan.FromSeconds(1);
+    public static readonly TimeSpan RepairInterval = TimeSpan.FromSeconds(1);
 
+    private readonly TimeProvider time = context.Time;
+    private readonly OwnedTasks tasks = context.Tasks;
+    private readonly PrimaryState serve = context.Serve;
+    private readonly OutOfSyncRegions outOfSync = disk.OutOfSync;
     private readonly RequestGate repairWrites = new();
-    private readonly FailureStreak failedWrites;
+    private readonly FailureStreak failedWrites = new(context.Time, PrimaryReplica.DiskTimeout);
 
     /// <summary>Pages that are repaired first, because a guest waits for them. If one does not fit, the next attempt adds it.</summary>
-    private readonly Channel<BlockRange> awaitedPages = Channel.CreateBounded<BlockRange>(2 * UncachedWritesInFlight);
+    private readonly Channel<BlockRange> awaitedPages = Channel.CreateBounded<BlockRange>(2 * PrimaryReplica.UncachedWritesInFlight);
     private int isRepairing;
     private long repairAdvancedAt;
 
     /// <summary>A piece that the local disk has rejected. Only the repair's task uses it.</summary>
     private BlockRange? rejectedPiece;
 
-    /// <summary>The disk keeps rejecting writes, or a guest waits for a long recopy. A switchover ends both without a loss.</summary>
-    /// <remarks>In a pool that gains a little space now and then, each repair succeeds while the guest keeps failing.</remarks>
-    public bool CannotRepair => IsRepairOverdue || ((failedWrites.IsPersistent || IsRecopyOverdue) && CompleteSecondary is not null);
+    /// <summary>Called when the local disk lacks a range that the secondary has.</summary>
+    public required Action FailedLocally { private get; init; }
 
-    private bool IsRepairOverdue =>
+    /// <summary>In a pool that gains a little space now and then, each repair succeeds while the guest keeps failing.</summary>
+    public bool DiskKeepsFailing => failedWrites.IsPersistent;
+
+    public bool IsOverdue =>
         outOfSync.LocalFailed is { CountSet: > 0 } && Volatile.Read(ref isRepairing) == 1
-        && time.GetElapsedTime(Volatile.Read(ref repairAdvancedAt)) >= DiskTimeout;
+        && time.GetElapsedTime(Volatile.Read(ref repairAdvancedAt)) >= PrimaryReplica.DiskTimeout;
 
     /// <summary>Other pieces do not count as progress then. A hole or an allocated block can be repaired even in a full pool.</summary>
     private bool IsRepairStuck => rejectedPiece is { } piece && outOfSync.LocalFailed?.IsAnySet(piece) == true;
 
-    /// <summary>The link for guest reads and read repair. Null unless the secondary has every acknowledged write.</summary>
-    private IReplicationLink? CompleteSecondary =>
-        serve.State == ServeState.Replicating && Attached is { } secondary && (secondary.IsReadable || IsRecordedInSync)
-            ? secondary.Link
-            : null;
-
     /// <summary>
-    /// The local disk has failed a flush, and the secondary is in sync. No repair helps until the disk is reopened. So the guest reads
-    /// everything from the secondary, which stays InSync for the failover.
+    /// The local disk failed a write or flush, and the secondary did not. Linux may have dropped dirty pages and would then read older
+    /// content. So the guest reads all recently written extents from the secondary until read repair has ruled that out. Nothing is
+    /// copied from the failed disk.
     /// </summary>
-    private bool OnlySecondaryIsComplete => HasFailedFlush && IsRecordedInSync;
+    public void RepairRecentWrites(QuorumRequest failed)
+    {
+        if (failed.Kind != RequestKind.Flush)
+        {
+            if (failed.Local == BlockStatus.NoSpace && (failed.Flags & RequestFlags.MayUnmap) == 0)
+            {
+                outOfSync.MarkNeedsSpace(failed.Range);
+            }
+
+            failedWrites.Add();
+            RepairFailedWrite(failed.Range);
+            RepairPartialPagesFirst(failed.Range);
+        }
+
+        // A full disk has lost nothing.
+        foreach (int extent in failed.Local == BlockStatus.NoSpace ? [] : disk.Lineage?.Activity.HotOrCooling() ?? [])
+        {
+            // Linux reports a loss to one flush only, so the success of a later one proves nothing.
+            Action<BlockRange> mark = failed.Kind == RequestKind.Flush ? outOfSync.MarkLocalFailed : outOfSync.MarkSuspected;
+            mark(ActivityLog.RangeOf(extent, disk.Device.LengthBytes));
+            BeginRepair();
+        }
+    }
 
     /// <summary>Only the secondary has this range. The guest reads it from there until it has been written back.</summary>
-    private void RepairFailedWrite(BlockRange range)
+    public void RepairFailedWrite(BlockRange range)
     {
         outOfSync.MarkLocalFailed(range);
-        DropIncompleteCopy();
+        FailedLocally();
         BeginRepair();
     }
 
@@ -63,12 +86,12 @@ public sealed partial class PrimaryReplica
         foreach (long edge in new[] { failed.Offset, failed.End }.Where(edge => edge % PageBytes != 0))
         {
             long page = edge - (edge % PageBytes);
-            awaitedPages.Writer.TryWrite(BlockRange.FromTo(page, Math.Min(page + PageBytes, LengthBytes)));
+            awaitedPages.Writer.TryWrite(BlockRange.FromTo(page, Math.Min(page + PageBytes, disk.Device.LengthBytes)));
         }
     }
 
     /// <summary>The caller must be in the gate, so that no other secondary is attached meanwhile.</summary>
-    private void RepairFailedRead(BlockRange range)
+    public void RepairFailedRead(BlockRange range)
     {
         outOfSync.MarkUnreadable(range);
         BeginRepair();
@@ -78,15 +101,16 @@ public sealed partial class PrimaryReplica
     /// Writes the secondary's content to the local disk. The caller must have entered the gate before it read that content.
     /// </summary>
     /// <returns>False if a disk failed or the secondary is lost. In the latter case the guest may have written newer data.</returns>
-    private async ValueTask<bool> WriteBackAsync(long offsetBytes, ReadOnlyMemory<byte> content)
+    public async ValueTask<bool> WriteBackAsync(long offsetBytes, ReadOnlyMemory<byte> content)
     {
+        tasks.Assert(disk.IsLocked(new(offsetBytes, content.Length)), "a copy from the secondary cannot overwrite a newer write");
         await pacer.AdmitAsync(new(offsetBytes, content.Length));
 
         // After a failed writeback the secondary returns older content, and only a flush reveals that.
-        BlockStatus flushed = CompleteSecondary is { } remote ? await FlushSecondaryAsync(remote) : BlockStatus.Shutdown;
+        BlockStatus flushed = primary.CompleteSecondary is { } remote ? await primary.FlushSecondaryAsync(remote) : BlockStatus.Shutdown;
         if (flushed != BlockStatus.Ok)
         {
-            ForwardFailed($"a flush before a copy from the secondary failed: {flushed}", flushed, isFlush: true);
+            primary.ForwardFailed($"a flush before a copy from the secondary failed: {flushed}", flushed, isFlush: true);
             return false;
         }
 
@@ -94,7 +118,7 @@ public sealed partial class PrimaryReplica
         try
         {
             return entered && serve.State == ServeState.Replicating
-                && await quorum.LocalCalls.WaitAsync(WriteAroundHolesAsync(offsetBytes, content)) == BlockStatus.Ok;
+                && await disk.Watched.WaitAsync(WriteAroundHolesAsync(offsetBytes, content)) == BlockStatus.Ok;
         }
         finally
         {
@@ -110,10 +134,10 @@ public sealed partial class PrimaryReplica
     private async ValueTask<BlockStatus> WriteAroundHolesAsync(long offsetBytes, ReadOnlyMemory<byte> content)
     {
         List<BlockExtent> extents = [];
-        if (await local.GetExtentsAsync(new(offsetBytes, content.Length), extents) != BlockStatus.Ok
+        if (await disk.Device.GetExtentsAsync(new(offsetBytes, content.Length), extents) != BlockStatus.Ok
             || extents.Sum(extent => extent.Range.Length) != content.Length)
         {
-            return await local.WriteAsync(offsetBytes, content);
+            return await disk.Device.WriteAsync(offsetBytes, content);
         }
 
         foreach (BlockExtent extent in extents)
@@ -121,7 +145,7 @@ public sealed partial class PrimaryReplica
             ReadOnlyMemory<byte> piece = content.Slice((int)(extent.Range.Offset - offsetBytes), (int)extent.Range.Length);
             bool staysHole = (extent.Kind & ExtentKind.Zero) != 0 && piece.Span.IsAllZero()
                 && outOfSync.NeedsSpace?.IsAnySet(extent.Range) != true;
-            BlockStatus written = staysHole ? BlockStatus.Ok : await local.WriteAsync(extent.Range.Offset, piece);
+            BlockStatus written = staysHole ? BlockStatus.Ok : await disk.Device.WriteAsync(extent.Range.Offset, piece);
             if (written != BlockStatus.Ok)
             {
                 return written;
@@ -132,7 +156,7 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>Runs while the primary is Suspended, because a late write-back could overwrite a degraded write.</summary>
-    private async Task DrainWriteBacksAsync()
+    public async Task DrainWriteBacksAsync()
     {
         repairWrites.Hold();
         await repairWrites.DrainAsync();
@@ -185,12 +209,12 @@ public sealed partial class PrimaryReplica
     {
         await TryRepairAsync(outOfSync.Damaged);
         long marks = outOfSync.Marks;
-        if (outOfSync.Damaged is { CountSet: > 0 } || HasAllContent)
+        if (outOfSync.Damaged is { CountSet: > 0 } || outOfSync.HasAllContent)
         {
             return;
         }
 
-        if (await quorum.LocalCalls.WaitAsync(local.FlushAsync()) == BlockStatus.Ok && !HasFailedFlush)
+        if (await disk.Watched.WaitAsync(disk.Device.FlushAsync()) == BlockStatus.Ok && !losses.HasFailedFlush)
         {
             outOfSync.ClearSuspected(marks);
         }
@@ -204,14 +228,14 @@ public sealed partial class PrimaryReplica
     {
         foreach (BlockRange range in grains?.SetRanges().ToList() ?? [])
         {
-            for (long offset = range.Offset; offset < range.End; offset += RepairPieceBytes)
+            foreach (BlockRange piece in range.Split(RepairPieceBytes))
             {
                 for (int left = awaitedPages.Reader.Count; left > 0 && awaitedPages.Reader.TryRead(out BlockRange page); left--)
                 {
                     await TryRepairAsync(page);
                 }
 
-                if (!await TryRepairAsync(BlockRange.FromTo(offset, Math.Min(offset + RepairPieceBytes, range.End))))
+                if (!await TryRepairAsync(piece))
                 {
                     await Task.Delay(RepairInterval, time, tasks.Closing);
                 }
@@ -222,27 +246,19 @@ public sealed partial class PrimaryReplica
     private async Task<bool> TryRepairAsync(BlockRange piece)
     {
         using PooledBuffer buffer = await BufferPool.Shared.RentAsync((int)piece.Length, tasks.Closing);
-        await gate.EnterAsync();
-        try
+        using OwnDisk.Locked locked = await disk.LockAsync(piece);
+        if (outOfSync.ToRepair?.IsAnySet(piece) != true && outOfSync.Damaged?.IsAnySet(piece) != true)
         {
-            using RangeLock.Held held = await inFlight.AcquireAsync(piece);
-            if (outOfSync.ToRepair?.IsAnySet(piece) != true && outOfSync.Damaged?.IsAnySet(piece) != true)
-            {
-                return true;
-            }
-
-            if (CompleteSecondary is not { } remote || !await TryMakeEqualAsync(remote, piece, buffer.Memory))
-            {
-                return false;
-            }
-
-            NoteRepaired(piece);
             return true;
         }
-        finally
+
+        if (primary.CompleteSecondary is not { } remote || !await TryMakeEqualAsync(remote, piece, buffer.Memory))
         {
-            gate.Exit();
+            return false;
         }
+
+        NoteRepaired(piece);
+        return true;
     }
 
     private void NoteRepaired(BlockRange range)
@@ -264,7 +280,8 @@ public sealed partial class PrimaryReplica
             Volatile.Write(ref repairAdvancedAt, time.GetTimestamp());
         }
 
-        if (read != BlockStatus.IoError || Condition.Loss >= LossLevel.LostCache || remote != CompleteSecondary || remote.Lost.IsCompleted)
+        if (read != BlockStatus.IoError || losses.Condition.Loss >= LossLevel.LostCache || remote != primary.CompleteSecondary
+            || remote.Lost.IsCompleted)
         {
             bool isWritten = read == BlockStatus.Ok && await WriteBackAsync(piece.Offset, buffer);
             if (read == BlockStatus.Ok && !isWritten && !IsRepairStuck)
@@ -287,4 +304,75 @@ public sealed partial class PrimaryReplica
             return false;
         }
     }
+
+    /// <param name="target">Gets the write. It is the link, or a second connection to the same disk.</param>
+    public async Task RepairSecondaryAsync(IReplicationLink link, IBlockDevice target, BlockRange block)
+    {
+        tasks.Assert(disk.IsLocked(block), "a repair of the secondary cannot overwrite a newer write");
+        using PooledBuffer buffer = await BufferPool.Shared.RentAsync((int)block.Length);
+        BlockStatus read = await disk.Watched.WaitAsync(disk.Device.ReadAsync(block.Offset, buffer.Memory));
+        if (read != BlockStatus.Ok)
+        {
+            throw Failed($"reading {block} of the primary disk", read);
+        }
+
+        // Linux returns older content after a failed writeback, and reports that only to a flush. The secondary has the right data then.
+        BlockStatus flushed = await disk.Watched.WaitAsync(disk.Device.FlushAsync());
+        if (flushed != BlockStatus.Ok)
+        {
+            throw Failed("flushing the primary disk", flushed);
+        }
+
+        string what = $"copying {block} to {link.PeerNode}";
+
+        // The second connection may outlive the link. It must not carry a write of the degraded primary.
+        bool isDetached = link.Lost.IsCompleted || link != primary.Secondary?.Link;
+        BlockStatus sent = isDetached ? BlockStatus.Shutdown : await SendAsync(link, target, block, buffer, what);
+
+        // The activity log covers only guest writes, so the secondary could lose an unflushed repair unnoticed.
+        sent = sent == BlockStatus.Ok ? await primary.FlushSecondaryAsync(link) : sent;
+        if (sent == BlockStatus.Ok)
+        {
+            return;
+        }
+
+        // A secondary that is known to differ is not in sync. The caller keeps the range until the map of changed blocks has it, so that
+        // the next resync copies it.
+        primary.ForwardFailed($"verify: {what}: {sent}", sent, isFlush: true);
+        await UntilNotSuspendedAsync();
+        throw Failed(what, sent);
+    }
+
+    private async Task<BlockStatus> SendAsync(
+        IReplicationLink link, IBlockDevice target, BlockRange block, PooledBuffer content, string what)
+    {
+        Task<BlockStatus> sent = (content.Span.IsAllZero()
+            ? ZeroFallback.WriteZeroesAsync(target, block, RequestFlags.MayUnmap)
+            : target.WriteAsync(block.Offset, content.Memory)).AsTask();
+        try
+        {
+            return await primary.WaitForPeerAsync(sent);
+        }
+        catch (TimeoutException)
+        {
+            // Guest writes to the block wait for this one. It ends when its connection is closed. The degrade closes the link.
+            primary.ForwardFailed(
+                $"verify: {what} has not been answered for {context.Options.PeerTimeout.TotalSeconds:0} s", BlockStatus.IoError);
+            await (ReferenceEquals(target, link) ? ValueTask.CompletedTask : target.DisposeAsync());
+            await sent;
+            return BlockStatus.Shutdown;
+        }
+    }
+
+    private async Task UntilNotSuspendedAsync()
+    {
+        Task changed = serve.Changed;
+        while (serve.State == ServeState.Suspended)
+        {
+            await changed;
+            changed = serve.Changed;
+        }
+    }
+
+    private static ReplicationException Failed(string what, BlockStatus status) => new(ReplicationFault.Failed, $"{what} failed: {status}");
 }

@@ -1,0 +1,116 @@
+using Colo.Blocks;
+
+namespace Colo.Replication;
+
+/// <summary>
+/// Copies from the secondary, which stays InSync. After a crash of the primary it has every acknowledged write. The primary's disk may have
+/// lost some with its machine.
+/// </summary>
+internal sealed class Recopy(Resyncs owner, PeerReplica peer, ReadRepair repair, LostWrites losses) : Resync(owner, peer)
+{
+    private readonly PrimaryState serve = owner.Context.Serve;
+    private readonly bool isRecoveringLostCache = owner.Disk.Lineage is { Record.MayMissWrites: true };
+    private BlockRange? unrecovered;
+
+    /// <summary>Fetches a range that a guest waits for.</summary>
+    public async ValueTask<bool> CopyAsync(BlockRange range) => await CopyPartAsync(range, findsHoles: false) is not null;
+
+    protected override async ValueTask<BlockRange?> CopyLockedAsync(BlockRange range, bool findsHoles)
+    {
+        if (!await FetchAsync(range, Options.ResyncChunkBytes))
+        {
+            return null;
+        }
+
+        ToCopy.Clear(range);
+        return range;
+    }
+
+    protected override void NoteEqual(BlockRange range, long weightBytes) => ToCopy.Clear(range);
+
+    protected override void EndPass()
+    {
+        if (unrecovered is { } lost)
+        {
+            if (Continues && !Peer.Link.Lost.IsCompleted)
+            {
+                losses.NoteUnreadableSecondary();
+            }
+
+            Fail(BlockStatus.IoError, $"reading {lost} of the secondary disk: {BlockStatus.IoError}");
+        }
+
+        Tasks.Assert(!Continues || ToCopy.CountSet == 0, "a complete recopy leaves nothing in doubt");
+    }
+
+    private async ValueTask<bool> FetchAsync(BlockRange range, int pieceBytes)
+    {
+        foreach (BlockRange piece in range.Split(pieceBytes))
+        {
+            if (!await FetchPieceAsync(piece))
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    private async ValueTask<bool> FetchPieceAsync(BlockRange piece)
+    {
+        int length = (int)piece.Length;
+        BlockStatus read;
+        using (PooledBuffer both = await BufferPool.Shared.RentAsync(2 * length, CancellationToken.None))
+        {
+            (Memory<byte> theirs, Memory<byte> ours) = (both.Memory[..length], both.Memory[length..]);
+            read = await Peer.Calls.WaitAsync(Peer.Link.ReadAsync(piece.Offset, theirs));
+            if (read == BlockStatus.Ok)
+            {
+                NoteTransfer(length);
+                bool isEqual = await Disk.Watched.WaitAsync(Disk.Device.ReadAsync(piece.Offset, ours)) == BlockStatus.Ok
+                    && ours.Span.SequenceEqual(theirs.Span);
+                if (!isEqual && !await repair.WriteBackAsync(piece.Offset, theirs))
+                {
+                    repair.RepairFailedWrite(piece);
+                    return serve.State == ServeState.Replicating;
+                }
+
+                return true;
+            }
+        }
+
+        if (read != BlockStatus.IoError || Peer.Link.Lost.IsCompleted)
+        {
+            return Fail(read, $"reading {piece} of the secondary disk: {read}");
+        }
+
+        if (isRecoveringLostCache && length <= GrainBytes)
+        {
+            // This disk may lack the content. The copy fails at its end, so that everything else is recovered.
+            Disk.OutOfSync.MarkLocalFailed(piece);
+            unrecovered = piece;
+            return true;
+        }
+
+        // The secondary has an unreadable sector. Nothing shows that this disk has lost a write, and writing the sector repairs it.
+        return length > GrainBytes ? await FetchAsync(piece, GrainBytes) : await RepairGrainAsync(piece);
+    }
+
+    /// <summary>An ordinary write would fail, because a secondary with a checkpoint reads the old content first.</summary>
+    private async ValueTask<bool> RepairGrainAsync(BlockRange grain)
+    {
+        try
+        {
+            await using IBlockDevice? repairs = await Peer.Link.OpenRepairsAsync(Peer.Stopped);
+            using PooledBuffer buffer = await BufferPool.Shared.RentAsync((int)grain.Length, CancellationToken.None);
+
+            // If neither disk can read this sector, the guest's reads of it fail until it is written.
+            return await Disk.Device.ReadAsync(grain.Offset, buffer.Memory) != BlockStatus.Ok
+                || await SendAsync(grain.Offset, buffer.Memory, repairs);
+        }
+        catch (Exception e) when (e is IOException or ReplicationException or OperationCanceledException)
+        {
+            return Fail(BlockStatus.IoError, $"repairing {grain} of the secondary disk: {e.Message}");
+        }
+    }
+}

@@ -1,0 +1,382 @@
+using Colo.Blocks;
+using Colo.Contracts;
+
+namespace Colo.Replication;
+
+/// <summary>
+/// Compares and repairs both disks while the guest writes, see README.md, "Verify". The first comparison takes no lock, so that no guest
+/// write waits. A write in flight may make the checksums differ, so such a block is compared again under its range lock.
+/// </summary>
+internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext context, OwnDisk disk, ReadRepair repair)
+{
+    /// <summary>The largest range whose checksums the secondary returns in one read.</summary>
+    private const int StepBytes = ChecksumDevice.MaxReadBytes / ChecksumDevice.ChecksumBytes * ChecksumDevice.BlockBytes;
+
+    /// <summary>An unreadable block is read in such pieces, so that only the bad ones are taken from the other disk.</summary>
+    private const int GrainBytes = 4096;
+
+    /// <summary>A broken connection may end a read of checksums before the replica notices that the secondary is lost.</summary>
+    private static readonly TimeSpan LossIsNoticedWithin = TimeSpan.FromSeconds(1);
+
+    private readonly TimeProvider time = context.Time;
+    private readonly DateTimeOffset started = context.Time.GetUtcNow();
+    private readonly ChecksumDevice ours = new(disk.Device);
+    private readonly Connections theirs = new(secondary);
+    private long checkedBytes;
+    private long repairedBytes;
+    private long lostBytes;
+    private long? firstDifference;
+    private long? firstLost;
+    private bool hasNotedRepair;
+    private bool hasReported;
+    private VerifyProgress? ended;
+    private volatile Step? awaited;
+
+    private sealed record Step(BlockRange Range, long Since);
+
+    public string Id => id;
+
+    public required ResyncLimit Limit { get; init; }
+
+    public long DifferentBytes { get; private set; }
+
+    public VerifyProgress Progress => Volatile.Read(ref ended) ?? Measure(VerifyState.Running, null, null);
+
+    /// <summary>
+    /// A range that the primary has read, but the secondary is late with. A bad sector can block its disk until it is detached. The
+    /// resync must then overwrite this range, or every verify would end there.
+    /// </summary>
+    public BlockRange? LateRange =>
+        awaited is { } last && time.GetElapsedTime(last.Since) >= PrimaryReplica.SlowDiskCall ? last.Range : null;
+
+    private long LengthBytes => disk.Device.LengthBytes;
+
+    /// <summary>Returns false if it has ended before it has compared all that it can.</summary>
+    /// <param name="interrupted">Called before the progress shows that.</param>
+    public async Task<bool> RunAsync(Action interrupted)
+    {
+        try
+        {
+            if (!await CompareAllAsync())
+            {
+                End(
+                    VerifyState.NotSupported,
+                    $"{secondary.Link.PeerNode} offers no checksums of its disk. It is not an agent, or an older one");
+                return true;
+            }
+
+            SnapshotComparison? snapshots = await CompareSnapshotsAsync();
+            string? failure = firstLost is not { } lost ? snapshots?.Failure
+                : $"neither disk can read {lostBytes} bytes, the first at offset {lost}. Everything else was compared. "
+                    + "Write to this place in the guest (restore the file that it belongs to)";
+            End(failure is null ? VerifyState.Completed : VerifyState.Failed, failure ?? snapshots?.Repairs);
+            return true;
+        }
+        catch (OperationCanceledException)
+        {
+            interrupted();
+            End(VerifyState.Interrupted, $"the secondary is no longer attached: {context.Serve.Reason}");
+        }
+        catch (Exception e)
+        {
+            // Catch everything. A verify that stays Running would block the next one.
+            await Task.Delay(LossIsNoticedWithin, time, secondary.Stopped).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            interrupted();
+            End(secondary.Stopped.IsCancellationRequested ? VerifyState.Interrupted : VerifyState.Failed, e.Message);
+        }
+
+        return false;
+    }
+
+    private async Task<bool> CompareAllAsync()
+    {
+        CancellationToken stopped = secondary.Stopped;
+        await using Connections opened = theirs;
+        ResyncThrottle throttle = new(() => disk.GuestRequests, Limit, time);
+        CommonHoles holes = new(
+            LengthBytes,
+            context.Options.MinSkippedHoleBytes,
+            (range, extents) => disk.Device.GetExtentsAsync(range, extents, maxExtents: 1),
+            async (range, extents) =>
+                await AnswerInTimeAsync(secondary.Link.GetExtentsAsync(range, extents, maxExtents: 1).AsTask())
+                ?? BlockStatus.IoError);
+        long throttled = 0;
+        for (long offset = 0; offset < LengthBytes; offset += StepBytes)
+        {
+            if (!await theirs.TryOpenAsync(withRepairs: false))
+            {
+                return false;
+            }
+
+            long began = time.GetTimestamp();
+            offset = StepAfterHole(new(offset, await holes.LengthAtAsync(offset)));
+            BlockRange step = BlockRange.FromTo(offset, Math.Min(offset + StepBytes, LengthBytes));
+            foreach (BlockRange block in await FindDifferencesAsync(step, isLocked: false) ?? BlocksOf(step))
+            {
+                if (!await theirs.TryOpenAsync(withRepairs: true))
+                {
+                    return false;
+                }
+
+                await RepairIfDifferentAsync(block);
+            }
+
+            checkedBytes = step.End;
+            awaited = null;
+            await NoteRepairAsync(isPending: false);
+            await throttle.PauseAsync(ours.BytesRead - throttled, time.GetElapsedTime(began), stopped);
+            throttled = ours.BytesRead;
+            stopped.ThrowIfCancellationRequested();
+        }
+
+        return true;
+    }
+
+    private async Task<SnapshotComparison?> CompareSnapshotsAsync()
+    {
+        if (context.Options.Disk is not LayeredDisk layers)
+        {
+            return null;
+        }
+
+        SnapshotComparison comparison =
+            new(layers, secondary.Link.OpenSnapshotCheckAsync, new(() => disk.GuestRequests, Limit, time), time);
+        await comparison.RunAsync(secondary.Stopped);
+        return comparison;
+    }
+
+    /// <summary>
+    /// Returns the offset of the next step. The secondary drops its cache for a window when it reads that window's first step. So that
+    /// step is not skipped in the window in which the hole ends.
+    /// </summary>
+    private long StepAfterHole(BlockRange hole)
+    {
+        long end = Math.Min(hole.End, LengthBytes - 1);
+        long window = end / ChecksumDevice.DropCacheBytes * ChecksumDevice.DropCacheBytes;
+        return window >= hole.Offset ? window : end / StepBytes * StepBytes;
+    }
+
+    /// <summary>Reads the checksums of both disks at the same time.</summary>
+    /// <returns>The blocks that differ. Null if a disk could not be read, or the secondary did not answer in time.</returns>
+    private async Task<IReadOnlyList<BlockRange>?> FindDifferencesAsync(
+        BlockRange range, bool isLocked)
+    {
+        // The caller may have been resumed on a thread that answers requests of the guest, which must not compute checksums.
+        await Task.Yield();
+        BlockRange[] blocks = BlocksOf(range);
+        long offset = range.Offset / ChecksumDevice.BlockBytes * ChecksumDevice.ChecksumBytes;
+
+        // Not pooled, because a read that timed out may still write to it.
+        byte[] remote = new byte[blocks.Length * ChecksumDevice.ChecksumBytes];
+        byte[] own = new byte[remote.Length];
+        Task<BlockStatus> remoteRead = theirs.Checksums!.ReadAsync(offset, remote).AsTask();
+        ValueTask<BlockStatus> ownRead = ours.ReadAsync(offset, own);
+        BlockStatus ownStatus = await (isLocked ? disk.Watched.WaitAsync(ownRead) : ownRead);
+        if (!isLocked && ownStatus == BlockStatus.Ok)
+        {
+            awaited = new(range, time.GetTimestamp());
+        }
+
+        theirs.LastRead = await AnswerInTimeAsync(remoteRead);
+        if (ownStatus != BlockStatus.Ok || theirs.LastRead != BlockStatus.Ok)
+        {
+            return null;
+        }
+
+        List<BlockRange> different = [];
+        for (int i = 0; i < blocks.Length; i++)
+        {
+            Range checksum = (i * ChecksumDevice.ChecksumBytes)..((i + 1) * ChecksumDevice.ChecksumBytes);
+            if (!own.AsSpan(checksum).SequenceEqual(remote.AsSpan(checksum)))
+            {
+                different.Add(blocks[i]);
+            }
+        }
+
+        return different;
+    }
+
+    /// <summary>Null after the peer timeout. That counts as unreadable, because a drive may try a bad sector for much longer.</summary>
+    private async Task<BlockStatus?> AnswerInTimeAsync(Task<BlockStatus> remoteRead)
+    {
+        try
+        {
+            return await remoteRead.WaitAsync(context.Options.PeerTimeout, time, secondary.Stopped);
+        }
+        catch (TimeoutException)
+        {
+            return null;
+        }
+    }
+
+    private static BlockRange[] BlocksOf(BlockRange range) => [.. range.Split(ChecksumDevice.BlockBytes)];
+
+    /// <summary>Compares one block again while no write to it is under way, and copies it to the secondary if it differs.</summary>
+    private async Task RepairIfDifferentAsync(BlockRange block)
+    {
+        using OwnDisk.Locked locked = await disk.LockAsync(block);
+        IReadOnlyList<BlockRange>? different = await FindDifferencesAsync(block, isLocked: true);
+        if (different is { Count: 0 })
+        {
+            return;
+        }
+
+        // When a forward fails, its range is unlocked before the secondary is detached. Such a difference is not damage.
+        if (context.Serve.State != ServeState.Replicating || secondary.Stopped.IsCancellationRequested)
+        {
+            throw new OperationCanceledException();
+        }
+
+        if (disk.OutOfSync.LocalFailed?.IsAnySet(block) == true)
+        {
+            // Only the secondary has it, and ReadRepair copies it back.
+            return;
+        }
+
+        if (different is null)
+        {
+            await RepairUnreadableAsync(block);
+            return;
+        }
+
+        AddDifference(block);
+        await NoteAndRepairAsync(block);
+    }
+
+    /// <summary>Compares a block without checksums, grain by grain.</summary>
+    private async Task RepairUnreadableAsync(BlockRange block)
+    {
+        bool isReadable = true;
+        bool differs = false;
+        foreach (BlockRange grain in block.Split(GrainBytes))
+        {
+            // Not pooled, because a read that timed out may still write to it.
+            byte[] remoteContent = new byte[grain.Length];
+            byte[] ownContent = new byte[grain.Length];
+            Task<BlockStatus> remoteRead = secondary.Link.ReadAsync(grain.Offset, remoteContent).AsTask();
+            BlockStatus own = await disk.Watched.WaitAsync(disk.Device.ReadAsync(grain.Offset, ownContent));
+            BlockStatus? remote = await AnswerInTimeAsync(remoteRead);
+            isReadable &= own == BlockStatus.Ok && remote == BlockStatus.Ok;
+            switch (own, remote)
+            {
+                case (BlockStatus.Ok, BlockStatus.Ok) when ownContent.AsSpan().SequenceEqual(remoteContent):
+                    break;
+                case (BlockStatus.Ok, BlockStatus.Ok):
+                    if (!differs)
+                    {
+                        differs = true;
+                        AddDifference(block);
+                    }
+
+                    await NoteAndRepairAsync(grain);
+                    break;
+                case (BlockStatus.Ok, _):
+                    await NoteAndRepairAsync(grain);
+                    repairedBytes += grain.Length;
+                    break;
+                case (_, BlockStatus.Ok):
+                    ReportOnce(grain, own);
+                    repair.RepairFailedRead(grain);
+                    repairedBytes += grain.Length;
+                    break;
+                default:
+                    (firstLost, lostBytes) = (firstLost ?? grain.Offset, lostBytes + grain.Length);
+                    break;
+            }
+        }
+
+        if (isReadable && theirs.LastRead is not (null or BlockStatus.Ok))
+        {
+            // The next blocks would fail in the same way, and the whole disk would be read over the network.
+            throw new ReplicationException(
+                ReplicationFault.Failed, $"the checksums of {block} could not be read, but both disks can read it");
+        }
+    }
+
+    private void AddDifference(BlockRange block)
+    {
+        firstDifference ??= block.Offset;
+        DifferentBytes += block.Length;
+    }
+
+    private async Task NoteAndRepairAsync(BlockRange block)
+    {
+        await NoteRepairAsync(isPending: true);
+        await repair.RepairSecondaryAsync(secondary.Link, theirs.Repairs, block);
+    }
+
+    /// <summary>No map names a block that differs. If the process ends before its repair does, only another verify finds it.</summary>
+    private async ValueTask NoteRepairAsync(bool isPending)
+    {
+        if (disk.Lineage is not { } lineage || hasNotedRepair == isPending)
+        {
+            return;
+        }
+
+        try
+        {
+            await lineage.NoteRepairAsync(isPending);
+            hasNotedRepair = isPending;
+        }
+        catch (IOException)
+        {
+            // The repair does not depend on the note.
+        }
+    }
+
+    /// <summary>A disk that fails everywhere would fill the log.</summary>
+    private void ReportOnce(BlockRange grain, BlockStatus status)
+    {
+        if (!hasReported)
+        {
+            hasReported = true;
+            disk.ReportError(status, $"verify: {grain} of the primary disk cannot be read, and is copied from the secondary: {status}");
+        }
+    }
+
+    private void End(VerifyState state, string? failure) => Volatile.Write(ref ended, Measure(state, time.GetUtcNow(), failure));
+
+    private VerifyProgress Measure(VerifyState state, DateTimeOffset? end, string? failure) =>
+        new(id, state, checkedBytes, LengthBytes, DifferentBytes, firstDifference, started, end, failure, repairedBytes);
+
+    /// <summary>The connections that a verify uses beside the link.</summary>
+    private sealed class Connections(PeerReplica secondary) : IAsyncDisposable
+    {
+        private IBlockDevice? repairs;
+
+        public IBlockDevice? Checksums { get; private set; }
+
+        /// <summary>The result of the last read of checksums. Null if it timed out.</summary>
+        public BlockStatus? LastRead { get; set; }
+
+        public IBlockDevice Repairs => repairs ?? secondary.Link;
+
+        /// <summary>Reconnects after a failed read, because a read that stays unanswered ends its connection. Hold no lock.</summary>
+        /// <returns>False if the secondary offers no checksums.</returns>
+        public async ValueTask<bool> TryOpenAsync(bool withRepairs)
+        {
+            if (LastRead != BlockStatus.Ok)
+            {
+                await (Checksums?.DisposeAsync() ?? ValueTask.CompletedTask);
+                Checksums = null;
+                Checksums = await secondary.Link.OpenChecksumsAsync(secondary.Stopped);
+            }
+
+            if (!withRepairs && repairs is { } idle)
+            {
+                // It could break unnoticed. The next repair would then count as a failure of the secondary.
+                repairs = null;
+                await idle.DisposeAsync();
+            }
+
+            repairs ??= withRepairs ? await secondary.Link.OpenRepairsAsync(secondary.Stopped) : null;
+            return Checksums is not null;
+        }
+
+        public async ValueTask DisposeAsync()
+        {
+            await (repairs?.DisposeAsync() ?? ValueTask.CompletedTask);
+            await (Checksums?.DisposeAsync() ?? ValueTask.CompletedTask);
+        }
+    }
+}
