@@ -23,6 +23,25 @@ public readonly record struct BlockRange
 
     public static BlockRange FromTo(long offsetBytes, long endBytes) => new(offsetBytes, endBytes - offsetBytes);
 
+    /// <summary>The same bytes in the fewest ranges, in disk order.</summary>
+    public static List<BlockRange> Join(IEnumerable<BlockRange> ranges)
+    {
+        List<BlockRange> joined = [];
+        foreach (BlockRange next in ranges.OrderBy(range => range.Offset))
+        {
+            if (joined is [.., var last] && last.End >= next.Offset)
+            {
+                joined[^1] = FromTo(last.Offset, Math.Max(last.End, next.End));
+            }
+            else
+            {
+                joined.Add(next);
+            }
+        }
+
+        return joined;
+    }
+
     public bool Overlaps(BlockRange other) => Offset < other.End && other.Offset < End;
 
     public bool Contains(BlockRange other) => Offset <= other.Offset && other.End <= End;

@@ -62,23 +62,8 @@ public sealed class ActivityLog
         BlockRange.FromTo(extent * ExtentBytesOf(lengthBytes), Math.Min((extent + 1) * ExtentBytesOf(lengthBytes), lengthBytes));
 
     /// <summary>Joins adjacent extents, because a bitmap of grains marks one long range much faster than its parts.</summary>
-    internal static List<BlockRange> RangesOf(IEnumerable<int> extents, long lengthBytes)
-    {
-        List<BlockRange> ranges = [];
-        foreach (BlockRange next in extents.Order().Select(extent => RangeOf(extent, lengthBytes)))
-        {
-            if (ranges is [.., var last] && last.End >= next.Offset)
-            {
-                ranges[^1] = BlockRange.FromTo(last.Offset, next.End);
-            }
-            else
-            {
-                ranges.Add(next);
-            }
-        }
-
-        return ranges;
-    }
+    internal static List<BlockRange> RangesOf(IEnumerable<int> extents, long lengthBytes) =>
+        BlockRange.Join(extents.Select(extent => RangeOf(extent, lengthBytes)));
 
     /// <summary>True if all extents are hot. They stay logged for this write, which must already be in flight or marked.</summary>
     internal bool TryTouch(BlockRange range)

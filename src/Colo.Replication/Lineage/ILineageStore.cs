@@ -8,6 +8,9 @@ namespace Colo.Replication;
 /// </summary>
 public interface ILineageStore
 {
+    /// <summary>Null if the journal ends with the process.</summary>
+    IJournalStore? Journal => null;
+
     /// <summary>Returns <see cref="LineageRecord.Empty"/> for a new replica, or one that an older version created.</summary>
     ValueTask<LineageRecord> ReadAsync();
 

@@ -21,7 +21,8 @@ public sealed partial class ReplicaLineage
         recorded = record.Recorded;
         map = new DirtyMapFile(store, lengthBytes);
         Activity = new ActivityLog(store, lengthBytes);
-        Recent = new RecentWrites(lengthBytes);
+        Journal = new WriteJournal(store.Journal, lengthBytes);
+        Recent = new RecentWrites(lengthBytes, Journal);
         isTracking = !record.Base.IsNone;
     }
 
@@ -37,6 +38,8 @@ public sealed partial class ReplicaLineage
 
     internal RecentWrites Recent { get; }
 
+    internal WriteJournal Journal { get; }
+
     /// <summary>The ranges that a failover reverted to older content. Kept until both copies are equal or the process ends.</summary>
     internal IReadOnlyList<BlockRange> RolledBack { get; private set; } = [];
 
@@ -50,6 +53,7 @@ public sealed partial class ReplicaLineage
     {
         ReplicaLineage lineage = new(new(store), await store.ReadAsync(), lengthBytes, life, newGeneration ?? GenerationId.New);
         await lineage.Activity.LoadAsync();
+        lineage.LoadJournal();
         if (lineage.IsTracking)
         {
             await lineage.map.LoadAsync();
@@ -72,8 +76,7 @@ public sealed partial class ReplicaLineage
             Base = default, Target = isResyncing ? newGeneration() : default, Attached = false, Suspects = [], AtRisk = [],
             UnchangedSince = default, IsRolledBack = record.IsRolledBack && !isResyncing,
         });
-        await EndMapAsync();
-        await Activity.ClearAsync();
+        await EndTrackingAsync();
     });
 
     /// <summary>From now on, every call that syncs a lineage file is listed there while it runs.</summary>
@@ -92,8 +95,7 @@ public sealed partial class ReplicaLineage
     public ValueTask ResetAsync() => ChangeAsync(async () =>
     {
         await WriteAsync(LineageRecord.Empty);
-        await EndMapAsync();
-        await Activity.ClearAsync();
+        await EndTrackingAsync();
     });
 
     /// <summary>A secondary with a new life may have lost answered writes. The next primary copies them again.</summary>
@@ -156,6 +158,7 @@ public sealed partial class ReplicaLineage
     {
         await store.SyncMapAsync();
         await Activity.ClearAsync();
+        Journal.StoreFor(null);
     }
 
     /// <summary>The generation is stored with the next change, because only a change could drop it.</summary>
@@ -274,6 +277,11 @@ public sealed partial class ReplicaLineage
             return;
         }
 
+        if (peerMayHaveLostWrites)
+        {
+            Journal.Forget();
+        }
+
         int[] atRisk = [.. Activity.HotOrCooling().Union(record.AtRisk).Order()];
         await MarkDoubtfulAsync(inFlight, record.Suspects);
         await WriteAsync(record.Begin(newGeneration()).GiveUpMissingWrites() with
@@ -310,6 +318,11 @@ public sealed partial class ReplicaLineage
             IsRolledBack = false,
         };
         IReadOnlyList<int> suspects = record.SuspectsWith(peer);
+        if (record.HasNewLife)
+        {
+            Journal.Forget();
+        }
+
         if (plan == AttachPlan.Rejoin)
         {
             if (peer is null)
@@ -368,13 +381,14 @@ public sealed partial class ReplicaLineage
     /// Notes that the secondary has stored the announcement. A copy of it without the announcement is outdated. Called before anything is
     /// copied and before any bit is cleared.
     /// </summary>
-    internal ValueTask AnnouncedToPeerAsync(bool storesSyncPoints = true, long? attachment = null) => ChangeAsync(() =>
+    internal ValueTask AnnouncedToPeerAsync(bool storesSyncPoints = true, long? attachment = null) => ChangeAsync(async () =>
     {
         RequireAttachment(attachment ?? map.Attachment);
-        return WriteAsync(record.WithCopy(record.PeerNode, record.Current) with
+        await WriteAsync(record.WithCopy(record.PeerNode, record.Current) with
         {
             PeerSyncPoint = storesSyncPoints ? record.SyncPoint : 0, UnchangedSince = default,
         });
+        Journal.StoreFor(new(life, record.Current));
     });
 
     /// <summary>Only the attachment with this number may clear bits, and only until the primary degrades.</summary>
@@ -404,8 +418,7 @@ public sealed partial class ReplicaLineage
     internal ValueTask StopTrackingAsync() => ChangeAsync(async () =>
     {
         await WriteAsync(record.Begin(newGeneration()) with { Base = default, Attached = false, AtRisk = [], NextPeer = null });
-        await EndMapAsync();
-        await Activity.ClearAsync();
+        await EndTrackingAsync();
     });
 
     /// <summary>Returns false if the mark cannot be stored. The write must not start then.</summary>
@@ -456,8 +469,7 @@ public sealed partial class ReplicaLineage
             IsRolledBack = false,
         });
         Recent.Clear();
-        await EndMapAsync();
-        await Activity.ClearAsync();
+        await EndTrackingAsync();
     });
 
     /// <summary>Called on the secondary when a resync has ended and its disk is flushed.</summary>
@@ -506,9 +518,22 @@ public sealed partial class ReplicaLineage
     /// <summary>A primary of an older version sends no sync points, so the list would only grow.</summary>
     private IReadOnlyList<int> RecentExtents() => Record.SyncPoint > 0 ? Recent.Extents() : [];
 
+    /// <summary>With a map, the log also covers marks that were not synced. The journal does not name those.</summary>
+    private void LoadJournal()
+    {
+        if (IsTracking || !record.Attached || !Journal.TryLoad(new(life, record.Current)))
+        {
+            Journal.StoreFor(null);
+            if (Activity.Count + record.Suspects.Count + record.AtRisk.Count > 0)
+            {
+                Journal.Forget();
+            }
+        }
+    }
+
     private void SetExtents(DirtyBitmap into, IEnumerable<int> extents)
     {
-        foreach (BlockRange range in ActivityLog.RangesOf(extents, LengthBytes))
+        foreach (BlockRange range in Journal.Narrow(extents))
         {
             into.Set(range);
         }
@@ -527,7 +552,7 @@ public sealed partial class ReplicaLineage
 
     private void MarkExtents(IEnumerable<int> extents)
     {
-        foreach (BlockRange range in ActivityLog.RangesOf(extents, LengthBytes))
+        foreach (BlockRange range in Journal.Narrow(extents))
         {
             map.Mark(range);
         }
@@ -546,6 +571,13 @@ public sealed partial class ReplicaLineage
     {
         await store.WriteAsync(next);
         Volatile.Write(ref record, next);
+    }
+
+    private async ValueTask EndTrackingAsync()
+    {
+        await EndMapAsync();
+        await Activity.ClearAsync();
+        Journal.Clear();
     }
 
     private async ValueTask EndMapAsync()

@@ -7,6 +7,8 @@ internal sealed class WatchedLineageStore(ILineageStore inner) : ILineageStore
 {
     public PendingCalls? Calls { get; set; }
 
+    public IJournalStore? Journal => inner.Journal;
+
     public ValueTask<LineageRecord> ReadAsync() => inner.ReadAsync();
 
     public ValueTask WriteAsync(LineageRecord record) => WatchAsync(() => inner.WriteAsync(record));

@@ -27,14 +27,14 @@ public enum AttachMode
 internal sealed class PeerReplica(
     IReplicationLink link, ResyncDecision decision, long lengthBytes, ReplicaLineage? lineage, TimeProvider time)
 {
-    /// <summary>Small, because a guest read may wait for the copy of one grain.</summary>
-    private const int InDoubtGrainBytes = 64 << 10;
+    /// <summary>Small, because a guest read may wait for the copy of one grain. A journal allows those of the dirty map.</summary>
+    internal const int InDoubtGrainBytes = 64 << 10;
     private const long NotAwaited = long.MinValue;
 
     private readonly CancellationTokenSource stop = new();
     private readonly CancellationTokenSource unthrottle = new();
     private readonly DirtyBitmap? everything =
-        decision.Plan == AttachPlan.Move || (lineage is null && decision.Mode == AttachMode.Full) ? Of(extents: null, lengthBytes) : null;
+        decision.Plan == AttachPlan.Move || (lineage is null && decision.Mode == AttachMode.Full) ? WholeDisk(lengthBytes) : null;
 
     private long awaitedSince = NotAwaited;
 
@@ -88,8 +88,9 @@ internal sealed class PeerReplica(
     public bool IsReadable { get; set; } = decision.Mode is AttachMode.None or AttachMode.Recopy;
 
     /// <summary>For a recopy, the grains that may have been in flight at the crash.</summary>
-    public DirtyBitmap? InDoubt { get; } =
-        decision.Mode == AttachMode.Recopy ? Of(decision.InDoubt, lengthBytes) : null;
+    public DirtyBitmap? InDoubt { get; } = decision.Mode != AttachMode.Recopy ? null
+        : decision.InDoubt is { } extents ? Narrowed(extents, lineage!)
+        : WholeDisk(lengthBytes);
 
     public long RolledBackBytes { get; } = decision.RolledBackBytes(lineage?.RolledBack ?? []);
 
@@ -123,16 +124,17 @@ internal sealed class PeerReplica(
 
     private void Unthrottle() => unthrottle.Cancel();
 
-    /// <param name="extents">Extents of the activity log. Null means the whole disk.</param>
-    private static DirtyBitmap Of(IReadOnlyList<int>? extents, long lengthBytes)
+    private static DirtyBitmap WholeDisk(long lengthBytes)
     {
         DirtyBitmap bitmap = new(lengthBytes, InDoubtGrainBytes);
-        if (extents is null)
-        {
-            bitmap.SetAll();
-        }
+        bitmap.SetAll();
+        return bitmap;
+    }
 
-        foreach (BlockRange range in ActivityLog.RangesOf(extents ?? [], lengthBytes))
+    private static DirtyBitmap Narrowed(IReadOnlyList<int> extents, ReplicaLineage lineage)
+    {
+        DirtyBitmap bitmap = new(lineage.LengthBytes, lineage.Journal.NamesWholeDisk ? InDoubtGrainBytes : DirtyMapFile.GrainBytes);
+        foreach (BlockRange range in lineage.Journal.Narrow(extents))
         {
             bitmap.Set(range);
         }

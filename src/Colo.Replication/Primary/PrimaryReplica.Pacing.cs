@@ -72,7 +72,7 @@ public sealed partial class PrimaryReplica
     /// <summary>Runs outside the gate, so that a checkpoint does not wait for it. The disk remembers a failure for the guest.</summary>
     private Task FlushWindowAsync() => serve.State switch
     {
-        ServeState.Replicating when Attached is { } secondary => FlushAllAsync(secondary),
+        ServeState.Replicating when Attached is { } secondary => FlushWindowOnBothAsync(secondary),
         ServeState.Degraded => local.FlushAsync().AsTask(),
         _ => Task.CompletedTask,
     };

@@ -32,8 +32,7 @@ public sealed partial class PrimaryReplica
         {
             case ServeState.Replicating
                 when RepeatedRecopy is null && inFlight.TryAcquire(new(offsetBytes, source.Length), out RangeLock.Held held):
-                if (lineage is null
-                    || (lineage.Activity.TryTouch(new(offsetBytes, source.Length)) && serve.State == ServeState.Replicating))
+                if (TryTouch(new(offsetBytes, source.Length)) && serve.State == ServeState.Replicating)
                 {
                     return quorum.Write(guest, held, offsetBytes, source, flags);
                 }

@@ -3,8 +3,8 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// Records a write before it starts. Its extents enter the activity log, and a degraded primary also marks its grains in the dirty map. For
-/// a recently written range, both are checks in memory.
+/// Records a write before it starts. Its extents enter the activity log. Its range enters the journal, or the dirty map if the primary is
+/// degraded. For a recently written extent, none of this waits for a disk.
 /// </summary>
 public sealed partial class PrimaryReplica
 {
@@ -12,7 +12,11 @@ public sealed partial class PrimaryReplica
     private static readonly TimeSpan CoolInterval = TimeSpan.FromSeconds(10);
 
     /// <summary>The caller holds the range lock. After false, it must release the lock and call <see cref="ActivateAsync"/>.</summary>
-    private bool TryTouch(BlockRange range) => lineage is null || lineage.Activity.TryTouch(range);
+    private bool TryTouch(BlockRange range)
+    {
+        lineage?.Journal.Add(range);
+        return lineage is null || lineage.Activity.TryTouch(range);
+    }
 
     /// <summary>
     /// Returns false if the write must wait for <see cref="MarkDirtyAsync"/>. The mark comes first, so that an extent that is still hot
@@ -129,9 +133,6 @@ public sealed partial class PrimaryReplica
 
         return await FlushAndStoreSyncPointAsync(secondary) && serve.State == ServeState.Replicating ? idle : [];
     }
-
-    private async Task<bool> FlushAndStoreSyncPointAsync(PeerReplica secondary) =>
-        await FlushAllAsync(secondary) && await TryStoreSyncPointAsync(secondary);
 
     /// <summary>If the secondary fails, the primary degrades. If the local disk fails, this replica goes out of service.</summary>
     private async Task<bool> FlushAllAsync(PeerReplica secondary)

@@ -8,6 +8,7 @@ public sealed record PrimaryReplicaOptions
     public const int DefaultResyncChunkBytes = 1 << 20;
     public const long DefaultResyncSettleBytes = 32 << 20;
     public const long DefaultWriteWindowBytes = 4 << 20;
+    public const long DefaultJournalBytes = 96 << 20;
 
     public required VolumeUid Uid { get; init; }
 
@@ -69,4 +70,7 @@ public sealed record PrimaryReplicaOptions
 
     /// <summary>The smallest window of the <see cref="WritePacer"/>. Even a slow disk must flush it quickly.</summary>
     public long WriteWindowBytes { get; init; } = DefaultWriteWindowBytes;
+
+    /// <summary>The journal is shortened after this much. Under scattered writes, the default does that with each full window.</summary>
+    public long JournalBytes { get; init; } = DefaultJournalBytes;
 }

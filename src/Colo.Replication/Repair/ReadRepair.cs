@@ -62,13 +62,20 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
         }
 
         // A full disk has lost nothing.
-        foreach (int extent in failed.Local == BlockStatus.NoSpace ? [] : disk.Lineage?.Activity.HotOrCooling() ?? [])
+        if (failed.Local == BlockStatus.NoSpace || disk.Lineage is not { } lineage)
+        {
+            return;
+        }
+
+        foreach (int extent in lineage.Activity.HotOrCooling())
         {
             // Linux reports a loss to one flush only, so the success of a later one proves nothing.
             Action<BlockRange> mark = failed.Kind == RequestKind.Flush ? outOfSync.MarkLocalFailed : outOfSync.MarkSuspected;
             mark(ActivityLog.RangeOf(extent, disk.Device.LengthBytes));
             BeginRepair();
         }
+
+        lineage.Journal.Forget();
     }
 
     /// <summary>Only the secondary has this range. The guest reads it from there until it has been written back.</summary>

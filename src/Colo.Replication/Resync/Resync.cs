@@ -255,7 +255,7 @@ internal abstract class Resync
         }
     }
 
-    /// <summary>The range to compare from the start of this chunk, if any. A short run of dirty grains is known to differ.</summary>
+    /// <summary>The range to compare from the start of this chunk, if any. A short run is cheaper to copy.</summary>
     private BlockRange? TakeComparison(BlockRange chunk)
     {
         long maxBytes;
@@ -265,7 +265,8 @@ internal abstract class Resync
             maxBytes = (comparisonWindow.Bytes + ToCopy.GrainBytes - 1) / ToCopy.GrainBytes * ToCopy.GrainBytes;
         }
 
-        bool isInDoubt = IsRecopy || chunk.Length >= Options.ResyncChunkBytes || chunk.Offset == comparedUpTo;
+        bool isInDoubt = chunk.Length >= Options.ResyncChunkBytes || chunk.Offset == comparedUpTo
+            || (IsRecopy && chunk.Length >= PeerReplica.InDoubtGrainBytes);
         if (!isInDoubt || comparison is not { IsAvailable: true } || !ToCopy.TryFindSet(chunk.Offset, out BlockRange run, maxBytes)
             || !owner.MayCompare(run))
         {

@@ -79,6 +79,7 @@ public class ResyncTests
         long term = pair.RecordTakeover(uid);
         await pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, term), Failover = true });
         await Guest.WriteAsync(pair.B.GuestUri(uid), 0x43, "100M", "64k");
+        File.Delete(JournalOf(pair.A, uid));
         await (restartsAsSecondary ? Task.CompletedTask : pair.A.StartAsync());
         await pair.A.Client.PrepareAsync(Prepare(uid, term, Role.Secondary));
         if (restartsAsSecondary)
@@ -98,34 +99,50 @@ public class ResyncTests
     [Theory]
     [InlineData("Recopy")]
     [InlineData("Bitmap")]
-    public async Task After_a_crash_under_scattered_writes_only_the_grains_that_differ_are_copied(string mode)
+    public async Task After_a_crash_without_a_journal_only_the_grains_that_differ_are_copied(string mode)
     {
         await using AgentPair pair = await AgentPair.StartAsync("--peer-timeout", "20s");
         string uid = await CreateAsync(pair, "compared");
         await WriteGrainsAsync(pair.A.GuestUri(uid), 0x51, count: 500);
         await pair.A.KillAsync();
+        File.Delete(JournalOf(pair.A, uid));
 
         // Two writes that never reached the secondary: one over data, and one into a hole.
         await WriteBehindAsync(pair.A.DiskPath(uid), 0, 0x99);
         await WriteBehindAsync(pair.A.DiskPath(uid), 8192, 0x99);
-        if (mode == "Bitmap")
-        {
-            long term = pair.RecordTakeover(uid);
-            await pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, term), Failover = true });
-            await pair.A.StartAsync();
-            await pair.A.Client.PrepareAsync(Prepare(uid, term, Role.Secondary));
-            await StartAndAttachAsync(pair.B, pair.A, uid, term, pair.PeerA, wait: true);
-        }
-        else
-        {
-            await pair.A.StartAsync();
-        }
+        AgentUnderTest primary = await RestartAsync(pair, uid, failsOver: mode == "Bitmap");
 
-        await (mode == "Bitmap" ? pair.B : pair.A).LoggedAsync($"resync {mode} of {VolumeBytes} bytes ended: Completed (8192 copied)");
+        await primary.LoggedAsync($"resync {mode} of {VolumeBytes} bytes ended: Completed (8192 copied)");
         await Guest.ExpectDiskAsync(pair.A.DiskPath(uid), 0x51, "0", "4k");
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
         string kibibytes = (await Tool.RunAsync("du", "-k", pair.A.DiskPath(uid))).EnsureSuccess().Split('\t')[0];
         long.Parse(kibibytes, CultureInfo.InvariantCulture).ShouldBeLessThan(2 * 500 * 4, "the disk stays sparse");
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task After_a_crash_of_the_agent_only_the_last_writes_are_read(bool failsOver)
+    {
+        const int Writes = 500;
+        await using AgentPair pair = await AgentPair.StartAsync("--peer-timeout", "20s");
+        string uid = await CreateAsync(pair, "journal");
+        await WriteGrainsAsync(pair.A.GuestUri(uid), 0x51, Writes);
+
+        // This write reaches only the primary's disk.
+        await pair.B.SignalAsync("STOP");
+        Task<ToolResult> unanswered = Guest.IoAsync(pair.A.GuestUri(uid), "write -P 0x99 0 4k");
+        await Eventually.TrueAsync(
+            async () => (await Tool.RunAsync("od", "-An", "-tx1", "-N1", pair.A.DiskPath(uid))).Output.Trim() == "99", "a has written");
+        await pair.A.KillAsync();
+        await pair.B.KillAsync();
+        await unanswered;
+        await pair.B.StartAsync();
+        AgentUnderTest primary = await RestartAsync(pair, uid, failsOver);
+
+        (await ResyncOutcomeAsync(primary, since: 0, "Recopy|Bitmap")).CopiedBytes.ShouldBeInRange(4096, Writes * 4096);
+        await Guest.ExpectDiskAsync(pair.A.DiskPath(uid), 0x51, "0", "4k");
+        await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
     [Fact, Trait("Run", "rare")]
@@ -358,12 +375,37 @@ public class ResyncTests
         int before = primary.Log.Length;
         await StartAndAttachAsync(primary, secondary, uid, term, peer, wait: true);
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
+        return await ResyncOutcomeAsync(primary, before, "\\w+");
+    }
+
+    private static async Task<ResyncOutcome> ResyncOutcomeAsync(AgentUnderTest primary, int since, string modes)
+    {
         System.Text.RegularExpressions.Match told = default!;
         await Eventually.TrueAsync(
             () => (told = System.Text.RegularExpressions.Regex.Match(
-                primary.Log[before..], "resync (\\w+) of (\\d+) bytes ended")).Success, "the log tells of the resync");
+                primary.Log[since..], $"resync ({modes}) of (\\d+) bytes ended")).Success, "the log tells of the resync");
         return new(told.Groups[1].Value, long.Parse(told.Groups[2].Value, CultureInfo.InvariantCulture));
     }
+
+    /// <summary>Starts the killed primary again. Returns the agent that is primary then.</summary>
+    private static async Task<AgentUnderTest> RestartAsync(AgentPair pair, string uid, bool failsOver)
+    {
+        if (!failsOver)
+        {
+            await pair.A.StartAsync();
+            return pair.A;
+        }
+
+        long term = pair.RecordTakeover(uid);
+        await pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, term), Failover = true });
+        await pair.A.StartAsync();
+        await pair.A.Client.PrepareAsync(Prepare(uid, term, Role.Secondary));
+        await StartAndAttachAsync(pair.B, pair.A, uid, term, pair.PeerA, wait: true);
+        return pair.B;
+    }
+
+    private static string JournalOf(AgentUnderTest agent, string uid) =>
+        Path.Combine(agent.BufferDirectory, agent.Node, uid, "lineage.journal");
 
     private static async Task StartAndAttachAsync(
         AgentUnderTest primary, AgentUnderTest secondary, string uid, long term, Peer peer, bool wait)

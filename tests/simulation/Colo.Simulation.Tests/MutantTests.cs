@@ -38,8 +38,10 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["hung-disk-not-noticed"] = 34,
         ["incoming-guest-fences"] = 10_000,
         ["interrupted-flush-not-seen"] = 121,
+        ["journal-emptied"] = 3,
         ["last-change-missed"] = 80_000,
         ["layer-not-flushed"] = 80_000,
+        ["missing-journal-trusted"] = 83,
         ["no-answer-is-yes"] = 9,
         ["old-term-forwards-taken"] = 15,
         ["older-copy-serves"] = 127,
@@ -68,6 +70,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["verify-repairs-nothing"] = 123,
         ["verify-skips-local-flush"] = 73,
         ["widening-not-logged"] = 263,
+        ["write-not-journaled"] = 38,
         ["writes-not-paced"] = 115,
     };
 

@@ -226,7 +226,7 @@ public sealed class LineageTests
     }
 
     [Fact]
-    public async Task A_secondary_whose_machine_lost_what_it_had_answered_gets_the_extents_of_the_activity_log()
+    public async Task A_secondary_whose_machine_lost_what_it_had_answered_gets_it_again()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         await pair.A.Primary.WriteAsync(2 * Extent, 4096, 0x1b);
@@ -235,7 +235,7 @@ public sealed class LineageTests
         await pair.KillAsync(pair.B, withMachine: true);
         pair.B.Disk.Content.Slice(2 * Extent, 4096).Clear();
         await pair.OpenSecondaryAsync(pair.B);
-        (await pair.SyncAsync(pair.A, pair.B)).ShouldBe(Extent);
+        (await pair.SyncAsync(pair.A, pair.B)).ShouldBe(4096);
         pair.ShouldBeEqual();
     }
 

@@ -256,7 +256,8 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     public async Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes, bool isMapLost) =>
         await LineageStore.OpenAsync(
-            Directory, sizeBytes, new() { FlushNote = new(MapNotePath) }, uid, isMapLost, FileIdentity.Of(Disk).Name);
+            Directory, sizeBytes, new() { FlushNote = new(MapNotePath) }, uid, isMapLost, FileIdentity.Of(Disk).Name,
+            Buffer(BufferMedium.Memory));
 
     public string SetAside(bool isForGood)
     {

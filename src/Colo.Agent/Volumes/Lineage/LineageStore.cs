@@ -7,7 +7,7 @@ namespace Colo.Agent.Volumes;
 
 /// <summary>
 /// Owns the three lineage files: lineage.state (generation IDs), lineage.map (activity log and bitmap) and lineage.seen (their rollback
-/// guard).
+/// guard). It also owns the journal in tmpfs.
 /// </summary>
 /// <remarks>
 /// After an I/O error in lineage.map, the store replaces the file and repeats the call. The new file marks every grain, so it covers
@@ -26,6 +26,7 @@ public sealed class LineageStore : IReplicaLineageFiles
     private readonly LineageRollbackGuard guard;
     private readonly RawFileOptions? mapOptions;
     private readonly string guardIdentity;
+    private readonly JournalFile? journal;
     private readonly Lock gate = new();
 
     /// <summary>Serializes the writes of the activity log, the replacement of the map and the close.</summary>
@@ -38,11 +39,13 @@ public sealed class LineageStore : IReplicaLineageFiles
     /// <summary>The stored activity log. Null before it is read and after the close. The map cannot be replaced then.</summary>
     private IReadOnlyList<int>? activity;
 
-    private LineageStore(AtomicFile state, LineageMapFile map, LineageRollbackGuard guard, RawFileOptions? mapOptions)
+    private LineageStore(AtomicFile state, LineageMapFile map, LineageRollbackGuard guard, RawFileOptions? mapOptions, JournalFile? journal)
     {
-        (this.state, this.map, this.guard, this.mapOptions) = (state, map, guard, mapOptions);
+        (this.state, this.map, this.guard, this.mapOptions, this.journal) = (state, map, guard, mapOptions, journal);
         guardIdentity = FileIdentity.Of(GuardPath).Name;
     }
+
+    public IJournalStore? Journal => journal;
 
     /// <summary>A failed flush counts only if a new file did not help.</summary>
     public BlockStatus FlushFailure => failedMap is { } failed && failed == map ? failed.FlushFailure : BlockStatus.Ok;
@@ -63,7 +66,7 @@ public sealed class LineageStore : IReplicaLineageFiles
     /// </summary>
     public static async Task<LineageStore> OpenAsync(
         string directory, long diskBytes, RawFileOptions? mapOptions = null, string uid = "", bool isMapLost = false,
-        string diskIdentity = "")
+        string diskIdentity = "", string? memoryDirectory = null)
     {
         string path = Path.Combine(directory, MapName);
 
@@ -85,7 +88,7 @@ public sealed class LineageStore : IReplicaLineageFiles
                 : throw new StateFileException(StateFileError.Io, path, "disappeared while the replica was being opened");
 
             await (uid.Length > 0 ? map.ClaimAsync(uid, diskIdentity) : Task.CompletedTask);
-            return new(state, map, guard, mapOptions);
+            return new(state, map, guard, mapOptions, memoryDirectory is null ? null : new(memoryDirectory));
         }
         catch
         {
@@ -203,6 +206,7 @@ public sealed class LineageStore : IReplicaLineageFiles
         activity = null;
         Task closing = Task.WhenAll(closingFormerMaps, map.DisposeAsync().AsTask());
         mapGate.Release();
+        journal?.Dispose();
         await guard.DisposeAsync();
         await closing;
     }

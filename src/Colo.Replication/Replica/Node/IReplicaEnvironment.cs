@@ -93,6 +93,8 @@ public sealed record ReplicaLimits
     public long MinSkippedHoleBytes { get; init; } = PrimaryReplicaOptions.DefaultResyncChunkBytes;
 
     public long WriteWindowBytes { get; init; } = PrimaryReplicaOptions.DefaultWriteWindowBytes;
+
+    public long JournalBytes { get; init; } = PrimaryReplicaOptions.DefaultJournalBytes;
 }
 
 public interface IGuestExport

@@ -106,6 +106,7 @@ public sealed partial class PrimaryRole
                 ResyncSettleBytes = limits.ResyncSettleBytes,
                 MinSkippedHoleBytes = limits.MinSkippedHoleBytes,
                 WriteWindowBytes = limits.WriteWindowBytes,
+                JournalBytes = limits.JournalBytes,
             },
             storage.Device,
             new RecordArbiter(

@@ -16,7 +16,10 @@ internal static class MarkdownReport
             ["job", "ours", "peer", "ratio", "goal", "result", "floor's ratio"],
             Goal.All.Select(goal => GoalRow(goal, report.Steady)).OfType<string[]>())
         + Table(
-            ["after a crash", "served after", "Protected after", "sent to the secondary", "writes meanwhile", "longest write"],
+            [
+                "after a crash", "served after", "agent started after", "Protected after", "sent to the secondary", "writes meanwhile",
+                "longest write",
+            ],
             report.Crashes.Select(CrashRow));
 
     private static string[]? GoalRow(Goal goal, IReadOnlyList<SteadyResult> results)
@@ -41,7 +44,8 @@ internal static class MarkdownReport
 
     private static string[] CrashRow(CrashResult crash) =>
     [
-        crash.Recovery, Say($"{crash.ServedSeconds:F1} s"), Say($"{crash.ProtectedSeconds:F1} s"),
+        crash.Recovery, Say($"{crash.ServedSeconds:F1} s"), Say($"{crash.AgentStartedSeconds:F1} s"),
+        Say($"{crash.ProtectedSeconds:F1} s"),
         Say($"{crash.SentBytes / (double)(1 << 20):N1} MiB"), Say($"{crash.Writes:N0}"), Say($"{crash.LongestWriteMilliseconds:N0} ms"),
     ];
 

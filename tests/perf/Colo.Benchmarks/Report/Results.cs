@@ -20,7 +20,8 @@ internal sealed record PauseResult(
 
 /// <summary>The times count from the kill. The writes are those between the first one served and Protected.</summary>
 internal sealed record CrashResult(
-    string Recovery, double ServedSeconds, double ProtectedSeconds, long SentBytes, int Writes, double LongestWriteMilliseconds);
+    string Recovery, double ServedSeconds, double ProtectedSeconds, long SentBytes, int Writes, double LongestWriteMilliseconds,
+    double AgentStartedSeconds);
 
 /// <summary>Our result divided by a peer's.</summary>
 internal sealed record Ratio(string Group, string Medium, string Job, string Peer, double Rate, double CpuPerRequest);

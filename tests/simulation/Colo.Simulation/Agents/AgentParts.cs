@@ -44,6 +44,7 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
         ResyncSettleBytes = World.Profile.ResyncSettleBytes,
         MinSkippedHoleBytes = World.Profile.HasSparseDisks ? LineageFiles.GrainBytes : long.MaxValue,
         WriteWindowBytes = World.Profile.PacesWrites && World.Mutant.PacesWrites ? Profile.PacedWindowBytes : 1L << 40,
+        JournalBytes = Profile.PacedWindowBytes,
     };
 
     public TimeProvider Time => Process.Time;

@@ -94,6 +94,29 @@ internal sealed class ClearingChecks(SimWorld world)
         }
     }
 
+    /// <summary>Called before the journal is replaced. Both disks must be durably equal outside it.</summary>
+    public void Keeps(Machine machine, BlockRange[] journal)
+    {
+        if (machine is not { Agent.Volume.Primary.Replica.ServeState: ServeState.Replicating, Lineage.Record: { Base.IsNone: true } record }
+            || world.Machine(record.PeerNode) is not { IsRunning: true, HasLostWrites: false } peer
+            || !EqualCopies.AreComparable(world, machine, peer))
+        {
+            return;
+        }
+
+        world.Coverage.Count("check:6 journal shortened");
+        int[] differing =
+        [
+            .. EqualCopies.Differing(world, machine, peer, 0, machine.Medium!.Sectors, stable: true, long.MaxValue)
+                .Except(peer.Medium!.Rotten.Union(machine.Medium.Rotten))
+                .Where(sector => !journal.Any(new BlockRange((long)sector * Medium.SectorBytes, Medium.SectorBytes).Overlaps)),
+        ];
+        if (differing is [int first, ..])
+        {
+            world.Violated(new("6 a range leaves the journal only when it is durable", $"{machine.Node} drops sector {first}"));
+        }
+    }
+
     private static bool IsPrimary(Machine machine) => machine.State?.Spec.Role == Role.Primary;
 
     private void Check(Machine machine, LineageFiles files, long grain)

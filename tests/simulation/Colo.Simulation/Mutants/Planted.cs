@@ -99,6 +99,9 @@ internal static class Planted
         ["rewritten-extent-cleared"] = () => new OnLineage((store, parts) => new Lineages.ClearsRewritten(store, parts)),
         ["widening-not-logged"] = () =>
             new OnLineage((store, _) => new Lineages.WideningNotLogged(store)) { FirstSeed = Profile.FirstWideSeed },
+        ["write-not-journaled"] = () => OnJournal(parts => new Journals.NotAppended(parts)),
+        ["journal-emptied"] = () => OnJournal(parts => new Journals.Emptied(parts)),
+        ["missing-journal-trusted"] = () => OnJournal(parts => new Journals.MissingIsEmpty(parts)),
         ["weak-digests"] = () => new OnLink((link, parts) => new Comparisons.WeakDigests(link, parts)),
         ["equal-grains-not-flushed"] = () =>
             new OnLink((link, parts) => new Comparisons.EqualNotFlushed(link, parts)) { FirstSeed = Profile.FirstSingleLossSeed },
@@ -266,6 +269,9 @@ internal static class Planted
 
         public override IBufferStore Wrap(IBufferStore epochs, AgentParts parts) => plant(epochs);
     }
+
+    private static OnLineage OnJournal(Func<AgentParts, IJournalStore> plant) =>
+        new((store, parts) => new Journals.Replaced(store, plant(parts)));
 
     private sealed class OnLineage(Func<ILineageStore, AgentParts, ILineageStore> plant) : Mutant
     {

@@ -179,6 +179,8 @@ internal sealed class FirstRead(IVolumeRecordStore inner) : IVolumeRecordStore
 
 internal abstract class WrappedLineage(ILineageStore inner) : ILineageStore
 {
+    public virtual IJournalStore? Journal => inner.Journal;
+
     public virtual ValueTask<LineageRecord> ReadAsync() => inner.ReadAsync();
 
     public virtual ValueTask WriteAsync(LineageRecord record) => inner.WriteAsync(record);

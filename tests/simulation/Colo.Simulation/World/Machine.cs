@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Replication;
 using Colo.Simulation.Agents;
@@ -23,6 +24,9 @@ internal sealed class Machine(string node)
     public BufferMemory Buffers { get; init; } = new();
 
     public LineageFiles? Lineage { get; set; }
+
+    /// <summary>In tmpfs, so it stays if the pool is replaced.</summary>
+    public (JournalOwner Owner, List<BlockRange> Ranges)? Journal { get; set; }
 
     /// <summary>The agent's state file. Writes are atomic and durable.</summary>
     public StoredReplica? State { get; set; }
@@ -93,6 +97,7 @@ internal sealed class Machine(string node)
 
         Lineage?.LosePower(dice);
         Buffers.LosePower();
+        Journal = null;
     }
 
     public void PowerOn() => IsUp = true;

@@ -10,6 +10,8 @@ internal sealed class SimLineageStore(AgentParts parts, LineageFiles files) : IL
 {
     private readonly Dice dice = parts.World.DiskDice(parts.Machine);
 
+    public IJournalStore? Journal { get; } = new SimJournal(parts);
+
     public ValueTask<LineageRecord> ReadAsync()
     {
         ThrowIfCorrupt(files.IsRecordRotten, "lineage.state");

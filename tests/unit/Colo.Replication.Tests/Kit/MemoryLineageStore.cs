@@ -40,6 +40,8 @@ public sealed class MemoryLineageStore : ILineageStore
         }
     }
 
+    public IJournalStore? Journal { get; init; }
+
     public int ActivityWrites { get; private set; }
 
     public int MapSyncs { get; private set; }
@@ -48,9 +50,9 @@ public sealed class MemoryLineageStore : ILineageStore
 
     public Action<LineageRecord>? OnRecord { get; set; }
 
-    public MemoryLineageStore AfterProcessDeath() => Copy(map);
+    public MemoryLineageStore AfterProcessDeath() => Copy(map, (Journal as MemoryJournal)?.Copy());
 
-    public MemoryLineageStore AfterPowerLoss() => Copy(durableMap);
+    public MemoryLineageStore AfterPowerLoss() => Copy(durableMap, Journal is null ? null : new());
 
     public ValueTask<LineageRecord> ReadAsync() => new(Record);
 
@@ -109,11 +111,11 @@ public sealed class MemoryLineageStore : ILineageStore
         return ValueTask.CompletedTask;
     }
 
-    private MemoryLineageStore Copy(byte[] from)
+    private MemoryLineageStore Copy(byte[] from, MemoryJournal? journal)
     {
         lock (gate)
         {
-            return new() { map = [.. from], durableMap = [.. from], record = record, activity = activity };
+            return new() { map = [.. from], durableMap = [.. from], record = record, activity = activity, Journal = journal };
         }
     }
 

@@ -1,0 +1,34 @@
+using Colo.Blocks;
+using Colo.Replication;
+using Colo.Simulation.Agents;
+using Colo.Simulation.World;
+
+namespace Colo.Simulation.Mutants;
+
+/// <summary>Bugs in a primary's journal.</summary>
+internal static class Journals
+{
+    public sealed class Replaced(ILineageStore inner, IJournalStore journal) : WrappedLineage(inner)
+    {
+        public override IJournalStore Journal => journal;
+    }
+
+    public sealed class NotAppended(AgentParts parts) : SimJournal(parts)
+    {
+        public override void Append(BlockRange range)
+        {
+        }
+    }
+
+    /// <summary>A flush also drops the writes that it did not cover.</summary>
+    public sealed class Emptied(AgentParts parts) : SimJournal(parts)
+    {
+        public override void Replace(JournalOwner owner, ReadOnlySpan<BlockRange> ranges) => base.Replace(owner, []);
+    }
+
+    /// <summary>A journal that a power loss has erased counts as empty.</summary>
+    public sealed class MissingIsEmpty(AgentParts parts) : SimJournal(parts)
+    {
+        public override IReadOnlyList<BlockRange> Read(JournalOwner owner) => base.Read(owner) ?? [];
+    }
+}
