@@ -6,20 +6,25 @@ namespace Colo.Replication;
 // copies have stored a sync point since.
 public sealed partial class PrimaryReplica
 {
-    private async Task<bool> FlushAndStoreSyncPointAsync(PeerReplica secondary)
+    private Task<bool> FlushAndStoreSyncPointAsync(PeerReplica secondary)
     {
         long? mark = MarkJournal(secondary);
-        return await FlushAllAsync(secondary) && await StoreSyncPointAndDropAsync(secondary, mark);
+        return StoreSyncPointAndDropAsync(secondary, FlushAllAsync(secondary), mark);
     }
 
     /// <summary>Under load, the flushes of the <see cref="WritePacer"/> shorten the journal. No write waits for the sync point.</summary>
-    private async Task FlushWindowOnBothAsync(PeerReplica secondary)
+    private Task<bool> FlushWindowOnBothAsync(PeerReplica secondary)
     {
-        long? mark = lineage?.Journal.UnmarkedBytes >= options.JournalBytes ? MarkJournal(secondary) : null;
-        if (await FlushAllAsync(secondary) && mark is not null)
+        // A slow sync point must not get a queue behind it.
+        bool isDue = lineage?.Journal.UnmarkedBytes >= options.JournalBytes && secondary.StoringSyncPoint.CurrentCount > 0;
+        long? mark = isDue ? MarkJournal(secondary) : null;
+        Task<bool> flushed = FlushAllAsync(secondary);
+        if (mark is not null)
         {
-            tasks.Own(StoreSyncPointAndDropAsync(secondary, mark));
+            tasks.Own(StoreSyncPointAndDropAsync(secondary, flushed, mark));
         }
+
+        return flushed;
     }
 
     /// <summary>Call this before a flush of both disks. Returns null while the copies differ in more than unflushed writes.</summary>
@@ -40,9 +45,9 @@ public sealed partial class PrimaryReplica
         return outOfSync.HasAllContent && serve.State == ServeState.Replicating && Attached == secondary ? mark : null;
     }
 
-    private async Task<bool> StoreSyncPointAndDropAsync(PeerReplica secondary, long? mark)
+    private async Task<bool> StoreSyncPointAndDropAsync(PeerReplica secondary, Task<bool> flushed, long? mark)
     {
-        bool isStored = await TryStoreSyncPointAsync(secondary);
+        bool isStored = await flushed && await TryStoreSyncPointAsync(secondary);
         if (isStored && mark is { } end)
         {
             lineage!.Journal.DropBefore(end);
