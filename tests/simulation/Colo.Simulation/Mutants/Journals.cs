@@ -8,9 +8,9 @@ namespace Colo.Simulation.Mutants;
 /// <summary>Bugs in a primary's journal.</summary>
 internal static class Journals
 {
-    public sealed class Replaced(ILineageStore inner, IJournalStore journal) : WrappedLineage(inner)
+    public sealed class Replaced(ILineageStore inner, IJournalStore? journal) : WrappedLineage(inner)
     {
-        public override IJournalStore Journal => journal;
+        public override IJournalStore? Journal => journal;
     }
 
     public sealed class NotAppended(AgentParts parts) : SimJournal(parts)

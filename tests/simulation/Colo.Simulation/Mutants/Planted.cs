@@ -103,8 +103,7 @@ internal static class Planted
         ["journal-emptied"] = () => OnJournal(parts => new Journals.Emptied(parts)),
         ["missing-journal-trusted"] = () => OnJournal(parts => new Journals.MissingIsEmpty(parts)),
         ["weak-digests"] = () => new OnLink((link, parts) => new Comparisons.WeakDigests(link, parts)),
-        ["equal-grains-not-flushed"] = () =>
-            new OnLink((link, parts) => new Comparisons.EqualNotFlushed(link, parts)) { FirstSeed = Profile.FirstSingleLossSeed },
+        ["equal-grains-not-flushed"] = () => new EqualNotFlushed { FirstSeed = Profile.FirstSingleLossSeed },
         ["doubtful-cache-compared"] = () => new Mutant { DropsCache = false },
         ["torn-map-trusted"] = () => new OnLineage((store, parts) => new Lineages.TornMapTrusted(store, parts)),
         ["lineage-term-unchecked"] = () => new OnLineage((store, _) => new Lineages.TermUnchecked(store)),
@@ -276,6 +275,14 @@ internal static class Planted
     private sealed class OnLineage(Func<ILineageStore, AgentParts, ILineageStore> plant) : Mutant
     {
         public override ILineageStore Wrap(ILineageStore lineage, AgentParts parts) => plant(lineage, parts);
+    }
+
+    /// <summary>With a journal, a resync rarely compares.</summary>
+    private sealed class EqualNotFlushed : Mutant
+    {
+        public override ILineageStore Wrap(ILineageStore lineage, AgentParts parts) => new Journals.Replaced(lineage, journal: null);
+
+        public override IReplicationLink Wrap(IReplicationLink link, AgentParts parts) => new Comparisons.EqualNotFlushed(link, parts);
     }
 
     private sealed class ClearsEarly : Mutant
