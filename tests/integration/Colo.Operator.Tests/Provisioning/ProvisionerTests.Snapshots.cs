@@ -110,7 +110,7 @@ public sealed partial class ProvisionerTests
         await using SnapshotController controller =
             await PrepareSnapshotsAsync(snapshotClass: """ "parameters": {"backuptarget": "s3"} """);
         await CreateSnapshotAsync(name);
-        await SnapshotErrorAsync(name, "'backuptarget' of the snapshot class is unknown (allowed: backupTarget, keepLocal)");
+        await SnapshotErrorAsync(name, "'backuptarget' of the snapshot class is unknown (allowed: backupTarget, keepLocal, freeze)");
 
         await cluster.PatchAsync($"{Api}/volumesnapshotclasses/{name}", """{"parameters": null}""");
         (await ReadyContentAsync(name))["status"]!["error"].ShouldBeNull();
