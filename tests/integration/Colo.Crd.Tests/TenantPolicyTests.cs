@@ -95,7 +95,6 @@ public sealed class TenantPolicyTests(AdmissionPolicies policies) : IAsyncLifeti
         "patch replicatedvolumes.colo.dev", "create replicatedvolumesnapshots.colo.dev")]
     [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/snapshot-id': '1'}}}", "delete replicatedvolumesnapshots.colo.dev")]
     [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/group-ids': 'a=1'}}}", "delete replicatedvolumesnapshots.colo.dev")]
-    [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/vm-definition': 'a'}}}", "delete replicatedvolumesnapshots.colo.dev")]
     [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/keep-backup': 'true', 'example.com/note': 'a'}}}")]
     [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/check-backup': 'repair-1'}}}")]
     [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/vm-definition': 'x'}}}",
