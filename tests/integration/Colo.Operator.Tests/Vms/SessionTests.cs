@@ -32,7 +32,7 @@ public sealed class SessionTests
     public void A_VM_gets_a_ninth_session_only_after_one_has_ended()
     {
         IDisposable[] sessions = [.. Enumerable.Range(0, 8).Select(_ => shares.Take("node", new("a", "vm")))];
-        RefusalOf("node", "a", "vm").ShouldContain("A VM can have 8");
+        RefusalOf("node", "a", "vm").ShouldContain("A VM or a snapshot can have 8");
         Should.NotThrow(() => shares.Take("node", new("a", "neighbour")));
 
         sessions[0].Dispose();
