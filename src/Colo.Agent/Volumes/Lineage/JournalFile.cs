@@ -3,6 +3,7 @@ using System.Buffers.Binary;
 using System.Security.Cryptography;
 using System.Text;
 using Colo.Blocks;
+using Colo.Linux;
 using Colo.Replication;
 using Microsoft.Win32.SafeHandles;
 
@@ -29,7 +30,7 @@ internal sealed class JournalFile(string directory) : IJournalStore, IDisposable
     {
         try
         {
-            byte[] content = File.Exists(path) ? File.ReadAllBytes(path) : [];
+            byte[] content = Paths.Exists(path) ? File.ReadAllBytes(path) : [];
             return content.AsSpan().StartsWith(HeaderOf(owner)) && content.Length % RangeBytes == 0
                 ? [.. content.Skip(HeaderBytes).Chunk(RangeBytes).Select(Parse)]
                 : null;
@@ -88,7 +89,7 @@ internal sealed class JournalFile(string directory) : IJournalStore, IDisposable
     public void Delete()
     {
         Dispose();
-        foreach (string existing in new[] { path, nextPath }.Where(File.Exists))
+        foreach (string existing in new[] { path, nextPath }.Where(Paths.Exists))
         {
             File.Delete(existing);
         }
