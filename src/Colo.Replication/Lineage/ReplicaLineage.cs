@@ -279,7 +279,7 @@ public sealed partial class ReplicaLineage
 
         if (peerMayHaveLostWrites)
         {
-            Journal.Forget();
+            Journal.AddWholeDisk();
         }
 
         int[] atRisk = [.. Activity.HotOrCooling().Union(record.AtRisk).Order()];
@@ -320,7 +320,7 @@ public sealed partial class ReplicaLineage
         IReadOnlyList<int> suspects = record.SuspectsWith(peer);
         if (record.HasNewLife)
         {
-            Journal.Forget();
+            Journal.AddWholeDisk();
         }
 
         if (plan == AttachPlan.Rejoin)
@@ -526,7 +526,7 @@ public sealed partial class ReplicaLineage
             Journal.StoreFor(null);
             if (Activity.Count + record.Suspects.Count + record.AtRisk.Count > 0)
             {
-                Journal.Forget();
+                Journal.AddWholeDisk();
             }
         }
     }

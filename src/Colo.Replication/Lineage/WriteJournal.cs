@@ -87,7 +87,7 @@ internal sealed class WriteJournal(IJournalStore? store, long lengthBytes)
     }
 
     /// <summary>The copies may differ in unknown places. That ends when a later mark is dropped.</summary>
-    public void Forget()
+    public void AddWholeDisk()
     {
         lock (gate)
         {

@@ -27,7 +27,7 @@ public enum AttachMode
 internal sealed class PeerReplica(
     IReplicationLink link, ResyncDecision decision, long lengthBytes, ReplicaLineage? lineage, TimeProvider time)
 {
-    /// <summary>Small, because a guest read may wait for the copy of one grain. A journal allows those of the dirty map.</summary>
+    /// <summary>Small, because a guest read may wait for the copy of one grain. With exact ranges it is smaller still.</summary>
     internal const int InDoubtGrainBytes = 64 << 10;
     private const long NotAwaited = long.MinValue;
 

@@ -75,7 +75,7 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
             BeginRepair();
         }
 
-        lineage.Journal.Forget();
+        lineage.Journal.AddWholeDisk();
     }
 
     /// <summary>Only the secondary has this range. The guest reads it from there until it has been written back.</summary>
