@@ -110,7 +110,8 @@ internal sealed class Durability(
         Interlocked.CompareExchange(ref failure, (int)BlockStatus.IoError, (int)BlockStatus.Ok);
     }
 
-    public BlockStatus WriteThrough(long offsetBytes, ReadOnlySpan<byte> source)
+    /// <param name="uncached">The same file with O_DIRECT, if the write is aligned for that.</param>
+    public BlockStatus WriteThrough(long offsetBytes, ReadOnlySpan<byte> source, FileDescriptor? uncached = null)
     {
         if (Failure != BlockStatus.Ok)
         {
@@ -119,7 +120,7 @@ internal sealed class Durability(
 
         long call = Begin();
         FlushNote.Flush? noted = note?.Begin();
-        BlockStatus status = descriptor.WriteThrough(offsetBytes, source);
+        BlockStatus status = (uncached ?? descriptor).WriteThrough(offsetBytes, source);
         if (status == BlockStatus.Ok)
         {
             noted?.End(hasLost: false);

@@ -8,15 +8,20 @@ namespace Colo.Linux;
 /// Threads for blocking disk I/O. They start on demand and exit when idle. Each file has its own, so that a hung disk does not block
 /// other files.
 /// </summary>
-internal sealed class IoWorkers(string name, int maxThreads)
+internal sealed class IoWorkers(string name, int maxThreads) : IBatchSink
 {
     private static readonly TimeSpan IdleTime = TimeSpan.FromSeconds(10);
 
     private readonly Lock gate = new();
     private readonly WakeSignal work = new();
     private readonly TaskCompletionSource stopped = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly BounceBuffer callersBounce = new();
     private IoRequest? head;
     private IoRequest? tail;
+
+    /// <summary>Waits for the end of its caller's batch. The workers get it as soon as another request arrives.</summary>
+    private IoRequest? reserved;
+    private bool isCallerRunning;
     private int queued;
     private int threads;
     private int idle;
@@ -24,21 +29,30 @@ internal sealed class IoWorkers(string name, int maxThreads)
 
     public long Submitted { get; private set; }
 
-    public void Submit(IoRequest request)
+    private bool IsIdle => !stopping && head is null && reserved is null && !isCallerRunning && idle == threads;
+
+    /// <param name="isQuick">A quick sync. The caller's own thread runs it, if no other request arrives before its batch ends.</param>
+    public void Submit(IoRequest request, bool isQuick = false)
     {
-        bool isQueued;
+        int added = 0;
         lock (gate)
         {
-            isQueued = !stopping;
-            if (isQueued)
+            if (isQuick && IsIdle && IoBatch.TryDeferSync(this))
             {
+                reserved = request;
+                return;
+            }
+
+            if (!stopping)
+            {
+                added = QueueReserved() + 1;
                 Append(request);
             }
         }
 
-        if (isQueued)
+        if (added > 0)
         {
-            work.Wake();
+            work.Wake(added);
         }
         else
         {
@@ -52,14 +66,11 @@ internal sealed class IoWorkers(string name, int maxThreads)
         lock (gate)
         {
             stopping = true;
-            abandoned = head;
-            head = tail = null;
+            abandoned = head ?? reserved;
+            head = tail = reserved = null;
             queued = 0;
             work.Wake(maxThreads);
-            if (threads == 0)
-            {
-                stopped.TrySetResult();
-            }
+            NoteIfStopped();
         }
 
         while (abandoned is not null)
@@ -71,6 +82,38 @@ internal sealed class IoWorkers(string name, int maxThreads)
         }
 
         return stopped.Task;
+    }
+
+    void IBatchSink.FlushBatch()
+    {
+        IoRequest? request;
+        lock (gate)
+        {
+            (request, reserved) = (reserved, null);
+            isCallerRunning |= request is not null;
+        }
+
+        if (request is not null)
+        {
+            request.File.Run(request, callersBounce);
+            lock (gate)
+            {
+                isCallerRunning = false;
+                NoteIfStopped();
+            }
+        }
+    }
+
+    private int QueueReserved()
+    {
+        if (reserved is not { } request)
+        {
+            return 0;
+        }
+
+        reserved = null;
+        Append(request);
+        return 1;
     }
 
     private void Append(IoRequest request)
@@ -154,8 +197,14 @@ internal sealed class IoWorkers(string name, int maxThreads)
     private void EndThread()
     {
         threads--;
-        if (stopping && threads == 0)
+        NoteIfStopped();
+    }
+
+    private void NoteIfStopped()
+    {
+        if (stopping && threads == 0 && !isCallerRunning)
         {
+            callersBounce.Dispose();
             stopped.TrySetResult();
         }
     }

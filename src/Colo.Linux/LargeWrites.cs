@@ -32,6 +32,9 @@ internal sealed class LargeWrites : IAsyncDisposable
         workers = new("direct " + Path.GetFileName(path), MaxWorkers);
     }
 
+    /// <summary>Open with O_DIRECT.</summary>
+    public FileDescriptor Descriptor => descriptor;
+
     /// <returns>Null if all writes must use the page cache.</returns>
     public static LargeWrites? TryOpen(FileDescriptor buffered, FileFacts facts) =>
         facts is { IsReadOnly: false, IsBlockDevice: false, ReadPath: not ReadPath.Direct }

@@ -12,8 +12,8 @@ namespace Colo.Nbd.Wire;
 /// </remarks>
 internal struct AdaptivePoll(TimeSpan longest)
 {
-    /// <summary>Switching to a thread that serves one small request takes microseconds. A time slice takes milliseconds.</summary>
-    private const long ContendedMicroseconds = 100;
+    /// <summary>The other threads of one request may all run during a yield. That takes less than Linux's shortest time slice.</summary>
+    private const long ContendedMicroseconds = 600;
 
     /// <summary>Number of waits without polling after contention. Each new attempt may cost a time slice.</summary>
     private const int BackoffWaits = 256;

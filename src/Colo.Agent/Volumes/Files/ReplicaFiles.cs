@@ -303,7 +303,8 @@ public sealed class ReplicaFiles : IReplicaFiles
         CacheMark.Set(Disk);
         new FlushNote(DiskNotePath).ForgetInterruptedFlush();
         new FlushNote(MapNotePath).ForgetInterruptedFlush();
-        RawFile disk = lastDisk = RawFile.Open(Disk, new() { FlushNote = new(DiskNotePath), DirectLargeWrites = true });
+        RawFile disk = lastDisk = RawFile.Open(
+            Disk, new() { FlushNote = new(DiskNotePath), DirectLargeWrites = true, SyncsOnCallersThread = true });
         if (disk.LengthBytes == spec.SizeBytes)
         {
             return disk;

@@ -4,8 +4,8 @@ using Colo.Linux;
 namespace Colo.Agent.Volumes;
 
 /// <summary>
-/// Starts the requests of a local link, in order. Even a buffered write can block in the kernel for as long as the disk hangs. On the
-/// caller's thread, the front could then never repeat it elsewhere. The caller's number of requests bounds the queue.
+/// Starts those requests of a local link that call a disk. Even a buffered write can block in the kernel for as long as the disk hangs.
+/// On the caller's thread, the front could then never repeat it elsewhere. The caller's number of requests bounds the queue.
 /// </summary>
 internal sealed class LinkThread : IBatchSink
 {
@@ -47,14 +47,7 @@ internal sealed class LinkThread : IBatchSink
     {
         while (WaitForRequests() is > 0 and int count)
         {
-            if (count == 1)
-            {
-                // Without a batch, the secondary gets the request before the local write begins.
-                Take().Start();
-                continue;
-            }
-
-            using IoBatch.Scope batch = IoBatch.Begin();
+            using IoBatch.Scope batch = IoBatch.Begin(DiskWait.QuickSync);
             for (int bytes = 0; count > 0 && bytes < MaxBatchBytes; count--)
             {
                 (Action start, int size) = Take();
