@@ -158,7 +158,7 @@ public sealed class LimitOptions
         FormerName = "probe-timeout-seconds", FormerUnit = "s")]
     public TimeSpan ProbeTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
-    [Option("TIME", "pause between the checks of each replica's files", Least = "100ms", Most = "1h")]
+    [Option("TIME", "pause between the checks of the replicas. Each check rewrites the files of ten", Least = "100ms", Most = "1h")]
     public TimeSpan SelfCheckInterval { get; init; } = TimeSpan.FromSeconds(10);
 
     [Option(

@@ -26,10 +26,11 @@ public sealed partial class Replica
     /// Rewrites every file that a promotion writes, which also repairs a damaged one. A failure becomes the fault in the status. A
     /// primary or an incomplete secondary only checks that its disk is still in the pool.
     /// </summary>
-    public async Task SelfCheckAsync()
+    /// <param name="rewrites">If false, a healthy secondary only checks its disk too, and stores what has changed.</param>
+    public async Task SelfCheckAsync(bool rewrites = true)
     {
         await CheckPrimaryInPlaceAsync();
-        await RewriteFilesAsync();
+        await CheckSecondaryAsync(rewrites || selfCheckFailure is not null);
 
         // Large buffers take long to flush. So this runs without the gate and the timeout, and one flush at a time.
         if (secondary is { IsComplete: true } role && Interlocked.Exchange(ref isFlushingBuffers, 1) == 0)
@@ -78,7 +79,7 @@ public sealed partial class Replica
     }
 
     /// <summary>Skipped while another call is running.</summary>
-    private async Task RewriteFilesAsync()
+    private async Task CheckSecondaryAsync(bool rewrites)
     {
         if (secondary is null || !await gate.WaitAsync(TimeSpan.Zero))
         {
@@ -98,9 +99,12 @@ public sealed partial class Replica
             if (role.IsComplete)
             {
                 role.ObservePrimary();
-                await metadata.UpdateAsync(known => known with { CheckpointAge = role.CheckpointAge }, always: true);
-                await lineage!.RewriteAsync();
-                await role.Replica.RewriteEpochAsync();
+                await metadata.UpdateAsync(known => known with { CheckpointAge = role.CheckpointAge }, always: rewrites);
+                if (rewrites)
+                {
+                    await lineage!.RewriteAsync();
+                    await role.Replica.RewriteEpochAsync();
+                }
             }
 
             NoteSelfCheck(role.IsComplete ? LostFlush?.Message : role.UndoFailure);
