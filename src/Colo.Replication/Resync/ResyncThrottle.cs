@@ -1,8 +1,8 @@
 namespace Colo.Replication;
 
 /// <summary>
-/// Keeps a resync or verify within its rate limit. While the guest writes, each worker also pauses as long as it has worked. The guest so
-/// keeps at least half of the disks and the link.
+/// Keeps a resync, verify or merge within its rate limit. While the guest writes, each worker also pauses as long as it has worked. The
+/// guest so keeps at least half of the disks and the link.
 /// </summary>
 /// <param name="guestRequests">Returns the number of guest requests so far.</param>
 internal sealed class ResyncThrottle(Func<long> guestRequests, ResyncLimit limit, TimeProvider time)

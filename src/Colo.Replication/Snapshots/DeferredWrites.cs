@@ -19,6 +19,9 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
     private const int MaxWrites = 256;
     private const int MaxLogBytes = 2 << 20;
 
+    /// <summary>The layers are flushed in the background after so many writes. A full log then waits only for the last ones.</summary>
+    private const int WritesPerEarlyFlush = 32;
+
     /// <summary>The offset, the length, and a CRC-32C of those and the data.</summary>
     private const int HeaderBytes = 16;
     private const int PageBytes = 4096;
@@ -26,6 +29,9 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
     private readonly SemaphoreSlim turn = new(1);
     private volatile Write[] writes = [];
     private int logBytes;
+
+    /// <summary>A failure is ignored here, because the flush before the writes reach the disk repeats it.</summary>
+    public Task EarlyFlush { get; private set; } = Task.CompletedTask;
 
     internal readonly record struct Write(long OffsetBytes, ReadOnlyMemory<byte> Data)
     {
@@ -97,6 +103,11 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
             }
 
             (writes, logBytes) = ([.. writes, new(offsetBytes, record.AsMemory(HeaderBytes))], logBytes + record.Length);
+            if (writes.Length % WritesPerEarlyFlush == 0 && EarlyFlush.IsCompleted)
+            {
+                EarlyFlush = flushLayers().AsTask();
+            }
+
             return true;
         }
         finally

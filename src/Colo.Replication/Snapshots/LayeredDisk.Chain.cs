@@ -223,13 +223,16 @@ public sealed partial class LayeredDisk
     private async Task MoveGrainsAsync(LayerFile removed, Layer heir)
     {
         BlockRange[] moved = [];
+        ResyncThrottle throttle = new(() => Volatile.Read(ref writeCount), new(bytesPerSecond: 0), time);
         try
         {
             foreach (BlockRange[] batch in BatchesOf(removed.Durable))
             {
+                long began = time.GetTimestamp();
                 await removed.DiscardAsync(moved, heir.File!.Durable);
                 await TakeOverAsync(heir, batch, limit: null, closing.Token);
                 moved = batch;
+                await throttle.PauseAsync(bytes: 0, time.GetElapsedTime(began), closing.Token);
             }
         }
         catch (VolumeFaultException e) when (e.Kind == VolumeFaultKind.Exhausted)

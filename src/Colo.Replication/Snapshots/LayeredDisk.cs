@@ -31,6 +31,9 @@ public sealed partial class LayeredDisk : ILocalDisk
     private volatile Layer? target;
     private volatile BlockStatus layerFailure;
 
+    /// <summary>Approximate. A merge pauses while it rises.</summary>
+    private long writeCount;
+
     private LayeredDisk(ILocalDisk disk, ILayerFiles files, ILayerList list, TimeProvider time)
     {
         (this.disk, this.files, this.list, this.time, room) = (disk, files, list, time, files.Room);
@@ -79,10 +82,13 @@ public sealed partial class LayeredDisk : ILocalDisk
 
     public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) => deferred.ReadAsync(offsetBytes, destination);
 
-    public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
-        this.CheckWrite(offsetBytes, source.Length) != BlockStatus.Ok || MayOverwrite(new(offsetBytes, source.Length))
+    public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
+    {
+        writeCount++;
+        return this.CheckWrite(offsetBytes, source.Length) != BlockStatus.Ok || MayOverwrite(new(offsetBytes, source.Length))
             ? disk.WriteAsync(offsetBytes, source, flags)
             : WriteSlowAsync(new(new(offsetBytes, source.Length), source), flags);
+    }
 
     public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
         this.CheckWrite(range.Offset, range.Length) != BlockStatus.Ok || MayOverwrite(range)
@@ -112,7 +118,7 @@ public sealed partial class LayeredDisk : ILocalDisk
     public async ValueTask DisposeAsync()
     {
         await closing.CancelAsync();
-        await Task.WhenAll(maintaining, fetching);
+        await Task.WhenAll(maintaining, fetching, deferred.EarlyFlush);
         await changing.WaitAsync(CancellationToken.None);
         try
         {

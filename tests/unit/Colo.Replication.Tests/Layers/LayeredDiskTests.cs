@@ -1,6 +1,7 @@
 using Colo.Blocks;
 using Colo.Contracts;
 using static Colo.Replication.Tests.Layers.LayerSteps;
+using Colo.Testing;
 
 namespace Colo.Replication.Tests.Layers;
 
@@ -13,14 +14,14 @@ public sealed class LayeredDiskTests
     private readonly byte[] first = new Random(2).RandomBytes(Length);
 
     [Fact]
-    public async Task Small_first_writes_cause_no_flush_and_survive_the_process()
+    public async Task A_few_small_first_writes_cause_no_flush_and_survive_the_process()
     {
         VolatilePool pool = new(first);
         LayeredDisk disk = await pool.OpenAsync();
         await disk.CutAsync(1);
         (int flushes, byte[] latest) = (pool.Flushes, [.. first]);
 
-        for (int at = Length - 4096; at >= 0; at -= Grain)
+        for (int at = Length - 4096; at >= Length - (16 * Grain); at -= Grain)
         {
             byte[] data = random.RandomBytes(4096);
             data.CopyTo(latest, at);
@@ -31,6 +32,23 @@ public sealed class LayeredDiskTests
         await using LayeredDisk next = await pool.RestartAsync(disk);
         (await next.ReadAllAsync()).ShouldBe(latest);
         await next.ShouldHoldAsync(Id(1), first);
+    }
+
+    [Fact]
+    public async Task Many_small_first_writes_flush_the_layer_before_the_log_is_full()
+    {
+        VolatilePool pool = new(first);
+        await using LayeredDisk disk = await pool.OpenAsync();
+        await disk.CutAsync(1);
+        int flushes = pool.Flushes;
+
+        for (int at = Length - 4096; at >= 0; at -= Grain)
+        {
+            await disk.PutAsync(at, random.RandomBytes(4096));
+        }
+
+        await Eventually.TrueAsync(() => pool.Flushes > flushes, "the layer is flushed");
+        await disk.ShouldHoldAsync(Id(1), first);
     }
 
     [Fact]
