@@ -20,7 +20,10 @@ public sealed class FlushWindow(long minBytes, long maxBytes, TimeSpan targetFlu
 
     public long Writes { get => Math.Max(minWrites, field); private set; }
 
-    public bool IsFilledBy(WriteTotal written) => written.Bytes >= Bytes || written.Writes >= Writes;
+    public bool IsFilledBy(WriteTotal written) => FillOf(written) >= 1;
+
+    /// <summary>1 for a full window.</summary>
+    public double FillOf(WriteTotal written) => Math.Max((double)written.Bytes / Bytes, (double)written.Writes / Writes);
 
     public void Flushed(WriteTotal written, TimeSpan took)
     {

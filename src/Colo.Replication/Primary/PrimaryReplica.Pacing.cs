@@ -11,11 +11,11 @@ public sealed partial class PrimaryReplica
 
     private readonly SemaphoreSlim uncachedWriteSlots = new(UncachedWritesInFlight);
 
-    /// <summary>A guest's own flush may cover two windows. It must still end well within both timeouts.</summary>
+    /// <summary>A guest's own flush may cover two and a half windows. It must still end well within both timeouts.</summary>
     private TimeSpan PacedFlushTime => (options.PeerTimeout < DiskTimeout ? options.PeerTimeout : DiskTimeout) / 4;
 
     /// <summary>To change a part of a page, Linux may have to read that page first.</summary>
-    private static bool IsUncached(BlockRange range, RequestFlags flags) =>
+    internal static bool IsUncached(BlockRange range, RequestFlags flags) =>
         (flags & RequestFlags.ForceUnitAccess) != 0 || (range.Offset | range.Length) % DirtyEstimate.PageBytes != 0;
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -57,10 +57,10 @@ public sealed partial class PrimaryReplica
     /// <summary>False if the connection or this primary ends first.</summary>
     private async ValueTask<bool> TryAdmitAsync(WritePacer limit, GuestConnection guest, long offsetBytes, int lengthBytes)
     {
-        while (!limit.TryAdmit(offsetBytes, lengthBytes, out Task? flush))
+        while (!limit.TryAdmit(offsetBytes, lengthBytes, out Task? delay))
         {
             Task changed = serve.Changed;
-            if (serve.IsOver || !await guest.WaitAsync(Task.WhenAny(flush, changed)))
+            if (serve.IsOver || !await guest.WaitAsync(Task.WhenAny(delay, changed)))
             {
                 return false;
             }

@@ -5,7 +5,8 @@ namespace Colo.Replication;
 
 /// <summary>
 /// Limits unflushed writes to what the disks can flush quickly. Otherwise the flush after a burst would look like a hung disk.
-/// A full window is flushed in the background while the next one fills. Writes wait only if that one is full too.
+/// A full window is flushed in the background while the next one fills. A writer that outruns that flush is slowed down in short steps,
+/// instead of being stopped until it ends.
 /// </summary>
 internal sealed class WritePacer(FlushWindow window, Func<Task> flushAsync, OwnedTasks tasks, TimeProvider time)
 {
@@ -17,10 +18,18 @@ internal sealed class WritePacer(FlushWindow window, Func<Task> flushAsync, Owne
     /// <summary>A window that takes this long to fill belongs to no burst.</summary>
     private static readonly TimeSpan IdleTime = TimeSpan.FromSeconds(10);
 
+    /// <summary>The next window approaches this size while a flush is overdue.</summary>
+    private const double MaxFill = 1.5;
+
+    /// <summary>Timers are not more exact than this.</summary>
+    private static readonly TimeSpan ShortestPause = TimeSpan.FromMilliseconds(1);
+
     private readonly Lock gate = new();
     private readonly DirtyEstimate admitted = new();
     private long windowBegan = time.GetTimestamp();
     private Task running = Task.CompletedTask;
+    private Task pause = Task.CompletedTask;
+    private TimeSpan lastFlushTime;
     private volatile bool isNextFlushPartial;
 
     public WritePacer(long minBytes, TimeSpan targetTime, Func<Task> flushAsync, OwnedTasks tasks, TimeProvider time)
@@ -28,19 +37,20 @@ internal sealed class WritePacer(FlushWindow window, Func<Task> flushAsync, Owne
     {
     }
 
-    /// <summary>Counts a write that may start. After false, wait for <paramref name="flush"/> and try again.</summary>
-    public bool TryAdmit(long offsetBytes, int lengthBytes, [NotNullWhen(false)] out Task? flush)
+    /// <summary>Counts a write that may start. After false, wait for <paramref name="delay"/> and try again.</summary>
+    public bool TryAdmit(long offsetBytes, int lengthBytes, [NotNullWhen(false)] out Task? delay)
     {
         lock (gate)
         {
-            if (window.IsFilledBy(admitted.Total))
+            bool isFlushing = !running.IsCompleted;
+            if (isFlushing && DelayDuringFlush() is { IsCompleted: false } pending)
             {
-                if (!running.IsCompleted)
-                {
-                    flush = running;
-                    return false;
-                }
+                delay = pending;
+                return false;
+            }
 
+            if (!isFlushing && window.IsFilledBy(admitted.Total))
+            {
                 StartFlush(isNextFlushPartial ? default : admitted.Total, time.GetElapsedTime(windowBegan));
                 isNextFlushPartial = false;
                 admitted.Clear();
@@ -48,16 +58,16 @@ internal sealed class WritePacer(FlushWindow window, Func<Task> flushAsync, Owne
             }
 
             admitted.Add(offsetBytes, lengthBytes);
-            flush = null;
+            delay = null;
             return true;
         }
     }
 
     public async ValueTask AdmitAsync(BlockRange range)
     {
-        while (!TryAdmit(range.Offset, (int)range.Length, out Task? flush))
+        while (!TryAdmit(range.Offset, (int)range.Length, out Task? delay))
         {
-            await flush;
+            await delay;
         }
     }
 
@@ -86,16 +96,36 @@ internal sealed class WritePacer(FlushWindow window, Func<Task> flushAsync, Owne
         }
     }
 
+    /// <summary>
+    /// Spreads the window over the time that the last flush took. It fills quickly at first, so that a short burst does not wait, and ever
+    /// more slowly afterwards.
+    /// </summary>
+    private Task DelayDuringFlush()
+    {
+        double fill = window.FillOf(admitted.Total);
+        if (fill >= (lastFlushTime > TimeSpan.Zero ? MaxFill : 1))
+        {
+            return running;
+        }
+
+        double share = Math.Min(fill * (MaxFill - 1) / (MaxFill - fill), MaxGrowth);
+        TimeSpan early = (lastFlushTime * share) - time.GetElapsedTime(windowBegan);
+        return pause = early >= ShortestPause && pause.IsCompleted ? Task.WhenAny(running, Task.Delay(early, time)) : pause;
+    }
+
     private void StartFlush(WriteTotal written, TimeSpan fillTime) => tasks.Own(running = Task.Run(async () =>
     {
         long began = time.GetTimestamp();
         await flushAsync();
 
         // Most of a window that filled slowly may have been on the disk already, so its quick flush proves nothing.
-        TimeSpan took = new(Math.Max(time.GetElapsedTime(began).Ticks, fillTime.Ticks));
+        TimeSpan took = time.GetElapsedTime(began);
         lock (gate)
         {
-            window.Flushed(written, took);
+            window.Flushed(written, took > fillTime ? took : fillTime);
+
+            // The next flush has as much to write as the new window holds.
+            lastFlushTime = written == default ? TimeSpan.Zero : took / Math.Max(window.FillOf(written), 0.5);
         }
     }));
 }

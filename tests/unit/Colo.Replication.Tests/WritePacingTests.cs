@@ -1,6 +1,8 @@
+using System.Threading.Channels;
 using Colo.Blocks;
 using Colo.Replication.Tests.Kit;
 using Colo.Testing;
+using Microsoft.Extensions.Time.Testing;
 
 namespace Colo.Replication.Tests;
 
@@ -223,6 +225,58 @@ public sealed class WritePacingTests
         await flushes.EndAsync();
 
         window.Bytes.ShouldBe(expectedBytes);
+    }
+
+    [Fact]
+    public async Task A_writer_that_outruns_the_disk_waits_in_steps_that_are_much_shorter_than_a_flush()
+    {
+        const int Block = 4096, FlushSteps = 200;
+        TimeSpan step = TimeSpan.FromMilliseconds(1);
+        FakeTimeProvider time = new();
+        Channel<TaskCompletionSource> begun = Channel.CreateUnbounded<TaskCompletionSource>();
+        OwnedTasks tasks = new(new Recorder());
+        WritePacer pacer = new(new(MiB, MiB, TimeSpan.FromDays(1)), FlushAsync, tasks, time);
+        long offset = 0;
+
+        // The first flush shows the speed of the disk.
+        Task first = WriteUntilDelayed();
+        TaskCompletionSource flush = await begun.Reader.ReadAsync(TestContext.Current.CancellationToken);
+        time.Advance(step * FlushSteps);
+        flush.SetResult();
+        await first;
+        long windowBegan = offset;
+        Task delay = WriteUntilDelayed();
+        flush = await begun.Reader.ReadAsync(TestContext.Current.CancellationToken);
+        (int waited, int longest) = (0, 0);
+        for (int i = 0; i < FlushSteps; i++)
+        {
+            time.Advance(step);
+            (waited, delay) = delay.IsCompleted ? (0, WriteUntilDelayed()) : (waited + 1, delay);
+            longest = Math.Max(longest, waited);
+        }
+
+        flush.SetResult();
+        await tasks.EndAsync();
+        longest.ShouldBeLessThan(FlushSteps / 20);
+        (offset - windowBegan).ShouldBeInRange(MiB * 9 / 10, MiB * 11 / 10);
+
+        Task FlushAsync()
+        {
+            TaskCompletionSource ended = new();
+            begun.Writer.TryWrite(ended);
+            return ended.Task;
+        }
+
+        Task WriteUntilDelayed()
+        {
+            for (; ; offset += Block)
+            {
+                if (!pacer.TryAdmit(offset, Block, out Task? wait))
+                {
+                    return wait;
+                }
+            }
+        }
     }
 
     [Fact]
