@@ -36,6 +36,7 @@ recording_requirements() {
 lint_requirements() {
   echo "shellcheck shellcheck"
   echo "mypy mypy"
+  echo "libssl-dev /usr/include/openssl/ssl.h"
 }
 
 test_requirements() {
@@ -81,6 +82,7 @@ bench_requirements() {
   test_requirements
   echo "postgresql-15 /usr/lib/postgresql/*/bin/postgres"
   echo "libc6-dev /usr/include/stdio.h"
+  echo "libssl-dev /usr/include/openssl/ssl.h"
 }
 
 memory_requirements() {

@@ -5,7 +5,7 @@ using Colo.Benchmarks.Stacks;
 
 namespace Colo.Benchmarks.Experiments;
 
-/// <summary>Measures what a snapshot costs the guest: the pause, first writes, and pgbench. Figures are ratios of medians.</summary>
+/// <summary>Measures what a snapshot costs the guest: the pause, first writes, a merge and pgbench. Ratios are of medians.</summary>
 internal static class SnapshotCosts
 {
     private const int Rounds = 3;
@@ -29,7 +29,7 @@ internal static class SnapshotCosts
     public static Command Create()
     {
         Dictionary<string, Func<Task>> parts =
-            new() { ["pause"] = PausesAsync, ["writes"] = FirstWritesAsync, ["pgbench"] = DatabaseAsync };
+            new() { ["pause"] = PausesAsync, ["writes"] = FirstWritesAsync, ["merge"] = MergeAsync, ["pgbench"] = DatabaseAsync };
         Argument<string[]> chosen = new("part") { Arity = ArgumentArity.ZeroOrMore, DefaultValueFactory = _ => [.. parts.Keys] };
         chosen.AcceptOnlyFromAmong([.. parts.Keys]);
         Command command = new("snapshots", "Time the pause of a snapshot, and the writes after it") { chosen };
@@ -75,19 +75,65 @@ internal static class SnapshotCosts
         foreach ((FioJob job, long bytes) in Patterns)
         {
             FioExtent extent = new(null, DiskBytes, bytes) { HasFinalFlush = true, HasNewOffsets = true };
-            (List<double> without, List<double> after) = ([], []);
+            (List<LoadResult> without, List<LoadResult> after) = ([], []);
             for (int round = 0; round < Rounds; round++)
             {
-                without.Add(1000 / (await Fio.RunAsync(plain, job, extent)).Iops);
-                await snapshots.TakeAsync();
-                after.Add(1000 / (await Fio.RunAsync(layered, job, extent)).Iops);
+                without.Add(await Fio.RunAsync(plain, job, extent));
+                await layered.Local.CtlAsync("snapshot", "create", "--name", "measured");
+                after.Add(await Fio.RunAsync(layered, job, extent));
                 (await snapshots.UsedBytesAsync()).ShouldBeGreaterThan(bytes / 2, "the writes saved too little to count as first writes");
+                await DeleteLastAsync(layered, snapshots, "measured");
             }
 
             await plain.CheckProtectedAsync();
             await layered.CheckProtectedAsync();
-            Report($"{job.Name}: first write / without a snapshot, ms", after, without);
+            Compare("first write", load => 1000 / load.Iops);
+            Compare("their p99", load => load.P99Microseconds / 1000);
+            Compare("the longest", load => load.MaxMicroseconds / 1000);
+
+            void Compare(string what, Func<LoadResult, double> figure) =>
+                Report($"{job.Name}: {what} / without a snapshot, ms", [.. after.Select(figure)], [.. without.Select(figure)]);
         }
+    }
+
+    /// <summary>The older snapshot takes over the whole disk from the deleted one, while the guest flushes each write.</summary>
+    private static async Task MergeAsync()
+    {
+        using Workspace workspace = new(Medium.Disk);
+        await using ColoTlsStack stack = await ColoTlsStack.LaunchAsync(workspace.PlaceFor("merged", DiskBytes), "merged");
+        using AgentSnapshots snapshots = new(stack.Local);
+        FioExtent whole = new(null, DiskBytes) { HasFinalFlush = true, HasNewOffsets = true };
+        await Fio.RunAsync(stack, FioJob.Fill, whole);
+        (List<double[]> before, List<double[]> during) = ([], []);
+        for (int round = 0; round < Rounds; round++)
+        {
+            await stack.Local.CtlAsync("snapshot", "create", "--name", "older");
+            await stack.Local.CtlAsync("snapshot", "create", "--name", "newer");
+            await Fio.RunAsync(stack, FioJob.Fill, whole);
+            (await snapshots.UsedBytesAsync()).ShouldBeGreaterThan(DiskBytes / 2, "the newer snapshot has too little to merge");
+            await using (WriteProbe probe = await WriteProbe.StartAsync(stack.Target, flushes: true))
+            {
+                before.Add(await probe.DuringAsync(() => Task.Delay(TimeSpan.FromSeconds(DatabaseSeconds))));
+                await stack.Local.CtlAsync("snapshot", "delete", "newer");
+                during.Add(await probe.DuringAsync(() => snapshots.WaitForLayersAsync(1)));
+            }
+
+            await DeleteLastAsync(stack, snapshots, "older");
+        }
+
+        await stack.CheckProtectedAsync();
+        Compare("median write during a merge / before, ms", Median.Of);
+        Compare("mean write during a merge / before, ms", writes => writes.Average());
+        Compare("longest write during a merge / before, ms", writes => writes.Max());
+        Compare("duration of the merge / of the run before, s", writes => writes.Sum() / 1000);
+
+        void Compare(string what, Func<double[], double> figure) => Report(what, [.. during.Select(figure)], [.. before.Select(figure)]);
+    }
+
+    private static async Task DeleteLastAsync(ColoTlsStack stack, AgentSnapshots snapshots, string name)
+    {
+        await stack.Local.CtlAsync("snapshot", "delete", name);
+        await snapshots.WaitForLayersAsync(0);
     }
 
     private static async Task DatabaseAsync()

@@ -18,6 +18,8 @@ internal sealed class Workspace : IDisposable
     public StackPlace PlaceFor(string stackName, long lengthBytes) =>
         new(Make(path, stackName), Make(buffers, stackName), lengthBytes);
 
+    public string[] Find(string fileName) => Directory.GetFiles(path, fileName, SearchOption.AllDirectories);
+
     public void Dispose()
     {
         Directory.Delete(path, recursive: true);

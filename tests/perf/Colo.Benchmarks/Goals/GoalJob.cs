@@ -16,6 +16,9 @@ internal sealed record GoalJob(string Group, FioJob Load, GoalArea Area, params 
     public const string Local = "local";
     public const string Floor = "floor";
 
+    public const long LargeBytes = 1L << 40;
+    private const long SparseBytes = 200L << 30;
+
     public static FioJob Sequential { get; } = new("1m-write", "write", 1 << 20, 4, IsThroughput: true);
 
     public static FioJob Commit { get; } = new("8k-flush", "write", 8192, 1) { IsFlushed = true };
@@ -23,6 +26,8 @@ internal sealed record GoalJob(string Group, FioJob Load, GoalArea Area, params 
     public static FioJob Random1 { get; } = new("4k-qd1", "randwrite", 4096, 1);
 
     public static FioJob Random32 { get; } = new("4k-qd32", "randwrite", 4096, 32);
+
+    public static FioJob Sparse32 { get; } = Random32 with { Name = "4k-qd32-200g" };
 
     public static FioJob Pgbench1 { get; } = new("pgbench-1", Postgres.Workload, 8192, 1);
 
@@ -36,10 +41,11 @@ internal sealed record GoalJob(string Group, FioJob Load, GoalArea Area, params 
         new(Nbd, Random1, GoalArea.Whole, Large, Ours, Qemu, Floor, Nbdkit),
         new(Nbd, Random32, GoalArea.Whole, Large, Ours, Qemu, Floor, Nbdkit),
         new(Nbd, Random1 with { Name = "4k-flush", IsFlushed = true }, GoalArea.Whole, Ours, Qemu, Floor, Nbdkit),
-        new(Claim, Sequential, GoalArea.FirstEmpty, Ours, Local, Floor),
+        new(Nbd, Sparse32, GoalArea.Whole, Ours, Qemu, Floor),
+        new(Claim, Sequential, GoalArea.FirstEmpty, Ours, Local),
         new(Claim, Sequential with { Name = "1m-buffered", Depth = 1, IsBuffered = true }, GoalArea.SecondEmpty, Ours, Local),
         new(Claim, Commit, GoalArea.Written, Ours, Local, Floor),
-        new(Claim, Random1, GoalArea.Written, Ours, Local),
+        new(Claim, Random1, GoalArea.Written, Ours, Local, Floor),
         new(Claim, Random32, GoalArea.Written, Ours, Local, Floor),
         new(Claim, Sequential with { Name = "1m-read", ReadWrite = "read" }, GoalArea.Written, Ours, Local),
         new(Claim, Pgbench1, GoalArea.Database, Ours, Local),
@@ -48,7 +54,7 @@ internal sealed record GoalJob(string Group, FioJob Load, GoalArea Area, params 
 
     public string Name => Load.Name;
 
-    public static long VolumeBytes(string stack) => stack == Large ? 1L << 40 : GoalPlan.VolumeBytes;
+    public long VolumeBytes(string stack) => stack == Large ? LargeBytes : Load == Sparse32 ? SparseBytes : GoalPlan.VolumeBytes;
 
     /// <summary>The warm-up of a job in empty space writes elsewhere, so that the space stays empty.</summary>
     public FioExtent Extent(string stack, int? seconds, bool isWarmUp = false)

@@ -10,7 +10,7 @@ internal static class GoalOptions
     public static Func<ParseResult, GoalPlan> AddTo(Command command)
     {
         Option<int> seconds = new("--seconds") { Description = "nbd, claim, crash: length of a run", DefaultValueFactory = _ => 5 };
-        Option<int> rounds = new("--rounds") { Description = "nbd, claim, crash: number of rounds", DefaultValueFactory = _ => 1 };
+        Option<int> rounds = new("--rounds") { Description = "nbd, claim, crash: number of rounds", DefaultValueFactory = _ => 3 };
         Option<string[]> stacks = Filter("stack", GoalJob.All.SelectMany(job => job.Stacks));
         Option<string[]> jobs = Filter("job", GoalJob.All.Select(job => job.Name).Concat(CrashRecovery.Jobs));
         Option<bool> hold = new("--hold") { Description = "nbd, claim: start the stacks, print the jobs' commands, and wait for a signal" };

@@ -22,12 +22,13 @@ internal static class GoalRun
             for (int round = 0; round < plan.Rounds; round++)
             {
                 await using GoalStacks stacks = new(plan.Disk);
+                HashSet<IStack> warm = [];
                 foreach (GoalJob job in group)
                 {
                     foreach (string name in round % 2 == 0 ? job.Stacks : Enumerable.Reverse(job.Stacks))
                     {
                         IStack stack = await stacks.PrepareAsync(job, name);
-                        int warmUpSeconds = name == GoalJob.Ours && job == group.First() ? FirstWarmUpSeconds : 1;
+                        int warmUpSeconds = name == GoalJob.Ours && warm.Add(stack) ? FirstWarmUpSeconds : 1;
                         LoadResult load = await MeasureAsync(stack, job, plan.Seconds, Math.Min(warmUpSeconds, plan.Seconds));
                         long peakBytes = ServerUsage.Of(stack.ServerPids).PeakRssBytes;
                         SteadyResult run = new(job.Group, plan.Disk.Name, job.Load, name, load, [load], peakBytes);
@@ -68,7 +69,7 @@ internal static class GoalRun
         await plan.CheckDiskAsync();
 
         // ext4 preallocates 8 MiB around each scattered write. Without room for that, its allocator slows down every stack.
-        bool fitsLarge = new DriveInfo(plan.Disk.Root).AvailableFreeSpace >= 2 * GoalJob.VolumeBytes(GoalJob.Large);
+        bool fitsLarge = new DriveInfo(plan.Disk.Root).AvailableFreeSpace >= 2 * GoalJob.LargeBytes;
         if (!fitsLarge && plan.HasStack(GoalJob.Large) && groups.Contains(GoalJob.Nbd, StringComparer.Ordinal))
         {
             await Console.Error.WriteLineAsync($"The stack {GoalJob.Large} is skipped. It needs a --directory with 2 TiB free.");

@@ -8,19 +8,21 @@ namespace Colo.Benchmarks.Goals;
 internal sealed class GoalStacks(Medium disk) : IAsyncDisposable
 {
     private readonly Workspace workspace = new(disk);
-    private readonly Dictionary<(string Group, string Name), IStack> stacks = [];
+    private readonly Dictionary<(string Group, string Name, long Bytes), IStack> stacks = [];
     private readonly HashSet<IStack> filled = [];
 
     /// <summary>Returns the stack with the data that the job expects.</summary>
     public async Task<IStack> PrepareAsync(GoalJob job, string name)
     {
-        if (!stacks.TryGetValue((job.Group, name), out IStack? stack))
+        long bytes = job.VolumeBytes(name);
+        if (!stacks.TryGetValue((job.Group, name, bytes), out IStack? stack))
         {
-            StackPlace place = workspace.PlaceFor($"{job.Group}-{name}", GoalJob.VolumeBytes(name));
-            stacks[(job.Group, name)] = stack = name switch
+            StackPlace place = workspace.PlaceFor($"{job.Group}-{stacks.Count}", bytes);
+            stacks[(job.Group, name, bytes)] = stack = name switch
             {
                 GoalJob.Qemu => await QemuReplicatedStack.LaunchAsync(place),
                 GoalJob.Nbdkit => await NbdkitStack.LaunchAsync(place),
+                GoalJob.Floor when job.Group == GoalJob.Claim => await ClaimFloorStack.LaunchAsync(place),
                 GoalJob.Floor => await FloorStack.LaunchAsync(place),
                 GoalJob.Local => DirectoryStack.OnLocalDisk(place),
                 _ when job.Group == GoalJob.Claim => await DirectoryStack.OnClaimAsync(place),

@@ -17,16 +17,24 @@ internal sealed class WriteProbe : IAsyncDisposable
     private readonly CancellationTokenSource stopping = new();
     private readonly Task loop;
 
-    private WriteProbe(NbdClientDevice device)
+    private WriteProbe(NbdClientDevice device, bool flushes)
     {
         this.device = device;
-        loop = Task.Run(WriteAsync);
+        loop = Task.Run(() => WriteAsync(flushes));
     }
 
     public double TypicalMilliseconds => Median.Of(Snapshot().Select(Milliseconds));
 
-    public static async Task<WriteProbe> StartAsync(NbdTarget target) =>
-        new(await NbdClient.ConnectAsync(new NbdClientOptions { Endpoint = NbdEndpoint.Unix(target.Socket, target.Export) }));
+    public static async Task<WriteProbe> StartAsync(NbdTarget target, bool flushes = false) =>
+        new(await NbdClient.ConnectAsync(new NbdClientOptions { Endpoint = NbdEndpoint.Unix(target.Socket, target.Export) }), flushes);
+
+    /// <summary>Returns the milliseconds of each write that ended during the step.</summary>
+    public async Task<double[]> DuringAsync(Func<Task> step)
+    {
+        int earlier = Snapshot().Length;
+        await step();
+        return [.. Snapshot().Skip(earlier).Select(Milliseconds)];
+    }
 
     /// <summary>Waits until the stack has warmed up.</summary>
     public async Task SettleAsync()
@@ -85,7 +93,7 @@ internal sealed class WriteProbe : IAsyncDisposable
         }
     }
 
-    private async Task WriteAsync()
+    private async Task WriteAsync(bool flushes)
     {
         byte[] block = new byte[BlockBytes];
         for (int i = 0; !stopping.IsCancellationRequested; i++)
@@ -93,6 +101,7 @@ internal sealed class WriteProbe : IAsyncDisposable
             long start = Stopwatch.GetTimestamp();
             await running.WaitAsync();
             BlockStatus status = await device.WriteAsync(i % Blocks * (long)BlockBytes, block);
+            status = flushes && status == BlockStatus.Ok ? await device.FlushAsync() : status;
             running.Release();
             long end = Stopwatch.GetTimestamp();
             if (status != BlockStatus.Ok)

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Colo.Benchmarks.Goals;
+using Colo.Benchmarks.Load;
 
 namespace Colo.Benchmarks.Report;
 
@@ -13,7 +14,7 @@ internal static class MarkdownReport
 
     public static string Summary(BenchReport report) =>
         Table(
-            ["job", "ours", "peer", "ratio", "goal", "result", "floor's ratio"],
+            ["job", "ours", "peer", "ratio", "its range", "goal", "result", "floor's ratio"],
             Goal.All.Select(goal => GoalRow(goal, report.Steady)).OfType<string[]>())
         + Table(
             [
@@ -29,12 +30,15 @@ internal static class MarkdownReport
             return null;
         }
 
-        double ratio = goal.Figure(ours) / goal.Figure(peer);
+        double[] ratios = goal.RatiosOf(ours, peer);
+        double ratio = Median.Of(ratios);
         return
         [
-            goal.Title, Show(ours), $"{peer.Stack}: {Show(peer)}", Say($"{ratio:F2}"),
+            goal.Title, Show(ours), $"{peer.Stack}: {Show(peer)}", Say($"{ratio:F2}"), Say($"{ratios.Min():F2} to {ratios.Max():F2}"),
             Say($"{(goal.IsLatency ? "at most " : "")}{goal.Target:F2}"), goal.IsMet(ratio) ? "met" : "missed",
-            goal.Stack == GoalJob.Ours && Find(GoalJob.Floor) is { } floor ? Say($"{goal.Figure(floor) / goal.Figure(peer):F2}") : "",
+            goal is { Stack: GoalJob.Ours, Peer: not GoalJob.Floor } && Find(GoalJob.Floor) is { } floor
+                ? Say($"{Median.Of(goal.RatiosOf(floor, peer)):F2}")
+                : "",
         ];
 
         SteadyResult? Find(string stack) => results.FirstOrDefault(r => r.Group == goal.Group && r.Job == goal.Job && r.Stack == stack);

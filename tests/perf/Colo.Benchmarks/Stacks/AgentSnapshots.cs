@@ -35,6 +35,19 @@ internal sealed class AgentSnapshots(ColoLocal local) : IDisposable
     public async Task<long> UsedBytesAsync() =>
         (await secondary.Client.ListSnapshotsAsync(new ListSnapshotsRequest { Uid = (await VolumeAsync()).Uid })).Snapshots[^1].UsedBytes;
 
+    /// <summary>Waits until both copies have merged their deleted snapshots.</summary>
+    public async Task WaitForLayersAsync(int count)
+    {
+        ListSnapshotsRequest request = new() { Uid = (await VolumeAsync()).Uid };
+        foreach (AgentConnection agent in (AgentConnection[])[primary, secondary])
+        {
+            while ((await agent.Client.ListSnapshotsAsync(request)).Snapshots.Count > count)
+            {
+                await Task.Delay(TimeSpan.FromMilliseconds(200));
+            }
+        }
+    }
+
     public void Dispose()
     {
         primary.Dispose();

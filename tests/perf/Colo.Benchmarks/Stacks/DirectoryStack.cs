@@ -21,8 +21,7 @@ internal sealed class DirectoryStack : IProtectedStack
 
     public string Name => pod is null ? "local" : StackRecipes.Ours;
 
-    public IReadOnlyList<string> FioTarget =>
-        ["--ioengine=libaio", "--direct=1", "--filename=" + DataFile.Replace(":", @"\:", StringComparison.Ordinal)];
+    public IReadOnlyList<string> FioTarget => FioTargetOf(DataFile);
 
     public IReadOnlyList<int> ServerPids => pod is var (nodes, _) ? [nodes.Agent.Pid, nodes.Cluster["b"].Pid] : [];
 
@@ -32,6 +31,9 @@ internal sealed class DirectoryStack : IProtectedStack
     private int MountsPid => pod?.Nodes.Node.ToolsPid ?? Environment.ProcessId;
 
     private string DataFile => $"/proc/{MountsPid}/root{directory}/data";
+
+    public static IReadOnlyList<string> FioTargetOf(string file) =>
+        ["--ioengine=libaio", "--direct=1", "--filename=" + file.Replace(":", @"\:", StringComparison.Ordinal)];
 
     public static DirectoryStack OnLocalDisk(StackPlace place) => new(place.Directory, place.LengthBytes, null);
 
