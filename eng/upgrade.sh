@@ -9,7 +9,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 readonly new=$PWD/src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl size=256M timed_out=3
-read -ra states <<<"${STATES:-clean killed degraded degraded-killed checkpoint checkpoint-killed checkpoint-alone snapshot vm}"
+read -ra states <<<"${STATES:-clean killed degraded degraded-killed checkpoint checkpoint-killed checkpoint-alone snapshot mixed vm}"
 releases=(tests/integration/Colo.Compatibility.Tests/Releases/*.txt)
 (($# > 0)) || mapfile -t commits < <(basename --suffix .txt "${releases[@]}")
 (($# == 0)) || commits=("$@")
@@ -143,6 +143,35 @@ adopt_for_snapshot() {
   local_ down
 }
 
+# During an upgrade node-b runs this version beside the release. Each of them is killed as the primary, and must catch up.
+crash_mixed_pair() {
+  local node pattern=0x31
+  coloctl=$old
+  cat >"$directory/agent" <<EOF
+#!/bin/bash
+[[ \$* == */node-b/* ]] && exec "${new%/Colo.Cli/*}/Colo.Agent/bin/${CONFIGURATION:-Release}/net10.0/colo-agent" "\$@"
+exec "${old%/*}/colo-agent" "\$@"
+EOF
+  chmod +x "$directory/agent"
+  export COLO_AGENT=$directory/agent
+  truncate --size "$size" "$directory/expected"
+  local_ up -f "$(manifest)"
+  for node in node-a node-b; do
+    write $((pattern++)) 0 48M
+    write $((pattern++)) 100M 4k
+    kill_agents $node
+    local_ wait --serving --primary "$([[ $node == node-a ]] && echo node-b || echo node-a)"
+    write $((pattern++)) 8M 4k
+    local_ start-agent $node
+    local_ wait --for Protected
+    expect expected
+    cmp "$directory"/state/node-?/pools/*/*/disk.raw
+  done
+  if grep 'resync Full' "$directory"/state/node-?/agent.log; then return 1; fi
+  local_ down
+  unset COLO_AGENT
+}
+
 vm_holds() { local_ vm status -o json | jq -e "$1" >/dev/null; }
 pid_of() { find "$directory/state" -name "$1.pid" -exec grep -om 1 '^[0-9]*' {} +; }
 console() { cat "/proc/$(pid_of qemu)/cwd/console.log"; }
@@ -211,9 +240,10 @@ for commit in "${commits[@]}"; do
     directory=$work/$passed
     mkdir "$directory"
     {
-      [[ $state == vm ]] || leave_volume
+      [[ $state == vm || $state == mixed ]] || leave_volume
       case $state in
         vm) migrate_vm_of_release ;;
+        mixed) crash_mixed_pair ;;
         *alone) adopt_checkpoint ;;
         snapshot) adopt_for_snapshot ;;
         *) adopt_volume ;;

@@ -8,6 +8,9 @@ public interface IMultiClientDevice : IBlockDevice
 
 public interface IClientDevice : IBlockDevice
 {
+    /// <summary>True while the thread that starts a write does not touch a disk, and so cannot hang with it.</summary>
+    bool WritesOnAnotherThread => false;
+
     /// <summary>Cancels the requests that no disk is executing yet. The client must make no further call.</summary>
     void End();
 }

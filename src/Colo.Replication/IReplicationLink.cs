@@ -41,7 +41,11 @@ public interface IReplicationLink : IBlockDevice
     ValueTask AddGuestsAsync(GuestHistory guests, CancellationToken token) => ValueTask.CompletedTask;
 
     /// <summary>Completes when the secondary has stored the number. Called only if its report has RecentExtents.</summary>
-    ValueTask<BlockStatus> StoreSyncPointAsync(long number) => new(BlockStatus.NotSupported);
+    /// <param name="settles">Every change from before the previous sync point is durable on both disks. Needs TakesIntents.</param>
+    ValueTask<BlockStatus> StoreSyncPointAsync(long number, bool settles) => new(BlockStatus.NotSupported);
+
+    /// <summary>Completes when the secondary's journal has the range of the next change. Needs TakesIntents in its report.</summary>
+    ValueTask<BlockStatus> SendIntentAsync(BlockRange range) => new(BlockStatus.NotSupported);
 
     /// <summary>Makes the secondary switch to the layer that it has prepared for this snapshot. No request may be in flight.</summary>
     ValueTask<BlockStatus> SwitchLayerAsync(long number) => new(BlockStatus.NotSupported);

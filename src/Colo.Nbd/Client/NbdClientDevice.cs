@@ -175,8 +175,11 @@ public sealed class NbdClientDevice : IBlockDevice
             : new(BlockStatus.NotSupported);
 
     /// <summary>A server that does not know this command answers <see cref="BlockStatus.InvalidArgument"/>.</summary>
-    public ValueTask<BlockStatus> StoreSyncPointAsync(long number) =>
-        pipeline.Submit(pipeline.Rent(NbdCommand.ColoSyncPoint, NbdCommandFlags.None, number, 0));
+    public ValueTask<BlockStatus> StoreSyncPointAsync(long number, bool settles = false) =>
+        pipeline.Submit(pipeline.Rent(NbdCommand.ColoSyncPoint, settles ? NbdCommandFlags.Fua : NbdCommandFlags.None, number, 0));
+
+    /// <summary>The caller must know that the server supports it. Other servers answer InvalidArgument.</summary>
+    public ValueTask<BlockStatus> SendIntentAsync(BlockRange range) => SubmitRange(NbdCommand.ColoIntent, NbdCommandFlags.None, range);
 
     /// <summary>The caller must know that the server supports it. Other servers answer InvalidArgument.</summary>
     public ValueTask<BlockStatus> SnapshotAsync(long number) =>

@@ -44,8 +44,11 @@ public sealed class NbdExport
     /// </summary>
     public Func<long, ValueTask<BlockStatus>>? Checkpoint { get; init; }
 
-    /// <summary>Enables the command ColoSyncPoint, and receives its number. Other requests may run meanwhile.</summary>
-    public Func<long, ValueTask<BlockStatus>>? SyncPoint { get; init; }
+    /// <summary>Enables the command ColoSyncPoint, and receives its number and flag. Other requests may run meanwhile.</summary>
+    public Func<long, bool, ValueTask<BlockStatus>>? SyncPoint { get; init; }
+
+    /// <summary>Enables the command ColoIntent.</summary>
+    public Func<BlockRange, BlockStatus>? Intent { get; init; }
 
     /// <summary>Enables the command ColoSnapshot, and receives its number. The client must drain its requests first.</summary>
     public Func<long, ValueTask<BlockStatus>>? Snapshot { get; init; }

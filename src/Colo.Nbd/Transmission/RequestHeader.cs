@@ -48,6 +48,7 @@ internal sealed class RequestValidator
     private readonly bool checkpoint;
     private readonly bool syncPoint;
     private readonly bool snapshot;
+    private readonly bool intent;
 
     public RequestValidator(NegotiatedSession session)
     {
@@ -61,6 +62,7 @@ internal sealed class RequestValidator
         checkpoint = session.Checkpoint;
         syncPoint = session.Export.SyncPoint is not null;
         snapshot = session.Export.Snapshot is not null;
+        intent = session.Export.Intent is not null;
         anyContext = baseAllocation || checkpoint;
     }
 
@@ -90,8 +92,11 @@ internal sealed class RequestValidator
             case NbdCommand.BlockStatus:
                 return CheckContexts(ref reason) ?? CheckFlags(request, NbdCommandFlags.Fua | NbdCommandFlags.ReqOne, ref reason)
                     ?? CheckNotEmpty(request, ref reason) ?? CheckRange(request, BlockStatus.InvalidArgument, ref reason);
-            case NbdCommand.ColoCheckpoint when checkpoint:
+            case NbdCommand.ColoIntent when intent:
+                return CheckFlags(request, NbdCommandFlags.None, ref reason) ?? CheckRange(request, BlockStatus.NoSpace, ref reason);
             case NbdCommand.ColoSyncPoint when syncPoint:
+                return CheckFlags(request, NbdCommandFlags.Fua, ref reason) ?? CheckEpoch(request, ref reason);
+            case NbdCommand.ColoCheckpoint when checkpoint:
             case NbdCommand.ColoSnapshot when snapshot:
                 return CheckFlags(request, NbdCommandFlags.None, ref reason) ?? CheckEpoch(request, ref reason);
             default:

@@ -66,7 +66,9 @@ internal sealed partial class TransmissionSession
                 case NbdCommand.ColoCheckpoint:
                     return export.Checkpoint!(offset);
                 case NbdCommand.ColoSyncPoint:
-                    return export.SyncPoint!(offset);
+                    return export.SyncPoint!(offset, flags == RequestFlags.ForceUnitAccess);
+                case NbdCommand.ColoIntent:
+                    return new(export.Intent!(new(offset, (long)request.Length)));
                 case NbdCommand.ColoSnapshot:
                     return export.Snapshot!(offset);
                 case var _ when request.Length == 0:
@@ -169,7 +171,11 @@ internal sealed partial class TransmissionSession
             filled!.Clear();
         }
 
-        counters.Count(Operation(request.Command), (long)request.Length, status, elapsedTicks);
+        if (request.Command != NbdCommand.ColoIntent)
+        {
+            counters.Count(Operation(request.Command), (long)request.Length, status, elapsedTicks);
+        }
+
         if (replies.UnsentBytes >= FlushThresholdBytes)
         {
             replies.FlushBatch();

@@ -75,11 +75,17 @@ public enum NbdCommand : ushort
     /// </summary>
     ColoCheckpoint = 0xC010,
 
-    /// <summary>Stores the number in the offset field. The length is 0. This command is not in the NBD specification.</summary>
+    /// <summary>
+    /// Stores the number in the offset field. The length is 0. With the flag FUA, the changes before the previous sync point are durable on
+    /// both sides. This command is not in the NBD specification.
+    /// </summary>
     ColoSyncPoint = 0xC011,
 
     /// <summary>Fixes the snapshot whose number is in the offset field. The length is 0. It is not in the NBD specification.</summary>
     ColoSnapshot = 0xC012,
+
+    /// <summary>Names the range of the next change, and is answered at once. It is not in the NBD specification.</summary>
+    ColoIntent = 0xC013,
 }
 
 /// <summary>NBD_REPLY_TYPE_*: kinds of structured reply chunks. The upper bit marks an error.</summary>

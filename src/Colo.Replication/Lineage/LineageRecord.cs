@@ -143,6 +143,10 @@ public sealed record LineageRecord
     /// <summary>The generation at which a dirty map begins: the oldest one that the other copy may have.</summary>
     internal GenerationId MapStart => !Base.IsNone ? Base : !UnchangedSince.IsNone ? UnchangedSince : Current;
 
+    /// <summary>True if this primary has written only while the secondary of that generation, on that node, was attached.</summary>
+    internal bool WasLastPairedWith(string node, GenerationId generation) =>
+        this is { Attached: true, Base.IsNone: true } && PeerNode == node && !generation.IsNone && MapStart == generation;
+
     /// <summary>The last sync point that this content has in common with the copy on that node. 0 if unknown.</summary>
     internal long SyncPointWith(string node) => node == PeerNode ? SyncPoint : Copies.FirstOrDefault(c => c.Node == node).LeftAt;
 
@@ -220,11 +224,19 @@ public readonly record struct OtherCopy(string Node, GenerationId Content, long 
 /// <param name="Dirty">Grains that may differ from its generation, because it wrote them as a primary. Null if there are none.</param>
 public sealed record LineageReport(LineageRecord Record, Colo.Blocks.DirtyBitmap? Dirty)
 {
+    public const int MaxJournalRanges = WriteJournal.MaxRanges;
+
     /// <summary>See <see cref="SecondaryReplica.CheckpointSequence"/>. An older agent reports 0.</summary>
     public long CheckpointSequence { get; init; }
 
     /// <summary>See <see cref="RecentWrites"/>. Null for an older agent, which stores no sync points.</summary>
     public IReadOnlyList<int>? RecentExtents { get; init; }
+
+    /// <summary>It understands intents and sync points that settle. False for an older agent.</summary>
+    public bool TakesIntents { get; init; }
+
+    /// <summary>Its primary's disk differs from this copy only here, even after a power loss. Null if that is unknown.</summary>
+    public IReadOnlyList<Colo.Blocks.BlockRange>? Journal { get; init; }
 
     internal bool StoresSyncPoints => RecentExtents is not null;
 }

@@ -6,14 +6,22 @@ namespace Colo.Replication;
 /// <summary>
 /// The extents that a secondary has written since its last sync point but one. The primary stores each sync point after the secondary. So
 /// a snapshot of the primary whose sync point looks current lacks only writes to these extents. They are kept in memory, and the journal
-/// has their exact ranges.
+/// has their exact ranges. It keeps a range until the primary has settled it, if the primary does that.
 /// </summary>
 internal sealed class RecentWrites(long lengthBytes, WriteJournal journal)
 {
     private readonly int extentShift = BitOperations.Log2((ulong)ActivityLog.ExtentBytesOf(lengthBytes));
     private volatile DirtyBitmap latest = NoExtents();
     private volatile DirtyBitmap former = NoExtents();
-    private long latestBegan;
+
+    /// <summary>The journal's position at the last sync point. Null before the first one since the attach.</summary>
+    private long? latestBegan;
+
+    /// <summary>Both disks have durably stored the writes before this position. Null until the primary has settled some.</summary>
+    private long? settled;
+
+    /// <summary>True if the primary's disk differs from this one only in the journal's ranges, even after a power loss.</summary>
+    public bool IsJournalComplete { get; private set; }
 
     public void Add(BlockRange range)
     {
@@ -21,15 +29,18 @@ internal sealed class RecentWrites(long lengthBytes, WriteJournal journal)
         latest.Set(BlockRange.FromTo(range.Offset >> extentShift, ((range.End - 1) >> extentShift) + 1));
     }
 
-    public void BeginPeriod()
+    /// <summary>A settlement takes effect one sync point later, when the primary has stored the one that brought it.</summary>
+    public void BeginPeriod(bool settles)
     {
         (former, latest) = (latest, NoExtents());
-        journal.DropBefore(latestBegan);
+        journal.DropBefore(settled ?? latestBegan ?? 0);
+        IsJournalComplete = settled is not null;
+        settled = settles ? latestBegan : settled;
         latestBegan = journal.Mark();
     }
 
     /// <summary>Leaves the journal as it is, because a promoted copy still needs it.</summary>
-    public void Clear() => (former, latest, latestBegan) = (NoExtents(), NoExtents(), 0);
+    public void Clear() => (IsJournalComplete, former, latest, latestBegan, settled) = (false, NoExtents(), NoExtents(), null, null);
 
     /// <summary>Those of the latest period come first.</summary>
     public IReadOnlyList<int> Extents() => [.. NumbersOf(latest).Union(NumbersOf(former))];

@@ -141,7 +141,7 @@ public sealed partial class ReplicaLineage
     });
 
     /// <summary>Called on the secondary. The primary has stored the previous number. False if this is not the next one.</summary>
-    internal ValueTask<bool> TryAcceptSyncPointAsync(long number) => ChangeAsync(async () =>
+    internal ValueTask<bool> TryAcceptSyncPointAsync(long number, bool settles) => ChangeAsync(async () =>
     {
         if (number - 1 != record.SyncPoint)
         {
@@ -149,7 +149,7 @@ public sealed partial class ReplicaLineage
         }
 
         await WriteAsync(record with { SyncPoint = number, PeerSyncPoint = number - 1 });
-        Recent.BeginPeriod();
+        Recent.BeginPeriod(settles);
         return true;
     });
 
@@ -179,7 +179,7 @@ public sealed partial class ReplicaLineage
             SetExtents(dirty, now.AtRisk);
         }
 
-        return new(now, dirty) { RecentExtents = RecentExtents() };
+        return new(now, dirty) { RecentExtents = RecentExtents(), TakesIntents = true, Journal = CompleteJournal() };
     }
 
     /// <summary>A new term begins a generation. Extents that a crash left in doubt are kept.</summary>
@@ -191,6 +191,7 @@ public sealed partial class ReplicaLineage
             throw new ReplicationException(ReplicationFault.Failed, "this copy is inconsistent because its resync did not complete");
         }
 
+        KeepJournalOfFormerPrimary();
         IReadOnlyList<int> leftover = Activity.HotOrCooling();
         bool lostCache = record.Life.Length > 0 && record.Life != life;
         LineageRecord next = record with { Life = life, HasNewLife = record.HasNewLife || lostCache, HasInterruptedFlush = false };
@@ -318,11 +319,7 @@ public sealed partial class ReplicaLineage
             IsRolledBack = false,
         };
         IReadOnlyList<int> suspects = record.SuspectsWith(peer);
-        if (record.HasNewLife)
-        {
-            Journal.AddWholeDisk();
-        }
-
+        RecoverJournalFrom(peerNode, peer);
         if (plan == AttachPlan.Rejoin)
         {
             if (peer is null)
@@ -364,12 +361,9 @@ public sealed partial class ReplicaLineage
             MarkExtents(record.AtRisk);
         }
 
-        if (plan != AttachPlan.Equal && peer?.Dirty is { } dirty)
+        foreach (BlockRange range in plan == AttachPlan.Equal ? [] : DirtyRangesOf(peer, node))
         {
-            foreach (BlockRange range in dirty.SetRanges())
-            {
-                map.Mark(range);
-            }
+            map.Mark(range);
         }
 
         await map.SyncAsync();
@@ -468,7 +462,6 @@ public sealed partial class ReplicaLineage
             NeedsVerify = false,
             IsRolledBack = false,
         });
-        Recent.Clear();
         await EndTrackingAsync();
     });
 
@@ -518,19 +511,6 @@ public sealed partial class ReplicaLineage
     /// <summary>A primary of an older version sends no sync points, so the list would only grow.</summary>
     private IReadOnlyList<int> RecentExtents() => Record.SyncPoint > 0 ? Recent.Extents() : [];
 
-    /// <summary>With a map, the log also covers marks that were not synced. The journal does not name those.</summary>
-    private void LoadJournal()
-    {
-        if (IsTracking || !record.Attached || !Journal.TryLoad(new(life, record.Current)))
-        {
-            Journal.StoreFor(null);
-            if (Activity.Count + record.Suspects.Count + record.AtRisk.Count > 0)
-            {
-                Journal.AddWholeDisk();
-            }
-        }
-    }
-
     private void SetExtents(DirtyBitmap into, IEnumerable<int> extents)
     {
         foreach (BlockRange range in Journal.Narrow(extents))
@@ -575,6 +555,7 @@ public sealed partial class ReplicaLineage
 
     private async ValueTask EndTrackingAsync()
     {
+        Recent.Clear();
         await EndMapAsync();
         await Activity.ClearAsync();
         Journal.Clear();
@@ -582,6 +563,7 @@ public sealed partial class ReplicaLineage
 
     private async ValueTask EndMapAsync()
     {
+        formerPrimary = null;
         if (map.Dirty.CountSet > 0)
         {
             await map.EraseAsync();

@@ -126,11 +126,25 @@ internal sealed class WriteJournal(IJournalStore? store, long lengthBytes)
         DropBefore(Mark());
     }
 
-    /// <summary>Returns the parts of these extents that the journal names, in whole grains of the dirty map and in disk order.</summary>
-    public IEnumerable<BlockRange> Narrow(IEnumerable<int> extents)
+    /// <summary>Takes the ranges of another complete journal. No write may be in flight.</summary>
+    public void ReplaceWith(IReadOnlyList<BlockRange> others)
     {
-        List<BlockRange> wide = ActivityLog.RangesOf(extents, lengthBytes);
-        List<BlockRange> written = wide.Count > 0 ? Joined() : [];
+        lock (gate)
+        {
+            (dropped, latest) = (dropped + ranges.Count, default);
+            ranges.Clear();
+            ranges.AddRange(others);
+            Store();
+        }
+    }
+
+    /// <summary>Returns the parts of these extents that the journal names, in whole grains of the dirty map and in disk order.</summary>
+    public IEnumerable<BlockRange> Narrow(IEnumerable<int> extents) =>
+        ActivityLog.RangesOf(extents, lengthBytes) is { Count: > 0 } wide ? Intersect(wide, Joined()) : [];
+
+    /// <summary>Each list must be in disk order, without overlaps.</summary>
+    public static IEnumerable<BlockRange> Intersect(IReadOnlyList<BlockRange> wide, IReadOnlyList<BlockRange> written)
+    {
         for (int w = 0, r = 0; w < wide.Count && r < written.Count;)
         {
             if (wide[w].Overlaps(written[r]))
@@ -142,7 +156,8 @@ internal sealed class WriteJournal(IJournalStore? store, long lengthBytes)
         }
     }
 
-    private List<BlockRange> Joined()
+    /// <summary>All ranges in whole grains, in disk order.</summary>
+    public List<BlockRange> Joined()
     {
         BlockRange[] all;
         lock (gate)

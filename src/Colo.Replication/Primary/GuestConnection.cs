@@ -15,6 +15,8 @@ internal sealed class GuestConnection(PrimaryReplica replica, PrimaryState serve
 
     public bool HasEnded => ended.Task.IsCompleted;
 
+    public bool WritesOnAnotherThread => replica.IsSecondaryFirst;
+
     public long LengthBytes => replica.LengthBytes;
 
     public DeviceCapabilities Capabilities => replica.Capabilities;

@@ -65,6 +65,11 @@ internal sealed class PeerReplica(
 
     public bool StoresSyncPoints { get; } = lineage is not null && decision.Peer is { StoresSyncPoints: true };
 
+    public bool TakesIntents { get; } = lineage is not null && decision.Peer is { StoresSyncPoints: true, TakesIntents: true };
+
+    /// <summary><see cref="Quorum.Requests"/> when the secondary had stored its last sync point.</summary>
+    public long RequestsAtSyncPoint { get; set; }
+
     /// <summary>The last sync point that the secondary has stored.</summary>
     public long SyncPoint { get; set; }
 

@@ -91,6 +91,9 @@ public sealed partial class PrimaryReplica
     void IQuorumOwner.HandleFailureOf(PeerReplica next, QuorumRequest request, BlockStatus status) =>
         PeerFailed(next, $"{Describe(request)} failed on {next.Link.PeerNode}: {status}", status);
 
+    ValueTask<BlockStatus> IQuorumOwner.RepeatAsync(QuorumRequest request) =>
+        WriteSlowAsync(request.Guest!, request.Kind, request.Range, request.Source, request.Flags);
+
     void IQuorumOwner.HandleBug(Exception bug) => tasks.Fail(bug);
 
     private static string Describe(QuorumRequest request) =>

@@ -8,7 +8,7 @@ public sealed partial class PrimaryReplica
 {
     private Task<bool> FlushAndStoreSyncPointAsync(PeerReplica secondary)
     {
-        long? mark = MarkJournal(secondary);
+        JournalMark? mark = MarkJournal(secondary);
         return StoreSyncPointAndDropAsync(secondary, FlushAllAsync(secondary), mark);
     }
 
@@ -17,7 +17,7 @@ public sealed partial class PrimaryReplica
     {
         // A slow sync point must not get a queue behind it.
         bool isDue = lineage?.Journal.UnmarkedBytes >= options.JournalBytes && secondary.StoringSyncPoint.CurrentCount > 0;
-        long? mark = isDue ? MarkJournal(secondary) : null;
+        JournalMark? mark = isDue ? MarkJournal(secondary) : null;
         Task<bool> flushed = FlushAllAsync(secondary);
         if (mark is not null)
         {
@@ -28,7 +28,7 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>Call this before a flush of both disks. Returns null while the copies differ in more than unflushed writes.</summary>
-    private long? MarkJournal(PeerReplica secondary)
+    private JournalMark? MarkJournal(PeerReplica secondary)
     {
         if (secondary is not { IsReadable: true, StoresSyncPoints: true }
             || lineage is not { IsTracking: false, Record: { Suspects: [], AtRisk: [] } })
@@ -36,7 +36,7 @@ public sealed partial class PrimaryReplica
             return null;
         }
 
-        long mark = lineage.Journal.Mark();
+        JournalMark mark = new(lineage.Journal.Mark(), quorum.EndedRequests());
 
         // The flush may not cover a write that is in flight. One that fails is noted elsewhere before it leaves this list.
         List<BlockRange> held = [];
@@ -45,14 +45,16 @@ public sealed partial class PrimaryReplica
         return outOfSync.HasAllContent && serve.State == ServeState.Replicating && Attached == secondary ? mark : null;
     }
 
-    private async Task<bool> StoreSyncPointAndDropAsync(PeerReplica secondary, Task<bool> flushed, long? mark)
+    private async Task<bool> StoreSyncPointAndDropAsync(PeerReplica secondary, Task<bool> flushed, JournalMark? mark)
     {
-        bool isStored = await flushed && await TryStoreSyncPointAsync(secondary);
+        bool isStored = await flushed && await TryStoreSyncPointAsync(secondary, mark?.EndedRequests);
         if (isStored && mark is { } end)
         {
-            lineage!.Journal.DropBefore(end);
+            lineage!.Journal.DropBefore(end.Position);
         }
 
         return isStored;
     }
+
+    private readonly record struct JournalMark(long Position, long EndedRequests);
 }

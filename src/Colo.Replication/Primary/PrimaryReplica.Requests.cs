@@ -9,6 +9,8 @@ namespace Colo.Replication;
 /// </summary>
 public sealed partial class PrimaryReplica
 {
+    internal bool IsSecondaryFirst => serve.State == ServeState.Replicating && quorum.IsSecondaryFirst;
+
     internal ValueTask<BlockStatus> WriteAsync(GuestConnection guest, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
         BlockStatus refused = this.CheckWrite(offsetBytes, source.Length);

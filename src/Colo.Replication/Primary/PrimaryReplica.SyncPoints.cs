@@ -36,7 +36,8 @@ public sealed partial class PrimaryReplica
         await TryStoreSyncPointAsync(secondary) && await TryStoreSyncPointAsync(secondary);
 
     /// <summary>Call it after a flush of both disks. Returns false unless both copies have stored it.</summary>
-    private async Task<bool> TryStoreSyncPointAsync(PeerReplica secondary)
+    /// <param name="durableRequests">The flush has covered the first so many requests, and the copies differ in nothing else.</param>
+    private async Task<bool> TryStoreSyncPointAsync(PeerReplica secondary, long? durableRequests = null)
     {
         if (!secondary.StoresSyncPoints)
         {
@@ -46,9 +47,12 @@ public sealed partial class PrimaryReplica
         await secondary.StoringSyncPoint.WaitAsync(CancellationToken.None);
         try
         {
+            bool settles = secondary.TakesIntents && durableRequests >= secondary.RequestsAtSyncPoint;
+
             // The next number claims that this copy has the previous one. This call writes only if the last one failed.
             bool isStored = await lineage!.TryStoreSyncPointAsync(secondary.Number, secondary.SyncPoint)
-                && !(await Task.WhenAll(peers.Beside(secondary).Select(TrySendSyncPointAsync))).Contains(false)
+                && !(await Task.WhenAll(peers.Beside(secondary).Select(peer => TrySendSyncPointAsync(peer, settles && peer == secondary))))
+                    .Contains(false)
                 && await lineage.TryStoreSyncPointAsync(secondary.Number, secondary.SyncPoint);
             secondary.UnstoredSyncPoints = 0;
             return isStored;
@@ -65,12 +69,12 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private async Task<bool> TrySendSyncPointAsync(PeerReplica secondary)
+    private async Task<bool> TrySendSyncPointAsync(PeerReplica secondary, bool settles)
     {
         BlockStatus status;
         try
         {
-            status = await secondary.Link.StoreSyncPointAsync(secondary.SyncPoint + 1).AsTask().WaitAsync(PeerDiskTimeout, time);
+            status = await secondary.Link.StoreSyncPointAsync(secondary.SyncPoint + 1, settles).AsTask().WaitAsync(PeerDiskTimeout, time);
         }
         catch (TimeoutException)
         {
@@ -84,6 +88,7 @@ public sealed partial class PrimaryReplica
         }
 
         secondary.SyncPoint++;
+        secondary.RequestsAtSyncPoint = quorum.Requests;
         return true;
     }
 

@@ -77,12 +77,25 @@ public sealed partial class SecondaryReplica
             : ForwardFailed(ReplicationError.SecondaryDisk, status, $"a flush of the secondary disk: {status}");
     }
 
-    internal async ValueTask<BlockStatus> StoreSyncPointAsync(ReplicationTarget target, long number)
+    /// <summary>The range enters the journal first, so that a promotion either finds it there or makes the intent fail.</summary>
+    internal BlockStatus NoteIntent(ReplicationTarget target, BlockRange range)
+    {
+        BlockStatus refused = target.CheckWrite(range.Offset, range.Length);
+        if (refused != BlockStatus.Ok || range.IsEmpty)
+        {
+            return refused;
+        }
+
+        lineage?.Recent.Add(range);
+        return Accepts(target) ? BlockStatus.Ok : BlockStatus.Shutdown;
+    }
+
+    internal async ValueTask<BlockStatus> StoreSyncPointAsync(ReplicationTarget target, long number, bool settles)
     {
         try
         {
             return !Accepts(target) ? BlockStatus.Shutdown
-                : lineage is null || !await lineage.TryAcceptSyncPointAsync(number) ? BlockStatus.InvalidArgument
+                : lineage is null || !await lineage.TryAcceptSyncPointAsync(number, settles) ? BlockStatus.InvalidArgument
                 : BlockStatus.Ok;
         }
         catch (IOException e)
@@ -346,7 +359,9 @@ public sealed class ReplicationTarget : IBlockDevice
 
     public ValueTask<BlockStatus> FlushAsync() => replica.FlushAsync(this);
 
-    public ValueTask<BlockStatus> StoreSyncPointAsync(long number) => replica.StoreSyncPointAsync(this, number);
+    public ValueTask<BlockStatus> StoreSyncPointAsync(long number, bool settles) => replica.StoreSyncPointAsync(this, number, settles);
+
+    public BlockStatus NoteIntent(BlockRange range) => replica.NoteIntent(this, range);
 
     public ValueTask<BlockStatus> SwitchLayerAsync(long number) => replica.SwitchLayerAsync(this, number);
 

@@ -10,16 +10,20 @@ namespace Colo.Agent.Tests;
 /// <summary>The primary's disk hangs without an error. The secondary has every acknowledged write.</summary>
 public class HungDiskTests
 {
-    [Fact]
-    public async Task The_secondary_stays_in_sync_and_the_guest_finds_it_after_the_failover()
+    /// <summary>The thread that receives the secondary's answers hangs with a buffered write, and with a commit after quick ones.</summary>
+    [Theory]
+    [InlineData("writeback")]
+    [InlineData("writethrough")]
+    public async Task The_secondary_stays_in_sync_and_the_guest_finds_it_after_the_failover(string cache)
     {
         await using AgentPair pair = await StartOnForgetfulPoolsAsync();
         string uid = await pair.CreateAsync("v");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 17, "0", "1M");
+        (await Guest.IoAsync(pair.A.GuestUri(uid), [.. Enumerable.Repeat("write -P 17 0 4k", 16)])).EnsureSuccess();
         await pair.PoolOfA!.HangAsync();
         try
         {
-            Task<ToolResult> hanging = Guest.IoAsync(pair.A.GuestUri(uid), "write -P 18 0 4k");
+            Task<ToolResult> hanging = Guest.IoAsync(pair.A.GuestUri(uid), $"reopen -c {cache}", "write -P 18 0 4k");
             await Eventually.TrueAsync(
                 async () => (await pair.A.StatusAsync(uid)).Fault.Contains("does not answer", StringComparison.Ordinal),
                 "the status reports that the disk hangs");

@@ -129,19 +129,42 @@ public class ResyncTests
         string uid = await CreateAsync(pair, "journal");
         await WriteGrainsAsync(pair.A.GuestUri(uid), 0x51, Writes);
 
-        // This write reaches only the primary's disk.
-        await pair.B.SignalAsync("STOP");
-        Task<ToolResult> unanswered = Guest.IoAsync(pair.A.GuestUri(uid), "write -P 0x99 0 4k");
-        await Eventually.TrueAsync(
-            async () => (await Tool.RunAsync("od", "-An", "-tx1", "-N1", pair.A.DiskPath(uid))).Output.Trim() == "99", "a has written");
+        // The last write has reached only the primary's disk.
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x51, "0", "4k");
         await pair.A.KillAsync();
         await pair.B.KillAsync();
-        await unanswered;
+        await WriteBehindAsync(pair.A.DiskPath(uid), 0, 0x99);
         await pair.B.StartAsync();
         AgentUnderTest primary = await RestartAsync(pair, uid, failsOver);
 
         (await ResyncOutcomeAsync(primary, since: 0, "Recopy|Bitmap")).CopiedBytes.ShouldBeInRange(4096, Writes * 4096);
         await Guest.ExpectDiskAsync(pair.A.DiskPath(uid), 0x51, "0", "4k");
+        await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task After_a_power_loss_of_the_primary_only_the_last_writes_are_read(bool failsOver)
+    {
+        await using AgentPair pair = await AgentPair.StartOnForgetfulPoolsAsync();
+        string uid = await CreateAsync(pair, "power");
+
+        // Two passes without a flush write 48 blocks in every MiB. The journals are shortened after about 3,000 blocks.
+        (await Tool.RunAsync("/usr/bin/python3", "-c", $"""
+            import nbd
+            h = nbd.NBD()
+            h.connect_uri('{pair.A.GuestUri(uid)}')
+            for n in range(24576):
+                h.pwrite(bytes([1 + n // 12288]) * 4096, (n % 256 << 20) + (n // 256 % 48 << 13))
+            """)).EnsureSuccess();
+        pair.PoolOfA!.LoseDevice();
+        await pair.A.KillAsync();
+        await pair.PoolOfA.MountAgainAsync();
+        AgentUnderTest primary = await RestartAsync(pair, uid, failsOver);
+
+        (await ResyncOutcomeAsync(primary, since: 0, "Recopy|Bitmap")).CopiedBytes.ShouldBeInRange(4096, 48 << 20);
+        await Guest.ExpectDiskAsync(pair.A.DiskPath(uid), 2, $"{(255 << 20) + (47 << 13)}", "4k");
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 

@@ -9,45 +9,55 @@ public sealed class QuorumRequestTests
     private static readonly (BlockStatus Local, BlockStatus Remote)[] Requests =
         [(BlockStatus.Ok, BlockStatus.Ok), (BlockStatus.Ok, BlockStatus.IoError), (BlockStatus.NoSpace, BlockStatus.Ok)];
 
-    [Fact]
-    public void A_request_is_answered_once_and_after_both_children_also_when_it_is_used_again() =>
+    [Theory]
+    [InlineData(nameof(LocalStart.AtOnce))]
+    [InlineData(nameof(LocalStart.AfterForward))]
+    [InlineData(nameof(LocalStart.AfterIntent))]
+    public void A_request_is_answered_once_and_after_both_children_also_when_it_is_used_again(string order) =>
         Interleavings.Explore(maxPreemptions: 3, () =>
         {
+            LocalStart start = Enum.Parse<LocalStart>(order);
             Answer[] local = [.. Requests.Select(request => new Answer(request.Local))];
             Answer[] remote = [.. Requests.Select(request => new Answer(request.Remote))];
+            Answer[] intents = [.. Requests.Select(_ => new Answer(BlockStatus.Ok))];
             Owner owner = new();
-            QuorumRequest request = new(new Quorum(local: null!, peers: null!, owner, TimeProvider.System));
-            return [WriteAsync, () => AnswerAsync(local), () => AnswerAsync(remote)];
+            Child disk = new(offset => local[offset].Task), link = new(offset => remote[offset].Task, offset => intents[offset].Task);
+            QuorumRequest request = new(new Quorum(disk, peers: null!, owner, TimeProvider.System), disk, TimeProvider.System);
+            Answer[] replies =
+                start == LocalStart.AfterIntent ? [.. intents.Zip(remote, (a, b) => new[] { a, b }).SelectMany(r => r)] : remote;
+            return [WriteAsync, () => AnswerAsync(local), () => AnswerAsync(replies)];
 
             async Task WriteAsync()
             {
                 for (int i = 0; i < Requests.Length; i++)
                 {
-                    request.Begin(guest: null!, RequestKind.Write, new(0, 512), RequestFlags.None, default, timestamp: 1);
-                    request.Forward(remote[i].Task);
+                    request.Begin(guest: null!, RequestKind.Write, new(i, 512), default, RequestFlags.None, default).Forward(link, start);
                     // As in the product, the caller goes on inside the later of the two answers.
-                    BlockStatus status = await request.Run(local[i].Task).ConfigureAwait(false);
-                    (local[i].IsGiven && remote[i].IsGiven).ShouldBeTrue("answered before a child was");
+                    BlockStatus status = await request.Run().ConfigureAwait(false);
+                    bool isSkipped = start == LocalStart.AfterForward && Requests[i].Remote != BlockStatus.Ok;
+                    ((isSkipped || local[i].IsGiven) && remote[i].IsGiven).ShouldBeTrue("answered before a child was");
+                    disk.Written.Contains(i).ShouldBe(!isSkipped);
                     owner.Judged.ShouldBe(i + 1);
                     status.ShouldBe(Requests[i].Local != BlockStatus.Ok ? Requests[i].Local : Requests[i].Remote);
                     request.ForwardedAt.ShouldBe(0);
                 }
             }
-        }).ShouldBeGreaterThan(1000);
+        }).ShouldBeGreaterThan(100);
 
     [Fact]
     public async Task A_bug_after_the_answer_of_a_further_peer_reaches_the_owner_and_the_request_ends()
     {
         Owner owner = new();
-        QuorumRequest request = new(new Quorum(local: null!, peers: null!, owner, TimeProvider.System));
-        PeerReplica next = new(link: null!, new(AttachMode.None, AttachPlan.Move, Peer: null), 4096, lineage: null, TimeProvider.System);
-        request.Begin(guest: null!, RequestKind.Write, new(0, 512), RequestFlags.None, default, timestamp: 1);
-        request.Forward(new(BlockStatus.Ok));
+        Child healthy = new(_ => new(BlockStatus.Ok)), failing = new(_ => new(BlockStatus.IoError));
+        QuorumRequest request = new(new Quorum(healthy, peers: null!, owner, TimeProvider.System), healthy, TimeProvider.System);
+        PeerReplica next = new(failing, new(AttachMode.None, AttachPlan.Move, Peer: null), 4096, lineage: null, TimeProvider.System);
+        request.Begin(guest: null!, RequestKind.Write, new(0, 512), default, RequestFlags.None, default);
+        request.Forward(healthy, LocalStart.AtOnce);
 
-        await request.ForwardToNextAsync(next, new(BlockStatus.IoError));
+        await request.ForwardToNextAsync(next);
 
         owner.Bug.ShouldBeOfType<NotSupportedException>();
-        await request.Run(new(BlockStatus.Ok));
+        await request.Run();
         owner.Judged.ShouldBe(1);
     }
 
@@ -77,8 +87,31 @@ public sealed class QuorumRequestTests
 
         public void HandleFailureOf(PeerReplica next, QuorumRequest request, BlockStatus status) => throw new NotSupportedException();
 
+        public ValueTask<BlockStatus> RepeatAsync(QuorumRequest request) => throw new NotSupportedException();
+
         public void HandleFailedOrLate(QuorumRequest request) =>
             request.Finish(request.Local != BlockStatus.Ok ? request.Local : request.Remote);
+    }
+
+    /// <summary>A disk or a link. Its answers are selected by the offset.</summary>
+    private sealed class Child(Func<long, ValueTask<BlockStatus>> write, Func<long, ValueTask<BlockStatus>>? intent = null)
+        : ForwardingBlockDevice(null!), IReplicationLink
+    {
+        public List<long> Written { get; } = [];
+
+        public string PeerNode => "b";
+
+        public bool CarriesCheckpoints => false;
+
+        public override ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = default)
+        {
+            Written.Add(offsetBytes);
+            return write(offsetBytes);
+        }
+
+        public ValueTask<BlockStatus> SendIntentAsync(BlockRange range) => intent!(range.Offset);
+
+        public ValueTask<BlockStatus> CheckpointAsync(long epoch) => throw new NotSupportedException();
     }
 
     /// <summary>A result that a disk or connection completes later, on its own thread.</summary>

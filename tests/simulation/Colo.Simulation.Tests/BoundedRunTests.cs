@@ -36,7 +36,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
         "check:2 a copy that misses writes is promoted", "check:15 verified", "check:15 verified and repaired",
         "check:10 full", "check:10 by the map", "check:10 as equal", "check:12 requests", "check:12 buffers",
         "case:a third node", "case:both down, the stale one back first", "case:call repeated PrepareRequest", "case:failover during resync",
-        "case:a restarted agent continues a journal", "check:6 journal shortened",
+        "case:a restarted agent continues a journal", "check:6 journal shortened", "check:6 secondary's journal shortened",
         "case:the map rots in use", "case:an announcement is sent to a replaced copy",
         "case:a late update to InSync", "case:a late update to Stale", "case:the guest reads after a failed writeback",
         "case:the files of a detached pool are closed", "case:a detached pool returns while its files are open",

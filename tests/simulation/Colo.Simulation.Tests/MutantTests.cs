@@ -37,6 +37,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["group-not-held"] = 80_000,
         ["hung-disk-not-noticed"] = 34,
         ["incoming-guest-fences"] = 10_000,
+        ["incomplete-journal-taken"] = 10,
         ["interrupted-flush-not-seen"] = 121,
         ["journal-emptied"] = 3,
         ["last-change-missed"] = 80_000,

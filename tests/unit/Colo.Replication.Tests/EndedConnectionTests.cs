@@ -44,14 +44,14 @@ public sealed class EndedConnectionTests
         pair.Arbiter.IsSilent = true;
         pair.Link.Fault = (op, _) => op == "write" ? BlockStatus.IoError : BlockStatus.Ok;
         IClientDevice former = pair.A.Primary.OpenClient();
-        Task<BlockStatus> begun = former.WriteAsync(0, Old).AsTask();
+        Task<BlockStatus> begun = former.WriteAsync(0, Old.AsMemory(0, 512)).AsTask();
         await Eventually.TrueAsync(() => pair.A.Primary.ServeState == ServeState.Suspended, "suspended");
         begun.IsCompleted.ShouldBeFalse();
 
         // It does not wait for the record any longer, and is not acknowledged.
         former.End();
         (await begun).ShouldBe(BlockStatus.Shutdown);
-        pair.A.Disk.Content.ShouldHold(0, 4096, 0x11);
+        pair.A.Disk.Content.ShouldHold(0, 512, 0x11);
         pair.Arbiter.IsSilent = false;
         await pair.DegradedAsync(pair.A);
         (await pair.SyncAsync(pair.A, pair.B)).ShouldBe(4096);

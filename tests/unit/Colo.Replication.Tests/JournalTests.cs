@@ -30,23 +30,114 @@ public sealed class JournalTests
     }
 
     [Theory]
-    [InlineData(false, 2 * Block)]
-    [InlineData(true, LineagePair.LengthBytes)]
-    public async Task A_former_primary_gets_only_the_last_writes_unless_it_lost_power(bool lostPower, long repairedBytes)
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_former_primary_gets_only_the_last_writes(bool lostPower)
     {
         await using LineagePair pair = await AllHotAsync();
-        await pair.A.Primary.WriteAsync(Extent + (2 * Block), Block, 0x22);
+        await LeaveOnPrimaryOnlyAsync(pair, Extent + (2 * Block), lostPower);
 
-        await pair.KillAsync(pair.A, lostPower);
-        pair.A.Disk.Content.Slice(Extent + (2 * Block), Block).Fill(0x33);
         await pair.PromoteAsync(pair.B);
         await pair.B.Primary.DetachSecondaryAsync(pair.B.Primary.Term);
         await pair.B.Primary.WriteAsync(5 * Extent, Block, 0x44);
         await pair.OpenSecondaryAsync(pair.A);
         await pair.SyncAsync(pair.B, pair.A);
 
-        pair.B.Primary.ResyncProgress!.TotalBytes.ShouldBe(repairedBytes);
+        pair.B.Primary.ResyncProgress!.TotalBytes.ShouldBe(2 * Block);
         pair.ShouldBeEqual();
+    }
+
+    [Theory]
+    [InlineData(false, Block)]
+    [InlineData(true, LineagePair.LengthBytes)]
+    public async Task A_primary_that_lost_power_takes_the_journal_of_a_secondary_that_kept_running(bool isRestarted, long repairedBytes)
+    {
+        await using LineagePair pair = await AllHotAsync();
+        await LeaveOnPrimaryOnlyAsync(pair, Extent + (2 * Block), lostPower: true);
+        if (isRestarted)
+        {
+            await pair.KillAsync(pair.B);
+            await pair.OpenSecondaryAsync(pair.B);
+        }
+
+        await pair.OpenPrimaryAsync(pair.A);
+        await pair.SyncAsync(pair.A, pair.B);
+
+        pair.A.Primary.ResyncProgress!.TotalBytes.ShouldBe(repairedBytes);
+        pair.ShouldBeEqual();
+    }
+
+    [Fact]
+    public async Task A_former_primary_that_has_served_alone_gets_all_its_own_changes()
+    {
+        await using LineagePair pair = await AllHotAsync();
+        pair.LoseLink();
+        await pair.DegradedAsync(pair.A);
+        await pair.A.Primary.WriteAsync(Extent + (2 * Block), Block, 0x22);
+        await pair.KillAsync(pair.A);
+
+        await pair.PromoteAsync(pair.B, forced: true);
+        await pair.OpenSecondaryAsync(pair.A);
+        await pair.SyncAsync(pair.B, pair.A);
+
+        pair.ShouldBeEqual();
+    }
+
+    [Theory]
+    [InlineData(RequestFlags.None, "write")]
+    [InlineData(RequestFlags.ForceUnitAccess, "intent")]
+    public async Task A_write_that_the_secondary_has_not_confirmed_reaches_the_disk_only_after_the_record_says_Stale(
+        RequestFlags flags, string lostRequest)
+    {
+        await using LineagePair pair = await AllHotAsync();
+        pair.Arbiter.IsSilent = true;
+        pair.Link.Fault = (op, _) => op == lostRequest ? BlockStatus.IoError : BlockStatus.Ok;
+
+        Task<BlockStatus> write = pair.A.Primary.WriteAsync(2 * Block, Enumerable.Repeat((byte)0x22, Block).ToArray(), flags).AsTask();
+        await Eventually.TrueAsync(() => pair.A.Primary.ServeState == ServeState.Suspended, "suspended");
+        pair.A.Disk.Content.ShouldHold(2 * Block, Block, 0);
+        pair.Arbiter.IsSilent = false;
+        await Eventually.TrueAsync(() => Advance() && write.IsCompleted, "the write ends");
+
+        (await write).ShouldBe(BlockStatus.Ok);
+        pair.A.Disk.Content.ShouldHold(2 * Block, Block, 0x22);
+
+        bool Advance()
+        {
+            time.Advance(TimeSpan.FromMilliseconds(100));
+            return true;
+        }
+    }
+
+    [Fact]
+    public async Task The_secondary_keeps_a_write_for_as_long_as_it_is_in_flight_on_the_primary()
+    {
+        await using LineagePair pair = await AllHotAsync();
+        TaskCompletionSource begun = new(), released = new();
+        pair.A.Disk.Gate = (op, _) => op == "write" && begun.TrySetResult() ? released.Task : Task.CompletedTask;
+        Task write = pair.A.Primary.WriteAsync(2 * Block, Block, 0x22);
+        await begun.Task;
+
+        await SettleAsync(pair, times: 4);
+        IReadOnlyList<BlockRange>? during = pair.B.Lineage.Report().Journal;
+        released.SetResult();
+        await write;
+        await SettleAsync(pair, times: 2);
+
+        during.ShouldBe([new(2 * Block, Block)]);
+        pair.B.Lineage.Report().Journal.ShouldNotBeNull().ShouldBeEmpty();
+    }
+
+    [Fact]
+    public async Task Sync_points_without_a_flush_do_not_shorten_the_journal_of_the_secondary()
+    {
+        await using LineagePair pair = await AllHotAsync();
+        await pair.A.Primary.WriteAsync(2 * Block, Block, 0x22);
+
+        await pair.A.Primary.TryEndWritesAsync(Timeout.InfiniteTimeSpan);
+        await pair.A.Primary.TryEndWritesAsync(Timeout.InfiniteTimeSpan);
+
+        pair.B.Lineage.Report().Journal.ShouldBe([new(2 * Block, Block)]);
     }
 
     [Fact]
@@ -151,8 +242,24 @@ public sealed class JournalTests
     }
 
     /// <summary>Flushes both disks and stores a sync point, but leaves the extents hot.</summary>
-    private static async Task SettleAsync(LineagePair pair) =>
-        (await ((IActivityOwner)pair.A.Primary).SettleAsync([Extents - 1])).ShouldNotBeEmpty();
+    private static async Task SettleAsync(LineagePair pair, int times = 1)
+    {
+        for (int i = 0; i < times; i++)
+        {
+            (await ((IActivityOwner)pair.A.Primary).SettleAsync([Extents - 1])).ShouldNotBeEmpty();
+        }
+    }
+
+    /// <summary>Kills the primary when a commit is on its own disk, and the secondary has only got its intent.</summary>
+    private static async Task LeaveOnPrimaryOnlyAsync(LineagePair pair, int at, bool lostPower)
+    {
+        pair.Link.Gate = (op, _) => op == "write" ? new TaskCompletionSource().Task : Task.CompletedTask;
+        byte[] data = [.. Enumerable.Repeat((byte)0x33, Block)];
+        Task<BlockStatus> commit = pair.A.Primary.WriteAsync(at, data, RequestFlags.ForceUnitAccess).AsTask();
+        await Eventually.TrueAsync(() => pair.A.Disk.Content[at] == 0x33, "the commit is on the primary's disk");
+        await pair.KillAsync(pair.A, lostPower);
+        (await commit).ShouldBe(BlockStatus.Shutdown);
+    }
 
     /// <summary>The clock stands still, so that no extent cools.</summary>
     private async Task<LineagePair> AllHotAsync()
@@ -160,8 +267,7 @@ public sealed class JournalTests
         LineagePair pair = await LineagePair.RunningAsync(
             pair => (pair.Time, pair.A.Store) = (time, new() { Journal = new MemoryJournal() }));
         await WriteEachExtentAsync(pair, 0x11, at: 0);
-        await SettleAsync(pair);
-        await SettleAsync(pair);
+        await SettleAsync(pair, times: 3);
         pair.A.Store.Activity.Count.ShouldBe(Extents);
         return pair;
     }

@@ -164,7 +164,8 @@ public sealed class LineageTests
 
         // A write to a clean range is forwarded and not marked. The process dies when only the local disk has it.
         pair.Link.Fault = (_, _) => BlockStatus.Ok;
-        Task<BlockStatus> inFlight = pair.A.Primary.WriteAsync(40 << 20, Enumerable.Repeat((byte)0x16, 4096).ToArray()).AsTask();
+        Task<BlockStatus> inFlight =
+            pair.A.Primary.WriteAsync(40 << 20, Enumerable.Repeat((byte)0x16, 4096).ToArray(), RequestFlags.ForceUnitAccess).AsTask();
         await Eventually.TrueAsync(() => pair.A.Disk.Content[40 << 20] == 0x16, "written locally");
         inFlight.IsCompleted.ShouldBeFalse();
         await pair.KillAsync(pair.A);
@@ -249,7 +250,8 @@ public sealed class LineageTests
         await pair.A.Lineage.CloseCleanAsync();
         TaskCompletionSource never = new();
         pair.Link.Gate = (op, _) => op == "write" ? never.Task : Task.CompletedTask;
-        Task<BlockStatus> unacknowledged = pair.A.Primary.WriteAsync(11 * Extent, Enumerable.Repeat((byte)0x66, 4096).ToArray()).AsTask();
+        Task<BlockStatus> unacknowledged =
+            pair.A.Primary.WriteAsync(11 * Extent, Enumerable.Repeat((byte)0x66, 4096).ToArray(), RequestFlags.ForceUnitAccess).AsTask();
         await Eventually.TrueAsync(() => pair.A.Disk.Content[11 * Extent] == 0x66, "written here only");
         await pair.KillAsync(pair.A);
         (await unacknowledged).ShouldNotBe(BlockStatus.Ok);

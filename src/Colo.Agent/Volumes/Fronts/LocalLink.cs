@@ -95,6 +95,11 @@ internal sealed class LocalLink(IClientDevice client, PrimaryCache cache, NbdExp
         {
             waiting.Start();
         }
+        else if (request.Operation == NbdOperation.Write && client.WritesOnAnotherThread)
+        {
+            using IoBatch.Scope batch = IoBatch.Begin(DiskWait.Never);
+            waiting.Start();
+        }
         else
         {
             thread.Add(waiting.Start, request.Source.Length);

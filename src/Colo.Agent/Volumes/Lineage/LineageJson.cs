@@ -52,6 +52,7 @@ internal static class LineageJson
         {
             RecentExtents = report.RecentExtents is { } recent ? [.. ExtentBitmap.ToListed(recent, diskBytes).Take(MaxRecentListed)] : null,
             RecentBitmap = ExtentBitmap.IfTooManyToList(report.RecentExtents ?? [], diskBytes),
+            TakesIntents = report.TakesIntents,
         },
         LineageJsonContext.Default.StoredLineage);
 
@@ -62,7 +63,7 @@ internal static class LineageJson
         StoredLineage stored = ReadStored(json);
         IReadOnlyList<int>? recent = stored.RecentExtents is { } listed ? FromStored(listed, stored.RecentBitmap, diskBytes) : null;
         return stored is { SyncPoint: >= 0 and <= MaxSyncPoint, RecentExtents: not { Count: > MaxRecentListed } }
-            ? new(FromStored(stored), Dirty: null) { RecentExtents = recent }
+            ? new(FromStored(stored), Dirty: null) { RecentExtents = recent, TakesIntents = stored.TakesIntents }
             : throw new JsonException($"a report needs a valid sync point and a list of at most {MaxRecentListed} extents");
     }
 
@@ -312,6 +313,9 @@ internal sealed record StoredLineage
 
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public ExtentBitmap? RecentBitmap { get; init; }
+
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool TakesIntents { get; init; }
 
     public long Writes { get; init; }
 }

@@ -14,7 +14,8 @@ namespace Colo.Agent.Volumes;
 /// The layout, little-endian: the length of the JSON, 1 if there is a bitmap, the JSON. The bitmap starts at 64 KiB and is read in
 /// multiples of 8 bytes. The 8 bytes before it are the number of the last checkpoint. A read at offset 0 takes the snapshot that later
 /// reads continue with. A write at offset 4096 adds to the history of the guests. Block status reports the parts of the bitmap
-/// without marks as zeroes.
+/// without marks as zeroes. The journal follows at the next multiple of 4096: the number of its ranges or -1, and the offset and length of
+/// each, with 8 bytes for every number. An older agent has none.
 /// </remarks>
 internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Action<string> refused) : IBlockDevice
 {
@@ -29,12 +30,15 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
 
     private const int SequenceAt = TextBytes - sizeof(long);
     private const int GuestsAt = GrainBytes;
+    private const int RangeBytes = 2 * sizeof(long);
+    private const int JournalBytes = sizeof(long) + (LineageReport.MaxJournalRanges * RangeBytes);
 
     private readonly SemaphoreSlim gate = new(1);
     private byte[] snapshotText = new byte[TextBytes];
     private DirtyBitmap? snapshotMap;
+    private byte[] snapshotJournal = ComposeJournal(null);
 
-    public long LengthBytes => TextBytes + Padded(DirtyBitmap.StoredBytesFor(diskBytes, GrainBytes));
+    public long LengthBytes => JournalAt(diskBytes) + Padded(JournalBytes);
 
     public DeviceCapabilities Capabilities { get; } = new();
 
@@ -52,12 +56,11 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
             {
                 CheckpointSequence = BinaryPrimitives.ReadInt64LittleEndian(text.AsSpan(SequenceAt)),
             };
-            if (BinaryPrimitives.ReadInt32LittleEndian(text.AsSpan(4)) == 0)
+            return report with
             {
-                return report;
-            }
-
-            return report with { Dirty = await ReadMapAsync(device, diskBytes) };
+                Dirty = BinaryPrimitives.ReadInt32LittleEndian(text.AsSpan(4)) == 0 ? null : await ReadMapAsync(device, diskBytes),
+                Journal = report.TakesIntents ? await ReadJournalAsync(device, diskBytes) : null,
+            };
         }
         catch (JsonException e)
         {
@@ -96,7 +99,7 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
             if (offsetBytes == 0)
             {
                 LineageReport? report = replica.ReportLineage();
-                (snapshotText, snapshotMap) = (Compose(report), report?.Dirty);
+                (snapshotText, snapshotMap, snapshotJournal) = (Compose(report), report?.Dirty, ComposeJournal(report?.Journal));
             }
 
             if (textLength > 0)
@@ -105,6 +108,7 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
             }
 
             CopyMap(offsetBytes + textLength - TextBytes, destination.Span[textLength..]);
+            CopyJournal(offsetBytes - JournalAt(diskBytes), destination.Span);
             return BlockStatus.Ok;
         }
         finally
@@ -146,7 +150,8 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
         BlockStatus status = this.CheckRead(range.Offset, range.Length);
         if (status == BlockStatus.Ok)
         {
-            extents.Add(range.Offset >= TextBytes && snapshotMap is { } map ? FirstExtentOf(map, range) : new(range, ExtentKind.Data));
+            bool isInMap = range.Offset >= TextBytes && range.End <= JournalAt(diskBytes);
+            extents.Add(isInMap && snapshotMap is { } map ? FirstExtentOf(map, range) : new(range, ExtentKind.Data));
         }
 
         return new(status);
@@ -179,6 +184,49 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
 
         return dirty;
     }
+
+    private static async Task<IReadOnlyList<BlockRange>?> ReadJournalAsync(IBlockDevice device, long diskBytes)
+    {
+        byte[] bytes = new byte[sizeof(long)];
+        Require(await device.ReadAsync(JournalAt(diskBytes), bytes), "reading the secondary's journal");
+        if (NumberAt(0) is not (>= 0 and <= LineageReport.MaxJournalRanges and long count))
+        {
+            return null;
+        }
+
+        bytes = new byte[count * RangeBytes];
+        Require(await device.ReadAsync(JournalAt(diskBytes) + sizeof(long), bytes), "reading the secondary's journal");
+        return [.. Enumerable.Range(0, (int)count).Select(i => RangeOf(NumberAt(2 * i), NumberAt((2 * i) + 1)))];
+
+        long NumberAt(int index) => BinaryPrimitives.ReadInt64LittleEndian(bytes.AsSpan(index * sizeof(long)));
+
+        BlockRange RangeOf(long offset, long length) => offset >= 0 && length > 0 && length <= diskBytes - offset
+            ? new(offset, length)
+            : throw new JsonException($"its journal has {length} bytes at offset {offset}");
+    }
+
+    private static byte[] ComposeJournal(IReadOnlyList<BlockRange>? ranges)
+    {
+        long[] numbers = [ranges?.Count ?? -1, .. (ranges ?? []).SelectMany(range => (long[])[range.Offset, range.Length])];
+        byte[] bytes = new byte[numbers.Length * sizeof(long)];
+        for (int i = 0; i < numbers.Length; i++)
+        {
+            BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(i * sizeof(long)), numbers[i]);
+        }
+
+        return bytes;
+    }
+
+    private void CopyJournal(long storedOffset, Span<byte> destination)
+    {
+        (long from, long to) = (Math.Max(storedOffset, 0), Math.Min(storedOffset + destination.Length, snapshotJournal.Length));
+        if (from < to)
+        {
+            snapshotJournal.AsSpan((int)from..(int)to).CopyTo(destination[(int)(from - storedOffset)..]);
+        }
+    }
+
+    private static long JournalAt(long diskBytes) => TextBytes + Padded(DirtyBitmap.StoredBytesFor(diskBytes, GrainBytes));
 
     private static BlockExtent FirstExtentOf(DirtyBitmap map, BlockRange range)
     {

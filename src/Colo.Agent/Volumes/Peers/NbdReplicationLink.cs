@@ -90,7 +90,9 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
     public ValueTask<BlockStatus> CheckpointAsync(long epoch) =>
         qmp is null ? device.CheckpointAsync(epoch) : CheckpointByQmpAsync();
 
-    public ValueTask<BlockStatus> StoreSyncPointAsync(long number) => device.StoreSyncPointAsync(number);
+    public ValueTask<BlockStatus> StoreSyncPointAsync(long number, bool settles) => device.StoreSyncPointAsync(number, settles);
+
+    public ValueTask<BlockStatus> SendIntentAsync(BlockRange range) => device.SendIntentAsync(range);
 
     public ValueTask<BlockStatus> SwitchLayerAsync(long number) => device.SnapshotAsync(number);
 

@@ -70,6 +70,7 @@ public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExp
                 Access = access,
                 Checkpoint = sequence => target.CheckpointAsync(sequence),
                 SyncPoint = target.StoreSyncPointAsync,
+                Intent = target.NoteIntent,
                 Snapshot = target.SwitchLayerAsync,
                 Connected = _ => secondary.Connected(),
                 Disconnected = _ => secondary.Disconnected(),

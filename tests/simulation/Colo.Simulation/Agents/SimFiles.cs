@@ -81,6 +81,7 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         {
             // The agent also flushes on its own. It is a documented limit that a power loss after a failed flush may lose data.
             FlushFailed = spec.Role == Role.Primary ? parts.World.Registers.FlushFailed : null,
+            Writes = (offset, content) => Checks.JournalChecks.Writes(parts.World, Machine, offset, content),
             IsSparse = parts.Profile.HasSparseDisks,
         };
         Machine.OpenDisk = disk;

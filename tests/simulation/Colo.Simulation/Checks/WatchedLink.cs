@@ -12,6 +12,7 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
     private bool hasLineage;
     private LineageReport? report;
     private bool hasBegun;
+    private long writesAtSyncPoint;
 
     public override async ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token)
     {
@@ -53,6 +54,23 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
         if (status == BlockStatus.Ok && !parts.Process.IsDead)
         {
             parts.World.Clearing.Flushed(parts.Machine, PeerNode, asked);
+        }
+
+        return status;
+    }
+
+    public override async ValueTask<BlockStatus> StoreSyncPointAsync(long number, bool settles)
+    {
+        if (settles && !parts.Process.IsDead)
+        {
+            JournalChecks.Settles(parts.World, parts.Machine, writesAtSyncPoint);
+        }
+
+        writesAtSyncPoint = parts.Machine.Medium?.Writes ?? 0;
+        BlockStatus status = await base.StoreSyncPointAsync(number, settles);
+        if (!parts.Process.IsDead)
+        {
+            JournalChecks.SyncPointStored(parts.World, parts.Machine);
         }
 
         return status;

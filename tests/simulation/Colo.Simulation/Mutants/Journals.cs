@@ -5,7 +5,7 @@ using Colo.Simulation.World;
 
 namespace Colo.Simulation.Mutants;
 
-/// <summary>Bugs in a primary's journal.</summary>
+/// <summary>Bugs in the journals.</summary>
 internal static class Journals
 {
     public sealed class Replaced(ILineageStore inner, IJournalStore? journal) : WrappedLineage(inner)
@@ -24,6 +24,18 @@ internal static class Journals
     public sealed class Emptied(AgentParts parts) : SimJournal(parts)
     {
         public override void Replace(JournalOwner owner, ReadOnlySpan<BlockRange> ranges) => base.Replace(owner, []);
+    }
+
+    /// <summary>The local disk gets a commit that the secondary may never hear of.</summary>
+    public sealed class IntentNotSent(IReplicationLink inner) : WrappedLink(inner)
+    {
+        public override ValueTask<BlockStatus> SendIntentAsync(BlockRange range) => new(BlockStatus.Ok);
+    }
+
+    /// <summary>Every sync point settles, also without a flush and with old writes in flight.</summary>
+    public sealed class AlwaysSettled(IReplicationLink inner) : WrappedLink(inner)
+    {
+        public override ValueTask<BlockStatus> StoreSyncPointAsync(long number, bool settles) => base.StoreSyncPointAsync(number, true);
     }
 
     /// <summary>A journal that a power loss has erased counts as empty.</summary>

@@ -158,7 +158,7 @@ internal sealed class AnnouncesToAnyCopy(IReplicationLink inner) : WrappedLink(i
 /// <summary>Confirms a sync point without sending it.</summary>
 internal sealed class NoSyncPoints(IReplicationLink inner) : WrappedLink(inner)
 {
-    public override ValueTask<BlockStatus> StoreSyncPointAsync(long number) => new(BlockStatus.Ok);
+    public override ValueTask<BlockStatus> StoreSyncPointAsync(long number, bool settles) => new(BlockStatus.Ok);
 }
 
 /// <summary>The secondary seems empty, so a resync skips every hole of the primary.</summary>

@@ -102,6 +102,10 @@ internal static class Planted
         ["write-not-journaled"] = () => OnJournal(parts => new Journals.NotAppended(parts)),
         ["journal-emptied"] = () => OnJournal(parts => new Journals.Emptied(parts)),
         ["missing-journal-trusted"] = () => OnJournal(parts => new Journals.MissingIsEmpty(parts)),
+        ["intent-not-sent"] = () => new OnLink((link, _) => new Journals.IntentNotSent(link)),
+        ["settled-too-early"] = () => new OnLink((link, _) => new Journals.AlwaysSettled(link)),
+        ["incomplete-journal-taken"] = () =>
+            new OnLink((link, _) => new MisreadLineage(link, report => report with { Journal = report.Journal ?? [] })),
         ["weak-digests"] = () => new OnLink((link, parts) => new Comparisons.WeakDigests(link, parts)),
         ["equal-grains-not-flushed"] = () => new EqualNotFlushed { FirstSeed = Profile.FirstSingleLossSeed },
         ["doubtful-cache-compared"] = () => new Mutant { DropsCache = false },

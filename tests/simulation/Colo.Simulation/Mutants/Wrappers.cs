@@ -53,7 +53,9 @@ internal abstract class WrappedLink(IReplicationLink inner) : WrappedDevice(inne
     public virtual ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token) =>
         inner.AnnounceAsync(announcement, token);
 
-    public virtual ValueTask<BlockStatus> StoreSyncPointAsync(long number) => inner.StoreSyncPointAsync(number);
+    public virtual ValueTask<BlockStatus> StoreSyncPointAsync(long number, bool settles) => inner.StoreSyncPointAsync(number, settles);
+
+    public virtual ValueTask<BlockStatus> SendIntentAsync(BlockRange range) => inner.SendIntentAsync(range);
 
     public virtual ValueTask<BlockStatus> SwitchLayerAsync(long number) => inner.SwitchLayerAsync(number);
 

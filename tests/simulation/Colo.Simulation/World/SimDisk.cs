@@ -96,6 +96,9 @@ internal sealed class SimDisk : IBlockDevice
     /// <summary>Called when a flush fails. The next power loss drops its sectors, even if later flushes succeed.</summary>
     public Action? FlushFailed { get; init; }
 
+    /// <summary>Called with the offset and the content when a write begins.</summary>
+    public Action<long, byte[]>? Writes { get; init; }
+
     public bool IsSparse { get; init; }
 
     public DeviceCapabilities Capabilities { get; init; } = new(PreferredBlockBytes: 4096);
@@ -215,6 +218,7 @@ internal sealed class SimDisk : IBlockDevice
     private ValueTask<BlockStatus> PutAsync(long offset, byte[] content, RequestFlags flags)
     {
         (long Offset, byte[] Content) write = (offset, content);
+        (process.IsDead ? null : Writes)?.Invoke(offset, content);
         inFlight.Add(write);
         return DoAsync(() =>
         {

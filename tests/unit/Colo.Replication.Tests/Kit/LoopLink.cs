@@ -94,8 +94,11 @@ public sealed class LoopLink(IBlockDevice target, string peerNode) : IReplicatio
 
     public ValueTask<BlockStatus> FlushAsync() => RunAsync("flush", 0, target.FlushAsync);
 
-    public ValueTask<BlockStatus> StoreSyncPointAsync(long number) =>
-        RunAsync("sync point", number, () => ((ReplicationTarget)target).StoreSyncPointAsync(number));
+    public ValueTask<BlockStatus> StoreSyncPointAsync(long number, bool settles) =>
+        RunAsync("sync point", number, () => ((ReplicationTarget)target).StoreSyncPointAsync(number, settles));
+
+    public ValueTask<BlockStatus> SendIntentAsync(BlockRange range) =>
+        RunAsync("intent", range.Offset, () => new(((ReplicationTarget)target).NoteIntent(range)));
 
     public ValueTask<BlockStatus> CheckpointAsync(long epoch) =>
         RunAsync("checkpoint", epoch, () => CheckpointCall?.Invoke(epoch) ?? ((ReplicationTarget)target).CheckpointAsync());

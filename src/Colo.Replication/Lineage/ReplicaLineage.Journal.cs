@@ -1,0 +1,55 @@
+using Colo.Blocks;
+
+namespace Colo.Replication;
+
+// A primary that has lost its journal takes that of its secondary. See RECOVERY.md, "The journal".
+public sealed partial class ReplicaLineage
+{
+    /// <summary>The complete journal that this copy had as the secondary of that generation. Kept until the first resync ends.</summary>
+    private (GenerationId Generation, IReadOnlyList<BlockRange> Ranges)? formerPrimary;
+
+    /// <summary>With a map, the log also covers marks that were not synced. The journal does not name those.</summary>
+    private void LoadJournal()
+    {
+        if (IsTracking || !record.Attached || !Journal.TryLoad(new(life, record.Current)))
+        {
+            Journal.StoreFor(null);
+            if (Activity.Count + record.Suspects.Count + record.AtRisk.Count > 0)
+            {
+                Journal.AddWholeDisk();
+            }
+        }
+    }
+
+    private List<BlockRange>? CompleteJournal() =>
+        Recent.IsJournalComplete && !IsTracking && !Journal.NamesWholeDisk ? Journal.Joined() : null;
+
+    private void KeepJournalOfFormerPrimary()
+    {
+        if (CompleteJournal() is { } ranges)
+        {
+            formerPrimary = (record.Current, ranges);
+        }
+    }
+
+    /// <summary>A journal from before a new life may be as old as a snapshot of the node, so it does not count.</summary>
+    private void RecoverJournalFrom(string peerNode, LineageReport? peer)
+    {
+        if (record.HasNewLife)
+        {
+            Journal.AddWholeDisk();
+        }
+
+        if (Journal.NamesWholeDisk && peer?.Journal is { } ranges && record.WasLastPairedWith(peerNode, peer.Record.Current))
+        {
+            Journal.ReplaceWith(ranges);
+        }
+    }
+
+    /// <summary>A former primary without a journal reports all its hot extents.</summary>
+    private IEnumerable<BlockRange> DirtyRangesOf(LineageReport? peer, string node) =>
+        peer?.Dirty is not { } dirty ? []
+        : formerPrimary is var (generation, ranges) && peer.Record.WasLastPairedWith(node, generation)
+            ? WriteJournal.Intersect([.. dirty.SetRanges()], ranges)
+            : dirty.SetRanges();
+}

@@ -1,0 +1,304 @@
+using System.Runtime.CompilerServices;
+using System.Threading.Tasks.Sources;
+using Colo.Blocks;
+
+namespace Colo.Replication;
+
+/// <summary>
+/// A request that waits for both disks. It completes on the thread that delivers the later answer, without allocation. It returns to the
+/// quorum's pool when its result is read.
+/// </summary>
+internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
+{
+    /// <summary>The page cache takes a write of this size in less time than a round trip.</summary>
+    private const int MaxQuickBytes = 64 << 10;
+
+    private readonly Quorum quorum;
+    private readonly IBlockDevice local;
+    private readonly TimeProvider time;
+    private readonly Action onLocal;
+    private readonly Action onRemote;
+    private readonly Action onIntent;
+    private ManualResetValueTaskSourceCore<BlockStatus> result;
+    private ConfiguredValueTaskAwaitable<BlockStatus>.ConfiguredValueTaskAwaiter localAnswer;
+    private ConfiguredValueTaskAwaitable<BlockStatus>.ConfiguredValueTaskAwaiter remoteAnswer;
+    private ConfiguredValueTaskAwaitable<BlockStatus>.ConfiguredValueTaskAwaiter intentAnswer;
+    private LocalStart localStart;
+
+    /// <summary>Unless this is Ok, the local disk has not seen the request.</summary>
+    private BlockStatus confirmation;
+    private int pending;
+    private long forwardedAt;
+    private long localStartedAt;
+
+    public QuorumRequest(Quorum quorum, IBlockDevice local, TimeProvider time)
+    {
+        (this.quorum, this.local, this.time) = (quorum, local, time);
+        (onLocal, onRemote, onIntent) = (LocalAnswered, RemoteAnswered, IntentAnswered);
+    }
+
+    /// <summary>Its place among the quorum's requests, or 0 while it is in the pool.</summary>
+    public long Number { get; set; }
+
+    public GuestConnection? Guest { get; private set; }
+
+    public RequestKind Kind { get; private set; }
+
+    public BlockRange Range { get; private set; }
+
+    public ReadOnlyMemory<byte> Source { get; private set; }
+
+    public RequestFlags Flags { get; private set; }
+
+    /// <summary>Neither disk has to wait for its medium.</summary>
+    public bool IsQuick => Kind == RequestKind.Write && Range.Length <= MaxQuickBytes && !PrimaryReplica.IsUncached(Range, Flags);
+
+    /// <summary>The range in flight. The owner releases it before the answer.</summary>
+    private RangeLock.Held Held { get; set; }
+
+    public BlockStatus Local { get; set; }
+
+    public BlockStatus Remote { get; set; }
+
+    public long BegunAt { get; private set; }
+
+    /// <summary>Timestamp of the forward, or 0 once it is answered.</summary>
+    public long ForwardedAt => Volatile.Read(ref forwardedAt);
+
+    /// <summary>Timestamp of the call to the local disk, or 0 while none is pending.</summary>
+    public long LocalStartedAt => Volatile.Read(ref localStartedAt);
+
+    public QuorumRequest Begin(
+        GuestConnection guest, RequestKind kind, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags, RangeLock.Held held)
+    {
+        (Guest, Kind, Range, Source, Flags, Held) = (guest, kind, range, source, flags, held);
+
+        // One count per disk and one for the caller, so that the request cannot complete before both calls were made.
+        pending = 3;
+        BegunAt = time.GetTimestamp();
+        Volatile.Write(ref forwardedAt, BegunAt);
+        return this;
+    }
+
+    /// <summary>Notes the secondary's answer when it comes, also while the call to the local disk has not returned.</summary>
+    /// <param name="link">Null if the secondary has just been lost.</param>
+    public void Forward(IReplicationLink? link, LocalStart start)
+    {
+        (localStart, confirmation) = (start, BlockStatus.Ok);
+
+        // One send takes the intent and its change.
+        using IoBatch.Scope batch = IoBatch.Begin();
+        if (start == LocalStart.AfterIntent)
+        {
+            intentAnswer = link!.SendIntentAsync(Range).ConfigureAwait(false).GetAwaiter();
+        }
+
+        remoteAnswer = (link is null ? new(BlockStatus.Shutdown) : SendTo(link)).ConfigureAwait(false).GetAwaiter();
+        Take(ref remoteAnswer, onRemote);
+        if (start == LocalStart.AfterIntent)
+        {
+            Take(ref intentAnswer, onIntent);
+        }
+    }
+
+    /// <summary>Makes the request wait for a further peer. Call it before <see cref="Run"/>.</summary>
+    public async Task ForwardToNextAsync(PeerReplica next)
+    {
+        Interlocked.Increment(ref pending);
+        ValueTask<BlockStatus> sent = Kind == RequestKind.Zero ? ZeroFallback.WriteZeroesAsync(next.Link, Range, Flags) : SendTo(next.Link);
+        Task<BlockStatus> answer = next.Calls.WaitAsync(sent).AsTask();
+        await ((Task)answer).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if ((answer.IsCompletedSuccessfully ? await answer : BlockStatus.IoError) is not BlockStatus.Ok and var status)
+        {
+            RunOrStop(() => quorum.Owner.HandleFailureOf(next, this, status));
+        }
+
+        RunOrStop(Answered);
+    }
+
+    /// <summary>Waits for all answers. The request belongs to the owner from here on.</summary>
+    public ValueTask<BlockStatus> Run()
+    {
+        short version = result.Version;
+        if (localStart == LocalStart.AtOnce)
+        {
+            StartLocal(BlockStatus.Ok);
+        }
+
+        if (IsLastAnswer())
+        {
+            if (quorum.Owner.TryAcknowledge(this))
+            {
+                quorum.Return(this);
+                return new(BlockStatus.Ok);
+            }
+
+            quorum.Owner.HandleFailedOrLate(this);
+        }
+
+        return new(this, version);
+    }
+
+    public void ReleaseRange() => TakeRange().Dispose();
+
+    /// <summary>The caller releases it.</summary>
+    public RangeLock.Held TakeRange()
+    {
+        RangeLock.Held held = Held;
+        Held = default;
+        return held;
+    }
+
+    public void Finish(BlockStatus status)
+    {
+        if (status == BlockStatus.Ok && confirmation != BlockStatus.Ok)
+        {
+            _ = RepeatAsync();
+        }
+        else
+        {
+            result.SetResult(status);
+        }
+    }
+
+    public BlockStatus GetResult(short token)
+    {
+        BlockStatus status = result.GetResult(token);
+        result.Reset();
+        quorum.Return(this);
+        return status;
+    }
+
+    public ValueTaskSourceStatus GetStatus(short token) => result.GetStatus(token);
+
+    public void OnCompleted(Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
+        result.OnCompleted(continuation, state, token, flags);
+
+    private static void Take(
+        ref ConfiguredValueTaskAwaitable<BlockStatus>.ConfiguredValueTaskAwaiter answer, Action answered)
+    {
+        if (answer.IsCompleted)
+        {
+            answered();
+        }
+        else
+        {
+            answer.UnsafeOnCompleted(answered);
+        }
+    }
+
+    /// <summary>No caller awaits this step, so its exception would go unnoticed.</summary>
+    private void RunOrStop(Action step)
+    {
+        try
+        {
+            step();
+        }
+        catch (Exception e)
+        {
+            quorum.Owner.HandleBug(e);
+        }
+    }
+
+    private ValueTask<BlockStatus> SendTo(IBlockDevice device) => Kind switch
+    {
+        RequestKind.Write => device.WriteAsync(Range.Offset, Source, Flags),
+        RequestKind.Zero => device.WriteZeroesAsync(Range, Flags),
+        _ => device.FlushAsync(),
+    };
+
+    /// <summary>A change that the secondary has not confirmed is left to <see cref="Finish"/>.</summary>
+    private void StartLocal(BlockStatus confirmed)
+    {
+        confirmation = confirmed;
+        ValueTask<BlockStatus> call = new(BlockStatus.Ok);
+        try
+        {
+            if (confirmed == BlockStatus.Ok)
+            {
+                Volatile.Write(ref localStartedAt, time.GetTimestamp());
+                call = SendTo(local);
+            }
+        }
+        catch (Exception e)
+        {
+            // This may be the thread that receives the secondary's answers.
+            call = ValueTask.FromException<BlockStatus>(e);
+        }
+
+        localAnswer = call.ConfigureAwait(false).GetAwaiter();
+        Take(ref localAnswer, onLocal);
+    }
+
+    private async Task RepeatAsync()
+    {
+        BlockStatus status = BlockStatus.Shutdown;
+        try
+        {
+            status = await quorum.Owner.RepeatAsync(this);
+        }
+        catch (Exception e)
+        {
+            quorum.Owner.HandleBug(e);
+        }
+
+        RunOrStop(() => result.SetResult(status));
+    }
+
+    private void IntentAnswered() => StartLocal(StatusOf(ref intentAnswer));
+
+    private void LocalAnswered()
+    {
+        Local = StatusOf(ref localAnswer);
+        Volatile.Write(ref localStartedAt, 0);
+        Answered();
+    }
+
+    private void RemoteAnswered()
+    {
+        Remote = StatusOf(ref remoteAnswer);
+        quorum.NoteRemoteAnswer();
+        Volatile.Write(ref forwardedAt, 0);
+        if (localStart == LocalStart.AfterForward)
+        {
+            StartLocal(Remote);
+        }
+
+        Answered();
+    }
+
+    private void Answered()
+    {
+        if (IsLastAnswer())
+        {
+            quorum.Settle(this);
+        }
+    }
+
+    private bool IsLastAnswer()
+    {
+        if (Interlocked.Decrement(ref pending) > 0)
+        {
+            return false;
+        }
+
+        // A failed intent counts as a failed forward.
+        Remote = confirmation != BlockStatus.Ok && Remote is BlockStatus.Ok or BlockStatus.NotSupported ? BlockStatus.IoError : Remote;
+        return true;
+    }
+
+    /// <summary>An exception is a bug of the device. The guest still gets an answer.</summary>
+    private static BlockStatus StatusOf(ref ConfiguredValueTaskAwaitable<BlockStatus>.ConfiguredValueTaskAwaiter answer)
+    {
+        try
+        {
+            BlockStatus status = answer.GetResult();
+            answer = default;
+            return status;
+        }
+        catch (Exception)
+        {
+            return BlockStatus.IoError;
+        }
+    }
+}
