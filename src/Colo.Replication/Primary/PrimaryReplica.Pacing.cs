@@ -15,7 +15,7 @@ public sealed partial class PrimaryReplica
     private TimeSpan PacedFlushTime => (options.PeerTimeout < DiskTimeout ? options.PeerTimeout : DiskTimeout) / 4;
 
     /// <summary>To change a part of a page, Linux may have to read that page first.</summary>
-    internal static bool IsUncached(BlockRange range, RequestFlags flags) =>
+    private static bool IsUncached(BlockRange range, RequestFlags flags) =>
         (flags & RequestFlags.ForceUnitAccess) != 0 || (range.Offset | range.Length) % DirtyEstimate.PageBytes != 0;
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]

@@ -9,6 +9,8 @@ namespace Colo.Replication;
 /// </summary>
 public sealed partial class PrimaryReplica
 {
+    private const int MaxQuickWriteBytes = 64 << 10;
+
     internal bool IsSecondaryFirst => serve.State == ServeState.Replicating && quorum.IsSecondaryFirst;
 
     internal ValueTask<BlockStatus> WriteAsync(GuestConnection guest, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
@@ -82,6 +84,10 @@ public sealed partial class PrimaryReplica
 
         return ZeroAsync(guest, range, (flags & RequestFlags.ForceUnitAccess) | RequestFlags.MayUnmap);
     }
+
+    bool IQuorumOwner.IsQuick(QuorumRequest request) =>
+        request is { Kind: RequestKind.Write, Range.Length: <= MaxQuickWriteBytes } && !IsUncached(request.Range, request.Flags)
+        && (options.Disk is not LayeredDisk layers || layers.MayOverwrite(request.Range));
 
     private ValueTask<BlockStatus> FlushDisksAsync(GuestConnection guest)
     {

@@ -107,7 +107,7 @@ internal sealed class Quorum(IBlockDevice local, PeerList peers, IQuorumOwner ow
         PeerReplica[] children = peers.All;
         PeerReplica? secondary = children is [var first, ..] ? first : null;
         LocalStart start = request.Kind == RequestKind.Flush || secondary is { TakesIntents: false } ? LocalStart.AtOnce
-            : secondary is null || request.IsQuick ? LocalStart.AfterForward
+            : secondary is null || Owner.IsQuick(request) ? LocalStart.AfterForward
             : LocalStart.AfterIntent;
         request.Forward(secondary?.Link, start);
         if (children is [_, var next])
@@ -156,6 +156,9 @@ internal enum RequestKind
 
 internal interface IQuorumOwner
 {
+    /// <summary>True if the local disk executes it in less time than an intent takes.</summary>
+    bool IsQuick(QuorumRequest request);
+
     /// <summary>Returns true if the result is Ok. The owner no longer uses the request then.</summary>
     bool TryAcknowledge(QuorumRequest request);
 

@@ -10,9 +10,6 @@ namespace Colo.Replication;
 /// </summary>
 internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
 {
-    /// <summary>The page cache takes a write of this size in less time than a round trip.</summary>
-    private const int MaxQuickBytes = 64 << 10;
-
     private readonly Quorum quorum;
     private readonly IBlockDevice local;
     private readonly TimeProvider time;
@@ -49,9 +46,6 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
     public ReadOnlyMemory<byte> Source { get; private set; }
 
     public RequestFlags Flags { get; private set; }
-
-    /// <summary>Neither disk has to wait for its medium.</summary>
-    public bool IsQuick => Kind == RequestKind.Write && Range.Length <= MaxQuickBytes && !PrimaryReplica.IsUncached(Range, Flags);
 
     /// <summary>The range in flight. The owner releases it before the answer.</summary>
     private RangeLock.Held Held { get; set; }

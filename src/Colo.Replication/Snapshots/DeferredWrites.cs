@@ -19,8 +19,8 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
     private const int MaxWrites = 256;
     private const int MaxLogBytes = 2 << 20;
 
-    /// <summary>The layers are flushed in the background after so many writes. A full log then waits only for the last ones.</summary>
-    private const int WritesPerEarlyFlush = 32;
+    /// <summary>So many writes go to the disk together in the background. A full log then waits only for the last ones.</summary>
+    private const int WritesPerBatch = 48;
 
     /// <summary>The offset, the length, and a CRC-32C of those and the data.</summary>
     private const int HeaderBytes = 16;
@@ -30,8 +30,11 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
     private volatile Write[] writes = [];
     private int logBytes;
 
-    /// <summary>A failure is ignored here, because the flush before the writes reach the disk repeats it.</summary>
-    public Task EarlyFlush { get; private set; } = Task.CompletedTask;
+    /// <summary>The first so many writes are on the disk. They stay in the list and the log until those are cleared.</summary>
+    private int applied;
+
+    /// <summary>The batch in the background. A failure is ignored, because a drain repeats the batch.</summary>
+    public Task Applying { get; private set; } = Task.CompletedTask;
 
     internal readonly record struct Write(long OffsetBytes, ReadOnlyMemory<byte> Data)
     {
@@ -103,9 +106,9 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
             }
 
             (writes, logBytes) = ([.. writes, new(offsetBytes, record.AsMemory(HeaderBytes))], logBytes + record.Length);
-            if (writes.Length % WritesPerEarlyFlush == 0 && EarlyFlush.IsCompleted)
+            if (writes.Length % WritesPerBatch == 0 && Applying.IsCompleted)
             {
-                EarlyFlush = flushLayers().AsTask();
+                Applying = WriteToDiskAsync(writes);
             }
 
             return true;
@@ -150,9 +153,13 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
     }
 
     /// <summary>A full pool must fail the write, and not a later flush. So what may be a hole is rewritten with its own bytes.</summary>
-    private async ValueTask<bool> TryAllocateAsync(long offsetBytes, Memory<byte> scratch) =>
-        await disk.ReadAsync(offsetBytes, scratch) == BlockStatus.Ok
-        && (!MayHaveHole(offsetBytes, scratch.Span) || await disk.WriteAsync(offsetBytes, scratch) == BlockStatus.Ok);
+    private async ValueTask<bool> TryAllocateAsync(long offsetBytes, Memory<byte> scratch)
+    {
+        // Otherwise those bytes could undo a write of the batch.
+        await (Overlaps(new(offsetBytes, scratch.Length)) ? Applying : Task.CompletedTask);
+        return await disk.ReadAsync(offsetBytes, scratch) == BlockStatus.Ok
+            && (!MayHaveHole(offsetBytes, scratch.Span) || await disk.WriteAsync(offsetBytes, scratch) == BlockStatus.Ok);
+    }
 
     private static bool MayHaveHole(long offsetBytes, ReadOnlySpan<byte> content)
     {
@@ -184,19 +191,27 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
     /// <summary>The log is cleared before a newer write can bypass it. Otherwise the next open would undo that write.</summary>
     private async ValueTask<BlockStatus> ApplyAsync()
     {
-        BlockStatus status = await flushLayers();
-        foreach (Write write in writes)
-        {
-            status = status == BlockStatus.Ok ? await disk.WriteAsync(write.OffsetBytes, write.Data) : status;
-        }
-
+        await Applying;
+        BlockStatus status = await WriteToDiskAsync(writes);
         if (status != BlockStatus.Ok || !log.TryClear())
         {
             return status == BlockStatus.Ok ? BlockStatus.IoError : status;
         }
 
-        (writes, logBytes) = ([], 0);
+        (writes, logBytes, applied) = ([], 0, 0);
         return BlockStatus.Ok;
+    }
+
+    private async Task<BlockStatus> WriteToDiskAsync(Write[] list)
+    {
+        BlockStatus status = await flushLayers();
+        while (status == BlockStatus.Ok && applied < list.Length)
+        {
+            status = await disk.WriteAsync(list[applied].OffsetBytes, list[applied].Data);
+            applied += status == BlockStatus.Ok ? 1 : 0;
+        }
+
+        return status;
     }
 
     private static void Compose(Span<byte> record, long offsetBytes, ReadOnlySpan<byte> data)

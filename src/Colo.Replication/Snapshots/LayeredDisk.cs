@@ -118,7 +118,7 @@ public sealed partial class LayeredDisk : ILocalDisk
     public async ValueTask DisposeAsync()
     {
         await closing.CancelAsync();
-        await Task.WhenAll(maintaining, fetching, deferred.EarlyFlush);
+        await Task.WhenAll(maintaining, fetching, deferred.Applying);
         await changing.WaitAsync(CancellationToken.None);
         try
         {
@@ -170,7 +170,7 @@ public sealed partial class LayeredDisk : ILocalDisk
     }
 
     /// <summary>Space that the disk gained after a snapshot is no part of it.</summary>
-    private bool MayOverwrite(BlockRange range) =>
+    internal bool MayOverwrite(BlockRange range) =>
         (target is not { } layer || layer.File!.Durable.IsAllSet(Within(layer, range))) && !deferred.Overlaps(range);
 
     private static BlockRange Within(Layer layer, BlockRange range) =>

@@ -77,6 +77,8 @@ public sealed class QuorumRequestTests
 
         public Exception? Bug { get; private set; }
 
+        public bool IsQuick(QuorumRequest request) => throw new NotSupportedException();
+
         public void HandleBug(Exception bug) => Bug = bug;
 
         public bool TryAcknowledge(QuorumRequest request)
