@@ -60,6 +60,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["secondary-flush-skipped"] = 13,
         ["secondary-switches-late"] = 80_001,
         ["secondarys-data-taken-for-a-hole"] = 5_006,
+        ["settled-too-early"] = 6,
         ["slow-disk-taken-for-failed"] = 21,
         ["smaller-copy-serves"] = 11,
         ["stale-promoted"] = 2,
