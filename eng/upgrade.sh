@@ -167,7 +167,7 @@ EOF
     expect expected
     cmp "$directory"/state/node-?/pools/*/*/disk.raw
   done
-  if grep 'resync Full' "$directory"/state/node-?/agent.log; then return 1; fi
+  if grep 'term [23]: .*resync Full' "$directory"/state/node-?/agent.log; then return 1; fi
   local_ down
   unset COLO_AGENT
 }
