@@ -8,7 +8,7 @@ public interface IMultiClientDevice : IBlockDevice
 
 public interface IClientDevice : IBlockDevice
 {
-    /// <summary>True while the thread that starts a write does not touch a disk, and so cannot hang with it.</summary>
+    /// <summary>True while the thread that starts a write does not call a disk. That may change at any time.</summary>
     bool WritesOnAnotherThread => false;
 
     /// <summary>Cancels the requests that no disk is executing yet. The client must make no further call.</summary>

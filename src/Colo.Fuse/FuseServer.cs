@@ -348,5 +348,9 @@ internal sealed class FuseServer
         ? new Attributes { Inode = node, Mode = FileMode, Links = 1, LengthBytes = disk.LengthBytes, BlockBytes = BlockBytes }
         : new Attributes { Inode = node, Mode = DirectoryMode, Links = 2, BlockBytes = BlockBytes };
 
-    private static void StartThread(ThreadStart run) => BackgroundThread.Start("fuse", run);
+    private static void StartThread(ThreadStart run) => BackgroundThread.Start("fuse", () =>
+    {
+        CallerThread.MustOutliveDisks = true;
+        run();
+    });
 }

@@ -120,7 +120,11 @@ internal sealed class Durability(
 
         long call = Begin();
         FlushNote.Flush? noted = note?.Begin();
-        BlockStatus status = (uncached ?? descriptor).WriteThrough(offsetBytes, source);
+
+        // A disk whose sectors are larger than a page rejects the direct write.
+        BlockStatus status = uncached?.WriteThrough(offsetBytes, source) is { } direct and not BlockStatus.InvalidArgument
+            ? direct
+            : descriptor.WriteThrough(offsetBytes, source);
         if (status == BlockStatus.Ok)
         {
             noted?.End(hasLost: false);

@@ -8,20 +8,15 @@ namespace Colo.Linux;
 /// Threads for blocking disk I/O. They start on demand and exit when idle. Each file has its own, so that a hung disk does not block
 /// other files.
 /// </summary>
-internal sealed class IoWorkers(string name, int maxThreads) : IBatchSink
+internal sealed class IoWorkers(string name, int maxThreads)
 {
     private static readonly TimeSpan IdleTime = TimeSpan.FromSeconds(10);
 
     private readonly Lock gate = new();
     private readonly WakeSignal work = new();
     private readonly TaskCompletionSource stopped = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly BounceBuffer callersBounce = new();
     private IoRequest? head;
     private IoRequest? tail;
-
-    /// <summary>Waits for the end of its caller's batch. The workers get it as soon as another request arrives.</summary>
-    private IoRequest? reserved;
-    private bool isCallerRunning;
     private int queued;
     private int threads;
     private int idle;
@@ -29,30 +24,21 @@ internal sealed class IoWorkers(string name, int maxThreads) : IBatchSink
 
     public long Submitted { get; private set; }
 
-    private bool IsIdle => !stopping && head is null && reserved is null && !isCallerRunning && idle == threads;
-
-    /// <param name="isQuick">A quick sync. The caller's own thread runs it, if no other request arrives before its batch ends.</param>
-    public void Submit(IoRequest request, bool isQuick = false)
+    public void Submit(IoRequest request)
     {
-        int added = 0;
+        bool isQueued;
         lock (gate)
         {
-            if (isQuick && IsIdle && IoBatch.TryDeferSync(this))
+            isQueued = !stopping;
+            if (isQueued)
             {
-                reserved = request;
-                return;
-            }
-
-            if (!stopping)
-            {
-                added = QueueReserved() + 1;
                 Append(request);
             }
         }
 
-        if (added > 0)
+        if (isQueued)
         {
-            work.Wake(added);
+            work.Wake();
         }
         else
         {
@@ -66,11 +52,14 @@ internal sealed class IoWorkers(string name, int maxThreads) : IBatchSink
         lock (gate)
         {
             stopping = true;
-            abandoned = head ?? reserved;
-            head = tail = reserved = null;
+            abandoned = head;
+            head = tail = null;
             queued = 0;
             work.Wake(maxThreads);
-            NoteIfStopped();
+            if (threads == 0)
+            {
+                stopped.TrySetResult();
+            }
         }
 
         while (abandoned is not null)
@@ -82,38 +71,6 @@ internal sealed class IoWorkers(string name, int maxThreads) : IBatchSink
         }
 
         return stopped.Task;
-    }
-
-    void IBatchSink.FlushBatch()
-    {
-        IoRequest? request;
-        lock (gate)
-        {
-            (request, reserved) = (reserved, null);
-            isCallerRunning |= request is not null;
-        }
-
-        if (request is not null)
-        {
-            request.File.Run(request, callersBounce);
-            lock (gate)
-            {
-                isCallerRunning = false;
-                NoteIfStopped();
-            }
-        }
-    }
-
-    private int QueueReserved()
-    {
-        if (reserved is not { } request)
-        {
-            return 0;
-        }
-
-        reserved = null;
-        Append(request);
-        return 1;
     }
 
     private void Append(IoRequest request)
@@ -197,14 +154,8 @@ internal sealed class IoWorkers(string name, int maxThreads) : IBatchSink
     private void EndThread()
     {
         threads--;
-        NoteIfStopped();
-    }
-
-    private void NoteIfStopped()
-    {
-        if (stopping && threads == 0 && !isCallerRunning)
+        if (stopping && threads == 0)
         {
-            callersBounce.Dispose();
             stopped.TrySetResult();
         }
     }

@@ -6,8 +6,7 @@ namespace Colo.Linux;
 /// <summary>A regular file or block device as a disk. Owns the descriptor, the advisory lock and the workers.</summary>
 /// <remarks>
 /// <para>Buffered writes and cached reads complete on the caller's thread and do not allocate. All other requests run on a worker (the
-/// slow path). So do <see cref="LargeWrites"/>, and a write from a thread that must not wait. With O_DIRECT, every request does. A lone
-/// quick sync may run at the end of the caller's <see cref="IoBatch"/>.</para>
+/// slow path). So do <see cref="LargeWrites"/>, and a write from a thread that must not wait. With O_DIRECT, every request does.</para>
 /// <para>After a failed flush, every flush and FUA write fails until the file is reopened. That includes a failed flush of the
 /// <see cref="DiskCache"/> by another file, if this one has recent changes. Disposing does not flush.</para>
 /// </remarks>
@@ -23,7 +22,6 @@ public sealed class RawFile : ILocalDisk
     private readonly FileSpace space;
     private readonly DirectTransfer direct;
     private readonly LargeWrites? large;
-    private readonly QuickSyncs? quick;
     private readonly RangeLock directWrites = new();
     private readonly Lock poolGate = new();
     private IoRequest? pool;
@@ -38,7 +36,6 @@ public sealed class RawFile : ILocalDisk
         lengthBytes = facts.LengthBytes;
         workers = new IoWorkers("disk " + System.IO.Path.GetFileName(facts.Path), options.MaxWorkers);
         large = options.DirectLargeWrites ? LargeWrites.TryOpen(descriptor, facts) : null;
-        quick = options.SyncsOnCallersThread && facts.ReadPath != ReadPath.Direct ? new() : null;
         cache = DiskCache.Of(descriptor);
         note = options.FlushNote;
         durability = new Durability(descriptor, witness, cache, SyncData, note);
@@ -123,15 +120,13 @@ public sealed class RawFile : ILocalDisk
         {
             IoRequest request = Rent(IoKind.LargeWrite, new BlockRange(offsetBytes, source.Length));
             request.SetSource(source);
-            quick?.NoteChange(source.Length);
             ValueTask<BlockStatus> task = request.Task;
             large.Submit(request);
             return task;
         }
 
-        // Even a buffered write can wait for the disk.
         if (facts.ReadPath == ReadPath.Direct || (flags & RequestFlags.ForceUnitAccess) != 0
-            || (facts.ReadPath != ReadPath.InMemory && IoBatch.MustNotWait))
+            || (facts.ReadPath != ReadPath.InMemory && CallerThread.MustNotWait))
         {
             return WriteSlow(offsetBytes, source, flags);
         }
@@ -171,7 +166,7 @@ public sealed class RawFile : ILocalDisk
         ValueTask<BlockStatus> task = request.Task;
         if (durability.Join(request))
         {
-            workers.Submit(Rent(IoKind.FlushGroup, default), isQuick: quick?.IsNextQuick() == true);
+            workers.Submit(Rent(IoKind.FlushGroup, default));
         }
 
         return task;
@@ -364,8 +359,7 @@ public sealed class RawFile : ILocalDisk
     private ValueTask<BlockStatus> Submit(IoRequest request)
     {
         ValueTask<BlockStatus> task = request.Task;
-        bool isCommit = request.Kind == IoKind.Write && (request.Flags & RequestFlags.ForceUnitAccess) != 0;
-        workers.Submit(request, isQuick: isCommit && quick?.IsNextQuick(request.Range.Length) == true);
+        workers.Submit(request);
         return task;
     }
 
@@ -431,32 +425,19 @@ public sealed class RawFile : ILocalDisk
             BlockStatus cached = isPartial && durability.Failure == BlockStatus.Ok
                 ? descriptor.Write(request.Range.Offset, request.Memory.Span)
                 : BlockStatus.Ok;
-            return cached == BlockStatus.Ok ? WriteThrough(request, isPartial ? null : bounce) : cached;
+            return cached != BlockStatus.Ok ? cached
+                : large is not null && !isPartial && request.Range.Length <= BounceBuffer.LengthBytes ? CommitDirectly(request, bounce)
+                : durability.WriteThrough(request.Range.Offset, request.Memory.Span);
         }
 
         return Synced(request, WriteBytes(request.Range.Offset, request.Memory.Span, bounce));
     }
 
-    /// <param name="bounce">Null if the write must use the page cache.</param>
-    private BlockStatus WriteThrough(IoRequest request, BounceBuffer? bounce)
+    /// <summary>This saves the writeback of its pages. The bounce buffer is aligned.</summary>
+    private BlockStatus CommitDirectly(IoRequest request, BounceBuffer bounce)
     {
-        ReadOnlySpan<byte> source = request.Memory.Span;
-        if (source.Length > QuickSyncs.MaxBytes)
-        {
-            return durability.WriteThrough(request.Range.Offset, source);
-        }
-
-        long began = Stopwatch.GetTimestamp();
-        FileDescriptor? uncached = bounce is null ? null : large?.Descriptor;
-        if (uncached is not null)
-        {
-            source.CopyTo(bounce!.Span);
-            source = bounce.Span[..source.Length];
-        }
-
-        BlockStatus status = durability.WriteThrough(request.Range.Offset, source, uncached);
-        quick?.End(began);
-        return status;
+        request.Memory.Span.CopyTo(bounce.Span);
+        return durability.WriteThrough(request.Range.Offset, bounce.Span[..request.Memory.Length], large!.Descriptor);
     }
 
     /// <summary>After a failure, the page cache takes the data. So a disk's error has the same effects for writes of any size.</summary>
@@ -523,7 +504,6 @@ public sealed class RawFile : ILocalDisk
     private BlockStatus WriteBytes(long offsetBytes, ReadOnlySpan<byte> source, BounceBuffer? bounce)
     {
         durability.NoteChange();
-        quick?.NoteChange(source.Length);
         BlockStatus status =
             facts.ReadPath == ReadPath.Direct ? direct.Write(offsetBytes, source, bounce!) : descriptor.Write(offsetBytes, source);
         durability.NoteChange();
@@ -533,11 +513,8 @@ public sealed class RawFile : ILocalDisk
     /// <summary>A deleted or truncated file has lost data, although Linux syncs it without an error.</summary>
     private BlockStatus SyncData()
     {
-        long began = quick?.BeginFlush() ?? 0;
         large?.WaitForBacklog();
-        BlockStatus status = FailIfTruncated() ? BlockStatus.IoError : descriptor.SyncData();
-        quick?.End(began);
-        return status;
+        return FailIfTruncated() ? BlockStatus.IoError : descriptor.SyncData();
     }
 
     private bool FailIfTruncated()
@@ -570,11 +547,8 @@ public sealed record RawFileOptions
     /// <summary>Bypasses the page cache with O_DIRECT. Every request then runs on a worker.</summary>
     public bool DirectIo { get; init; }
 
-    /// <summary>Bypasses the page cache only for large, aligned writes, if the file system allows that.</summary>
+    /// <summary>Bypasses the page cache only for aligned writes that are large or have FUA, if the file system allows that.</summary>
     public bool DirectLargeWrites { get; init; }
-
-    /// <summary>Lets a caller whose <see cref="IoBatch"/> allows it run a quick flush or FUA write itself.</summary>
-    public bool SyncsOnCallersThread { get; init; }
 
     /// <summary>Holds an advisory lock while the file is open. Disable it only if the caller already holds the lock.</summary>
     public bool Lock { get; init; } = true;

@@ -24,6 +24,11 @@ public interface IReplicationLink : IBlockDevice
     {
     }
 
+    /// <summary>Completes <see cref="Lost"/> if the connection has ended, even while the thread that receives from it hangs.</summary>
+    void CheckConnection()
+    {
+    }
+
     /// <summary>
     /// Closes the epoch on the secondary. With <see cref="CarriesCheckpoints"/>, the epoch contains exactly the requests made before this
     /// call. Otherwise (gRPC, QMP) the primary calls it while no request is in flight.

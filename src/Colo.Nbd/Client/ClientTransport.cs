@@ -33,6 +33,8 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
 
     public bool IsTls => tls is not null;
 
+    public bool IsPeerGone => socket is { } open && Server.PollingSocketStream.HasEnded(open);
+
     public bool WasConnected { get; private set; }
 
     public void Connect(NbdEndpoint endpoint)

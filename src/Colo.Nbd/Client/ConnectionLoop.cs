@@ -81,6 +81,8 @@ internal sealed class ConnectionLoop : IAsyncDisposable
 
     public void Abort() => Volatile.Read(ref transport)?.Abort();
 
+    public bool IsPeerGone => Volatile.Read(ref transport) is { IsPeerGone: true };
+
     private bool IsDisposed => Volatile.Read(ref disposed) != 0;
 
     private void Run(CancellationToken openCancellation)

@@ -6,7 +6,7 @@ namespace Colo.Nbd.Client;
 /// <summary>A remote NBD export as a disk, over one connection. It never reconnects.</summary>
 /// <remarks>
 /// Requests are sent in call order. Inside an <see cref="IoBatch"/> they are sent together at its end. Continuations run on the receive
-/// thread and must not block it.
+/// thread, and no reply is read while one blocks.
 /// </remarks>
 public sealed class NbdClientDevice : IBlockDevice
 {
@@ -55,6 +55,9 @@ public sealed class NbdClientDevice : IBlockDevice
     public NbdClientState State => loop.State;
 
     public NbdClientException? LastError => loop.LastError;
+
+    /// <summary>Asks the kernel. <see cref="State"/> lags while a continuation blocks the receive thread.</summary>
+    public bool IsPeerGone => loop.IsPeerGone;
 
     public bool SupportsCheckpoint => Export.CheckpointId.HasValue;
 

@@ -36,7 +36,7 @@ internal sealed class ReplyReceiver(
         int received;
         do
         {
-            using (IoBatch.Begin(DiskWait.QuickSync))
+            using (IoBatch.Begin())
             {
                 while (Step())
                 {

@@ -129,29 +129,7 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
 
     public override void SetLength(long value) => throw new NotSupportedException();
 
-    public bool IsPeerGone
-    {
-        get
-        {
-            try
-            {
-                if (socket.ProtocolType != ProtocolType.Tcp)
-                {
-                    // Sends nothing, but fails if the other end is closed.
-                    socket.Send(ReadOnlySpan<byte>.Empty, SocketFlags.None, out SocketError error);
-                    return error is not (SocketError.Success or SocketError.WouldBlock);
-                }
-
-                Span<byte> state = stackalloc byte[1];
-                socket.GetRawSocketOption((int)SocketOptionLevel.Tcp, TcpInfo, state);
-                return state[0] != TcpEstablished;
-            }
-            catch (Exception e) when (e is SocketException or ObjectDisposedException)
-            {
-                return true;
-            }
-        }
-    }
+    public bool IsPeerGone => HasEnded(socket);
 
     public bool DetectsDisconnectLate => socket.ProtocolType == ProtocolType.Tcp;
 
@@ -176,6 +154,28 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
             {
                 return TimeSpan.Zero;
             }
+        }
+    }
+
+    /// <summary>True if either side has closed the connection, even if unread data remains.</summary>
+    public static bool HasEnded(Socket socket)
+    {
+        try
+        {
+            if (socket.ProtocolType != ProtocolType.Tcp)
+            {
+                // Sends nothing, but fails if the other end is closed.
+                socket.Send(ReadOnlySpan<byte>.Empty, SocketFlags.None, out SocketError error);
+                return error is not (SocketError.Success or SocketError.WouldBlock);
+            }
+
+            Span<byte> state = stackalloc byte[1];
+            socket.GetRawSocketOption((int)SocketOptionLevel.Tcp, TcpInfo, state);
+            return state[0] != TcpEstablished;
+        }
+        catch (Exception e) when (e is SocketException or ObjectDisposedException)
+        {
+            return true;
         }
     }
 

@@ -134,7 +134,7 @@ internal sealed partial class TransmissionSession
 
     private PumpResult ServeReceived()
     {
-        using IoBatch.Scope batch = IoBatch.Begin(DiskWait.QuickSync);
+        using IoBatch.Scope batch = IoBatch.Begin();
         long now = Stopwatch.GetTimestamp();
         while (!closed)
         {

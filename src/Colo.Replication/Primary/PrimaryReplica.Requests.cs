@@ -182,7 +182,7 @@ public sealed partial class PrimaryReplica
     {
         outOfSync.HasWrittenDegraded = true;
         BlockRange range = new(offsetBytes, source.Length);
-        return TryMarkDirty(range)
+        return !CallerThread.MustOutliveDisks && TryMarkDirty(range)
             ? FinishDegraded(local.WriteAsync(offsetBytes, source, flags))
             : MarkThenWriteAsync(range, source, flags);
     }
@@ -199,6 +199,12 @@ public sealed partial class PrimaryReplica
 
     private async ValueTask<BlockStatus> MarkThenWriteAsync(BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
+        if (CallerThread.MustOutliveDisks)
+        {
+            // A mark is written on the caller's thread.
+            await Task.Yield();
+        }
+
         BlockStatus marked = await MarkDirtyAsync(range);
         return await FinishDegraded(marked == BlockStatus.Ok ? local.WriteAsync(range.Offset, source, flags) : new(marked));
     }

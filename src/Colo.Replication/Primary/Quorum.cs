@@ -17,6 +17,7 @@ internal sealed class Quorum(IBlockDevice local, PeerList peers, IQuorumOwner ow
     private QuorumRequest[] all = [];
     private long requests;
     private long remoteAnsweredAt;
+    private long linkBlockedTicks;
 
     /// <summary>Local calls that bypass the quorum, and that a guest may wait for: reads, repairs and the periodic flush.</summary>
     public PendingCalls LocalCalls { get; } = new(time);
@@ -76,6 +77,12 @@ internal sealed class Quorum(IBlockDevice local, PeerList peers, IQuorumOwner ow
     }
 
     public void NoteRemoteAnswer() => Volatile.Write(ref remoteAnsweredAt, time.GetTimestamp());
+
+    /// <summary>The thread that receives the secondary's answers has spent this long in the local disk.</summary>
+    public void NoteLinkBlocked(TimeSpan duration) => Interlocked.Add(ref linkBlockedTicks, duration.Ticks);
+
+    /// <summary>The sum since the last call.</summary>
+    public TimeSpan TakeLinkBlockedTime() => new(Interlocked.Exchange(ref linkBlockedTicks, 0));
 
     public bool HasRemoteAnsweredWithin(TimeSpan limit) =>
         Volatile.Read(ref remoteAnsweredAt) is > 0 and var at && time.GetElapsedTime(at) < limit;

@@ -210,8 +210,10 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
         {
             if (confirmed == BlockStatus.Ok)
             {
-                Volatile.Write(ref localStartedAt, time.GetTimestamp());
+                long started = time.GetTimestamp();
+                Volatile.Write(ref localStartedAt, started);
                 call = SendTo(local);
+                quorum.NoteLinkBlocked(localStart == LocalStart.AtOnce ? TimeSpan.Zero : time.GetElapsedTime(started));
             }
         }
         catch (Exception e)

@@ -26,7 +26,7 @@ public sealed partial class Replica
     /// Rewrites every file that a promotion writes, which also repairs a damaged one. A failure becomes the fault in the status. A
     /// primary or an incomplete secondary only checks that its disk is still in the pool.
     /// </summary>
-    /// <param name="rewrites">If false, a healthy secondary only checks its disk too, and stores what has changed.</param>
+    /// <param name="rewrites">If false, a healthy secondary stores only the age of a checkpoint that it would fail over to.</param>
     public async Task SelfCheckAsync(bool rewrites = true)
     {
         await CheckPrimaryInPlaceAsync();
@@ -99,7 +99,11 @@ public sealed partial class Replica
             if (role.IsComplete)
             {
                 role.ObservePrimary();
-                await metadata.UpdateAsync(known => known with { CheckpointAge = role.CheckpointAge }, always: rewrites);
+                if (rewrites || metadata.Current.Spec.RecoveryPoint == Contracts.RecoveryPoint.LastCheckpoint)
+                {
+                    await metadata.UpdateAsync(known => known with { CheckpointAge = role.CheckpointAge }, always: rewrites);
+                }
+
                 if (rewrites)
                 {
                     await lineage!.RewriteAsync();

@@ -1,6 +1,8 @@
 using Colo.Agent.Pools;
+using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Linux;
+using Colo.Nbd.Client;
 using Colo.Testing;
 using Colo.Testing.Disks;
 using static Colo.Agent.Tests.AgentPair;
@@ -10,7 +12,6 @@ namespace Colo.Agent.Tests;
 /// <summary>The primary's disk hangs without an error. The secondary has every acknowledged write.</summary>
 public class HungDiskTests
 {
-    /// <summary>The thread that receives the secondary's answers hangs with a buffered write, and with a commit after quick ones.</summary>
     [Theory]
     [InlineData("writeback")]
     [InlineData("writethrough")]
@@ -19,7 +20,6 @@ public class HungDiskTests
         await using AgentPair pair = await StartOnForgetfulPoolsAsync();
         string uid = await pair.CreateAsync("v");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 17, "0", "1M");
-        (await Guest.IoAsync(pair.A.GuestUri(uid), [.. Enumerable.Repeat("write -P 17 0 4k", 16)])).EnsureSuccess();
         await pair.PoolOfA!.HangAsync();
         try
         {
@@ -42,6 +42,47 @@ public class HungDiskTests
         {
             await pair.PoolOfA.GoOnAsync();
         }
+    }
+
+    /// <summary>A promotion ends the link in the same way. A primary that missed it would answer reads with older content.</summary>
+    [Fact]
+    public async Task A_primary_notices_the_end_of_its_link_while_a_write_hangs()
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync();
+        string uid = await pair.CreateAsync("v");
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 17, "0", "4k");
+        await using NbdClientDevice guest = await ConnectAsync(pair, uid);
+        pair.DiskOfA!.HangAtFileNamed("disk.raw");
+        Task<BlockStatus> write = guest.WriteAsync(0, new byte[4096]).AsTask();
+        try
+        {
+            await Eventually.TrueAsync(() => pair.DiskOfA.IsHanging, "the write hangs");
+            await pair.B.KillAsync();
+
+            await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Suspended, "a has noticed it");
+        }
+        finally
+        {
+            pair.DiskOfA.Heal();
+        }
+
+        (await write).ShouldBe(BlockStatus.Ok);
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_queue_of_slow_writes_on_the_primary_does_not_make_the_secondary_Stale()
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync();
+        string uid = await pair.CreateAsync("v");
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 17, "0", "16M");
+        await using NbdClientDevice guest = await ConnectAsync(pair, uid);
+        pair.DiskOfA!.DelayWritesOf("disk.raw", TimeSpan.FromMilliseconds(200));
+
+        BlockStatus[] answers =
+            await Task.WhenAll(Enumerable.Range(0, 128).Select(i => guest.WriteAsync(i << 16, new byte[4096]).AsTask()));
+
+        answers.ShouldAllBe(answer => answer == BlockStatus.Ok);
+        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
     }
 
     [Fact, Trait("Run", "rare")]
@@ -202,4 +243,8 @@ public class HungDiskTests
         (status.State, status.Pool).ShouldBe((ReplicaState.Prepared, "renamed"));
         await pair.B.Client.PrepareAsync(Request(uid, 1, Role.Secondary));
     }
+
+    private static Task<NbdClientDevice> ConnectAsync(AgentPair pair, string uid) => NbdClient.ConnectAsync(
+        new NbdClientOptions { Endpoint = NbdEndpoint.Unix(Path.Combine(pair.A.SocketDirectory, uid + ".sock"), uid) },
+        CancellationToken.None);
 }

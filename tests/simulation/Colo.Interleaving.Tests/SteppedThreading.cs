@@ -30,6 +30,9 @@ internal static class Interlocked
         return --location;
     }
 
+    /// <summary>Only a statistic uses this, so it is no point of the schedule.</summary>
+    public static long Add(ref long location, long value) => location += value;
+
     public static void Or(ref long location, long value)
     {
         Interleavings.Point();

@@ -105,25 +105,6 @@ public sealed class IoBatchTests
         sink.Flushes.ShouldBe(1);
     }
 
-    [Fact]
-    public void A_sync_runs_after_the_sends_and_before_the_sends_that_it_causes()
-    {
-        List<string> order = [];
-        Sink reply = new() { OnFlush = () => order.Add("reply") }, forward = new() { OnFlush = () => order.Add("forward") };
-        Sink sync = new() { OnFlush = () => { order.Add("sync"); IoBatch.Defer(reply); } };
-        Thread thread = new(() =>
-        {
-            using IoBatch.Scope batch = IoBatch.Begin(DiskWait.QuickSync);
-            IoBatch.TryDeferSync(sync);
-            IoBatch.Defer(forward);
-        });
-
-        thread.Start();
-        thread.Join();
-
-        order.ShouldBe(["forward", "sync", "reply"]);
-    }
-
     private sealed class Sink : IBatchSink
     {
         public int Flushes { get; private set; }

@@ -205,6 +205,39 @@ public sealed class RawFileTests
     }
 
     [Fact]
+    public async Task A_write_from_a_thread_that_must_outlive_the_disk_runs_on_a_worker()
+    {
+        using TempDirectory directory = new();
+        await using RawFile file = Create(directory, "cached");
+        Task<BlockStatus>? write = null;
+        Thread caller = new(() =>
+        {
+            CallerThread.MustOutliveDisks = true;
+            write = file.WriteAsync(0, new byte[512]).AsTask();
+        });
+
+        caller.Start();
+        caller.Join();
+
+        (await write!, file.SlowPathRequests).ShouldBe((BlockStatus.Ok, 1));
+    }
+
+    [Fact]
+    public async Task A_commit_past_the_page_cache_replaces_a_dirty_page()
+    {
+        using TempDirectory directory = new();
+        await using RawFile file = RawFile.Create(directory.File("disk"), Length, options: new() { DirectLargeWrites = true });
+        byte[] commit = [.. Enumerable.Repeat((byte)2, 8192)], read = new byte[8192];
+        file.WriteBlocking(4096, [.. Enumerable.Repeat((byte)1, 4096)]).ShouldBe(BlockStatus.Ok);
+
+        (await file.WriteAsync(0, commit, RequestFlags.ForceUnitAccess)).ShouldBe(BlockStatus.Ok);
+        await file.FlushOrThrowAsync();
+
+        (await file.ReadAsync(0, read)).ShouldBe(BlockStatus.Ok);
+        read.ShouldBe(commit);
+    }
+
+    [Fact]
     public async Task The_extents_show_a_hole_that_appeared_without_a_request()
     {
         using TempDirectory directory = new(onTmpfs: true);

@@ -303,8 +303,7 @@ public sealed class ReplicaFiles : IReplicaFiles
         CacheMark.Set(Disk);
         new FlushNote(DiskNotePath).ForgetInterruptedFlush();
         new FlushNote(MapNotePath).ForgetInterruptedFlush();
-        RawFile disk = lastDisk = RawFile.Open(
-            Disk, new() { FlushNote = new(DiskNotePath), DirectLargeWrites = true, SyncsOnCallersThread = true });
+        RawFile disk = lastDisk = RawFile.Open(Disk, new() { FlushNote = new(DiskNotePath), DirectLargeWrites = true });
         if (disk.LengthBytes == spec.SizeBytes)
         {
             return disk;

@@ -47,7 +47,14 @@ internal sealed class LinkThread : IBatchSink
     {
         while (WaitForRequests() is > 0 and int count)
         {
-            using IoBatch.Scope batch = IoBatch.Begin(DiskWait.QuickSync);
+            if (count == 1)
+            {
+                // Without a batch, the secondary gets the request before the local write begins.
+                Take().Start();
+                continue;
+            }
+
+            using IoBatch.Scope batch = IoBatch.Begin();
             for (int bytes = 0; count > 0 && bytes < MaxBatchBytes; count--)
             {
                 (Action start, int size) = Take();

@@ -91,13 +91,8 @@ internal sealed class LocalLink(IClientDevice client, PrimaryCache cache, NbdExp
             answer = !HasEnded && pending.Add(waiting) ? waiting.Task : new(BlockStatus.Shutdown);
         }
 
-        if (thread is null)
+        if (thread is null || (CallerThread.MustOutliveDisks && GoesToAnotherThread(request.Operation)))
         {
-            waiting.Start();
-        }
-        else if (request.Operation == NbdOperation.Write && client.WritesOnAnotherThread)
-        {
-            using IoBatch.Scope batch = IoBatch.Begin(DiskWait.Never);
             waiting.Start();
         }
         else
@@ -107,6 +102,10 @@ internal sealed class LocalLink(IClientDevice client, PrimaryCache cache, NbdExp
 
         return answer;
     }
+
+    /// <summary>The link's thread would only pass these on.</summary>
+    private bool GoesToAnotherThread(NbdOperation operation) =>
+        operation == NbdOperation.Flush || (operation == NbdOperation.Write && client.WritesOnAnotherThread);
 
     private ValueTask<BlockStatus> Execute(in Call call)
     {

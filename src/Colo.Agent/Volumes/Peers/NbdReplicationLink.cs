@@ -45,6 +45,14 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
 
     public void Push() => device.Push();
 
+    public void CheckConnection()
+    {
+        if (device.IsPeerGone)
+        {
+            lost.TrySetResult("the connection has ended");
+        }
+    }
+
     public Task<string> Lost => lost.Task;
 
     public string? CheckpointFailure => checkpointFailure;

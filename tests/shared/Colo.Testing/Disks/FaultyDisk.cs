@@ -154,6 +154,12 @@ public sealed class FaultyDisk : IAsyncDisposable
     /// <summary>Begins to hang at the first access to a file whose name starts with the prefix. <see cref="Heal"/> ends that.</summary>
     public void HangAtFileNamed(string prefix) => faults.HangAt(file => IsNamed(file, prefix));
 
+    public void DelayWritesOf(string prefix, TimeSpan delay) => FailFiles((opcode, file) =>
+    {
+        Thread.Sleep(opcode == FuseOpcode.Write && IsNamed(file, prefix) ? delay : TimeSpan.Zero);
+        return false;
+    });
+
     /// <summary>Requests wait for most of the time.</summary>
     public Task<Func<Task>> SlowAsync()
     {

@@ -98,7 +98,7 @@ internal sealed class ClearingChecks(SimWorld world)
     public void Keeps(Machine machine, BlockRange[] journal)
     {
         if (machine is not { Agent.Volume.Primary.Replica.ServeState: ServeState.Replicating, Lineage.Record: { Base.IsNone: true } record }
-            || world.Machine(record.PeerNode) is not { IsRunning: true, HasLostWrites: false } peer
+            || world.Machine(record.PeerNode) is not { IsRunning: true, HasLostWrites: false, State.Spec.Role: Role.Secondary } peer
             || !EqualCopies.AreComparable(world, machine, peer))
         {
             return;
