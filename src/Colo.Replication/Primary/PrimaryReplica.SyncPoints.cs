@@ -74,7 +74,8 @@ public sealed partial class PrimaryReplica
         BlockStatus status;
         try
         {
-            status = await secondary.Link.StoreSyncPointAsync(secondary.SyncPoint + 1, settles).AsTask().WaitAsync(PeerDiskTimeout, time);
+            Task<BlockStatus> stored = secondary.Link.StoreSyncPointAsync(secondary.SyncPoint + 1, settles).AsTask();
+            status = await (secondary.IsBound ? WaitForPeerAsync(stored, PeerDiskTimeout) : stored.WaitAsync(PeerDiskTimeout, time));
         }
         catch (TimeoutException)
         {

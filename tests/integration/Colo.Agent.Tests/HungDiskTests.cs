@@ -82,7 +82,7 @@ public class HungDiskTests
             await Task.WhenAll(Enumerable.Range(0, 128).Select(i => guest.WriteAsync(i << 16, new byte[4096]).AsTask()));
 
         answers.ShouldAllBe(answer => answer == BlockStatus.Ok);
-        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
+        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync, pair.A.Log);
     }
 
     [Fact, Trait("Run", "rare")]
