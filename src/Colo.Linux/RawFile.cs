@@ -22,6 +22,7 @@ public sealed class RawFile : ILocalDisk
     private readonly FileSpace space;
     private readonly DirectTransfer direct;
     private readonly LargeWrites? large;
+    private readonly ScatteredWrites? scattered;
     private readonly RangeLock directWrites = new();
     private readonly Lock poolGate = new();
     private IoRequest? pool;
@@ -36,6 +37,7 @@ public sealed class RawFile : ILocalDisk
         lengthBytes = facts.LengthBytes;
         workers = new IoWorkers("disk " + System.IO.Path.GetFileName(facts.Path), options.MaxWorkers);
         large = options.DirectLargeWrites ? LargeWrites.TryOpen(descriptor, facts) : null;
+        scattered = large is null ? null : ScatteredWrites.For(descriptor, facts);
         cache = DiskCache.Of(descriptor);
         note = options.FlushNote;
         durability = new Durability(descriptor, witness, cache, SyncData, note);
@@ -504,6 +506,7 @@ public sealed class RawFile : ILocalDisk
     private BlockStatus WriteBytes(long offsetBytes, ReadOnlySpan<byte> source, BounceBuffer? bounce)
     {
         durability.NoteChange();
+        scattered?.Allocate(new(offsetBytes, source.Length));
         BlockStatus status =
             facts.ReadPath == ReadPath.Direct ? direct.Write(offsetBytes, source, bounce!) : descriptor.Write(offsetBytes, source);
         durability.NoteChange();

@@ -223,6 +223,21 @@ public sealed class RawFileTests
     }
 
     [Fact]
+    public async Task A_scattered_write_is_allocated_at_once_if_its_file_is_too_large_for_its_ext4()
+    {
+        using TempDirectory directory = new();
+        long lengthBytes = ((new DriveInfo(directory.Path).AvailableFreeSpace >> 30) + 256) << 30;
+        await using RawFile file = RawFile.Create(directory.File("disk"), lengthBytes, options: new() { DirectLargeWrites = true });
+        Assert.SkipUnless(file.Descriptor.FileSystemMagic() == Native.Constants.EXT4_SUPER_MAGIC, "only ext4 reserves so much");
+
+        file.WriteBlocking(1L << 30, [.. Enumerable.Repeat((byte)1, 4096)]).ShouldBe(BlockStatus.Ok);
+
+        string extents = (await Tool.RunAsync("/usr/sbin/filefrag", "-v", file.Path)).EnsureSuccess();
+        extents.ShouldContain("1 extent found");
+        extents.ShouldNotContain("delalloc");
+    }
+
+    [Fact]
     public async Task A_commit_past_the_page_cache_replaces_a_dirty_page()
     {
         using TempDirectory directory = new();
