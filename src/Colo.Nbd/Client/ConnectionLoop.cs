@@ -16,6 +16,7 @@ internal sealed class ConnectionLoop : IAsyncDisposable
     private readonly Lock stateGate = new();
     private ITimer? timeoutTimer;
     private ClientTransport? transport;
+    private volatile ReplyReceiver? receiver;
     private volatile bool timedOut;
     private int disposed;
 
@@ -148,7 +149,7 @@ internal sealed class ConnectionLoop : IAsyncDisposable
 
     private NbdClientException ReceiveUntilLost(NbdExportInfo export)
     {
-        ReplyReceiver receiver = new(pipeline, export, options, receiveBuffer);
+        receiver = new(pipeline, export, options, receiveBuffer);
         try
         {
             receiver.Run(transport!);
@@ -194,7 +195,7 @@ internal sealed class ConnectionLoop : IAsyncDisposable
     private void CheckRequestTimeout(TimeSpan limit)
     {
         TimeSpan age = pipeline.OldestInFlightAge();
-        if (age >= limit && State == NbdClientState.Connected && !timedOut)
+        if (age >= limit && State == NbdClientState.Connected && !timedOut && receiver is not { IsDelivering: true })
         {
             NbdClientLog.RequestTimedOut(options.Logger, options.Endpoint, age);
             timedOut = true;

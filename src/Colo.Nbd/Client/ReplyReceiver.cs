@@ -23,6 +23,7 @@ internal sealed class ReplyReceiver(
     private bool endsReply;
     private long position;
     private long remaining;
+    private volatile bool isDelivering;
 
     private enum Mode
     {
@@ -31,11 +32,15 @@ internal sealed class ReplyReceiver(
         Extents,
     }
 
+    /// <summary>True while the requests' continuations run. Further replies may have arrived, and are not read meanwhile.</summary>
+    public bool IsDelivering => isDelivering;
+
     public void Run(ClientTransport transport)
     {
         int received;
         do
         {
+            isDelivering = true;
             using (IoBatch.Begin())
             {
                 while (Step())
@@ -43,6 +48,7 @@ internal sealed class ReplyReceiver(
                 }
             }
 
+            isDelivering = false;
             received = ReceiveMore(transport);
         }
         while (received > 0);

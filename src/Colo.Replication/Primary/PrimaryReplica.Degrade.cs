@@ -303,11 +303,12 @@ public sealed partial class PrimaryReplica
         }
 
         // The link's thread writes to the local disk. Meanwhile it reads neither the secondary's answers nor the end of the connection.
+        long? oldestCall = quorum.OldestLocalCall();
+        (oldestCall is null ? null : Attached)?.Link.CheckConnection();
         if (quorum.TakeLinkBlockedTime() >= PeerCheckInterval / 2
-            || (quorum.OldestLocalCall() is { } started && time.GetElapsedTime(started) >= SlowDiskCall))
+            || (oldestCall is { } started && time.GetElapsedTime(started) >= SlowDiskCall))
         {
             Volatile.Write(ref diskSlowAt, time.GetTimestamp());
-            Attached?.Link.CheckConnection();
         }
 
         if (peers.Next is { UnansweredFor: var waited } next && waited >= PeerDiskTimeout && IsPeerOverdue(waited))

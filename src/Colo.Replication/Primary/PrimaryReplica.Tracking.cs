@@ -27,7 +27,7 @@ public sealed partial class PrimaryReplica
 
     private async ValueTask<BlockStatus> MarkDirtyAsync(BlockRange range)
     {
-        while (lineage!.IsTracking)
+        while (lineage is { IsTracking: true })
         {
             if (!lineage.TryMark(range))
             {

@@ -76,8 +76,9 @@ public class HungDiskTests
         string uid = await pair.CreateAsync("v");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 17, "0", "16M");
         await using NbdClientDevice guest = await ConnectAsync(pair, uid);
-        pair.DiskOfA!.DelayWritesOf("disk.raw", TimeSpan.FromMilliseconds(200));
+        pair.DiskOfA!.DelayWritesOf("disk.raw", TimeSpan.FromMilliseconds(350));
 
+        // The queue outlasts the timeouts of a forward, a sync point and the link.
         BlockStatus[] answers =
             await Task.WhenAll(Enumerable.Range(0, 128).Select(i => guest.WriteAsync(i << 16, new byte[4096]).AsTask()));
 
