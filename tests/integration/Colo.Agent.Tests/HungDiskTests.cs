@@ -76,13 +76,13 @@ public class HungDiskTests
         string uid = await pair.CreateAsync("v");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 17, "0", "16M");
         await using NbdClientDevice guest = await ConnectAsync(pair, uid);
-        pair.DiskOfA!.DelayWritesOf("disk.raw", TimeSpan.FromMilliseconds(350));
+        Task<BlockStatus[]>? writes = null;
 
         // The queue outlasts the timeouts of a forward, a sync point and the link.
-        BlockStatus[] answers =
-            await Task.WhenAll(Enumerable.Range(0, 128).Select(i => guest.WriteAsync(i << 16, new byte[4096]).AsTask()));
+        await pair.DiskOfA!.ThrottleAsync("disk.raw", TimeSpan.FromMilliseconds(350), () =>
+            writes = Task.WhenAll(Enumerable.Range(0, 128).Select(i => guest.WriteAsync(i << 16, new byte[4096]).AsTask())));
 
-        answers.ShouldAllBe(answer => answer == BlockStatus.Ok);
+        (await writes!).ShouldAllBe(answer => answer == BlockStatus.Ok);
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync, pair.A.Log);
     }
 

@@ -154,11 +154,17 @@ public sealed class FaultyDisk : IAsyncDisposable
     /// <summary>Begins to hang at the first access to a file whose name starts with the prefix. <see cref="Heal"/> ends that.</summary>
     public void HangAtFileNamed(string prefix) => faults.HangAt(file => IsNamed(file, prefix));
 
-    public void DelayWritesOf(string prefix, TimeSpan delay) => FailFiles((opcode, file) =>
+    /// <summary>Serves one request for such a file after each pause, until the started task has ended.</summary>
+    public async Task ThrottleAsync(string prefix, TimeSpan pause, Func<Task> start)
     {
-        Thread.Sleep(opcode == FuseOpcode.Write && IsNamed(file, prefix) ? delay : TimeSpan.Zero);
-        return false;
-    });
+        HangAtFileNamed(prefix);
+        for (Task load = start(); await Task.WhenAny(load, Task.Delay(pause)) != load; HangAtFileNamed(prefix))
+        {
+            GoOn();
+        }
+
+        GoOn();
+    }
 
     /// <summary>Requests wait for most of the time.</summary>
     public Task<Func<Task>> SlowAsync()

@@ -1,7 +1,7 @@
 using Colo.Blocks;
 using Colo.Contracts;
-using static Colo.Replication.Tests.Layers.LayerSteps;
 using Colo.Testing;
+using static Colo.Replication.Tests.Layers.LayerSteps;
 
 namespace Colo.Replication.Tests.Layers;
 
