@@ -160,10 +160,10 @@ public sealed class FaultyDisk : IAsyncDisposable
         HangAtFileNamed(prefix);
         for (Task load = start(); await Task.WhenAny(load, Task.Delay(pause)) != load; HangAtFileNamed(prefix))
         {
-            GoOn();
+            faults.GoOn();
         }
 
-        GoOn();
+        faults.GoOn();
     }
 
     /// <summary>Requests wait for most of the time.</summary>
