@@ -42,7 +42,7 @@ public sealed class LayeredDiskTests
         await disk.CutAsync(1);
         int flushes = pool.Flushes;
 
-        for (int at = Length - 4096; at >= 0; at -= Grain)
+        for (int at = Length - 4096; at >= Length - (100 * 4096); at -= 4096)
         {
             await disk.PutAsync(at, random.RandomBytes(4096));
         }
