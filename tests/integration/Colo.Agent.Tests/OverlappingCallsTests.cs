@@ -16,10 +16,10 @@ public sealed class OverlappingCallsTests
 
         // The release waits for a write, and the write waits for the frozen secondary.
         await pair.B.SignalAsync("STOP");
-        Task<ToolResult> write = Guest.IoAsync(pair.A.GuestUri(uid), "write -P 0x22 64k 4k");
-        await Eventually.TrueAsync(
-            async () => (await Tool.RunAsync("od", "-An", "-tx1", "-j64K", "-N1", pair.A.DiskPath(uid))).Output.Trim() == "22",
-            "the primary has begun the write");
+        string journal = Path.Combine(pair.A.BufferDirectory, pair.A.Node, uid, "lineage.journal");
+        long before = new FileInfo(journal).Length;
+        Task<ToolResult> write = Guest.IoAsync(pair.A.GuestUri(uid), "write -P 0x22 1M 4k");
+        await Eventually.TrueAsync(() => new FileInfo(journal).Length > before, "the primary has begun the write");
         Task<ReleaseReply> release = pair.A.Client.ReleaseAsync(new ReleaseRequest { Volume = Ref(uid, 1) }).ResponseAsync;
         await Eventually.TrueAsync(() => !File.Exists(pair.A.GuestSocket(uid)), "the release has begun");
         Task<PrepareReply> prepare = pair.A.Client.PrepareAsync(Request(uid, 1, Role.Primary)).ResponseAsync;
