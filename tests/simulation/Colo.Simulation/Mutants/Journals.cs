@@ -26,7 +26,7 @@ internal static class Journals
         public override void Replace(JournalOwner owner, ReadOnlySpan<BlockRange> ranges) => base.Replace(owner, []);
     }
 
-    /// <summary>The local disk gets a commit that the secondary may never hear of.</summary>
+    /// <summary>A commit reaches the local disk before the secondary has its range.</summary>
     public sealed class IntentNotSent(IReplicationLink inner) : WrappedLink(inner)
     {
         public override ValueTask<BlockStatus> SendIntentAsync(BlockRange range) => new(BlockStatus.Ok);
