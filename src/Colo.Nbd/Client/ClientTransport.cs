@@ -37,9 +37,13 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
 
     public bool WasConnected { get; private set; }
 
+    /// <summary>Null unless the connection uses TCP.</summary>
+    public SilenceWatch? Silence { get; private set; }
+
     public void Connect(NbdEndpoint endpoint)
     {
         Open(endpoint);
+        Silence = socket is { ProtocolType: ProtocolType.Tcp } ? new(socket) : null;
         if (socket is { ProtocolType: ProtocolType.Tcp } && options.PeerSilence is { } silence)
         {
             fullPeer = new(socket, silence);
@@ -168,6 +172,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
     {
         Abort();
         fullPeer?.Dispose();
+        Silence?.Dispose();
         tls?.Dispose();
         socket?.Dispose();
     }
@@ -320,6 +325,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
 
             socket.Poll(Timeout.InfiniteTimeSpan, SelectMode.SelectRead);
             fullPeer?.ThrowIfSilent();
+            Silence?.ThrowIfSilent();
         }
     }
 

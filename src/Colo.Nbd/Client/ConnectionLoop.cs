@@ -84,6 +84,8 @@ internal sealed class ConnectionLoop : IAsyncDisposable
 
     public bool IsPeerGone => Volatile.Read(ref transport) is { IsPeerGone: true };
 
+    public SilenceWatch? Silence => Volatile.Read(ref transport)?.Silence;
+
     private bool IsDisposed => Volatile.Read(ref disposed) != 0;
 
     private void Run(CancellationToken openCancellation)

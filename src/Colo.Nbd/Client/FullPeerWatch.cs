@@ -13,15 +13,6 @@ internal sealed class FullPeerWatch : IDisposable
     /// <summary>The interval is a third of the kernel's shortest limit.</summary>
     private static readonly PeriodicChecks Checks = new("nbd-full-peers", TimeSpan.FromMilliseconds(500));
 
-    /// <summary>TCP_INFO of tcp(7).</summary>
-    private const int TcpInfo = 11;
-
-    /// <summary>Offset of tcpi_segs_in, 32 bits. It also counts the server's keepalive probes.</summary>
-    private const int ReceivedSegmentsAt = 140;
-
-    /// <summary>Offset of tcpi_snd_wnd, 32 bits. It exists since Linux 5.4.</summary>
-    private const int PeerWindowAt = 228;
-
     private readonly Socket socket;
     private readonly TimeSpan silence;
     private readonly IDisposable registration;
@@ -80,19 +71,16 @@ internal sealed class FullPeerWatch : IDisposable
     private void Check()
     {
         long checkedAt = Stopwatch.GetTimestamp();
-        Span<byte> info = stackalloc byte[PeerWindowAt + sizeof(uint)];
-        bool isFull = socket.GetRawSocketOption((int)SocketOptionLevel.Tcp, TcpInfo, info) == info.Length
-            && BitConverter.ToUInt32(info[PeerWindowAt..]) == 0;
+        bool isFull = TcpInfo.TryRead(socket, out TcpInfo info) && info.IsPeerFull;
         if (isFull != wasFull)
         {
             TcpKeepAlive.SetTimeout(socket, isFull ? null : silence);
             wasFull = isFull;
         }
 
-        uint received = BitConverter.ToUInt32(info[ReceivedSegmentsAt..]);
-        if (received != segments)
+        if (info.ReceivedSegments != segments)
         {
-            (segments, heardAt) = (received, checkedAt);
+            (segments, heardAt) = (info.ReceivedSegments, checkedAt);
         }
         else if (isFull && Stopwatch.GetElapsedTime(heardAt, checkedAt) >= silence)
         {

@@ -15,11 +15,15 @@ public sealed class NbdClientDevice : IBlockDevice
 
     private const int MaxPiecesAtOnce = 256;
 
+    /// <summary>A server that answers no heartbeat gets more for some seconds. They leave most of the places for requests free.</summary>
+    private const int MaxHeartbeats = 32;
+
     private readonly RequestPipeline pipeline;
     private readonly ConnectionLoop loop;
     private readonly int maxPayloadBytes;
     private readonly long maxRangeBytes;
     private readonly uint alignmentMask;
+    private int heartbeats;
 
     private NbdClientDevice(NbdClientOptions options, RequestPipeline pipeline, ConnectionLoop loop, NbdExportInfo export)
     {
@@ -213,11 +217,29 @@ public sealed class NbdClientDevice : IBlockDevice
         return pipeline.Submit(request);
     }
 
+    /// <summary>
+    /// Returns for how long the server's machine has been silent, or null without TCP. Call it regularly. It sends a heartbeat on an idle
+    /// connection, so the server must accept an NBD_CMD_CACHE of no bytes.
+    /// </summary>
+    public TimeSpan? ProbeSilence() => loop.Silence?.Probe(SendHeartbeat);
+
+    /// <summary>Calls <see cref="ProbeSilence"/> in the background, and cuts the connection at this limit. Null ends that.</summary>
+    public void LimitSilence(TimeSpan? limit) => loop.Silence?.Limit(limit, SendHeartbeat);
+
     /// <summary>Cuts the connection without waiting for replies. Requests fail as if it was lost. Dispose the device afterwards.</summary>
     public void Abort() => loop.Abort();
 
     /// <summary>Disconnects, waits briefly for replies, and fails the other requests with <see cref="BlockStatus.Shutdown"/>.</summary>
     public ValueTask DisposeAsync() => loop.DisposeAsync();
+
+    private void SendHeartbeat() => _ = Volatile.Read(ref heartbeats) < MaxHeartbeats ? SendHeartbeatAsync() : null;
+
+    private async Task SendHeartbeatAsync()
+    {
+        Interlocked.Increment(ref heartbeats);
+        await pipeline.Submit(pipeline.Rent(NbdCommand.Cache, NbdCommandFlags.None, 0, 0));
+        Interlocked.Decrement(ref heartbeats);
+    }
 
     private bool Has(NbdTransmissionFlags flag) => (Export.Flags & flag) != 0;
 
