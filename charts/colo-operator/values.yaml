@@ -19,6 +19,13 @@ imagePullSecrets: []              # credentials of a private registry: [{name: .
 commonLabels: {}                  # labels for every object of the chart
 commonAnnotations: {}             # annotations for every object of the chart
 
+# The labels of the nodes that hold copies, such as {colo.dev/storage: "true"}. Empty: all nodes. The others need no pool, and can run
+# pods with claims. The operator's replicas then never share a node (docs/two-servers.md).
+storageNodeSelector: {}
+# A network for replication, as subnets or interfaces, such as 10.10.0.0/24 or eth1. Empty: the nodes' usual network.
+# The annotation colo.dev/replication-network on a Node overrides it (docs/replication-network.md).
+replicationNetwork: ""
+
 operator:
   replicas: 2                     # one is the leader; the other takes over if the leader's node fails
   # Namespaces whose volumes the operator manages; empty: all. This does not limit claims. With csi.enabled, the chart adds its
@@ -54,6 +61,8 @@ agent:
       # The container mounts this parent instead, so that it starts even if the pool's disk is dead. Omit it if the path is a symbolic link.
       mount: /var/lib/colo
       type: DirectoryOrCreate     # Directory (without mount): the agent does not start if the path is missing, such as on an unmounted disk
+      overcommit: 1               # above 1, the pool is thin: its copies may have this multiple of its size (docs/sizing.md)
+      minFree: ""                 # with less free space, such as 50Gi or 10%, it gets no new copy. Empty: 15% if it is thin, otherwise none
   # HostToContainer: the agent sees a disk that is mounted later. None is for nodes whose mounts are not shared. The agent then restarts.
   poolPropagation: HostToContainer
   # A directory on the root disk. The agent notes each pool's disk there, to reject a pool whose disk is not mounted.
@@ -70,6 +79,7 @@ agent:
     replication: 9541             # host port for other agents
     guest: 9542                   # host port for guestTcp
     metrics: 9543                 # host port for metrics and health checks
+    link: 9544                    # host port for the probes (UDP) and the VMs' memory (TCP) of a replicationNetwork
   # Also serves the disks over TCP, for guests in the pod network. Implies guestSocket.anyNode.
   # One Service (status.endpoint.tcp) leads to the agent of the guest's own node.
   guestTcp:

@@ -19,7 +19,7 @@ namespace Colo.Contracts;
 [JsonConverter(typeof(StoredSettingsConverter))]
 public sealed record ReplicaSettings
 {
-    /// <summary>The settings must fit into the slot of the replica's state file. They take about 200 bytes.</summary>
+    /// <summary>The settings must fit into the slot of the replica's state file. They take about 300 bytes.</summary>
     private const int MaxJsonBytes = 2048;
 
     /// <summary>The state file nests the settings, and must stay within the depth that its reader allows.</summary>
@@ -36,6 +36,8 @@ public sealed record ReplicaSettings
     public BufferSpec Buffer { get; init; } = new();
 
     public CheckpointSpec Checkpoint { get; init; } = new();
+
+    public FailoverSpec Failover { get; init; } = new();
 
     public ResyncSpec Resync { get; init; } = new();
 

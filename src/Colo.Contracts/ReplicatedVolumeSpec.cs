@@ -159,7 +159,10 @@ public sealed record FailoverSpec
     /// </summary>
     public RecoveryPoint? RecoveryPoint { get; init; }
 
-    /// <summary>Time for which the primary's agent must be unreachable, by the operator's clock, before a failover starts.</summary>
+    /// <summary>
+    /// Time for which the primary's agent must be unreachable, by the operator's clock, before a failover starts. With the recovery point
+    /// LatestWrite, a value below 3s also applies to a dead secondary, and to the takeover of a VM with this disk.
+    /// </summary>
     [Bounds(Min = "500ms", Max = "5m")]
     public Duration HeartbeatTimeout { get; init; } = Duration.FromSeconds(3);
 

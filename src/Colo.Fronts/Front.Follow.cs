@@ -13,6 +13,15 @@ public abstract partial class Front
     /// <summary>The longest pause before a retry. A request that is pending for one to two of these intervals counts as stalled.</summary>
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
+    /// <summary>A busy front checks this often whether the machine of a remote primary still answers.</summary>
+    private static readonly TimeSpan ProbeInterval = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>The front then begins to read the record. No failover is faster.</summary>
+    private static readonly TimeSpan SuspectAfter = TimeSpan.FromMilliseconds(300);
+
+    /// <summary>The pause between those reads is this fraction of the silence. So they suit every heartbeat timeout.</summary>
+    private const int SilenceDivisor = 6;
+
     private readonly RestoreWatch restores;
     private readonly CancellationTokenSource ending = new(); // never disposed: it holds no timer
 
@@ -173,14 +182,33 @@ public abstract partial class Front
                 ages.HasOldRequest();
             }
 
-            await Task.WhenAny(use.Link.Ended, Task.Delay(PollInterval, time, token));
-            isStalled = !use.Link.HasEnded && CanAbandon(use.Primary) && ages.HasOldRequest();
+            bool isSilent = await WaitForPollOrSilenceAsync(use.Link, token);
+            isStalled = !use.Link.HasEnded && CanAbandon(use.Primary) && (isSilent || ages.HasOldRequest());
             if (!use.Link.HasEnded && !isStalled)
             {
                 restores.RefreshIfDue(use.Link, use.Primary.Term, () => ReadRecordAsync(CancellationToken.None));
             }
         }
         while (!use.Link.HasEnded && !isStalled);
+    }
+
+    /// <summary>Waits for one poll interval, or until the link has ended. Returns true earlier if the primary is silent.</summary>
+    private async Task<bool> WaitForPollOrSilenceAsync(PrimaryLink link, CancellationToken token)
+    {
+        TimeSpan? silence = link.ProbeSilence();
+        for (TimeSpan left = PollInterval; left > TimeSpan.Zero && !link.HasEnded;)
+        {
+            TimeSpan pause = silence is { } known ? new(Math.Clamp(known.Ticks / SilenceDivisor, ProbeInterval.Ticks, PollInterval.Ticks))
+                : left;
+            await Task.WhenAny(link.Ended, Task.Delay(pause, time, token));
+            (left, silence) = (left - pause, link.ProbeSilence());
+            if (silence >= SuspectAfter)
+            {
+                return true;
+            }
+        }
+
+        return false;
     }
 
     /// <summary>Follows the primary of a record. Returns why it does not, or null.</summary>

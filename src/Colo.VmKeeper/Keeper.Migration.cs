@@ -1,4 +1,3 @@
-using System.Net;
 using Colo.Contracts;
 using Google.Protobuf;
 using Wire = Google.Protobuf.WellKnownTypes;
@@ -13,7 +12,7 @@ internal sealed partial class Keeper
     private async Task AwaitSourceAsync(Migration migration, VmOrder current, CancellationToken token)
     {
         VmEndpoint endpoint = await migration.ListenAsync(options.Address, current, token);
-        endpoint.MigrationPort = memory.Listen(IPAddress.Parse(options.Address));
+        memory.Listen(endpoint);
         Enter(VmState.Listening, change: state => state with { Endpoint = endpoint.ToByteArray() });
     }
 

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Net;
 using Colo.Contracts;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
@@ -213,7 +212,7 @@ internal sealed partial class Keeper
     {
         qemu.RequireLockstep();
         VmEndpoint endpoint = await lockstep.ListenAsync(options.Address, current, token);
-        endpoint.MigrationPort = memory.Listen(IPAddress.Parse(options.Address));
+        memory.Listen(endpoint);
         Enter(VmState.Listening, change: state => state with { Endpoint = endpoint.ToByteArray() });
     }
 

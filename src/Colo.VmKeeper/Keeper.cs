@@ -54,7 +54,7 @@ internal sealed partial class Keeper
         // The kubelet creates the directory with mode 0755.
         PrivateDirectory.Close(directory.Root);
         using QemuProcess qemu = new(options, directory);
-        using MemoryChannel memory = new();
+        using MemoryChannel memory = new(directory);
         Keeper keeper = new(options, directory, qemu, memory, log);
         using Socket orders = Listen(directory.KeeperSocket);
         using Socket errors = Listen(Path.Combine(directory.Root, VmDirectory.DiskErrorSocketName));
@@ -71,7 +71,7 @@ internal sealed partial class Keeper
         }
     }
 
-    private static Socket Listen(string path)
+    public static Socket Listen(string path)
     {
         File.Delete(path);
         Socket listener = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);

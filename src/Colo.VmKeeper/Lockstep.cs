@@ -92,7 +92,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
             await AddComparisonAsync(i, secondary.ComparesPackets, token);
         }
 
-        await MemoryChannel.SendAsync(monitor, address, token);
+        await MemoryChannel.SendAsync(monitor, address, relay: secondary.RelayAddress.Length > 0 ? directory : null, token);
     }
 
     public Task SetIntervalAsync(TimeSpan interval, CancellationToken token) =>

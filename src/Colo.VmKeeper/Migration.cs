@@ -62,7 +62,7 @@ internal sealed class Migration(Lockstep lockstep, VmDirectory directory)
         IPEndPoint address = MemoryCopy.AddressOf(order.Secondary, packetPorts: 0);
         await copy.PrepareAsync(order.Secondary, "client", isLockstep: false, token);
         await LimitAsync(order, passes: 0, token);
-        await MemoryChannel.SendAsync(Monitor, address, token);
+        await MemoryChannel.SendAsync(Monitor, address, relay: order.Secondary.RelayAddress.Length > 0 ? directory : null, token);
     }
 
     /// <summary>On the source. Sends the last pass when QEMU has paused the guest for it.</summary>

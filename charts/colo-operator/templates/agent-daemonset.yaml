@@ -1,4 +1,8 @@
 {{- $securityContext := dict "runAsUser" 0 "runAsGroup" 0 "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL") "add" (list "KILL" "SETGID" "SETUID")) -}}
+{{- if .Values.replicationNetwork -}}
+{{- /* The agent adds routes. */ -}}
+{{- $_ := set $securityContext.capabilities "add" (list "KILL" "NET_ADMIN" "SETGID" "SETUID") -}}
+{{- end -}}
 {{- if .Values.csi.enabled -}}
 {{- /* Only a privileged container may open /dev/fuse and the loop devices. */ -}}
 {{- $securityContext = dict "runAsUser" 0 "runAsGroup" 0 "privileged" true "readOnlyRootFilesystem" true -}}
@@ -19,6 +23,12 @@
 {{- end -}}
 {{- if and .mount (eq (default "" .type) "Directory") -}}
 {{- fail (printf "agent.pools: pool %s has a mount, so type Directory would not check its path. Remove one of the two" .name) -}}
+{{- end -}}
+{{- if and $.Values.storageNodeSelector (eq (default "" .type) "Directory") -}}
+{{- fail (printf "agent.pools: pool %s has the type Directory, so no agent would start on a node outside storageNodeSelector. Remove the type" .name) -}}
+{{- end -}}
+{{- if and (hasKey . "overcommit") (or (lt (float64 .overcommit) 1.0) (gt (float64 .overcommit) 100.0)) -}}
+{{- fail (printf "agent.pools: the overcommit of pool %s on all nodes must be a ratio from 1 to 100, but is %v" .name .overcommit) -}}
 {{- end -}}
 {{- if not (hasKey $mounted $path) -}}
 {{- $_ := set $mounted $path true -}}
@@ -83,6 +93,12 @@ spec:
             - --node-name=$(NODE_NAME)
             {{- range .Values.agent.pools }}
             - --pool={{ .name }}={{ .path }}
+            {{- if gt (float64 .overcommit) 1.0 }}
+            - --pool-overcommit={{ .name }}={{ .overcommit }}
+            {{- end }}
+            {{- if kindIs "string" .minFree | ternary .minFree (hasKey . "minFree") }}
+            - --pool-min-free={{ .name }}={{ kindIs "string" .minFree | ternary .minFree (int64 .minFree) }}
+            {{- end }}
             {{- end }}
             - --advertise-ip=$(POD_IP)
             - --socket-directory={{ .Values.agent.runDirectory }}/sockets
@@ -146,6 +162,7 @@ spec:
             # An older image ignores these variables. It would reject them as flags.
             - {name: COLO_AGENT_STATE_DIRECTORY, value: {{ quote $state }}}
             - {name: COLO_AGENT_NODE_MOUNTS_FILE, value: /node-mountinfo}
+            - {name: COLO_AGENT_LINK_PORT, value: {{ default 9544 .Values.agent.ports.link | quote }}}
             {{- if .Values.agent.source.proxySecret }}
             # Without the Secret, the reference stays unresolved. The agent then starts, and its imports fail.
             - name: PROXY_OF_SECRET

@@ -60,6 +60,12 @@ spec:
             - --leader-lease={{ .Values.operator.leaderLease }}
             - --deletion-grace={{ .Values.operator.deletionGrace }}
             - --workers={{ .Values.operator.workers }}
+            {{- range $key, $value := .Values.storageNodeSelector }}
+            - {{ printf "--storage-node-label=%s=%v" $key $value | quote }}
+            {{- end }}
+            {{- with .Values.replicationNetwork }}
+            - {{ printf "--replication-network=%s" . | quote }}
+            {{- end }}
             {{- if .Values.agent.guestTcp.enabled }}
             - --guest-tcp=true
             {{- $scheme := ternary "nbd" "nbds" (or (eq .Values.agent.guestTcp.tls "none") (eq .Values.tls.mode "none")) }}
@@ -260,6 +266,24 @@ spec:
       affinity:
         {{- if .Values.operator.affinity }}
         {{- toYaml .Values.operator.affinity | nindent 8 }}
+        {{- else if .Values.storageNodeSelector }}
+        # With so few nodes, two replicas that met during an outage would stay together, and die together in the next one.
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  {{- include "colo-operator.selectorLabels" . | nindent 18 }}
+                  app.kubernetes.io/component: operator
+        # A leader on a node without copies is not involved in any failover.
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            {{- range $key, $value := .Values.storageNodeSelector }}
+            - weight: 100
+              preference:
+                matchExpressions:
+                  - {key: {{ quote $key }}, operator: NotIn, values: [{{ quote $value }}]}
+            {{- end }}
         {{- else }}
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:

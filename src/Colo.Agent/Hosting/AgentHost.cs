@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using Colo.Agent.Cluster;
 using Colo.Agent.Csi;
 using Colo.Agent.Metrics;
+using Colo.Agent.Network;
 using Colo.Agent.Options;
 using Colo.Agent.Pools;
 using Colo.Agent.Service;
@@ -41,6 +42,7 @@ public static class AgentHost
         AgentDirectories.Secure(options);
         builder.AddCluster(options);
         builder.AddAgentListeners(options);
+        builder.AddNetwork();
         builder.AddPools();
         builder.AddVolumes();
         builder.AddDevices(options);
@@ -53,6 +55,7 @@ public static class AgentHost
         app.Services.GetRequiredService<ClusterAccess>().Transport?.LogTo(app.Services.GetRequiredService<ILogger<ApiTransport>>());
         app.MapGrpcService<AgentService>();
         app.MapGrpcService<InventoryService>();
+        app.MapGrpcService<NodeSetupService>();
         app.MapGrpcHealthChecksService();
         app.MapGrpcReflectionService();
         app.MapGet("/metrics", new SharedMetrics(app.Services.GetRequiredService<CollectorRegistry>(), TimeProvider.System).WriteAsync);
@@ -61,6 +64,7 @@ public static class AgentHost
         RequireCertificates(options.Tls, app.Services.GetRequiredService<CertificateFiles>());
         app.Services.GetRequiredService<AgentMetrics>().Register();
         app.Services.GetRequiredService<NodeMetrics>().Register();
+        app.Services.GetRequiredService<NetworkMetrics>().Register();
         return app;
     }
 
@@ -97,6 +101,13 @@ public static class AgentHost
         builder.Services.AddSingleton<RecordStores>();
         builder.Services.AddSingleton<NodeLease>();
         builder.Services.AddHostedService(services => services.GetRequiredService<NodeLease>());
+    }
+
+    /// <summary>It starts before the volumes connect, and stops after they have closed.</summary>
+    private static void AddNetwork(this WebApplicationBuilder builder)
+    {
+        builder.Services.AddSingleton<MemoryRelay>().AddSingleton<ReplicationNetwork>().AddSingleton<NetworkMetrics>();
+        builder.Services.AddHostedService(services => services.GetRequiredService<ReplicationNetwork>());
     }
 
     private static void AddPools(this WebApplicationBuilder builder)

@@ -20,6 +20,9 @@ public sealed class NodeMetrics
     private readonly Gauge poolHealthy;
     private readonly Gauge poolFree;
     private readonly Gauge poolTotal;
+    private readonly Gauge poolMinFree;
+    private readonly Gauge poolCapacity;
+    private readonly Gauge poolReserved;
     private readonly Gauge snapshots;
     private readonly Gauge snapshotRoom;
     private readonly Gauge snapshotHeadroom;
@@ -37,6 +40,9 @@ public sealed class NodeMetrics
         poolHealthy = make.CreateGauge("colo_pool_healthy", "1 if the last small write and fdatasync succeeded in time", pool);
         poolFree = make.CreateGauge("colo_pool_free_bytes", "free bytes of the pool's file system", pool);
         poolTotal = make.CreateGauge("colo_pool_total_bytes", "size of the pool's file system", pool);
+        poolMinFree = make.CreateGauge("colo_pool_min_free_bytes", "free space below which the pool gets no new copy", pool);
+        poolCapacity = make.CreateGauge("colo_pool_capacity_bytes", "size of the pool times its ratio of overcommitment", pool);
+        poolReserved = make.CreateGauge("colo_pool_reserved_bytes", "sum of the sizes of the pool's copies and their buffers", pool);
         snapshots = make.CreateGauge("colo_pool_snapshot_bytes", "space that snapshots take in the pool", pool);
         snapshotRoom = make.CreateGauge(
             "colo_pool_snapshot_room_bytes", "space by which snapshots can still grow, or 0 if the pool has none. Can be negative", pool);
@@ -51,12 +57,23 @@ public sealed class NodeMetrics
 
     private void Copy()
     {
-        foreach (PoolHealth pool in pools.All)
+        IReadOnlyCollection<PoolHealth> needed = pools.All;
+        foreach (string name in options.Pools.Keys.Except(needed.Select(pool => pool.Name), StringComparer.Ordinal))
         {
+            Gauge[] gauges = [poolHealthy, poolFree, poolTotal, poolMinFree, poolCapacity, poolReserved, snapshots, snapshotRoom];
+            Array.ForEach([.. gauges, snapshotHeadroom], gauge => gauge.RemoveLabelled(options.NodeName, name));
+        }
+
+        foreach (PoolHealth pool in needed)
+        {
+            PoolLimits limits = options.LimitsOf(pool.Name);
             string[] labels = [options.NodeName, pool.Name];
             poolHealthy.WithLabels(labels).Set(pool.IsHealthy ? 1 : 0);
             poolFree.WithLabels(labels).Set(pool.FreeBytes);
             poolTotal.WithLabels(labels).Set(pool.TotalBytes);
+            poolMinFree.WithLabels(labels).Set(limits.MinFreeOf(pool.TotalBytes));
+            poolCapacity.WithLabels(labels).Set(Math.Max(pool.TotalBytes, limits.CapacityOf(pool.TotalBytes)));
+            poolReserved.WithLabels(labels).Set(pools.Spaces[pool.Name].Reservations().Sum(copy => copy.DiskBytes + copy.BufferBytes));
             snapshots.WithLabels(labels).Set(pool.Snapshots.UsedBytes);
             snapshotRoom.WithLabels(labels).Set(pool.Snapshots.RoomBytes);
             snapshotHeadroom.WithLabels(labels).Set(pool.Snapshots.HeadroomBytes);

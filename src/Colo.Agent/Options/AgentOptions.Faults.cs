@@ -1,4 +1,5 @@
 using System.Net;
+using Colo.Agent.Pools;
 
 namespace Colo.Agent.Options;
 
@@ -14,6 +15,7 @@ public sealed partial class AgentOptions
     public IEnumerable<string> Faults() =>
     [
         .. NameFaults(), .. DirectoryFaults(), .. ListenerFaults(), .. GuestFaults(), .. Tls.Faults(), .. Csi.Faults(), .. Source.Faults(),
+        .. PoolFaults(),
     ];
 
     private IEnumerable<string> NameFaults()
@@ -31,6 +33,18 @@ public sealed partial class AgentOptions
         foreach (string pool in Pools.Keys.Where(p => !IsName(p, MaxPoolNameLength)))
         {
             yield return $"--pool: a name is 1-{MaxPoolNameLength} of [a-zA-Z0-9.-], not '{pool}'";
+        }
+    }
+
+    private IEnumerable<string> PoolFaults()
+    {
+        foreach (string pool in PoolOvercommit.Keys.Union(PoolMinFree.Keys, StringComparer.Ordinal))
+        {
+            if (!PoolLimits.TryParse(PoolOvercommit.GetValueOrDefault(pool), PoolMinFree.GetValueOrDefault(pool), out _, out string? fault)
+                || !Pools.ContainsKey(pool))
+            {
+                yield return $"--pool-overcommit, --pool-min-free: the pool {pool} of {NodeName}: {fault ?? "no --pool has this name"}";
+            }
         }
     }
 

@@ -12,6 +12,14 @@ public sealed partial class AgentOptions : IProgramOptions
     [Option("NAME=DIR", "a storage pool: a directory for disks (required, can be repeated)", Name = "pool", HadVariablePerName = true)]
     public Dictionary<string, string> Pools { get; init; } = new(StringComparer.Ordinal);
 
+    [Option("NAME=RATIO", "makes a pool thin: its copies may have up to this multiple of its size (can be repeated)")]
+    public Dictionary<string, string> PoolOvercommit { get; init; } = new(StringComparer.Ordinal);
+
+    [Option(
+        "NAME=SIZE",
+        "free space, such as 50Gi or 10%, below which a pool gets no new copy (can be repeated). The default is 15% for a thin pool")]
+    public Dictionary<string, string> PoolMinFree { get; init; } = new(StringComparer.Ordinal);
+
     [Option(
         "DIR",
         "directory on the root disk in which the agent notes each pool's disk. If it is set, the agent rejects a pool whose disk is not "
@@ -38,6 +46,13 @@ public sealed partial class AgentOptions : IProgramOptions
 
     [Option("HOST:PORT", "address that other agents connect to, if it differs from --replication-listen")]
     public string ReplicationAdvertise { get; init; } = "";
+
+    [Option(
+        "PORT",
+        "UDP port for the probes of a replication network, and TCP port for the memory of VMs. It is open only with such a network",
+        Least = "1024",
+        Most = "65535")]
+    public int LinkPort { get; init; } = 9544;
 
     [Option("IP", "IP address to advertise for listeners that are bound to 0.0.0.0 or ::", PodVariable = "POD_IP")]
     public string AdvertiseIp { get; init; } = "";
@@ -105,6 +120,11 @@ public sealed partial class AgentOptions : IProgramOptions
     public bool GuestTlsRequired => GuestTls == "required" || (GuestTls == "auto" && Tls.IsEnabled);
 
     public bool ServesAllVolumes => GuestNodes == "all";
+
+    public PoolLimits LimitsOf(string pool) =>
+        PoolLimits.TryParse(PoolOvercommit.GetValueOrDefault(pool), PoolMinFree.GetValueOrDefault(pool), out PoolLimits? limits, out _)
+            ? limits
+            : PoolLimits.FullReservation;
 
     public static ProgramCommand<AgentOptions> Command() =>
         new ProgramCommand<AgentOptions>("colo-agent", "Holds the disks of replicated volumes on one node.").WithFormerConfigFile();

@@ -39,12 +39,16 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log, IHos
         .ToDictionary(path => path, path => new PoolGuard(options, path, () => lifetime?.StopApplication(), log), StringComparer.Ordinal);
 
     /// <summary>By the name of the pool. Each probe measures it again.</summary>
-    internal IReadOnlyDictionary<string, PoolSpace> Spaces { get; } =
-        options.Pools.ToDictionary(pool => pool.Key, pool => new PoolSpace(pool.Key, pool.Value), StringComparer.Ordinal);
+    internal IReadOnlyDictionary<string, PoolSpace> Spaces { get; } = options.Pools.ToDictionary(
+        pool => pool.Key, pool => new PoolSpace(pool.Key, pool.Value, options.LimitsOf(pool.Key).IsThin), StringComparer.Ordinal);
 
-    public IReadOnlyCollection<PoolHealth> All => [.. health.Values.OrderBy(p => p.Name, StringComparer.Ordinal)];
+    /// <summary>Set by the operator. A pool without copies then does not count for reports, metrics and readiness.</summary>
+    public bool IsWithoutStorage { get; set; }
 
-    public bool IsHealthy => health.Count == options.Pools.Count && health.Values.All(p => p.IsHealthy);
+    public IReadOnlyCollection<PoolHealth> All =>
+        [.. health.Values.Where(p => IsNeeded(p.Name)).OrderBy(p => p.Name, StringComparer.Ordinal)];
+
+    public bool IsHealthy => options.Pools.Keys.Where(IsNeeded).All(name => health.GetValueOrDefault(name) is { IsHealthy: true });
 
     public TaskScheduler Scheduler { get; init; } = TaskScheduler.Default;
 
@@ -70,6 +74,8 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log, IHos
         }
         while (await timer.WaitForNextTickAsync(stoppingToken));
     }
+
+    private bool IsNeeded(string pool) => !IsWithoutStorage || Spaces[pool].Reservations().Count > 0;
 
     private async Task ProbeAsync(string name, string directory)
     {

@@ -8,8 +8,11 @@ namespace Colo.Agent.Pools;
 /// Holds the snapshots of a pool to their <see cref="SnapshotBudget"/>. A write to a disk only turns reserved space into used space,
 /// so only layers are counted between two measurements.
 /// </summary>
-internal sealed class PoolSpace(string name, string directory)
+internal sealed class PoolSpace(string name, string directory, bool isThin = false)
 {
+    /// <summary>Each change of a copy's data is reported to the operator, so it counts in steps of this size.</summary>
+    private const long DataStepBytes = 32 << 20;
+
     private readonly Lock guard = new();
     private readonly Lock measuring = new();
 
@@ -26,10 +29,14 @@ internal sealed class PoolSpace(string name, string directory)
     private long hardLimitBytes;
     private long allOwedBytes;
     private Dictionary<string, long> owedBytes = [];
+    private volatile Dictionary<string, long> dataBytes = [];
 
     public Func<IReadOnlyList<Reservation>> Reservations { get; set; } = () => [];
 
     public ILayerRoom RoomOf(string uid) => new Room(this, uid);
+
+    /// <summary>The space that a copy's disk took at the last measurement. 0 unless the pool is thin.</summary>
+    public long DataBytesOf(string uid) => (dataBytes.GetValueOrDefault(uid) + DataStepBytes - 1) / DataStepBytes * DataStepBytes;
 
     /// <summary>Blocks while the disk hangs.</summary>
     public SnapshotSpace Measure()
@@ -49,14 +56,15 @@ internal sealed class PoolSpace(string name, string directory)
             long takenBefore = Volatile.Read(ref takenBytes);
             Reservation[] copies = [.. Reservations().Select(copy => copy.Uid == candidate ? copy with { HasLayers = true } : copy)];
             DriveInfo drive = new(directory);
-            bool isAmple = !Array.Exists(copies, copy => copy.HasLayers)
+            bool isAmple = !isThin && !Array.Exists(copies, copy => copy.HasLayers)
                 && copies.Sum(copy => copy.UnwrittenBytes) <= drive.AvailableFreeSpace;
             copies = isAmple ? [] : [.. copies.Select(WithUsage)];
+            dataBytes = isThin ? copies.ToDictionary(copy => copy.Uid, copy => copy.DataBytes, StringComparer.Ordinal) : dataBytes;
             long expiringBytes = isAmple ? 0 : SetAsideReplicas.ExpiringBytes(directory);
 
             // The free space is read last, so that a write in between makes the room smaller and not larger.
             SnapshotBudget budget =
-                new(copies, drive.TotalSize, drive.AvailableFreeSpace, drive.TotalSize - drive.TotalFreeSpace, expiringBytes);
+                new(copies, drive.TotalSize, drive.AvailableFreeSpace, drive.TotalSize - drive.TotalFreeSpace, expiringBytes, isThin);
             lock (guard)
             {
                 (limitBytes, hardLimitBytes) = (takenBefore + budget.Space.RoomBytes, takenBefore + budget.UsableBytes);

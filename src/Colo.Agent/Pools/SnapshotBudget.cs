@@ -22,14 +22,16 @@ internal sealed class SnapshotBudget
 
     /// <param name="occupiedBytes">The space of all files, also those of other programs.</param>
     /// <param name="expiringBytes">Set-aside copies. They are deleted when the volumes need their space.</param>
-    public SnapshotBudget(IReadOnlyList<Reservation> copies, long totalBytes, long freeBytes, long occupiedBytes, long expiringBytes = 0)
+    /// <param name="isThin">A thin pool keeps no space for the unwritten parts of its volumes.</param>
+    public SnapshotBudget(
+        IReadOnlyList<Reservation> copies, long totalBytes, long freeBytes, long occupiedBytes, long expiringBytes = 0, bool isThin = false)
     {
         Reservation[] layered = [.. copies.Where(copy => copy.HasLayers)];
         long used = copies.Sum(copy => copy.SnapshotBytes), data = layered.Sum(copy => copy.DataBytes);
         long reserved = copies.Sum(copy => copy.DiskBytes + copy.BufferBytes), unwritten = copies.Sum(copy => copy.UnwrittenBytes);
         long other = Math.Max(0, occupiedBytes - expiringBytes - used - (reserved - unwritten));
         UsableBytes = freeBytes - Math.Min(MaxMarginBytes, totalBytes / MarginDivisor);
-        long uncovered = Math.Max(0, unwritten - expiringBytes);
+        long uncovered = isThin ? 0 : Math.Max(0, unwritten - expiringBytes);
         long room = UsableBytes - uncovered - layered.Sum(copy => copy.DiskBytes / TableDivisor);
 
         // Only the newest layer grows, and holes take no space in it.
@@ -42,8 +44,8 @@ internal sealed class SnapshotBudget
         }
 
         // Neither sum changes when snapshots grow, so they cannot overcommit a pool.
-        bool isOvercommitted = freeBytes + used < uncovered || (other > totalBytes / SharedDivisor && room + used < headroom);
-        long withheld = isOvercommitted ? used + headroom : totalBytes - reserved - (room - headroom);
+        bool isOvercommitted = !isThin && (freeBytes + used < uncovered || (other > totalBytes / SharedDivisor && room + used < headroom));
+        long withheld = isOvercommitted || isThin ? used + headroom : totalBytes - reserved - (room - headroom);
         room = isOvercommitted ? Math.Max(room, (UsableBytes - used) / 2) : room;
         SnapshotSpace space = layered.Length > 0 ? new(used, room, headroom, withheld) : default;
         Space = space with
@@ -51,7 +53,8 @@ internal sealed class SnapshotBudget
             IsOvercommitted = isOvercommitted,
             IsNearlyExhausted = layered.Length > 0 && Math.Min(UsableBytes, Math.Max(room, OwedBytes.Values.Sum())) < headroom / 10,
         };
-        usage = $"{Display(freeBytes)} is free, its volumes have reserved {Display(unwritten)} that they have not written yet, "
+        usage = $"{Display(freeBytes)} is free, "
+            + (isThin ? "" : $"its volumes have reserved {Display(unwritten)} that they have not written yet, ")
             + $"and other files take {Display(other)}";
     }
 

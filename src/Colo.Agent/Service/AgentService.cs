@@ -1,3 +1,4 @@
+using Colo.Agent.Network;
 using Colo.Agent.Options;
 using Colo.Agent.Volumes;
 using Colo.Contracts;
@@ -14,6 +15,7 @@ public sealed partial class AgentService(
     StatusBroadcaster broadcaster,
     NodeReport node,
     VmDirectories vms,
+    MemoryRelay relay,
     IHostApplicationLifetime lifetime,
     AgentOptions options,
     TimeProvider time,
@@ -111,7 +113,7 @@ public sealed partial class AgentService(
 
     public override async Task<VmReport> SyncVm(VmOrder request, ServerCallContext context)
     {
-        VmReport report = await VmKeeperCall.SendAsync(options.SocketDirectory, vms, request, context.CancellationToken);
+        VmReport report = await VmKeeperCall.SendAsync(options.SocketDirectory, vms, relay, request, context.CancellationToken);
         report.StalledDisks.Clear();
         report.StalledDisks.Add(request.Disks.Select(uid => replicas.FindStall(uid, request.Token)).OfType<StalledDisk>());
         return report;
@@ -131,10 +133,21 @@ public sealed partial class AgentService(
             await responseStream.WriteAsync(new WatchEvent { Node = node.Now() }, end.Token);
             Task<IReadOnlyList<WatchEvent>> changes = watcher.NextAsync(end.Token).AsTask();
             Task<bool> beat = heartbeat.WaitForNextTickAsync(end.Token).AsTask();
+            Task? pulse = null;
             while (!stopping.IsCompleted)
             {
+                pulse ??= request.WantsPulse && broadcaster.FastTimeout is { } timeout
+                    ? Task.Delay(FastFailover.Pulse(timeout), time, end.Token)
+                    : null;
+
                 // All are checked in each round, so that a flood of changes cannot delay the heartbeat.
-                await Task.WhenAny(changes, beat, frontsChanged, stopping);
+                await Task.WhenAny(changes, beat, frontsChanged, pulse ?? stopping, stopping);
+                if (pulse is { IsCompleted: true })
+                {
+                    pulse = null;
+                    await responseStream.WriteAsync(new WatchEvent(), end.Token);
+                }
+
                 if (frontsChanged.IsCompleted)
                 {
                     frontsChanged = node.FrontsChanged;

@@ -13,6 +13,9 @@ public sealed class BoundAddresses
     /// <summary>Empty if guests use unix sockets only.</summary>
     public string Guest { get; set; } = "";
 
+    /// <summary>The node's addresses in its replication network, which can change. Null if it was given no such network.</summary>
+    public IReadOnlyList<string>? Links { get; set; }
+
     public void OfferGrpc(Func<string> address, bool isTcp)
     {
         if (grpc is null || (isTcp && !grpc.Value.IsTcp))

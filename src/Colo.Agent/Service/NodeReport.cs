@@ -33,6 +33,8 @@ public sealed class NodeReport(
             Version = Version,
             ReplicationAddress = addresses.Replication,
             GuestAddress = addresses.Guest,
+            LinkAddresses = { addresses.Links ?? [] },
+            IsConfigured = pools.IsWithoutStorage || addresses.Links is not null,
             Instance = identity.Instance,
             BootId = BootId.Current,
             Started = identity.Started.ToTimestamp(),
@@ -71,6 +73,8 @@ public sealed class NodeReport(
             SnapshotBytes = p.Snapshots.UsedBytes,
             LacksSnapshotRoom = p.Snapshots.IsNearlyExhausted,
             Overcommitted = p.Snapshots.IsOvercommitted,
+            CapacityBytes = options.LimitsOf(p.Name).CapacityOf(p.TotalBytes),
+            MinFreeBytes = options.LimitsOf(p.Name).MinFreeOf(p.TotalBytes),
         }));
         return node;
     }

@@ -11,6 +11,7 @@ namespace Colo.Agent.Service;
 public sealed class StatusBroadcaster
 {
     private readonly ConcurrentDictionary<string, VolumeStatus> latest = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, TimeSpan> fastTimeouts = new(StringComparer.Ordinal);
     private readonly Lock guard = new();
     private readonly List<Watcher> watchers = [];
     private long removals;
@@ -26,12 +27,27 @@ public sealed class StatusBroadcaster
         }
     }
 
+    /// <summary>The volumes with a <see cref="FastFailover"/>.</summary>
+    public IReadOnlyCollection<string> FastVolumes => [.. fastTimeouts.Keys];
+
+    /// <summary>The shortest timeout of those volumes, or null.</summary>
+    public TimeSpan? FastTimeout => fastTimeouts.Min(volume => (TimeSpan?)volume.Value);
+
     public VolumeStatus? Latest(string uid) => latest.GetValueOrDefault(uid);
 
     /// <summary>The caller must not modify the status afterwards.</summary>
     public void Post(VolumeStatus status)
     {
         latest[status.Uid] = status;
+        if (FastFailover.TimeoutOf(status) is { } timeout)
+        {
+            fastTimeouts[status.Uid] = timeout;
+        }
+        else
+        {
+            fastTimeouts.TryRemove(status.Uid, out _);
+        }
+
         Notify(status.Uid);
     }
 
@@ -57,6 +73,7 @@ public sealed class StatusBroadcaster
         lock (guard)
         {
             removals++;
+            fastTimeouts.TryRemove(uid, out _);
             if (latest.TryRemove(uid, out _))
             {
                 Notify(uid);

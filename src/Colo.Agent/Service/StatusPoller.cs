@@ -9,14 +9,24 @@ public sealed class StatusPoller(IReplicaRegistry replicas, StatusBroadcaster br
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(250);
 
+    /// <summary>For volumes with a <see cref="FastFailover"/>, which waits until the secondary reports its primary as silent.</summary>
+    private static readonly TimeSpan FastInterval = TimeSpan.FromMilliseconds(50);
+
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         using PeriodicTimer timer = new(Interval);
-        while (await timer.WaitForNextTickAsync(stoppingToken))
+        for (TimeSpan sinceAll = Interval; await timer.WaitForNextTickAsync(stoppingToken); sinceAll += timer.Period)
         {
+            IReadOnlyCollection<string> fast = broadcaster.FastVolumes, due = sinceAll >= Interval ? [""] : fast;
+            sinceAll = sinceAll >= Interval ? TimeSpan.Zero : sinceAll;
             if (broadcaster.IsWatched)
             {
-                broadcaster.PostPolled(() => [.. Poll().Where(HasChanged)]);
+                broadcaster.PostPolled(() => [.. due.SelectMany(Poll).Where(HasChanged)]);
+            }
+
+            if ((fast.Count > 0 ? FastInterval : Interval) is var period && period != timer.Period)
+            {
+                timer.Period = period;
             }
         }
     }
@@ -40,11 +50,11 @@ public sealed class StatusPoller(IReplicaRegistry replicas, StatusBroadcaster br
     /// A replica that is just being closed, promoted or fenced may throw. The next poll sees the result. An unhandled exception here would
     /// stop the agent, and with it every guest's disk.
     /// </summary>
-    private IReadOnlyList<VolumeStatus> Poll()
+    private IReadOnlyList<VolumeStatus> Poll(string uid)
     {
         try
         {
-            return replicas.Status("");
+            return replicas.Status(uid);
         }
         catch (Exception e)
             when (e is ReplicationException or StaleTermException or VolumeFaultException or ObjectDisposedException or IOException)

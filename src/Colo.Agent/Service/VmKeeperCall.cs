@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using Colo.Agent.Network;
 using Colo.Agent.Volumes;
 using Colo.Contracts;
 using Colo.Linux;
@@ -15,7 +16,8 @@ internal static class VmKeeperCall
     /// </summary>
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);
 
-    public static async Task<VmReport> SendAsync(string socketDirectory, VmDirectories directories, VmOrder order, CancellationToken token)
+    public static async Task<VmReport> SendAsync(
+        string socketDirectory, VmDirectories directories, MemoryRelay relay, VmOrder order, CancellationToken token)
     {
         if (!VolumeRules.IsName(order.VmUid) || order.Token <= 0)
         {
@@ -35,8 +37,11 @@ internal static class VmKeeperCall
             VmDirectory directory = new(socketDirectory, order.VmUid, order.Token);
             directories.Prepare(directory, order.Disks);
             await PrivateFile.ConnectAsync(socket, directory.KeeperSocket, limit.Token);
+            relay.PrepareSender(directory, order);
             await KeeperMessage.SendAsync(socket, order, limit.Token);
-            return await KeeperMessage.ReceiveAsync(socket, VmReport.Parser, limit.Token);
+            VmReport report = await KeeperMessage.ReceiveAsync(socket, VmReport.Parser, limit.Token);
+            relay.PrepareReceiver(directory, report);
+            return report;
         }
         catch (Exception e) when (e is SocketException or IOException or UnauthorizedAccessException or OperationCanceledException)
         {

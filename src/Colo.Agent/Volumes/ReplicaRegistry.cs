@@ -152,8 +152,8 @@ public sealed class ReplicaRegistry(
     }
 
     public IReadOnlyList<VolumeStatus> Status(string uid) =>
-        uid.Length > 0 ? [Require(uid).Status()]
-        : [.. Replicas().Where(r => r.HasReplica).Select(r => r.Status()).OrderBy(s => s.Name, StringComparer.Ordinal)];
+        uid.Length > 0 ? [StatusOf(Require(uid))]
+        : [.. Replicas().Where(r => r.HasReplica).Select(StatusOf).OrderBy(s => s.Name, StringComparer.Ordinal)];
 
     /// <summary>Includes released replicas. Does no I/O.</summary>
     public IReadOnlyList<PoolCopy> Copies()
@@ -387,9 +387,16 @@ public sealed class ReplicaRegistry(
     private VolumeFaultException NotFound(string uid) =>
         new(VolumeFaultKind.NotFound, $"node {options.NodeName} has no replica of volume {uid}");
 
-    private VolumeStatus Post(Replica replica)
+    private VolumeStatus StatusOf(Replica replica)
     {
         VolumeStatus status = replica.Status();
+        status.DataBytes = probe.Spaces.GetValueOrDefault(status.Pool)?.DataBytesOf(status.Uid) ?? 0;
+        return status;
+    }
+
+    private VolumeStatus Post(Replica replica)
+    {
+        VolumeStatus status = StatusOf(replica);
         if (replica.HasReplica)
         {
             broadcaster.Post(status);

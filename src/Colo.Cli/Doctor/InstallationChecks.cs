@@ -1,5 +1,6 @@
 using System.Globalization;
 using Colo.Cli.Cluster;
+using Colo.Cli.Nodes;
 using Colo.Contracts;
 using k8s.Models;
 
@@ -151,9 +152,13 @@ internal sealed class InstallationChecks(Installation installation, PodAnswers a
         : Finding.Problem($"The CSIDriver {Claims.Driver} is missing, so pods cannot mount claims.", Reapply),
     ];
 
+    /// <summary>It has no result on a cluster without such a network.</summary>
+    public IEnumerable<Finding> ReplicationNetwork() => (installation.ColoNodes.OrNull ?? []).Where(node => node.Status.Online)
+        .SelectMany(node => NetworkFindings.Of(node.Status), (node, finding) => finding with { Node = node.Metadata.Name });
+
     public IEnumerable<Finding> EnoughNodes()
     {
-        const string Remedy = "Add, repair or uncordon a node. Check agent.nodeSelector and agent.tolerations.";
+        const string Remedy = "Add, repair or uncordon a node. Check storageNodeSelector, agent.nodeSelector and agent.tolerations.";
         int usable = installation.Published.Count(node =>
             node.Status is { Online: true, Cordoned: false, Excluded: false, Removed: false }
             && node.Status.Pools.Any(pool => pool.Fault is null));
@@ -163,6 +168,8 @@ internal sealed class InstallationChecks(Installation installation, PodAnswers a
             1 when installation.Published.Count(node => !node.Status.Removed) == 1 => Finding.Warning(
                 "There is one node, so only volumes with one copy work.", "Set the parameter replicas of the StorageClass to \"1\"."),
             < 2 => Finding.Problem($"A volume needs 2 nodes, but {usable} can take copies.", Remedy, $"{CalledAs.Command} nodes"),
+            2 when installation.Published.Count(node => !node.Status.WithoutStorage) == 2 && installation.Published.Count() > 2 =>
+                Finding.Ok("both storage nodes can take copies"),
             2 => Finding.Warning("Only 2 nodes can take copies, so none is left to rebuild a lost copy.", Remedy),
             _ => Finding.Ok($"{usable} can take copies"),
         };

@@ -49,8 +49,8 @@ internal sealed class NodeChecks(Installation installation, PodAnswers answers, 
     public IEnumerable<Finding> Pools()
     {
         RequireAgent();
-        return Status is { Online: true, Pools.Count: > 0 } status
-            ? status.Pools.Select(Pool)
+        return Status is { Online: true, WithoutStorage: true, Pools: [] } ? []
+            : Status is { Online: true, Pools.Count: > 0 } status ? status.Pools.Select(Pool)
             : throw new NotCheckedException("The operator has no report from the agent.", NotCheckedException.NeedsRepair);
     }
 
@@ -119,7 +119,9 @@ internal sealed class NodeChecks(Installation installation, PodAnswers answers, 
         {
             { Fault: { } fault } => Finding.Problem($"The pool {pool.Name} has failed: {fault}", "Mount, repair or replace its disk."),
             _ when pool.FreeBytes <= pool.TotalBytes / 100 => Finding.Problem($"The pool {pool.Name} is full.", MakeRoom, show),
-            _ when pool.FreeBytes < pool.TotalBytes / 100 * LowSpacePercent =>
+            _ when pool.IsBelowMinimum() =>
+                Finding.Warning($"The pool {pool.Name} is below its minimum of free space, so it gets no new copies.", MakeRoom, show),
+            { MinFreeBytes: null } when pool.FreeBytes < pool.TotalBytes / 100 * LowSpacePercent =>
                 Finding.Warning($"Less than {LowSpacePercent}% of the pool {pool.Name} is free.", MakeRoom, show),
             { RoomBytes: <= 0 } => Finding.Warning($"The pool {pool.Name} has no room for new copies.", MakeRoom, show),
             _ => Finding.Ok(pool.Name),

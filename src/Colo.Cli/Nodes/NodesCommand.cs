@@ -23,7 +23,14 @@ internal static class NodesCommand
     ];
 
     private static readonly TextColumn<Row>[] WideColumns =
-        [.. Columns, new("FREE", row => NodeOutput.Size(row.Pool.FreeBytes)), new("FAULT", row => row.Pool.Fault ?? "")];
+    [
+        .. Columns,
+        new("FREE", row => NodeOutput.Size(row.Pool.FreeBytes)),
+        new("MIN-FREE", row => row.Pool.MinFreeBytes is { } bytes ? NodeOutput.Size(bytes) : "-"),
+        new("RATIO", row => ((double?)row.Pool.CapacityBytes / row.Pool.TotalBytes ?? 1).ToString("0.##", CultureInfo.InvariantCulture)),
+        new("LINKS", row => Links(row.Node.Status.Network)),
+        new("FAULT", row => row.Pool.Fault ?? ""),
+    ];
 
     private sealed record Row(ColoNode Node, NodePool Pool);
 
@@ -50,6 +57,14 @@ internal static class NodesCommand
                     await Console.Error.WriteLineAsync(Printable.Of(
                         $"The pool {row.Pool.Name} of {row.Node.Metadata.Name} is overcommitted: it can run full before its volumes do"));
                 }
+
+                foreach (ColoNode node in nodes.Where(node => node.Status.Online))
+                {
+                    foreach (Finding fault in NetworkFindings.Of(node.Status).Where(finding => finding.Result == CheckResult.Problem))
+                    {
+                        await Console.Error.WriteLineAsync(Printable.Of($"{node.Metadata.Name}: {fault.Message}"));
+                    }
+                }
             }
 
             return ExitCode.Ok;
@@ -57,13 +72,18 @@ internal static class NodesCommand
         return command.OnCluster();
     }
 
+    private static string Links(NodeNetwork? network) =>
+        network is { Links: [_, ..] links } ? $"{links.Count(link => link.State == LinkState.Up)}/{links.Count}" : "-";
+
     private static string State(Row row) => row.Node.Status switch
     {
         { Removed: true } => "Removed",
         { Online: false } => "Offline",
         _ when row.Pool.Fault is not null => "Faulted",
+        { WithoutStorage: true } => "NoStorage",
         { Excluded: true } => "Excluded",
         { Cordoned: true } => "Cordoned",
+        _ when row.Pool.IsBelowMinimum() => "LowSpace",
         _ => "Ready",
     };
 }

@@ -1,6 +1,6 @@
 namespace Colo.Contracts;
 
-/// <summary>The pools and orphans of one node. crds/colo.dev_colonodes.yaml describes the fields.</summary>
+/// <summary>The pools, links and orphans of one node. crds/colo.dev_colonodes.yaml describes the fields.</summary>
 public sealed record ColoNode
 {
     public const string KindName = "ColoNode";
@@ -37,6 +37,11 @@ public sealed record ColoNodeStatus
 
     public bool Excluded { get; init; }
 
+    public bool WithoutStorage { get; init; }
+
+    /// <summary>Null without a replication network.</summary>
+    public NodeNetwork? Network { get; init; }
+
     public bool Removed { get; init; }
 
     public string Finalizer { get; init; } = "";
@@ -55,7 +60,19 @@ public sealed record ColoNodeStatus
 /// <param name="Copies">Includes orphans and copies that were set aside.</param>
 public sealed record NodePool(
     string Name, long TotalBytes, long FreeBytes, long RoomBytes, int Copies, string? Fault = null, long SnapshotBytes = 0,
-    bool Overcommitted = false);
+    bool Overcommitted = false)
+{
+    /// <summary>Null unless the pool is thin.</summary>
+    public long? CapacityBytes { get; init; }
+
+    public long? MinFreeBytes { get; init; }
+
+    public bool IsBelowMinimum() => FreeBytes < MinFreeBytes;
+}
+
+public sealed record NodeNetwork(string Selector, IReadOnlyList<string> Addresses, IReadOnlyList<NodeLink> Links, string? Fault = null);
+
+public sealed record NodeLink(string Node, string Interface, int Mtu, LinkState State);
 
 /// <summary>A copy whose UID is not the <see cref="ReplicatedVolume.DataUid"/> of any volume. Namespace and name may be empty.</summary>
 public sealed record Orphan(string Uid, string Namespace, string Name, string Pool, long SizeBytes, CopyState State);

@@ -29,6 +29,12 @@ public sealed class VmDirectory(string socketDirectory, string vmUid, long token
 
     public string KeeperSocket => Path.Combine(Root, KeeperSocketName);
 
+    /// <summary>
+    /// The keeper listens here while it waits for its agent to relay the memory, as the sender or the receiver. It writes one byte when
+    /// it has accepted. The sender's agent consumes the sender's byte. The receiver's byte confirms the whole way to the sender.
+    /// </summary>
+    public string MemorySocket => Path.Combine(Root, "memory.sock");
+
     public string KeeperState => Path.Combine(Root, "state.json");
 
     /// <summary>The only directory that QEMU needs. It has the monitor, the console, and links to the sockets of the disks.</summary>

@@ -130,7 +130,7 @@ public sealed record ProtectionSpec
 
     /// <summary>
     /// Time for which the secondary VM may be silent before the primary VM continues without it. The loss of the primary's node is decided
-    /// by the volumes, with their own spec.failover.
+    /// by the volumes, with their own spec.failover. Their heartbeatTimeout also applies to the secondary's node, if it is below 3s.
     /// </summary>
     [Bounds(Min = "1s", Max = "5m")]
     public Duration HeartbeatTimeout { get; init; } = Duration.FromSeconds(3);

@@ -8,6 +8,7 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     private readonly Lock guard = new();
     private readonly Dictionary<string, VolumeStatus> volumes = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> announcedAt = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, TimeSpan> fastTimeouts = new(StringComparer.Ordinal);
     private Dictionary<string, FrontStatus> fronts = new(StringComparer.Ordinal);
     private NodeStatus? status;
     private string? address;
@@ -17,6 +18,9 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     private DateTimeOffset? lastSeen;
     private bool answers;
     private bool stopping;
+
+    /// <summary>The stream is open, but its pulse is overdue. The agent then counts as silent for volumes with a fast failover.</summary>
+    private bool isLate;
     private long messageCount;
     private long bytes;
 
@@ -44,11 +48,23 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         }
     }
 
+    /// <summary>The shortest timeout of the volumes with a <see cref="FastFailover"/>, or null.</summary>
+    public TimeSpan? FastTimeout
+    {
+        get
+        {
+            lock (guard)
+            {
+                return fastTimeouts.Count > 0 ? fastTimeouts.Values.Min() : null;
+            }
+        }
+    }
+
     public ObservedAgent Look(string uid)
     {
         lock (guard)
         {
-            return answers
+            return answers && !(isLate && fastTimeouts.ContainsKey(uid))
                 ? new(node, TimeSpan.Zero, lastSeen, status, volumes.GetValueOrDefault(uid))
                 {
                     Front = fronts.GetValueOrDefault(uid), AnswersFor = time.GetElapsedTime(answersSince), Address = address,
@@ -117,6 +133,22 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
             lastSeen = time.GetUtcNow();
             answers = true;
             messageCount++;
+            SetLate(false);
+        }
+    }
+
+    public void SetLate(bool late)
+    {
+        lock (guard)
+        {
+            if (isLate != late)
+            {
+                isLate = late;
+                foreach (string uid in fastTimeouts.Keys)
+                {
+                    changed(new AgentChange(node, uid));
+                }
+            }
         }
     }
 
@@ -253,6 +285,12 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         else
         {
             volumes[uid] = now;
+        }
+
+        fastTimeouts.Remove(uid);
+        if (now is not null && FastFailover.TimeoutOf(now) is { } timeout)
+        {
+            fastTimeouts[uid] = timeout;
         }
 
         return before;

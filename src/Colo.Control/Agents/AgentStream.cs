@@ -13,6 +13,9 @@ internal sealed class AgentStream : IAsyncDisposable
     private const int MaxConcurrentPolls = 8;
     private static readonly TimeSpan PollSlotTimeout = TimeSpan.FromMilliseconds(100);
 
+    /// <summary>The wait for a pulse ends with a timer of its own. After a pause of this process, that leaves time to read it.</summary>
+    private static readonly TimeSpan LastChance = TimeSpan.FromMilliseconds(50);
+
     private readonly string node;
     private readonly AgentWatcherOptions options;
     private readonly TimeProvider time;
@@ -152,7 +155,8 @@ internal sealed class AgentStream : IAsyncDisposable
     private async Task<string> StreamAsync(CancellationToken token)
     {
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(token);
-        using AsyncServerStreamingCall<WatchEvent> call = Connection.Client.Watch(new WatchRequest(), cancellationToken: end.Token);
+        using AsyncServerStreamingCall<WatchEvent> call =
+            Connection.Client.Watch(new() { WantsPulse = true }, cancellationToken: end.Token);
         bool isOpen = false;
         while (true)
         {
@@ -212,7 +216,7 @@ internal sealed class AgentStream : IAsyncDisposable
                 state.Forget(change.RemovedUid);
                 break;
             default:
-                // An unknown event from a newer agent still counts as a heartbeat.
+                // This is a pulse, or an unknown event from a newer agent.
                 state.Receive();
                 break;
         }
@@ -222,7 +226,13 @@ internal sealed class AgentStream : IAsyncDisposable
     private async Task<bool> ArrivesAsync(Task message, CancellationToken token)
     {
         long start = time.GetTimestamp();
-        return await WithinAsync(message, options.IdleTimeout, token)
+        TimeSpan patience = state.FastTimeout is { } timeout ? FastFailover.LateAfter(timeout) - LastChance : TimeSpan.Zero;
+        if (patience > TimeSpan.Zero && !await WithinAsync(message, patience, token) && !await WithinAsync(message, LastChance, token))
+        {
+            state.SetLate(true);
+        }
+
+        return await WithinAsync(message, new(Math.Max(0, (options.IdleTimeout - patience).Ticks)), token)
             || (time.GetElapsedTime(start) > options.IdleTimeout + options.ReplyTimeout
                 && await WithinAsync(message, options.ReplyTimeout, token));
     }

@@ -4,7 +4,7 @@ public sealed record AgentWatcherOptions
 {
     public AgentTls? Tls { get; init; }
 
-    /// <summary>Timeout of an idle stream. Agents send a heartbeat every second. A hung agent is not detected sooner than this.</summary>
+    /// <summary>Timeout of an idle stream. Only a volume with a fast failover notices a hung agent sooner.</summary>
     public TimeSpan IdleTimeout { get; init; } = TimeSpan.FromSeconds(2.5);
 
     public TimeSpan PollInterval { get; init; } = TimeSpan.FromSeconds(1);

@@ -22,6 +22,7 @@ internal static class ReportDiff
             BytesOutOfSync = 0,
             UncheckpointedSeconds = 0,
             SnapshotsUsedBytes = 0,
+            DataBytes = 0,
             GuestConnections = 0,
             Epoch = 0,
             CheckpointSequence = 0,
@@ -47,6 +48,7 @@ internal static class ReportDiff
     {
         NodeStatus rest = new(report) { BufferMemoryBytes = 0, BufferMemoryReservedBytes = 0, FreeVolumes = 0 };
         rest.Fronts.Clear();
+        rest.LinkAddresses.Clear();
         rest.UnreachableVolumes.Clear();
         rest.GuestVolumes.Clear();
         rest.DeadMounts.Clear();
@@ -54,6 +56,7 @@ internal static class ReportDiff
         {
             (pool.FreeBytes, pool.TotalBytes, pool.ProvisionedBytes, pool.ProbeLatency) = (0, 0, 0, null);
             (pool.SnapshotBytes, pool.LacksSnapshotRoom, pool.Overcommitted) = (0, false, false);
+            (pool.CapacityBytes, pool.MinFreeBytes) = (0, 0);
         }
 
         return rest;

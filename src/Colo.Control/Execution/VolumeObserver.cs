@@ -281,10 +281,9 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         return timer.Elapsed((Timed.PoolSlow, node)) < Failover.ShortWait;
     }
 
-    /// <summary>As in placement, room is the smaller of the free and the unreserved space.</summary>
     private static long MaxSizeIn(PoolStatus pool, long sizeBytes) => Math.Min(
         pool.MaxFileBytes,
-        sizeBytes + Math.Clamp(Math.Min(pool.FreeBytes, pool.TotalBytes - pool.ProvisionedBytes), 0, VolumeRules.MaxSizeBytes));
+        sizeBytes + Math.Clamp(pool.RoomAfter(pool.ProvisionedBytes), 0, VolumeRules.MaxSizeBytes));
 
     private TimeSpan SinceCheckpoint(VolumeStatus status)
     {

@@ -2,11 +2,14 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <param name="FreeBytes">Space for new replicas: the smaller of free space and unreserved space.</param>
+/// <param name="FreeBytes">Space for new replicas, see <see cref="PoolStatus.RoomAfter"/>.</param>
 public sealed record PoolFacts(long FreeBytes, bool Healthy = true)
 {
     /// <summary>The limit of the pool's file system. A copy is one file.</summary>
     public long MaxFileBytes { get; init; } = long.MaxValue;
+
+    /// <summary>The free space above the minimum. The data of a moved copy must fit into it.</summary>
+    public long SpareBytes { get; init; } = long.MaxValue;
 }
 
 /// <summary>Placement's input for one node. A node that is not listed counts as removed.</summary>
@@ -30,6 +33,12 @@ public sealed record NodeFacts(string Name)
 
     /// <summary>The node gets no new replicas, and its replicas move away.</summary>
     public bool Excluded { get; init; }
+
+    /// <summary>It is excluded because it does not match the selector of the storage nodes.</summary>
+    public bool IsWithoutStorage { get; init; }
+
+    /// <summary>The data that a new copy of this volume would receive. Only known in a thin pool.</summary>
+    public long IncomingBytes { get; init; }
 
     /// <summary>It reports a copy of this volume that the record does not name. A new replica would replace that copy.</summary>
     public bool HasIgnoredCopy { get; init; }

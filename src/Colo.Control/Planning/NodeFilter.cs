@@ -54,7 +54,7 @@ internal sealed class NodeFilter
 
         if (node.Excluded)
         {
-            return "excluded from placement";
+            return node.IsWithoutStorage ? "not a storage node" : "excluded from placement";
         }
 
         if (node.HasIgnoredCopy)
@@ -90,6 +90,8 @@ internal sealed class NodeFilter
         return !pool.Healthy ? $"its storage pool '{spec.StoragePool}' fails its probe"
             : spec.Size.Bytes > pool.MaxFileBytes
                 ? $"the largest file of its storage pool '{spec.StoragePool}' is {new ByteQuantity(pool.MaxFileBytes >> 20 << 20)}"
+            : pool.SpareBytes < 0 ? $"its storage pool '{spec.StoragePool}' is below its minimum of free space"
+            : pool.SpareBytes < node.IncomingBytes ? $"the volume's data would fill its storage pool '{spec.StoragePool}'"
             : !node.HasRoomFor(spec) ? $"less than {new ByteQuantity(node.NeededBytes(spec))} left in storage pool '{spec.StoragePool}'"
             : null;
     }

@@ -117,6 +117,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public long SnapshotBytes { get; init; }
 
+    /// <summary>The space that its disk takes. 0 unless its pool is thin.</summary>
+    public long DataBytes { get; init; }
+
     /// <summary>Primary: the further peer of a move, or null.</summary>
     public MoveReport? Move { get; init; }
 
@@ -297,6 +300,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
             ? VolumeFill.Reverting(status.FillRevert, status.FillRound)
             : null,
         SnapshotBytes = Math.Clamp(status.SnapshotsUsedBytes, 0, VolumeRules.MaxSizeBytes),
+        DataBytes = Math.Clamp(status.DataBytes, 0, VolumeRules.MaxSizeBytes),
         HasSnapshots = status is { Snapshots: > 0, State: not ReplicaState.Faulted },
         FillReport = status.Fill,
         Move = status.Move,

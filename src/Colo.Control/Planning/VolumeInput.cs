@@ -111,6 +111,10 @@ public sealed record VolumeInput(
         ? SpecWithDiskSize with { Size = new(SpecWithDiskSize.Size.Bytes + bytes) }
         : SpecWithDiskSize;
 
+    /// <summary>For the placement of a moved or rebuilt copy. It replaces a former copy on that node.</summary>
+    internal NodeFacts WithIncomingData(NodeFacts node, VolumeRecord record) =>
+        node with { IncomingBytes = Math.Max(0, (Replica(record.Primary)?.DataBytes ?? 0) - (Replica(node.Name)?.DataBytes ?? 0)) };
+
     internal string FailoverCommand => Command("failover");
 
     internal string SwitchoverCommand => Command("switchover");

@@ -17,7 +17,7 @@ internal sealed class KeeperLink : IAsyncDisposable
     /// <summary>A VM that migrates is reconciled five times a second, unless the operator has lost the API server.</summary>
     private static readonly TimeSpan StaleAfter = TimeSpan.FromSeconds(2);
 
-    /// <summary>An IPv6 address, a key and nine ports take less than 200 bytes.</summary>
+    /// <summary>Two IPv6 addresses, a key and nine ports take less than 220 bytes.</summary>
     private const int MaxEndpointBytes = 256;
 
     private readonly IAgents agents;
@@ -33,11 +33,12 @@ internal sealed class KeeperLink : IAsyncDisposable
     private long? agentSilentSince;
     private long failedAt;
     private long sentAt;
+    private long agentAnsweredAt;
 
     public KeeperLink(IAgents agents, string node, VmOrder first, TimeProvider time, Action changed)
     {
         (this.agents, this.node, order, this.time, this.changed) = (agents, node, first, time, changed);
-        sentAt = time.GetTimestamp();
+        sentAt = agentAnsweredAt = time.GetTimestamp();
         running = Task.Run(RunAsync);
     }
 
@@ -64,7 +65,13 @@ internal sealed class KeeperLink : IAsyncDisposable
     {
         lock (guard)
         {
-            return new() { Report = report, SilentFor = Since(silentSince), AgentSilentFor = Since(agentSilentSince) };
+            return new()
+            {
+                Report = report,
+                SilentFor = Since(silentSince),
+                AgentSilentFor = Since(agentSilentSince),
+                SinceAgentAnswered = time.GetElapsedTime(agentAnsweredAt),
+            };
         }
     }
 
@@ -136,7 +143,7 @@ internal sealed class KeeperLink : IAsyncDisposable
             bool isNews = answer.Version != next.SeenVersion || silentSince is not null;
             lock (guard)
             {
-                (report, silentSince, agentSilentSince) = (answer, null, null);
+                (report, silentSince, agentSilentSince, agentAnsweredAt) = (answer, null, null, time.GetTimestamp());
             }
 
             if (isNews)
@@ -171,6 +178,7 @@ internal sealed class KeeperLink : IAsyncDisposable
             // The keeper gets its own time to answer after its agent is back.
             silentSince = agentAnswers && agentSilentSince is not null ? since : silentSince ?? since;
             agentSilentSince = agentAnswers ? null : agentSilentSince ?? since;
+            agentAnsweredAt = agentAnswers ? now : agentAnsweredAt;
         }
 
         if (isNews)

@@ -107,6 +107,9 @@ public abstract class PrimaryLink(PrimaryCache cache, long lengthBytes) : IAsync
     /// <summary>For a guest: the primary cuts the links of other groups, and waits for their requests. False if it did not.</summary>
     public virtual Task<bool> FenceAsync(GuestFence fence) => Task.FromResult(false);
 
+    /// <summary>Returns for how long the primary's machine has been silent, or null if the link cannot know. Call it regularly.</summary>
+    public virtual TimeSpan? ProbeSilence() => null;
+
     /// <summary>Fails the pending requests without waiting for the primary.</summary>
     public void End(string reason)
     {

@@ -23,6 +23,8 @@ public sealed class RemoteLink : PrimaryLink
     public override async Task<bool> FenceAsync(GuestFence fence) =>
         await device.CheckpointAsync(fence.Argument).AsTask().ConfigureAwait(ConfigureAwaitOptions.ForceYielding) == BlockStatus.Ok;
 
+    public override TimeSpan? ProbeSilence() => device.ProbeSilence();
+
     public override async ValueTask DisposeAsync()
     {
         await base.DisposeAsync();

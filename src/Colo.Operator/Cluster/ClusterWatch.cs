@@ -22,6 +22,7 @@ public sealed class ClusterWatch : IDisposable
     private readonly Informer<V1Lease> leases;
     private readonly ResourceClient<V1Lease> leaseClient;
     private readonly string leaseNamespace;
+    private readonly IReadOnlyDictionary<string, string> storageNodeLabels;
     private readonly ConcurrentDictionary<string, string> lastRenewals = new(StringComparer.Ordinal);
     private readonly Dictionary<string, Renewal> watchedRenewals = new(StringComparer.Ordinal);
     private readonly Informer<V1Node> nodes;
@@ -45,7 +46,7 @@ public sealed class ClusterWatch : IDisposable
         this.watcher = watcher;
         this.queue = queue;
         this.time = time;
-        renewals = new(time);
+        (renewals, storageNodeLabels) = (new(time), options.StorageNodeLabels);
         (leaseClient, leaseNamespace) = (new(api, ResourceTypes.Leases, time), options.Namespace);
         IReadOnlyList<string> namespaces = options.WatchNamespaces.Count == 0 ? [""] : options.WatchNamespaces;
         volumes = [.. namespaces.Select(ns =>
@@ -124,6 +125,11 @@ public sealed class ClusterWatch : IDisposable
     public IReadOnlyList<Resource<V1Node>> Nodes => nodes.List();
 
     public Resource<V1Node>? Node(string name) => nodes.Get(new("", name));
+
+    public bool IsStorageNode(V1Node node) => storageNodeLabels.All(label => node.GetLabel(label.Key) == label.Value);
+
+    /// <summary>The node gets no new copies or VMs, and those that it has move away.</summary>
+    public bool IsExcluded(V1Node node) => node.GetLabel(NodeInventory.ExcludedLabel) == "true" || !IsStorageNode(node);
 
     /// <summary>Counts the changes of Nodes that matter for placement.</summary>
     public long NodeChanges => Interlocked.Read(ref nodeChanges);

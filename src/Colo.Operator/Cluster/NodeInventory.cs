@@ -166,7 +166,8 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
             CanMove = agent.Status is not { CanMove: false },
             Schedulable = node?.IsDraining() != true,
             IsAvoided = node?.IsAvoided() == true,
-            Excluded = labels.GetValueOrDefault(ExcludedLabel) == "true",
+            Excluded = node is not null && cluster.IsExcluded(node),
+            IsWithoutStorage = node is not null && !cluster.IsStorageNode(node),
             FreeBufferMemoryBytes = agent.Status is { HasBufferMemoryBytes: true } status
                 ? status.BufferMemoryBytes - status.BufferMemoryReservedBytes
                 : null,
@@ -184,8 +185,9 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
     {
         long takenBytes = Math.Max(pool.ProvisionedBytes, volumes.Sum(v => v.SizeBytes))
             + volumes.Sum(v => Math.Clamp(promised.GetValueOrDefault(v.Uid) - v.SizeBytes, 0, VolumeRules.MaxSizeBytes));
-        return new(Math.Min(pool.FreeBytes, pool.TotalBytes - takenBytes), pool.Healthy)
+        return new(pool.RoomAfter(takenBytes), pool.Healthy)
         {
+            SpareBytes = pool.FreeBytes - pool.MinFreeBytes,
             MaxFileBytes = pool.MaxFileBytes > 0 ? pool.MaxFileBytes : long.MaxValue,
         };
     }

@@ -79,7 +79,7 @@ internal sealed partial class DrainController(
                 Orphans = [.. OrphansOn(node.Key.Name, owned)],
                 Snapshots = [.. held[node.Key.Name]],
                 IsDraining = node.Value.IsDraining(),
-                IsExcluded = node.Value.GetLabel(NodeInventory.ExcludedLabel) == "true",
+                IsExcluded = cluster.IsExcluded(node.Value),
                 IsDrainAllowed = node.Value.GetAnnotation(NodeInventory.AllowDrainAnnotation) == "true",
                 IsReady = node.Value.Status?.Conditions?.Any(c => c is { Type: "Ready", Status: "True" }) == true,
                 AgentAnswers = cluster.Agents.Describe(node.Key.Name).Answers,

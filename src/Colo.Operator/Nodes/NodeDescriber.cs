@@ -5,7 +5,7 @@ using Colo.Operator.Cluster;
 namespace Colo.Operator.Nodes;
 
 /// <summary>Builds the status of a ColoNode. An unreachable node keeps its last pools and orphans.</summary>
-internal sealed class NodeDescriber(ClusterWatch cluster, CopyLists lists, Orphans orphans, TimeProvider time)
+internal sealed class NodeDescriber(ClusterWatch cluster, CopyLists lists, Orphans orphans, NodeConfigurator settings, TimeProvider time)
 {
     /// <summary>A smaller change of the free space is not worth a write.</summary>
     private const double MinChangeRatio = 0.01;
@@ -30,6 +30,8 @@ internal sealed class NodeDescriber(ClusterWatch cluster, CopyLists lists, Orpha
             Online = agent.Answers,
             Cordoned = facts is { Schedulable: false },
             Excluded = facts is { Excluded: true },
+            WithoutStorage = facts is { IsWithoutStorage: true },
+            Network = agent.Answers ? settings.NetworkOf(node) : before.Network,
             Removed = RemovedNodes.IsUnregistered(cluster, node),
             Finalizer = VolumeFinalizers.OfNode(node),
             Pools = list.Copies is { } copies && agent.Status is { } report
@@ -50,11 +52,16 @@ internal sealed class NodeDescriber(ClusterWatch cluster, CopyLists lists, Orpha
             copies.Count(c => c.Pool == pool.Name),
             pool.Healthy ? null : Printable.Of(pool.Message, VolumeStatus.MaxTextLength),
             Math.Max(0, pool.SnapshotBytes),
-            pool.Overcommitted);
+            pool.Overcommitted)
+        {
+            CapacityBytes = pool.IsThin ? pool.CapacityBytes : null,
+            MinFreeBytes = pool.MinFreeBytes > 0 ? pool.MinFreeBytes : null,
+        };
         bool IsClose(long left, long right) => Math.Abs(left - right) <= now.TotalBytes * MinChangeRatio;
         return before.Pools.FirstOrDefault(old => (old.Name, old.Copies, old.Fault) == (now.Name, now.Copies, now.Fault)
             && IsClose(old.TotalBytes, now.TotalBytes) && IsClose(old.FreeBytes, now.FreeBytes) && IsClose(old.RoomBytes, now.RoomBytes)
-            && IsClose(old.SnapshotBytes, now.SnapshotBytes) && old.Overcommitted == now.Overcommitted)
+            && IsClose(old.SnapshotBytes, now.SnapshotBytes) && old.Overcommitted == now.Overcommitted
+            && (old.CapacityBytes, old.MinFreeBytes, old.IsBelowMinimum()) == (now.CapacityBytes, now.MinFreeBytes, now.IsBelowMinimum()))
             ?? now;
     }
 }

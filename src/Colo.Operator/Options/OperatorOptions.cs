@@ -46,6 +46,15 @@ public sealed class OperatorOptions : IProgramOptions
     [Option("TIME", "how long a deletion waits for a node that does not answer", Most = "720h")]
     public TimeSpan DeletionGrace { get; init; } = TimeSpan.FromMinutes(5);
 
+    [Option(
+        "KEY=VALUE",
+        "a label that a Node needs to hold copies (can be repeated). By default, all nodes hold copies",
+        Name = "storage-node-label")]
+    public Dictionary<string, string> StorageNodeLabels { get; init; } = new(StringComparer.Ordinal);
+
+    [Option("NETWORKS", $"the network for replication: {NetworkChoice.Allowed}. By default, the nodes' usual network")]
+    public string ReplicationNetwork { get; init; } = "";
+
     [Option("true|false", "also serve disks over TCP. All agents then need --guest-listen")]
     public bool GuestTcp { get; init; }
 
@@ -144,6 +153,11 @@ public sealed class OperatorOptions : IProgramOptions
                 && guests is { Scheme: "nbd" or "nbds", Port: > 0 } && GuestAddress.Count(c => c == '/') == 2))
         {
             yield return $"--guest-address: needs --guest-tcp, and nbd://HOST:PORT or nbds://HOST:PORT, not '{GuestAddress}'";
+        }
+
+        if (ReplicationNetwork.Length > 0 && NetworkChoice.Parse(ReplicationNetwork) is null)
+        {
+            yield return $"--replication-network: expected {NetworkChoice.Allowed}, not '{ReplicationNetwork}'";
         }
 
         if (FreePodsOfLostNodes && !Csi)

@@ -145,7 +145,7 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
         objects.Secrets.FindAsync(new(key.Namespace, name), token);
 
     public bool AcceptsVms(string node) => watch.Cluster.Node(node)?.Value is not { } found
-        || !(found.IsDraining() || found.GetLabel(NodeInventory.ExcludedLabel) == "true");
+        || !(found.IsDraining() || watch.Cluster.IsExcluded(found));
 
     public bool CanHandOver(string node) => watch.Cluster.Agents.Describe(node).Status is not { CanHandOver: false };
 

@@ -1,5 +1,6 @@
 using System.Text.Json.Serialization;
 using Colo.Contracts;
+using Wire = Google.Protobuf.WellKnownTypes;
 
 namespace Colo.Replication;
 
@@ -39,8 +40,13 @@ public sealed record ReplicaSpec(
     [JsonIgnore]
     public ReplicaBuffer WantedBuffer => new(Settings.Buffer.Medium, Settings.Buffer.SizeLimit.Bytes, Settings.Buffer.OnFull);
 
+    /// <inheritdoc cref="FastFailover.TimeoutOf(FailoverSpec, RecoveryPoint)"/>
+    [JsonIgnore]
+    public TimeSpan? FastTimeout => FastFailover.TimeoutOf(Settings.Failover, RecoveryPoint);
+
     public void Fill(VolumeStatus status)
     {
+        status.FastTimeout = FastTimeout is { } timeout ? Wire.Duration.FromTimeSpan(timeout) : null;
         status.Name = Name;
         status.Namespace = Namespace;
         status.Role = Role;

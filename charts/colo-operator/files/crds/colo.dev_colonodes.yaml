@@ -22,7 +22,7 @@ spec:
     - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
     schema:
       openAPIV3Schema:
-        description: The pools and orphans of a node, for `kubectl colo`. The operator writes one for each agent. It needs no backup.
+        description: The pools, links and orphans of a node, for `kubectl colo`. The operator writes one for each agent. It needs no backup.
         type: object
         properties:
           request:
@@ -44,7 +44,30 @@ spec:
               leader: {type: string, description: Random ID of the operator process that wrote this status.}
               online: {type: boolean, description: True if the operator reaches the agent.}
               cordoned: {type: boolean, description: True if the Node is unschedulable.}
-              excluded: {type: boolean, description: True if the Node has the label colo.dev/excluded=true.}
+              excluded: {type: boolean, description: True if the Node has the label colo.dev/excluded=true or is no storage node.}
+              withoutStorage: {type: boolean, description: True if the Node does not match the chart's storageNodeSelector.}
+              network:
+                description: The replication network. Absent if the node was given none.
+                type: object
+                required: [selector, addresses, links]
+                properties:
+                  selector: {type: string, description: The subnets and interfaces that the chart or the Node's annotation names.}
+                  addresses: {type: array, items: {type: string}, description: The node's addresses in that network.}
+                  fault: {type: string, description: The reason why the node cannot use that network.}
+                  links:
+                    description: The links to the running agents that share a subnet with this node.
+                    type: array
+                    items:
+                      type: object
+                      required: [node, interface, mtu, state]
+                      properties:
+                        node: {type: string, description: Name of the other node.}
+                        interface: {type: string, description: The interface of this node.}
+                        mtu: {type: integer, format: int32, description: Size of the largest probes.}
+                        state:
+                          description: Only a link that is Up carries data.
+                          type: string
+                          enum: [Testing, Up, NoAnswer, DropsLargePackets]
               removed: {type: boolean, description: True if the Node was deleted.}
               finalizer: {type: string, description: The finalizer of the volumes that were given a copy on this node.}
               incomplete: {type: string, description: The reason why the list of orphans may be incomplete or outdated.}
@@ -58,7 +81,9 @@ spec:
                     name: {type: string, description: Name of the pool.}
                     totalBytes: {type: integer, format: int64, description: Size of the filesystem.}
                     freeBytes: {type: integer, format: int64, description: Free space of the filesystem.}
-                    roomBytes: {type: integer, format: int64, description: Free space that is not promised to a copy or kept for snapshots.}
+                    roomBytes: {type: integer, format: int64, description: Sum of the sizes that new copies may get.}
+                    capacityBytes: {type: integer, format: int64, description: Size of a thin pool times its ratio of overcommitment.}
+                    minFreeBytes: {type: integer, format: int64, description: Free space below which the pool gets no new copy.}
                     snapshotBytes: {type: integer, format: int64, description: Space that snapshots take.}
                     overcommitted: {type: boolean, description: The reserved space would not fit even without snapshots.}
                     copies: {type: integer, format: int32, description: Number of all copies in the pool.}

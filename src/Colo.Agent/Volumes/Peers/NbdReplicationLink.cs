@@ -53,6 +53,9 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
         }
     }
 
+    /// <summary>Only an agent is known to accept the heartbeats.</summary>
+    public void LimitSilence(TimeSpan? limit) => device.LimitSilence(connectWithSuffix is null ? null : limit);
+
     public Task<string> Lost => lost.Task;
 
     public string? CheckpointFailure => checkpointFailure;

@@ -8,12 +8,9 @@ namespace Colo.Agent.Volumes;
 /// <param name="Plain">The same disk under the plain name, if there is one.</param>
 public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExport? Lineage) : ISecondaryExports
 {
-    /// <summary>Twice the interval of the keepalive probes, and less than the default heartbeat timeout.</summary>
-    private static readonly TimeSpan SilentAfter = TimeSpan.FromSeconds(2);
-
     public string Name => Target.Name;
 
-    public bool IsPrimarySilent => Target.SilentFor >= SilentAfter;
+    public TimeSpan PrimarySilentFor => Target.SilentFor;
 
     public NbdExport? Checksums { get; init; }
 

@@ -57,7 +57,11 @@ internal sealed record Relocation(string? Target, string Reason)
             return input.Replica(node!) is { IsAvailable: true } ? new(node, cause) : Refused($"{node} is unknown or unavailable");
         }
 
-        NodeFacts[] nodes = [.. input.Candidates.Where(n => node is null ? !record.Names(n.Name) : n.Name == node)];
+        NodeFacts[] nodes =
+        [
+            .. input.Candidates.Where(n => node is null ? !record.Names(n.Name) : n.Name == node)
+                .Select(n => input.WithIncomingData(n, record)),
+        ];
         try
         {
             return nodes.Length == 0

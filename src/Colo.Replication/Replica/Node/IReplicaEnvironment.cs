@@ -121,4 +121,9 @@ public interface ISecondaryConnection : IReplicationLink
     string PeerGeneration { get; }
 
     IReadOnlyList<long> Latencies { get; }
+
+    /// <summary>The link is lost if the peer's machine is silent for this long. Null leaves that to the ordinary timers.</summary>
+    void LimitSilence(TimeSpan? limit)
+    {
+    }
 }

@@ -39,8 +39,8 @@ public interface ISecondaryExports
 {
     string Name { get; }
 
-    /// <summary>A primary is connected, but its machine has stopped answering.</summary>
-    bool IsPrimarySilent { get; }
+    /// <summary>The time since the last packet of a connected primary's machine. Zero without a connection.</summary>
+    TimeSpan PrimarySilentFor { get; }
 
     /// <summary>Ends the connections. The primary may connect again.</summary>
     Task DisconnectAsync();

@@ -9,6 +9,7 @@ internal sealed class ConnectionStatus
     private readonly long[] former = new long[LatencyBuckets.Count];
     private ISecondaryConnection? current;
     private string failure = "";
+    private TimeSpan? silenceLimit;
 
     public bool IsUp
     {
@@ -53,6 +54,17 @@ internal sealed class ConnectionStatus
         {
             Add(former, current);
             (current, failure) = (link, "");
+            link.LimitSilence(silenceLimit);
+        }
+    }
+
+    /// <inheritdoc cref="ISecondaryConnection.LimitSilence"/>
+    public void LimitSilence(TimeSpan? limit)
+    {
+        lock (guard)
+        {
+            silenceLimit = limit;
+            current?.LimitSilence(limit);
         }
     }
 

@@ -212,8 +212,11 @@ public sealed partial class PrimaryRole
 
     public Task DetachAsync(CancellationToken token) => MapFaultsAsync(async () => await replica.DetachSecondaryAsync(term, token));
 
-    public void Apply(ReplicaSpec spec) =>
+    public void Apply(ReplicaSpec spec)
+    {
         (replica.ResyncSettings, replica.WantsSingleCopy) = (spec.Settings.Resync, spec.Settings.Replicas == 1);
+        link.LimitSilence(spec.FastTimeout);
+    }
 
     /// <summary>An empty ID selects the running verify, or starts a new one. A rate of 0 means no limit.</summary>
     public Task StartVerifyAsync(string id, long bytesPerSecond)

@@ -9,6 +9,9 @@ namespace Colo.Replication;
 /// <summary>Owns the <see cref="SecondaryReplica"/>, its disk and its exports, until it is closed or promoted.</summary>
 public sealed class SecondaryRole
 {
+    /// <summary>Twice the interval of the keepalive probes, and less than the default heartbeat timeout.</summary>
+    private static readonly TimeSpan SilentAfter = TimeSpan.FromSeconds(2);
+
     /// <summary>Shorter than the 5 seconds that the control plane allows for the deletion of a leftover.</summary>
     private static readonly TimeSpan RestoreWait = TimeSpan.FromSeconds(3);
 
@@ -88,9 +91,12 @@ public sealed class SecondaryRole
     internal CheckpointAge? CheckpointAge =>
         new CheckpointAge(replica.Epoch, (int)replica.UncheckpointedFor.TotalSeconds) is { Seconds: > 0 } age ? age : null;
 
+    private bool IsPrimarySilent =>
+        exports?.PrimarySilentFor >= (metadata.Current.Spec.FastTimeout is { } timeout ? FastFailover.SilentAfter(timeout) : SilentAfter);
+
     internal void ObservePrimary()
     {
-        if (IsConnected && exports is { IsPrimarySilent: false })
+        if (IsConnected && exports is not null && !IsPrimarySilent)
         {
             replica.NotePrimaryAlive();
         }
@@ -290,7 +296,7 @@ public sealed class SecondaryRole
             _ => ReplicaState.Done,
         };
         status.Connected = IsConnected;
-        status.PrimarySilent = exports is { IsPrimarySilent: true };
+        status.PrimarySilent = IsPrimarySilent;
         status.MayMissWrites = lineage.Record.MayBeIncomplete;
         status.InterruptedFlush = lineage.Record.HasInterruptedFlush;
         status.HoldsOlder = replica.HoldsOlder;

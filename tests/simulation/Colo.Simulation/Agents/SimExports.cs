@@ -24,7 +24,7 @@ internal sealed class SimExports(AgentParts parts) : IReplicationExports
     {
         public string Name => exports.Name;
 
-        public bool IsPrimarySilent => exports.IsPrimarySilent;
+        public TimeSpan PrimarySilentFor => exports.PrimarySilentFor;
 
         public Task DisconnectAsync() => exports.DisconnectAsync();
 

@@ -1,0 +1,50 @@
+using System.Net;
+using System.Net.Sockets;
+using Colo.Linux;
+
+namespace Colo.Agent.Network;
+
+/// <summary>
+/// The two routing tables of this agent. Probes always take the link. Data takes it only while its table has the route. The tables
+/// are numbered after the link port.
+/// </summary>
+/// <remarks>All methods throw an <see cref="IOException"/> if the kernel refuses.</remarks>
+internal sealed class LinkRoutes(AddressFamily family, int replicationPort, int linkPort)
+{
+    private readonly RoutingTable data = new(linkPort, family);
+    private readonly RoutingTable probes = new(linkPort + 1, family);
+
+    public void AddRules()
+    {
+        probes.Select(ProtocolType.Udp, linkPort);
+        data.Select(ProtocolType.Tcp, linkPort);
+        data.Select(ProtocolType.Tcp, replicationPort);
+    }
+
+    public void Set(HostRoute route, bool carriesData)
+    {
+        // This comes first, because the kernel refuses a route through an interface that is down.
+        if (!carriesData)
+        {
+            data.Remove(route.Host);
+        }
+
+        probes.Set(route);
+        if (carriesData)
+        {
+            data.Set(route);
+        }
+    }
+
+    public void Remove(IPAddress host)
+    {
+        data.Remove(host);
+        probes.Remove(host);
+    }
+
+    public void Clear()
+    {
+        data.Clear();
+        probes.Clear();
+    }
+}

@@ -1,0 +1,89 @@
+using System.Net;
+using System.Net.Sockets;
+
+namespace Colo.Agent.Network;
+
+internal enum ProbeKind : byte
+{
+    Small = 1,
+    FullSize = 2,
+    SmallAnswer = 3,
+    FullSizeAnswer = 4,
+}
+
+/// <summary>The UDP socket for probes. A datagram is its <see cref="ProbeKind"/>, and for a full-size probe zeroes up to the MTU.</summary>
+internal sealed class ProbeSocket : IDisposable
+{
+    /// <summary>The largest IP packet.</summary>
+    private const int MaxPacketBytes = ushort.MaxValue;
+
+    /// <summary>The headers of IP and UDP.</summary>
+    private const int Ipv4HeaderBytes = 28, Ipv6HeaderBytes = 48;
+
+    /// <summary>IP_MTU_DISCOVER and IPV6_MTU_DISCOVER. IP_PMTUDISC_PROBE forbids fragments, and ignores what routers have reported.</summary>
+    private const int Ipv4Discovery = 10, Ipv6Discovery = 23, ProbeDiscovery = 3;
+
+    /// <summary>SO_PRIORITY. The highest value that needs no privilege lets a probe pass the data in the node's queue.</summary>
+    private const int SolSocket = 1, SoPriority = 12, InteractivePriority = 6;
+
+    private readonly Socket socket;
+    private readonly IPEndPoint local;
+    private readonly byte[] outgoing = new byte[MaxPacketBytes];
+    private readonly byte[] incoming = new byte[1];
+
+    /// <exception cref="SocketException">The port is taken.</exception>
+    public ProbeSocket(IPEndPoint local)
+    {
+        this.local = local;
+        socket = new(local.AddressFamily, SocketType.Dgram, ProtocolType.Udp) { Blocking = false };
+        try
+        {
+            SocketOptionLevel level = IsIpv4 ? SocketOptionLevel.IP : SocketOptionLevel.IPv6;
+            socket.SetSocketOption(level, SocketOptionName.PacketInformation, true);
+            socket.SetRawSocketOption((int)level, IsIpv4 ? Ipv4Discovery : Ipv6Discovery, BitConverter.GetBytes(ProbeDiscovery));
+            socket.SetRawSocketOption(SolSocket, SoPriority, BitConverter.GetBytes(InteractivePriority));
+            socket.Bind(local);
+        }
+        catch
+        {
+            socket.Dispose();
+            throw;
+        }
+    }
+
+    private bool IsIpv4 => local.AddressFamily == AddressFamily.InterNetwork;
+
+    public void Send(ProbeKind kind, PeerLink link)
+    {
+        outgoing[0] = (byte)kind;
+        int length = kind == ProbeKind.FullSize ? Math.Min(link.Mtu, MaxPacketBytes) - (IsIpv4 ? Ipv4HeaderBytes : Ipv6HeaderBytes) : 1;
+        try
+        {
+            socket.SendTo(outgoing.AsSpan(0, Math.Max(1, length)), new IPEndPoint(link.Route.Host, local.Port));
+        }
+        catch (SocketException)
+        {
+            // The probe counts as lost.
+        }
+    }
+
+    /// <summary>Null if nothing has arrived within the timeout.</summary>
+    public (ProbeKind Kind, IPAddress Sender, int InterfaceIndex)? Receive(TimeSpan timeout)
+    {
+        (SocketFlags flags, EndPoint sender) = (SocketFlags.None, local);
+        try
+        {
+            return socket.Poll(timeout, SelectMode.SelectRead)
+                && socket.ReceiveMessageFrom(incoming, ref flags, ref sender, out IPPacketInformation packet) > 0
+                    ? ((ProbeKind)incoming[0], ((IPEndPoint)sender).Address, packet.Interface)
+                    : null;
+        }
+        catch (SocketException)
+        {
+            // The datagram had a wrong checksum.
+            return null;
+        }
+    }
+
+    public void Dispose() => socket.Dispose();
+}

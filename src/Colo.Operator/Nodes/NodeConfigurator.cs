@@ -1,0 +1,112 @@
+using System.Collections.Concurrent;
+using System.Net;
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Kubernetes;
+using Colo.Operator.Cluster;
+using Colo.Operator.Options;
+using Grpc.Core;
+using k8s.Models;
+
+namespace Colo.Operator.Nodes;
+
+/// <summary>Sends each agent its <see cref="NodeSettings"/>, unless the defaults apply, and keeps its answer.</summary>
+internal sealed class NodeConfigurator(ClusterWatch cluster, OperatorOptions options, TimeProvider time) : IControllerSource, IReconciler
+{
+    /// <summary>
+    /// Annotation on a Node. It replaces the chart's value replicationNetwork for this node. Set it to <c>none</c> for the usual network.
+    /// </summary>
+    public const string NetworkAnnotation = "colo.dev/replication-network";
+
+    private const int Workers = 8;
+
+    /// <summary>A longer value is invalid anyway.</summary>
+    private const int MaxChoiceLength = 400;
+
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(3);
+
+    private readonly ConcurrentDictionary<string, NodeNetwork> networks = new(StringComparer.Ordinal);
+
+    public IEnumerable<ControllerDefinition> DefineControllers() =>
+    [
+        new("nodesettings", this)
+        {
+            Workers = Workers,
+            Watches = [KeySources.Every(Interval, time, () => cluster.Agents.Nodes.Select(node => new ObjectKey("", node)))],
+            Synced = cluster.Heard,
+        },
+    ];
+
+    /// <summary>The last answer of the node's agent. Null if it has no replication network, or has not answered yet.</summary>
+    public NodeNetwork? NetworkOf(string node) => ChoiceOf(node).Length > 0 ? networks.GetValueOrDefault(node) : null;
+
+    public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
+    {
+        AgentNode agent = cluster.Agents.Describe(key.Name);
+        NodeSettings settings = new()
+        {
+            IsWithoutStorage = cluster.Node(key.Name) is { } node && !cluster.IsStorageNode(node.Value),
+            ReplicationNetwork = ChoiceOf(key.Name),
+        };
+        if (agent is { Answers: true, Status: { } status } && (status.IsConfigured || !settings.Equals(new NodeSettings())))
+        {
+            settings.Peers.AddRange(settings.ReplicationNetwork.Length > 0 ? Peers().Where(peer => peer.Node != key.Name) : []);
+            if (await TryConfigureAsync(key.Name, settings, token) is { } report)
+            {
+                networks[key.Name] = Describe(settings, status, report);
+            }
+        }
+
+        return ReconcileResult.Done;
+    }
+
+    private string ChoiceOf(string node) =>
+        (cluster.Node(node)?.Value.GetAnnotation(NetworkAnnotation)?.Trim() is { Length: > 0 } own ? own : options.ReplicationNetwork)
+        is not NetworkChoice.None and var choice ? Printable.Of(choice, MaxChoiceLength) : "";
+
+    /// <summary>An address that two agents claim gets no route. So no agent can draw the packets for another node to itself.</summary>
+    private IEnumerable<LinkPeer> Peers() => cluster.Agents.Nodes.Select(cluster.Agents.Describe)
+        .GroupBy(agent => IPEndPoint.TryParse(agent.Status?.ReplicationAddress ?? "", out IPEndPoint? at) ? at.Address : null)
+        .Where(claims => claims.Key is not null && claims.Count() == 1 && AddressesOf(claims.Single().Status!).Length > 0)
+        .SelectMany(claims => claims, (claims, agent) => new LinkPeer
+        {
+            Node = agent.Node,
+            Address = claims.Key!.ToString(),
+            LinkAddresses = { AddressesOf(agent.Status!) },
+            IsOffline = !agent.Answers,
+        });
+
+    private async Task<NetworkReport?> TryConfigureAsync(string node, NodeSettings settings, CancellationToken token)
+    {
+        try
+        {
+            return await cluster.Agents.Client(node).Setup.ConfigureAsync(
+                settings, deadline: (time.GetUtcNow() + Interval).UtcDateTime, cancellationToken: token);
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.Unimplemented)
+        {
+            return new() { Fault = "its agent is too old for a replication network. Upgrade it" };
+        }
+        catch (Exception e) when (e is RpcException or ObjectDisposedException)
+        {
+            // The agent keeps its settings, and the next round retries.
+            return null;
+        }
+    }
+
+    /// <summary>Agents are not trusted, so only a report about a known peer counts.</summary>
+    private static NodeNetwork Describe(NodeSettings settings, NodeStatus status, NetworkReport report) => new(
+        settings.ReplicationNetwork,
+        AddressesOf(status),
+        [
+            .. report.Links.IntersectBy(settings.Peers.Select(peer => peer.Node), link => link.Node, StringComparer.Ordinal)
+                .OrderBy(link => link.Node, StringComparer.Ordinal)
+                .Select(link => new NodeLink(
+                    link.Node, Printable.Of(link.Interface, NetworkChoice.MaxInterfaceLength), link.Mtu,
+                    Enum.IsDefined(link.State) ? link.State : LinkState.Testing)),
+        ],
+        report.Fault.Length > 0 ? Printable.Of(report.Fault, VolumeStatus.MaxTextLength) : null);
+
+    private static string[] AddressesOf(NodeStatus status) =>
+        [.. status.LinkAddresses.Take(NetworkChoice.MaxAddresses).Select(text => LinkAddress.Parse(text)?.ToString()).OfType<string>()];
+}
