@@ -10,7 +10,7 @@
 #   DOCS_BASE=/colo/          docs: the path under which the site is served
 #   FUZZ_SECONDS=60           fuzz
 #   ROUNDS=20 SEED=7          chaos
-#   STACKED='--cases 0 2'     pauses, deaths, lossy: arguments
+#   STACKED='--cases 0 2'     pauses, deaths, lossy, load: arguments
 #   FROM=COMMIT               upgrade, e2e: the older version (upgrade: default is each release)
 #   SCENARIO='*drained*'      e2e, e2e-stacked: only these scenarios
 #   KUBEVIRT=FOLDER           e2e-kubevirt: KubeVirt's manifest and image archives (docs/kubevirt.md)
@@ -38,7 +38,7 @@ ROUNDS ?= 20
 SEED ?=
 # Each takes less than an hour on two cores.
 PARTS ?= rare large faults seeds upgrade kubevirt e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-stacked e2e-machine cgroup2 \
-	vm migration kvm memory stages powercut fuzz chaos pauses deaths lossy \
+	vm migration kvm memory stages powercut fuzz chaos pauses deaths lossy load \
 	simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable
 
 SIMULATOR = tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation
@@ -130,7 +130,8 @@ e2e-vms: ## The scenarios of e2e with protected VMs
 
 # A second dead node would cost etcd its quorum.
 ONE_NODE_LOST = *.NodeLossTests.* *Network_of_the_primary_cut *drained_and_then_switched_off *Deleted_while_its_secondary_is_dead \
-	*_whose_node_is_killed* *Claim_whose_primary_is_killed* *_loses_its_network *_loses_only_the_cluster_network *_loses_its_node
+	*_whose_node_is_killed* *Claim_whose_primary_is_killed* *_loses_its_network *_loses_only_the_cluster_network *_loses_its_node \
+	*.TwoServerTests.*
 
 .PHONY: e2e-stacked
 e2e-stacked: ## The scenarios of e2e that lose one node, which also runs etcd and an API server
@@ -209,7 +210,7 @@ chaos: deps build ## Kill, freeze and isolate real processes under load (root)
 	@COLO_KILL_ROUNDS=$(ROUNDS) COLO_SEED=$(SEED) tests/integration/Colo.EndToEnd.Tests/bin/$(CONFIGURATION)/net10.0/Colo.EndToEnd.Tests \
 		-noColor -noLogo -class '*SigkillRoundsTests'
 
-.PHONY: pauses deaths lossy
+.PHONY: pauses deaths lossy load
 pauses: deps build ## Measure the pause when a node dies with its etcd member and API server (root)
 	@$(STACKED_CLUSTER) pauses $(STACKED)
 
@@ -218,6 +219,10 @@ deaths: deps build ## Kill a random node of that cluster 30 times under writers 
 
 lossy: deps build ## Run that cluster for 10 minutes with packet loss and slow API servers (root)
 	@$(STACKED_CLUSTER) lossy $(STACKED)
+
+load: deps build ## Run the benchmark's jobs on that cluster for 10 minutes, and count needless failovers (root)
+	@eng/deps.sh bench
+	@$(STACKED_CLUSTER) load $(STACKED)
 
 memory: build ## Use claims on an emulated node: without free memory, and on an old kernel (root)
 	@eng/deps.sh memory

@@ -6,6 +6,7 @@
 #   destroy      cuts its power and removes its disk
 #   cut          disconnects its networks; its processes keep running
 #   cut-cluster  likewise, but the network of the VMs stays connected
+#   cut-link     disconnects only the direct link of node1 or node2. The other end keeps its carrier
 #   freeze       stops all its processes; its connections stay open
 #   heal         undoes a cut and a freeze
 #   sh COMMAND   runs a command on the node
@@ -19,7 +20,7 @@
 . "$here/machine.sh"
 verb=$1 node=$2 ip=$(node_ip "$2")
 shift 2
-readonly cable=$cluster-${node#node} lan_cable=$cluster-l${node#node} ns=$cluster-$node folder=$state/nodes/$node
+readonly cable=$cluster-${node#node} lan_cable=$cluster-l${node#node} link_cable=$cluster-d${node#node} ns=$cluster-$node folder=$state/nodes/$node
 readonly disk=$folder/disk ip6=$network6:1${node#node} pod_range6=$pods6:${node#node}::/64
 
 boot() {
@@ -29,6 +30,7 @@ boot() {
   if is_machine; then boot_machine; return; fi
   make_cable
   make_lan_cable
+  ! has_link || make_link_cable
   [[ -d $disk ]] || make_disk
   mkdir -p "$folder/root"
   ln -f "$state"/images/*.tar "$disk/var/lib/colo-images/"
@@ -91,7 +93,20 @@ address add $lan.10${node#node}/24 dev $node_lan_bridge
 COMMANDS
 }
 
-set_cables() { printf "link set %s $1\n" "$cable" "$lan_cable" | in_switch ip -batch -; }   # up|down
+has_link() { [[ $node == node[12] ]] && ! is_machine; }
+
+make_link_cable() {
+  in_switch ip link delete "$link_cable" 2>/dev/null || true
+  in_switch ip link add "$link_cable" mtu "$link_mtu" master "$link_bridge" up type veth \
+    peer name eth2 mtu "$link_mtu" address "02:66:00:00:01:0${node#node}" netns "$ns"
+  printf '%s\n' "address add $link.${node#node}/24 dev eth2" "link set eth2 up" | nsenter --net="/run/netns/$ns" -- ip -batch -
+}
+
+set_cables() {   # up|down
+  local all=("$cable" "$lan_cable")
+  ! has_link || all+=("$link_cable")
+  printf "link set %s $1\n" "${all[@]}" | in_switch ip -batch -
+}
 
 # /etc and /var survive a power loss. /usr is this machine's, mounted read-only.
 make_disk() {
@@ -181,6 +196,8 @@ cut_() { set_cables down; }
 
 cut-cluster() { in_switch ip link set "$cable" down; }
 
+cut-link() { in_switch ip link set "$link_cable" down; }
+
 freeze() {
   cgroup_freeze "$node"
   poll 20 "$node frozen" cgroup_is_frozen "$node"
@@ -200,7 +217,7 @@ pids() {
 }
 
 case $verb in
-  boot | emulate | destroy | cut-cluster | freeze | heal) "$verb"; log "$node: $verb" ;;
+  boot | emulate | destroy | cut-cluster | cut-link | freeze | heal) "$verb"; log "$node: $verb" ;;
   kill | cut) "${verb}_"; log "$node: $verb" ;;
   sh) if is_machine; then in_machine "$@"; else in_node "$node" "$@"; fi ;;
   pids) pids "$1" ;;

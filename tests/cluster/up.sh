@@ -25,6 +25,7 @@ make_switch() {
   in_switch ip address add "$switch_ip/24" dev "$bridge"
   in_switch ip link set "$bridge" up
   in_switch ip link add "$lan_bridge" address 02:77:00:00:00:01 up type bridge forward_delay 0
+  in_switch ip link add "$link_bridge" mtu "$link_mtu" up type bridge forward_delay 0
   in_switch ip address add "$lan.1/24" dev "$lan_bridge"
   # It routes between the nodes' pod networks, too.
   in_switch sysctl -qw net.ipv4.ip_forward=1 net.ipv4.conf.all.send_redirects=0 "net.ipv4.conf.$bridge.send_redirects=0"

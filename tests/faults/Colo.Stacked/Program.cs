@@ -35,9 +35,12 @@ Command lossy = new("lossy", "Drops packets and delays the API servers under wri
 lossy.SetAction((given, _) => RunAsync(given, cluster => new LossyRun(cluster).RunAsync(
     given.GetValue(minutes), given.GetValue(loss), Seconds(given, delay))));
 
+Command load = new("load", "Runs the benchmark's jobs on volumes with short timeouts, and counts needless failovers.") { minutes };
+load.SetAction((given, _) => RunAsync(given, cluster => new LoadRun(cluster).RunAsync(given.GetValue(minutes))));
+
 RootCommand root = new("Runs three nodes that each have an etcd member, an API server and an agent. Needs root.")
 {
-    operatorFrom, agentsFrom, pauses, deaths, lossy,
+    operatorFrom, agentsFrom, pauses, deaths, lossy, load,
 };
 ParseResult parsed = root.Parse(args);
 bool needsCluster = parsed.Errors.Count == 0 && parsed.Action == parsed.CommandResult.Command.Action;

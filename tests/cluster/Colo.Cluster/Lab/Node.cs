@@ -27,6 +27,9 @@ internal sealed record Node(string Name)
     /// <summary>Disconnects the cluster's network, but not that of the VMs.</summary>
     public Task CutFromClusterAsync() => ClusterSettings.ScriptAsync("node.sh", "cut-cluster", Name);
 
+    /// <summary>Disconnects the direct link of node1 and node2.</summary>
+    public Task CutLinkAsync() => ClusterSettings.ScriptAsync("node.sh", "cut-link", Name);
+
     public Task HealAsync() => ClusterSettings.ScriptAsync("node.sh", "heal", Name);
 
     /// <summary>Does nothing unless the cluster is stacked.</summary>

@@ -17,7 +17,7 @@ internal sealed partial class OnCall(RunningPrometheus prometheus) : IAsyncDispo
     public RunningPrometheus Prometheus => prometheus;
 
     /// <param name="speed">Divides all durations of the rules.</param>
-    public static async Task<OnCall> StartAsync(int speed = 20)
+    public static async Task<OnCall> StartAsync(int speed = 20, int pools = 3)
     {
         string manifest = await KubeCluster.RunAsync(
             "helm", "template", ClusterSettings.Release, ClusterSettings.Chart, "--show-only", "templates/prometheusrule.yaml",
@@ -32,7 +32,7 @@ internal sealed partial class OnCall(RunningPrometheus prometheus) : IAsyncDispo
         OnCall onCall = new(await RunningPrometheus.StartAsync(configuration, rules));
         try
         {
-            await onCall.WaitForDataAsync("count(colo_pool_healthy) == 3 and sum(leader_election_master_status) == 1");
+            await onCall.WaitForDataAsync($"count(colo_pool_healthy) == {pools} and sum(leader_election_master_status) == 1");
             await onCall.WaitForDataAsync("""absent(ALERTS{alertname=~"ColoOperatorDown|ColoAgentDown"})""");
             onCall.Started = DateTimeOffset.UtcNow;
             return onCall;
@@ -91,6 +91,24 @@ internal sealed partial class OnCall(RunningPrometheus prometheus) : IAsyncDispo
         Measurements.Add(summary);
         return await RunAsync("Check", []);
     }
+
+    /// <summary>Waits until this alert fires with this text in its summary. Others may fire too.</summary>
+    public Task WaitForAlertAsync(string name, string text) => Poll.UntilAsync($"{name} says '{text}'", async () =>
+    {
+        string[] summaries =
+        [
+            .. (await prometheus.GetAsync("alerts"))["alerts"]!.AsArray()
+                .Where(alert => (string?)alert!["labels"]!["alertname"] == name && (string?)alert["state"] == "firing")
+                .Select(alert => (string)alert!["annotations"]!["summary"]!),
+        ];
+        if (Array.Find(summaries, summary => summary.Contains(text, StringComparison.Ordinal)) is not { } found)
+        {
+            return string.Join('\n', summaries);
+        }
+
+        Measurements.Add(found);
+        return null;
+    });
 
     /// <summary>Runs the runbook's remedy, and waits until the alert ends. Fails if any other alert has fired.</summary>
     public async Task RemedyAsync(params string[] variables)

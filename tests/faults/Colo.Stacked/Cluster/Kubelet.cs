@@ -19,7 +19,7 @@ internal sealed class Kubelet(Node node, RunLog log)
 
     public IReadOnlyList<Pod> Pods => [Agent, Operator];
 
-    private string PoolDirectory => $"{Agent.Root}/var/lib/colo/default";
+    public string PoolDirectory => $"{Agent.Root}/var/lib/colo/default";
 
     public async Task RegisterAsync(Chart chart, Credentials credentials)
     {

@@ -26,6 +26,8 @@ internal sealed record PauseCase(string Name, string Description, Copy Copy, Ser
     public static IReadOnlyList<PauseCase> All { get; } =
     [
         new("0", "the primary", Copy.Primary, Served.None),
+        new("0f", "the primary, with a timeout of 500 ms", Copy.Primary, Served.None) { HeartbeatTimeout = "500ms" },
+        new("0s", "the secondary, with a timeout of 500 ms", Copy.Secondary, Served.None) { HeartbeatTimeout = "500ms" },
         new("1", "also the leading operator's API connections", Copy.Primary, Served.Leaders),
         new("1p", "as 1, behind a TCP proxy that stays alive", Copy.Primary, Served.Leaders) { HasProxy = true },
         new("2", "the primary, both leaders and all API connections", Copy.Primary, Served.All) { HasLeaders = true },
@@ -37,6 +39,8 @@ internal sealed record PauseCase(string Name, string Description, Copy Copy, Ser
 
     /// <summary>The node runs the leading operator and etcd's leader.</summary>
     public bool HasLeaders { get; init; }
+
+    public string HeartbeatTimeout { get; init; } = Volume.DefaultTimeout;
 
     public bool HasProxy { get; init; }
 

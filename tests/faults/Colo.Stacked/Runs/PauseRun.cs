@@ -66,7 +66,7 @@ internal sealed class PauseRun(StackedCluster cluster, PauseCase roles, TimeSpan
 
         await cluster.StartPodsAsync(Leader, standby: roles.HasLeaders ? spare : guest);
         cluster.Log.Note("the pods are ready");
-        Volume volume = await Volume.CreateAsync(cluster, "disk", Copies.Primary, Copies.Secondary);
+        Volume volume = await Volume.CreateAsync(cluster, "disk", Copies.Primary, Copies.Secondary, roles.HeartbeatTimeout);
         await cluster.WaitForEndpointsAsync();
         cluster.Log.Note("the volume is Protected");
         return volume;

@@ -26,5 +26,5 @@ internal sealed class PauseTable(StackedCluster cluster, TimeSpan hold)
         rows.ForEach(cluster.Log.Print);
     }
 
-    private static string Seconds(IEnumerable<TimeSpan> times) => string.Join(", ", times.Select(time => $"{time.TotalSeconds:F1}"));
+    private static string Seconds(IEnumerable<TimeSpan> times) => string.Join(", ", times.Select(time => $"{time.TotalSeconds:F2}"));
 }

@@ -5,9 +5,11 @@ using Colo.Testing;
 
 namespace Colo.Stacked.Runs;
 
-/// <summary>A ReplicatedVolume with default settings, and the journal of its writes.</summary>
+/// <summary>A ReplicatedVolume, and the journal of its writes.</summary>
 internal sealed class Volume(StackedCluster cluster, string name, string uid)
 {
+    public const string DefaultTimeout = "3s";
+
     /// <summary>So many that a writer rarely overwrites a lost write before the next check.</summary>
     private const int Slots = 4096;
 
@@ -21,11 +23,13 @@ internal sealed class Volume(StackedCluster cluster, string name, string uid)
     public WriteJournal Journal { get; } = new(Slots);
 
     /// <summary>Returns when the volume is Protected.</summary>
-    public static async Task<Volume> CreateAsync(StackedCluster cluster, string name, Node primary, Node secondary)
+    public static async Task<Volume> CreateAsync(
+        StackedCluster cluster, string name, Node primary, Node secondary, string heartbeatTimeout = DefaultTimeout, string size = "16Mi")
     {
         await cluster.Api.CreateAsync(StackedCluster.Volumes, $$"""
             {"apiVersion": "colo.dev/v1alpha1", "kind": "ReplicatedVolume", "metadata": {"name": "{{name}}"},
-             "spec": {"size": "16Mi", "placement": {"primaryNode": "{{primary}}", "secondaryNode": "{{secondary}}"} } }
+             "spec": {"size": "{{size}}", "failover": {"heartbeatTimeout": "{{heartbeatTimeout}}"},
+                      "placement": {"primaryNode": "{{primary}}", "secondaryNode": "{{secondary}}"} } }
             """);
         Volume volume = new(cluster, name, (string)(await cluster.Api.GetAsync($"{StackedCluster.Volumes}/{name}"))["metadata"]!["uid"]!);
         await volume.WaitForProtectedAsync();
@@ -43,7 +47,10 @@ internal sealed class Volume(StackedCluster cluster, string name, string uid)
         JsonNode? status = (await cluster.Api.GetAsync($"{StackedCluster.Volumes}/{name}"))["status"];
         return new(
             (long?)status?["term"] ?? 0, NodeOf("currentPrimary"), NodeOf("currentSecondary"),
-            (string?)status?["secondaryState"], (string?)status?["phase"]);
+            (string?)status?["secondaryState"], (string?)status?["phase"])
+        {
+            Revision = (long?)status?["recordRevision"] ?? 0,
+        };
 
         Node? NodeOf(string field) => cluster.Nodes.SingleOrDefault(node => node.Name == (string?)status?[field]);
     }
@@ -96,6 +103,9 @@ internal sealed class Volume(StackedCluster cluster, string name, string uid)
 
 internal sealed record VolumeStatus(long Term, Node? Primary, Node? Secondary, string? SecondaryState, string? Phase)
 {
+    /// <summary>Each failover and each loss of the secondary changes the record.</summary>
+    public long Revision { get; init; }
+
     public bool IsProtected => Phase == "Protected" && SecondaryState == "InSync";
 
     public override string ToString() => $"({Phase}, term {Term}, primary {Primary}, secondary {Secondary} {SecondaryState})";
