@@ -67,7 +67,7 @@ spec:
                         state:
                           description: Only a link that is Up carries data.
                           type: string
-                          enum: [Testing, Up, NoAnswer, DropsLargePackets]
+                          enum: [Testing, Up, NoAnswer, DropsLargePackets, Lossy]
               removed: {type: boolean, description: True if the Node was deleted.}
               finalizer: {type: string, description: The finalizer of the volumes that were given a copy on this node.}
               incomplete: {type: string, description: The reason why the list of orphans may be incomplete or outdated.}

@@ -370,7 +370,7 @@ spec:
                     type: boolean
                     default: false
                   heartbeatTimeout:
-                    description: Time for which the secondary VM may be silent before the primary VM continues without it. The loss of the primary's node is decided by the volumes, with their own spec.failover. This field must be from 1s to 5m.
+                    description: Time for which the secondary VM may be silent before the primary VM continues without it. The loss of the primary's node is decided by the volumes, with their own spec.failover. Their heartbeatTimeout also applies to the secondary's node, if it is below 3s. This field must be from 1s to 5m.
                     type: string
                     maxLength: 64
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"

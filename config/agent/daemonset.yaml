@@ -80,6 +80,7 @@ spec:
             # An older image ignores these variables. It would reject them as flags.
             - {name: COLO_AGENT_STATE_DIRECTORY, value: "/var/lib/colo-agent"}
             - {name: COLO_AGENT_NODE_MOUNTS_FILE, value: /node-mountinfo}
+            - {name: COLO_AGENT_LINK_PORT, value: "9544"}
           ports:
             - {name: grpc, containerPort: 9540, hostPort: 9540, protocol: TCP}
             - {name: replication, containerPort: 9541, hostPort: 9541, protocol: TCP}

@@ -79,8 +79,8 @@ spec:
         - alert: ColoPoolNearlyFull
           annotations:
             description: If this pool runs full, its volumes lose their protection. If their
-              other pool is full too, writes fail. Snapshots cannot use the space that volumes
-              have reserved.
+              other pool is full too, writes fail. Unless the pool is thin, snapshots cannot
+              use the space that volumes have reserved.
             runbook: Grow the pool's filesystem, delete snapshots or unused claims, or remove
               the files of other programs.
             runbook_url: http://localhost:4173/runbooks/ColoPoolNearlyFull.html
@@ -88,11 +88,33 @@ spec:
               {{ $labels.node }} is left {{- $pool := printf "{node=%q,pool=%q}" $labels.node
               $labels.pool }} {{- with printf "colo_pool_snapshot_bytes%s / colo_pool_total_bytes
               > 0" $pool | query -}} , and snapshots take {{ . | first | value | humanizePercentage
-              }}{{ end }}
+              }}{{ end }} {{- $rate := printf "(-deriv(colo_pool_free_bytes%s[15m]) > 0)"
+              $pool }} {{- with printf "clamp_min(round(colo_pool_free_bytes%s / %s, 60),
+              60) < 30 * 86400" $pool $rate | query -}} . At this rate it is full in {{ .
+              | first | value | humanizeDuration }}{{ end }}
           expr: |-
-            min by (node, pool) (colo_pool_free_bytes / (colo_pool_total_bytes > 0)) < 0.15
+            min by (node, pool) (
+              colo_pool_free_bytes / (colo_pool_total_bytes > 0) and (
+                colo_pool_free_bytes < ((colo_pool_min_free_bytes > 0) or 0.15 * colo_pool_total_bytes)
+                or (colo_pool_capacity_bytes > colo_pool_total_bytes and colo_pool_free_bytes < 0.4 * colo_pool_total_bytes
+                  and predict_linear(colo_pool_free_bytes[15m], 4 * 3600) < 0)))
             or min by (node, pool) (
               clamp_min(colo_pool_snapshot_room_bytes < colo_pool_snapshot_headroom_bytes, 0) / (colo_pool_total_bytes > 0))
+          for: 1m
+          labels:
+            severity: warning
+        - alert: ColoReplicationNetworkDown
+          annotations:
+            description: These nodes replicate on their usual network, which may be slower.
+              Their volumes stay protected.
+            runbook: Run `kubectl colo doctor`, which names the cause.
+            runbook_url: http://localhost:4173/runbooks/ColoReplicationNetworkDown.html
+            summary: The replication network has failed on {{- $failed := "colo_replication_network_faulted
+              == 1 or colo_replication_network_links{state!~'Up|Testing'} > 0" }} {{- range
+              $i, $node := printf "topk(5, group by (node) (%s))" $failed | query | sortByLabel
+              "node" }} {{- if $i }},{{ end }} {{ $node.Labels.node }}{{ end }}
+          expr: group(colo_replication_network_faulted == 1 or colo_replication_network_links{state!~"Up|Testing"}
+            > 0)
           for: 1m
           labels:
             severity: warning

@@ -6,8 +6,8 @@ import { filesIn, manual } from "./paths";
 /** An entry that ends with a slash stands for the remaining pages of that folder. */
 const sections: Record<string, string[]> = {
     "Get started": ["quickstart", "vms/quickstart", "local", "concepts", "guarantees", "failover", "comparison"],
-    "Plan and install": ["install", "clusters", "sizing", "performance", "security", "quotas", "upgrade"],
-    Volumes: ["claims", "snapshots", "backups", "filling", "nbd", "kubevirt"],
+    "Plan and install": ["install", "two-servers", "clusters", "sizing", "performance", "security", "quotas", "upgrade"],
+    Volumes: ["claims", "snapshots", "backups", "filling", "nbd", "kubevirt", "replication-network"],
     "Virtual machines": ["vms", "vms/"],
     Tasks: ["tasks/"],
     "On call": ["troubleshooting", "doctor", "monitoring"],

@@ -29,7 +29,7 @@ readonly switch_ns=$cluster-cp bridge=$cluster-br
 # The layer 2 network of the VMs. The switch is .1, the guest of eng/vm-guest is .10, and node I is .10I.
 readonly lan=10.77.0 lan_bridge=$cluster-lan node_lan_bridge=br-vm
 # The direct link of node1 and node2, on their eth2. Node I is .I. A bridge without an address keeps it while a node boots.
-readonly link=10.66.0 link_bridge=$cluster-lnk link_mtu=9000
+readonly direct=10.66.0 link_bridge=$cluster-lnk link_mtu=9000
 
 # Kubernetes' defaults for a dead node (50 s, then 5 min until eviction) are too slow for a test. The lease must not be longer than the
 # grace period.

@@ -99,7 +99,7 @@ make_link_cable() {
   in_switch ip link delete "$link_cable" 2>/dev/null || true
   in_switch ip link add "$link_cable" mtu "$link_mtu" master "$link_bridge" up type veth \
     peer name eth2 mtu "$link_mtu" address "02:66:00:00:01:0${node#node}" netns "$ns"
-  printf '%s\n' "address add $link.${node#node}/24 dev eth2" "link set eth2 up" | nsenter --net="/run/netns/$ns" -- ip -batch -
+  printf '%s\n' "address add $direct.${node#node}/24 dev eth2" "link set eth2 up" | nsenter --net="/run/netns/$ns" -- ip -batch -
 }
 
 set_cables() {   # up|down

@@ -1,5 +1,8 @@
 {{- $securityContext := dict "runAsUser" 0 "runAsGroup" 0 "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL") "add" (list "KILL" "SETGID" "SETUID")) -}}
 {{- if .Values.replicationNetwork -}}
+{{- if has (int (default 9544 .Values.agent.ports.link)) (list (int .Values.agent.ports.grpc) (int .Values.agent.ports.replication) (int .Values.agent.ports.guest) (int .Values.agent.ports.metrics)) -}}
+{{- fail "agent.ports.link must differ from the agents' other ports" -}}
+{{- end -}}
 {{- /* The agent adds routes. */ -}}
 {{- $_ := set $securityContext.capabilities "add" (list "KILL" "NET_ADMIN" "SETGID" "SETUID") -}}
 {{- end -}}

@@ -1,50 +1,72 @@
+using System.Numerics;
 using Colo.Contracts;
 
 namespace Colo.Agent.Network;
 
 /// <summary>
-/// Decides from the answers to probes whether a link carries data. It counts rounds and not time, so that a pause of this process is
-/// no fault of the link.
+/// Decides from the answers to probes whether a link carries data. It counts lost probes and not time, so that a pause of this process
+/// is no fault of the link. A late answer still counts.
 /// </summary>
 internal sealed class LinkHealth
 {
     /// <summary>A link fails when this many probes of one size are lost in a row.</summary>
-    public const int MaxLost = 4;
+    private const int MaxLostInARow = 4;
 
-    /// <summary>A link that has failed must answer for this many rounds, so that a loose plug does not take the data again.</summary>
-    public const int RoundsToReturn = 24;
+    /// <summary>It also fails with this many losses in its window, because TCP is then slower than on the usual network.</summary>
+    private const int MaxLostInWindow = 3;
 
     /// <summary>A working link gets a full-size probe in every such round.</summary>
-    private const int FullSizeEvery = 4;
+    private const int FullSizeEvery = 8;
 
-    /// <summary>The peer may learn of a new link one call of the operator later. This covers that at the shortest interval.</summary>
-    private const int RoundsToStart = 250;
+    private const int WindowProbes = 64;
+    private const ulong LatestProbes = (1 << MaxLostInARow) - 1;
 
-    private long rounds;
-    private int lostSmall;
+    /// <summary>A failed link must stay without a loss for its whole window, and at least for this time.</summary>
+    private static readonly TimeSpan ReturnAfter = TimeSpan.FromSeconds(3);
+
+    /// <summary>The peer may learn of a new link some calls of the operator later.</summary>
+    private static readonly TimeSpan TestingTime = TimeSpan.FromSeconds(15);
+
+    /// <summary>A bit for each of the last small probes that has no answer. Bit 0 is the newest.</summary>
+    private ulong unanswered;
     private int lostFull;
-    private int goodRounds;
+    private TimeSpan failedAt;
 
     public LinkState State { get; private set; } = LinkState.Testing;
 
-    /// <summary>Counts the probes that the caller sends next.</summary>
-    /// <returns>True if it must send a full-size probe beside the small one.</returns>
-    public bool BeginRound()
+    /// <summary>The number of the newest small probe. It wraps.</summary>
+    public byte Sequence { get; private set; }
+
+    /// <summary>Such a peer gets few probes, and no large ones. They would wait in the kernel for its hardware address.</summary>
+    public bool IsSilent => (unanswered & LatestProbes) == LatestProbes;
+
+    /// <summary>Judges the link, and counts the probes that the caller sends next.</summary>
+    /// <param name="age">The time since the link was added.</param>
+    /// <returns>True if the caller must send a full-size probe beside the small one.</returns>
+    public bool BeginRound(TimeSpan age)
     {
-        bool hasFailed = lostSmall >= MaxLost || lostFull >= MaxLost;
-        goodRounds = hasFailed ? 0 : Math.Min(goodRounds + 1, RoundsToReturn);
-        State = State == LinkState.Testing && rounds < RoundsToStart ? State
-            : hasFailed ? lostSmall > 0 ? LinkState.NoAnswer : LinkState.DropsLargePackets
-            : goodRounds == RoundsToReturn ? LinkState.Up
-            : State;
-        bool isFullSize = rounds++ % FullSizeEvery == 0 || State != LinkState.Up || lostFull > 0;
-        (lostSmall, lostFull) = (Math.Min(lostSmall + 1, MaxLost), Math.Min(lostFull + (isFullSize ? 1 : 0), MaxLost));
+        ulong lost = unanswered & ~LatestProbes;
+        LinkState? fault = IsSilent ? LinkState.NoAnswer
+            : lostFull >= MaxLostInARow && (unanswered & 1) == 0 ? LinkState.DropsLargePackets
+            : BitOperations.PopCount(lost) >= MaxLostInWindow ? LinkState.Lossy
+            : null;
+        failedAt = fault is null ? failedAt : age;
+        State = State == LinkState.Testing && age < TestingTime ? State
+            : fault ?? (lost == 0 && lostFull < MaxLostInARow && age - failedAt >= ReturnAfter ? LinkState.Up : State);
+        bool isFullSize = !IsSilent && (Sequence % FullSizeEvery == 0 || State == LinkState.Testing || lostFull > 0);
+        (unanswered, lostFull) = ((unanswered << 1) | 1, Math.Min(lostFull + (isFullSize ? 1 : 0), MaxLostInARow));
+        Sequence++;
         return isFullSize;
     }
 
-    public void Answered(bool isFullSize)
+    public void Answered(byte sequence) => unanswered &= (byte)(Sequence - sequence) is < WindowProbes and var at ? ~(1UL << at) : ~0UL;
+
+    public void AnsweredFullSize()
     {
-        (lostSmall, lostFull) = (0, isFullSize ? 0 : lostFull);
-        State = State == LinkState.Testing && isFullSize ? LinkState.Up : State;
+        lostFull = 0;
+        if (State == LinkState.Testing)
+        {
+            (State, unanswered) = (LinkState.Up, 0);
+        }
     }
 }

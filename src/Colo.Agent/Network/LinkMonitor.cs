@@ -16,25 +16,30 @@ internal sealed class LinkMonitor : IDisposable
     /// <summary>With a fast failover, a link fails before TCP's first repetition.</summary>
     private const int RoundsPerFastTimeout = 16;
 
-    /// <summary>A node with many peers sends at most 200 small probes a second.</summary>
+    /// <summary>The peers that share no volume with this node get at most 200 probes a second together.</summary>
     private static readonly TimeSpan TimePerPeer = TimeSpan.FromMilliseconds(5);
+
+    private static readonly TimeSpan SilentInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>The kernel removes the routes of an interface that goes down, and does not bring them back.</summary>
     private static readonly TimeSpan RouteRefresh = TimeSpan.FromSeconds(1);
 
+    private static readonly TimeSpan PartnersRefresh = TimeSpan.FromMilliseconds(500);
+
     private readonly ProbeSocket socket;
     private readonly LinkRoutes routes;
-    private readonly Func<TimeSpan?> fastTimeout;
+    private readonly Func<IReadOnlyDictionary<string, TimeSpan?>> partners;
     private readonly ILogger log;
     private readonly Thread thread;
     private readonly Lock guard = new();
     private Dictionary<IPAddress, Watched> links = [];
     private volatile bool isDisposed;
 
-    /// <summary>Takes ownership of the socket, and clears the routes when it is disposed.</summary>
-    public LinkMonitor(ProbeSocket socket, LinkRoutes routes, Func<TimeSpan?> fastTimeout, ILogger log)
+    /// <summary>Takes ownership of the socket.</summary>
+    /// <param name="partners">See <see cref="Service.StatusBroadcaster.Partners"/>.</param>
+    public LinkMonitor(ProbeSocket socket, LinkRoutes routes, Func<IReadOnlyDictionary<string, TimeSpan?>> partners, ILogger log)
     {
-        (this.socket, this.routes, this.fastTimeout, this.log) = (socket, routes, fastTimeout, log);
+        (this.socket, this.routes, this.partners, this.log) = (socket, routes, partners, log);
         thread = BackgroundThread.Start("link-probes", Run);
     }
 
@@ -48,10 +53,9 @@ internal sealed class LinkMonitor : IDisposable
     public bool HasLinkTo(IPAddress host) => Volatile.Read(ref links).ContainsKey(host);
 
     /// <summary>A link that has not changed keeps its state.</summary>
-    /// <exception cref="IOException">The rules cannot be added.</exception>
+    /// <exception cref="IOException">A route cannot be removed.</exception>
     public void Watch(IEnumerable<PeerLink> wanted)
     {
-        routes.AddRules();
         lock (guard)
         {
             Dictionary<IPAddress, Watched> next = wanted.DistinctBy(link => link.Route.Host).ToDictionary(
@@ -62,6 +66,7 @@ internal sealed class LinkMonitor : IDisposable
                 routes.Remove(host);
             }
 
+            socket.AcceptOnly(next.Values.Select(one => one.Link.Route.InterfaceIndex));
             Volatile.Write(ref links, next);
         }
     }
@@ -71,63 +76,90 @@ internal sealed class LinkMonitor : IDisposable
         isDisposed = true;
         thread.Join();
         socket.Dispose();
-        Try(routes.Clear);
     }
 
     private void Run()
     {
+        (IReadOnlyDictionary<string, TimeSpan?> known, long knownAt) = (partners(), Stopwatch.GetTimestamp());
         while (!isDisposed)
         {
-            TimeSpan interval = SendProbes();
-            long start = Stopwatch.GetTimestamp();
-            for (TimeSpan left = interval; left > TimeSpan.Zero; left = interval - Stopwatch.GetElapsedTime(start))
+            if (Stopwatch.GetElapsedTime(knownAt) > PartnersRefresh)
             {
-                if (socket.Receive(left) is var (kind, sender, interfaceIndex))
+                (known, knownAt) = (partners(), Stopwatch.GetTimestamp());
+            }
+
+            TimeSpan pause = SendProbes(known);
+            long start = Stopwatch.GetTimestamp();
+            for (TimeSpan left = pause; left > TimeSpan.Zero; left = pause - Stopwatch.GetElapsedTime(start))
+            {
+                // The kernel waits in whole milliseconds.
+                if (socket.Receive(left + TimeSpan.FromMilliseconds(1)) is { } probe)
                 {
-                    Receive(kind, sender, interfaceIndex);
+                    Receive(probe);
                 }
             }
         }
     }
 
-    /// <returns>The time until the next round.</returns>
-    private TimeSpan SendProbes()
+    /// <returns>The time until the next probe is due.</returns>
+    private TimeSpan SendProbes(IReadOnlyDictionary<string, TimeSpan?> known)
     {
         lock (guard)
         {
+            TimeSpan pause = OrdinaryInterval;
             foreach (Watched one in links.Values)
             {
-                bool isFullSize = one.Health.BeginRound();
-                UpdateRoutes(one);
-                socket.Send(ProbeKind.Small, one.Link);
-                if (isFullSize)
+                TimeSpan age = Stopwatch.GetElapsedTime(one.AddedAt);
+                if (age >= one.DueAt)
                 {
-                    socket.Send(ProbeKind.FullSize, one.Link);
+                    bool isFullSize = one.Health.BeginRound(age);
+                    UpdateRoutes(one);
+                    socket.Send(ProbeKind.Small, one.Health.Sequence, one.Link);
+                    if (isFullSize)
+                    {
+                        socket.Send(ProbeKind.FullSize, 0, one.Link);
+                    }
+
+                    one.DueAt = age + IntervalOf(one, known);
                 }
+
+                pause = Min(pause, one.DueAt - age);
             }
 
-            TimeSpan wanted = new(Math.Min(OrdinaryInterval.Ticks, (fastTimeout() / RoundsPerFastTimeout ?? OrdinaryInterval).Ticks));
-            return new(Math.Max(wanted.Ticks, (links.Count * TimePerPeer).Ticks));
+            return pause;
         }
     }
 
-    private void Receive(ProbeKind kind, IPAddress sender, int interfaceIndex)
+    private TimeSpan IntervalOf(Watched one, IReadOnlyDictionary<string, TimeSpan?> known) =>
+        one.Health is { IsSilent: true, State: not LinkState.Up } ? SilentInterval
+        : known.TryGetValue(one.Link.Node, out TimeSpan? timeout)
+            ? Min(OrdinaryInterval, timeout / RoundsPerFastTimeout ?? OrdinaryInterval)
+        : new(Math.Max(OrdinaryInterval.Ticks, (links.Count * TimePerPeer).Ticks));
+
+    private void Receive(Probe probe)
     {
-        // A datagram that has taken the usual network proves nothing. This also keeps pods and other networks from forging one.
-        if (Volatile.Read(ref links).GetValueOrDefault(sender) is not { } one || one.Link.Route.InterfaceIndex != interfaceIndex)
+        // A datagram that has taken another way proves nothing about this link.
+        if (Volatile.Read(ref links).GetValueOrDefault(probe.Sender) is not { } one
+            || one.Link.Route.InterfaceIndex != probe.InterfaceIndex)
         {
             return;
         }
 
-        if (kind is ProbeKind.Small or ProbeKind.FullSize)
+        switch (probe.Kind)
         {
-            socket.Send(kind == ProbeKind.Small ? ProbeKind.SmallAnswer : ProbeKind.FullSizeAnswer, one.Link);
-        }
-        else if (kind is ProbeKind.SmallAnswer or ProbeKind.FullSizeAnswer)
-        {
-            one.Health.Answered(kind == ProbeKind.FullSizeAnswer);
+            case ProbeKind.Small or ProbeKind.FullSize:
+                socket.Send(probe.Kind == ProbeKind.Small ? ProbeKind.SmallAnswer : ProbeKind.FullSizeAnswer, probe.Sequence, one.Link);
+                break;
+            case ProbeKind.SmallAnswer:
+                one.Health.Answered(probe.Sequence);
+                break;
+            case ProbeKind.FullSizeAnswer:
+                one.Health.AnsweredFullSize();
+                break;
         }
     }
+
+    private static TimeSpan Min(TimeSpan left, TimeSpan right) => left < right ? left : right;
 
     private void UpdateRoutes(Watched one)
     {
@@ -137,7 +169,16 @@ internal sealed class LinkMonitor : IDisposable
             return;
         }
 
-        Try(() => routes.Set(one.Link.Route, carriesData: state == LinkState.Up));
+        try
+        {
+            routes.Set(one.Link.Route, carriesData: state == LinkState.Up);
+        }
+        catch (IOException e)
+        {
+            // The probes then fail too, which is reported.
+            log.RouteFailed(e.Message);
+        }
+
         if (state != one.Applied && state == LinkState.Up)
         {
             log.LinkUsed(one.Link.Node, one.Link.Interface);
@@ -150,24 +191,16 @@ internal sealed class LinkMonitor : IDisposable
         (one.Applied, one.AppliedAt) = (state, Stopwatch.GetTimestamp());
     }
 
-    private void Try(Action change)
-    {
-        try
-        {
-            change();
-        }
-        catch (IOException e)
-        {
-            // The probes then fail too, which is reported.
-            log.RouteFailed(e.Message);
-        }
-    }
-
     private sealed class Watched(PeerLink link)
     {
         public PeerLink Link => link;
 
         public LinkHealth Health { get; } = new();
+
+        public long AddedAt { get; } = Stopwatch.GetTimestamp();
+
+        /// <summary>Counts from <see cref="AddedAt"/>.</summary>
+        public TimeSpan DueAt { get; set; }
 
         public LinkState? Applied { get; set; }
 

@@ -135,12 +135,17 @@ public sealed class MemoryRelay(ILogger<MemoryRelay> log) : IDisposable
             try
             {
                 Socket agent = await own.Listener.AcceptSocketAsync();
+                if (agent.RemoteEndPoint is not IPEndPoint sender || !own.IsPeer(sender.Address))
+                {
+                    agent.Dispose();
+                    continue;
+                }
 
                 // This source is never disposed, because the queue may cancel it later. Its timer ends by itself.
                 CancellationTokenSource limit = new(HandshakeTimeout);
                 handshakes.Enqueue(limit);
                 await (handshakes.Count > MaxUnidentified ? handshakes.Dequeue().CancelAsync() : Task.CompletedTask);
-                _ = ReceiveAsync(agent, own.IsPeer, limit.Token);
+                _ = ReceiveAsync(agent, limit.Token);
             }
             catch (Exception e) when (e is SocketException or ObjectDisposedException or InvalidOperationException)
             {
@@ -150,16 +155,11 @@ public sealed class MemoryRelay(ILogger<MemoryRelay> log) : IDisposable
         }
     }
 
-    private async Task ReceiveAsync(Socket accepted, Func<IPAddress, bool> isPeer, CancellationToken handshake)
+    private async Task ReceiveAsync(Socket accepted, CancellationToken handshake)
     {
         using Socket agent = accepted;
         try
         {
-            if (!isPeer(((IPEndPoint)agent.RemoteEndPoint!).Address))
-            {
-                return;
-            }
-
             byte[] ticket = new byte[SHA256.HashSizeInBytes];
             await using NetworkStream stream = new(agent);
             await stream.ReadExactlyAsync(ticket, handshake);

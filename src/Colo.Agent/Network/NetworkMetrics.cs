@@ -12,7 +12,7 @@ public sealed class NetworkMetrics(AgentOptions options, ReplicationNetwork netw
 
     private readonly Gauge links = Prometheus.Metrics.WithCustomRegistry(registry).CreateGauge(
         "colo_replication_network_links",
-        "links to running agents in the replication network, by state: Testing, Up, NoAnswer or DropsLargePackets",
+        "links to running agents in the replication network, by state: Testing, Up, NoAnswer, DropsLargePackets or Lossy",
         "node",
         "state");
 

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using Colo.Linux;
 
 namespace Colo.Agent.Network;
 
@@ -11,7 +12,9 @@ internal enum ProbeKind : byte
     FullSizeAnswer = 4,
 }
 
-/// <summary>The UDP socket for probes. A datagram is its <see cref="ProbeKind"/>, and for a full-size probe zeroes up to the MTU.</summary>
+internal readonly record struct Probe(ProbeKind Kind, byte Sequence, IPAddress Sender, int InterfaceIndex);
+
+/// <summary>The UDP socket for probes. A datagram has its kind and its number. A full-size probe continues with zeroes.</summary>
 internal sealed class ProbeSocket : IDisposable
 {
     /// <summary>The largest IP packet.</summary>
@@ -20,16 +23,21 @@ internal sealed class ProbeSocket : IDisposable
     /// <summary>The headers of IP and UDP.</summary>
     private const int Ipv4HeaderBytes = 28, Ipv6HeaderBytes = 48;
 
-    /// <summary>IP_MTU_DISCOVER and IPV6_MTU_DISCOVER. IP_PMTUDISC_PROBE forbids fragments, and ignores what routers have reported.</summary>
+    /// <summary>IP_MTU_DISCOVER and IPV6_MTU_DISCOVER. IP_PMTUDISC_PROBE forbids fragments, and ignores reports of routers.</summary>
     private const int Ipv4Discovery = 10, Ipv6Discovery = 23, ProbeDiscovery = 3;
 
     /// <summary>SO_PRIORITY. The highest value that needs no privilege lets a probe pass the data in the node's queue.</summary>
     private const int SolSocket = 1, SoPriority = 12, InteractivePriority = 6;
 
+    /// <summary>SO_SNDBUFFORCE. The probes to absent peers occupy the buffer for seconds, and must leave room for the others.</summary>
+    private const int SoSendBufferForce = 32, SendBufferBytes = 4 << 20;
+
+    private const int HeadBytes = 2;
+
     private readonly Socket socket;
     private readonly IPEndPoint local;
     private readonly byte[] outgoing = new byte[MaxPacketBytes];
-    private readonly byte[] incoming = new byte[1];
+    private readonly byte[] incoming = new byte[HeadBytes];
 
     /// <exception cref="SocketException">The port is taken.</exception>
     public ProbeSocket(IPEndPoint local)
@@ -42,6 +50,8 @@ internal sealed class ProbeSocket : IDisposable
             socket.SetSocketOption(level, SocketOptionName.PacketInformation, true);
             socket.SetRawSocketOption((int)level, IsIpv4 ? Ipv4Discovery : Ipv6Discovery, BitConverter.GetBytes(ProbeDiscovery));
             socket.SetRawSocketOption(SolSocket, SoPriority, BitConverter.GetBytes(InteractivePriority));
+            socket.SetRawSocketOption(SolSocket, SoSendBufferForce, BitConverter.GetBytes(SendBufferBytes));
+            AcceptOnly([]);
             socket.Bind(local);
         }
         catch
@@ -53,13 +63,16 @@ internal sealed class ProbeSocket : IDisposable
 
     private bool IsIpv4 => local.AddressFamily == AddressFamily.InterNetwork;
 
-    public void Send(ProbeKind kind, PeerLink link)
+    /// <summary>The kernel drops what arrives elsewhere, so that a flood from a pod cannot crowd out the probes.</summary>
+    public void AcceptOnly(IEnumerable<int> interfaceIndexes) => InterfaceFilter.Attach(socket, [.. interfaceIndexes.Distinct()]);
+
+    public void Send(ProbeKind kind, byte sequence, PeerLink link)
     {
-        outgoing[0] = (byte)kind;
-        int length = kind == ProbeKind.FullSize ? Math.Min(link.Mtu, MaxPacketBytes) - (IsIpv4 ? Ipv4HeaderBytes : Ipv6HeaderBytes) : 1;
+        (outgoing[0], outgoing[1]) = ((byte)kind, sequence);
+        int length = kind == ProbeKind.FullSize ? Math.Min(link.Mtu, MaxPacketBytes) - (IsIpv4 ? Ipv4HeaderBytes : Ipv6HeaderBytes) : 0;
         try
         {
-            socket.SendTo(outgoing.AsSpan(0, Math.Max(1, length)), new IPEndPoint(link.Route.Host, local.Port));
+            socket.SendTo(outgoing.AsSpan(0, Math.Max(HeadBytes, length)), new IPEndPoint(link.Route.Host, local.Port));
         }
         catch (SocketException)
         {
@@ -68,14 +81,14 @@ internal sealed class ProbeSocket : IDisposable
     }
 
     /// <summary>Null if nothing has arrived within the timeout.</summary>
-    public (ProbeKind Kind, IPAddress Sender, int InterfaceIndex)? Receive(TimeSpan timeout)
+    public Probe? Receive(TimeSpan timeout)
     {
         (SocketFlags flags, EndPoint sender) = (SocketFlags.None, local);
         try
         {
             return socket.Poll(timeout, SelectMode.SelectRead)
-                && socket.ReceiveMessageFrom(incoming, ref flags, ref sender, out IPPacketInformation packet) > 0
-                    ? ((ProbeKind)incoming[0], ((IPEndPoint)sender).Address, packet.Interface)
+                && socket.ReceiveMessageFrom(incoming, ref flags, ref sender, out IPPacketInformation packet) == HeadBytes
+                    ? new((ProbeKind)incoming[0], incoming[1], ((IPEndPoint)sender).Address, packet.Interface)
                     : null;
         }
         catch (SocketException)

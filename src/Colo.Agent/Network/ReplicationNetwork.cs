@@ -30,18 +30,7 @@ public sealed class ReplicationNetwork(
     /// <summary>A killed agent has left its routes. The link may have failed since.</summary>
     public Task StartAsync(CancellationToken cancellationToken)
     {
-        foreach (AddressFamily family in (AddressFamily[])[AddressFamily.InterNetwork, AddressFamily.InterNetworkV6])
-        {
-            try
-            {
-                new LinkRoutes(family, replicationPort: 0, options.LinkPort).Clear();
-            }
-            catch (IOException)
-            {
-                // The agent lacks the capability, or the node lacks this family.
-            }
-        }
-
+        ClearRoutes();
         return Task.CompletedTask;
     }
 
@@ -89,8 +78,11 @@ public sealed class ReplicationNetwork(
             if (own.Addresses.Count > 0)
             {
                 IPEndPoint local = new(usual.Address, options.LinkPort);
-                LinkMonitor links = monitor ??= new(
-                    new(local), new(usual.AddressFamily, usual.Port, local.Port), () => volumes.FastTimeout, log);
+                LinkRoutes routes = new(usual.AddressFamily, usual.Port, local.Port);
+
+                // This comes first, because its error names a missing capability.
+                routes.AddRules();
+                LinkMonitor links = monitor ??= new(new(local), routes, volumes.Partners, log);
                 links.Watch(settings.Peers.Select(peer => PeerLink.To(peer, usual.Address, own.Addresses)).OfType<PeerLink>());
                 relay.Listen(local, links.HasLinkTo);
             }
@@ -112,5 +104,21 @@ public sealed class ReplicationNetwork(
         relay.StopListening();
         monitor?.Dispose();
         monitor = null;
+        ClearRoutes();
+    }
+
+    private void ClearRoutes()
+    {
+        foreach (AddressFamily family in (AddressFamily[])[AddressFamily.InterNetwork, AddressFamily.InterNetworkV6])
+        {
+            try
+            {
+                new LinkRoutes(family, replicationPort: 0, options.LinkPort).Clear();
+            }
+            catch (IOException)
+            {
+                // The agent lacks the capability, or the node lacks this family.
+            }
+        }
     }
 }

@@ -23,6 +23,9 @@ internal sealed class PoolGuard(AgentOptions options, string directory, Action r
     private bool hasWarned;
     private string? restartReason;
 
+    /// <summary>The pool held replicas when it could last be read, also by an earlier process. Never blocks.</summary>
+    public bool HeldReplicas => memory.Last is { HasReplicas: true };
+
     /// <summary>Blocks while the disk hangs.</summary>
     /// <param name="change">Runs only on the right disk. The guard then notes whether the pool holds replicas.</param>
     /// <exception cref="IOException">The pool must not be used. The message says what to do.</exception>

@@ -75,7 +75,9 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log, IHos
         while (await timer.WaitForNextTickAsync(stoppingToken));
     }
 
-    private bool IsNeeded(string pool) => !IsWithoutStorage || Spaces[pool].Reservations().Count > 0;
+    /// <summary>A pool that cannot be read lists no replicas, although it may hold some.</summary>
+    private bool IsNeeded(string pool) => !IsWithoutStorage || Spaces[pool].Reservations().Count > 0
+        || (guards.GetValueOrDefault(options.Pools[pool])?.HeldReplicas ?? health.GetValueOrDefault(pool) is { IsHealthy: false });
 
     private async Task ProbeAsync(string name, string directory)
     {

@@ -33,6 +33,12 @@ public sealed class StatusBroadcaster
     /// <summary>The shortest timeout of those volumes, or null.</summary>
     public TimeSpan? FastTimeout => fastTimeouts.Min(volume => (TimeSpan?)volume.Value);
 
+    /// <summary>The nodes that share a volume with this one, each with the shortest timeout of a fast failover, or null.</summary>
+    public IReadOnlyDictionary<string, TimeSpan?> Partners() => latest
+        .SelectMany(volume => new[] { volume.Value.Peer?.Node, volume.Value.Move?.Node }.OfType<string>(), (volume, node) => (node, volume))
+        .GroupBy(copy => copy.node, copy => FastFailover.TimeoutOf(copy.volume.Value), StringComparer.Ordinal)
+        .ToDictionary(timeouts => timeouts.Key, timeouts => timeouts.Min(), StringComparer.Ordinal);
+
     public VolumeStatus? Latest(string uid) => latest.GetValueOrDefault(uid);
 
     /// <summary>The caller must not modify the status afterwards.</summary>

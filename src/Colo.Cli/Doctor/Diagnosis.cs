@@ -48,7 +48,7 @@ internal sealed record Diagnosis(string? Namespace, CheckResult Result, IReadOnl
             .. OnNodes("pools", node => node.Pools()),
             .. OnNodes(AgentChecks.Ports, node => node.PeerPorts()),
             .. OnNodes(AgentChecks.Ports, node => node.OperatorConnection()),
-            .. Run("replication-network", checks.ReplicationNetwork),
+            .. Run("network", checks.ReplicationNetwork),
             .. OnNodes(AgentChecks.Certificates, node => node.OfAgent(AgentChecks.Certificates)),
             .. Run(AgentChecks.Certificates, checks.OperatorCertificate),
             .. OnNodes(AgentChecks.KubeletDirectory, node => node.OfAgent(AgentChecks.KubeletDirectory)),

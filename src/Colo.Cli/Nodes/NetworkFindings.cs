@@ -29,6 +29,9 @@ internal static class NetworkFindings
         LinkState.DropsLargePackets => Finding.Problem(
             $"The link to {link.Node} on {link.Interface} drops packets of {link.Mtu} bytes, so they replicate on the usual network.",
             "Set the same MTU on both interfaces, and allow it on each switch between them."),
+        LinkState.Lossy => Finding.Problem(
+            $"The link to {link.Node} on {link.Interface} has lost packets, so they replicate on the usual network.",
+            "If that lasts, check the cable, and the error counters of both interfaces."),
         _ => Finding.Problem(
             $"{link.Node} does not answer on {link.Interface}, so they replicate on the usual network.",
             "Check the cable. Allow the ports agent.ports.link (UDP and TCP) and agent.ports.replication on both interfaces."),

@@ -8,7 +8,7 @@ public sealed record PoolFacts(long FreeBytes, bool Healthy = true)
     /// <summary>The limit of the pool's file system. A copy is one file.</summary>
     public long MaxFileBytes { get; init; } = long.MaxValue;
 
-    /// <summary>The free space above the minimum. The data of a moved copy must fit into it.</summary>
+    /// <summary>The free space above the minimum, less the data that copies are about to receive. A moved copy must fit.</summary>
     public long SpareBytes { get; init; } = long.MaxValue;
 }
 
@@ -62,7 +62,8 @@ public sealed record NodeFacts(string Name)
     public int Secondaries { get; init; }
 
     public bool HasRoomFor(ReplicatedVolumeSpec spec) =>
-        FreeVolumes is not <= 0 && Pools.GetValueOrDefault(spec.StoragePool) is { } pool && pool.FreeBytes >= NeededBytes(spec);
+        FreeVolumes is not <= 0 && Pools.GetValueOrDefault(spec.StoragePool) is { } pool && pool.FreeBytes >= NeededBytes(spec)
+        && pool.SpareBytes >= IncomingBytes;
 
     /// <summary>
     /// The pool space that a replica may need. Either node may become the secondary, whose buffer is in the pool if the spec requests that
@@ -77,7 +78,7 @@ public sealed record NodeFacts(string Name)
         spec.Buffer.Medium == BufferMedium.Memory && !(FreeBufferMemoryBytes < spec.Buffer.SizeLimit.Bytes);
 
     /// <summary>Accounts for a new replica that the agent does not report yet.</summary>
-    public NodeFacts WithCopyOf(ReplicatedVolumeSpec spec) => this with
+    public NodeFacts WithCopyOf(ReplicatedVolumeSpec spec, long dataBytes = 0) => this with
     {
         FreeVolumes = FreeVolumes - 1,
         Secondaries = Secondaries + 1,
@@ -85,7 +86,9 @@ public sealed record NodeFacts(string Name)
             && HasBufferMemory(spec) ? spec.Buffer.SizeLimit.Bytes : 0),
         Pools = Pools.ToDictionary(
             p => p.Key,
-            p => p.Key == spec.StoragePool ? p.Value with { FreeBytes = p.Value.FreeBytes - NeededBytes(spec) } : p.Value,
+            p => p.Key == spec.StoragePool
+                ? p.Value with { FreeBytes = p.Value.FreeBytes - NeededBytes(spec), SpareBytes = p.Value.SpareBytes - dataBytes }
+                : p.Value,
             StringComparer.Ordinal),
     };
 

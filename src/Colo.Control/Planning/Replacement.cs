@@ -101,7 +101,7 @@ public static class Replacement
         try
         {
             refusal = "";
-            NodeFacts[] nodes = [.. input.Candidates!.Select(node => input.WithIncomingData(WithoutOwnCopy(input, node), record))];
+            NodeFacts[] nodes = [.. input.Candidates!.Select(node => input.WithIncomingData(WithoutOwnCopy(input, node)))];
             return Placement.ChooseSecondary(input.Uid, spec, record.Primary, record.Secondary, nodes);
         }
         catch (PlacementException e)

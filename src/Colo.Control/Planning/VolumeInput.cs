@@ -112,8 +112,11 @@ public sealed record VolumeInput(
         : SpecWithDiskSize;
 
     /// <summary>For the placement of a moved or rebuilt copy. It replaces a former copy on that node.</summary>
-    internal NodeFacts WithIncomingData(NodeFacts node, VolumeRecord record) =>
-        node with { IncomingBytes = Math.Max(0, (Replica(record.Primary)?.DataBytes ?? 0) - (Replica(node.Name)?.DataBytes ?? 0)) };
+    internal NodeFacts WithIncomingData(NodeFacts node) =>
+        node with { IncomingBytes = Math.Max(0, DataBytes - (Replica(node.Name)?.DataBytes ?? 0)) };
+
+    /// <summary>The <see cref="ObservedReplica.DataBytes"/> of the primary.</summary>
+    public long DataBytes => Record is { } record ? Replica(record.Primary)?.DataBytes ?? 0 : 0;
 
     internal string FailoverCommand => Command("failover");
 

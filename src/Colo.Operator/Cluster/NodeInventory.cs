@@ -23,7 +23,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
 
     private readonly Lock guard = new();
 
-    private readonly Dictionary<(string Node, string Uid), (ReplicatedVolumeSpec Spec, long Since)> reservations = [];
+    private readonly Dictionary<(string Node, string Uid), (ReplicatedVolumeSpec Spec, long DataBytes, long Since)> reservations = [];
 
     /// <summary>Growths that the cached records may not show yet, by UID.</summary>
     private readonly Dictionary<string, (long SizeBytes, long Since)> growths = new(StringComparer.Ordinal);
@@ -46,8 +46,9 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
     }
 
     /// <summary>Reserves space, so that concurrent placements do not overcommit a pool.</summary>
+    /// <param name="dataBytes">See <see cref="NodeFacts.IncomingBytes"/>.</param>
     /// <returns>False: other volumes took the space since planning. Nothing is reserved.</returns>
-    public bool TryReserve(string uid, ReplicatedVolumeSpec spec, IEnumerable<string> names)
+    public bool TryReserve(string uid, ReplicatedVolumeSpec spec, IEnumerable<string> names, long dataBytes)
     {
         lock (guard)
         {
@@ -59,17 +60,17 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
             }
 
             ImmutableArray<NodeFacts> facts = Current();
-            if (facts.Any(f => nodes.Contains(f.Name) && !f.HasRoomFor(spec)))
+            if (facts.Any(f => nodes.Contains(f.Name) && !(f with { IncomingBytes = dataBytes }).HasRoomFor(spec)))
             {
                 return false;
             }
 
             foreach (string node in nodes)
             {
-                reservations[(node, uid)] = (spec, time.GetTimestamp());
+                reservations[(node, uid)] = (spec, dataBytes, time.GetTimestamp());
             }
 
-            latest = [.. facts.Select(f => nodes.Contains(f.Name) ? f.WithCopyOf(spec) : f)];
+            latest = [.. facts.Select(f => nodes.Contains(f.Name) ? f.WithCopyOf(spec, dataBytes) : f)];
             return true;
         }
     }
@@ -144,7 +145,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
             nodes.Keys.Union(cluster.Agents.Nodes.Where(n => cluster.Agents.Describe(n).Answers), StringComparer.Ordinal);
         return
         [
-            .. names.Order(StringComparer.Ordinal).Select(name => Describe(name, nodes.GetValueOrDefault(name), promised) with
+            .. names.Order(StringComparer.Ordinal).Select(name => Describe(name, nodes.GetValueOrDefault(name), promised, secondaries) with
             {
                 IsRemoved = nodes.Count > 0 && !nodes.ContainsKey(name),
                 Primaries = primaries[name].Count(),
@@ -153,7 +154,8 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
         ];
     }
 
-    private NodeFacts Describe(string name, V1Node? node, Dictionary<string, long> promised)
+    private NodeFacts Describe(
+        string name, V1Node? node, Dictionary<string, long> promised, ILookup<string, Resource<ReplicatedVolume>> secondaries)
     {
         AgentNode agent = cluster.Agents.Describe(name);
         ILookup<string, VolumeStatus> volumes = agent.Volumes.ToLookup(v => v.Pool, StringComparer.Ordinal);
@@ -173,10 +175,25 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
                 : null,
             FreeVolumes = agent.Status is { HasFreeVolumes: true } reported ? reported.FreeVolumes : null,
             UnreachableVolumes = agent is { Answers: true, Status: { } now } ? now.UnreachableVolumes : [],
-            Pools = (agent.Status?.Pools ?? [])
-                .ToDictionary(p => p.Name, p => Describe(p, volumes[p.Name], promised), StringComparer.Ordinal),
+            Pools = (agent.Status?.Pools ?? []).ToDictionary(
+                p => p.Name,
+                p => Describe(p, volumes[p.Name], promised) with
+                {
+                    SpareBytes = p.FreeBytes - p.MinFreeBytes
+                        - (p.IsThin ? secondaries[name].Sum(v => IncomingBytes(v.Value, name, p)) : 0),
+                },
+                StringComparer.Ordinal),
         };
-        return reservations.Where(p => p.Key.Node == name).Aggregate(facts, (f, p) => f.WithCopyOf(p.Value.Spec));
+        return reservations.Where(p => p.Key.Node == name).Aggregate(facts, (f, p) => f.WithCopyOf(p.Value.Spec, p.Value.DataBytes));
+    }
+
+    /// <summary>The data that a running move or resync has yet to write into this pool.</summary>
+    private long IncomingBytes(ReplicatedVolume volume, string node, PoolStatus pool)
+    {
+        bool receives = volume.Spec.StoragePool == pool.Name && !reservations.ContainsKey((node, volume.DataUid))
+            && volume.Status is { NextSecondary: not null } or { SecondaryState: not SecondaryState.InSync };
+        long DataOn(string copy) => cluster.Agents.LastReport(copy, volume.DataUid)?.DataBytes ?? 0;
+        return receives ? Math.Clamp(DataOn(volume.Status!.CurrentPrimary) - DataOn(node), 0, VolumeRules.MaxSizeBytes) : 0;
     }
 
     /// <summary>A new volume is reported at once, and the sum for its pool later.</summary>
@@ -187,7 +204,6 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
             + volumes.Sum(v => Math.Clamp(promised.GetValueOrDefault(v.Uid) - v.SizeBytes, 0, VolumeRules.MaxSizeBytes));
         return new(pool.RoomAfter(takenBytes), pool.Healthy)
         {
-            SpareBytes = pool.FreeBytes - pool.MinFreeBytes,
             MaxFileBytes = pool.MaxFileBytes > 0 ? pool.MaxFileBytes : long.MaxValue,
         };
     }

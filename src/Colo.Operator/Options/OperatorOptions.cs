@@ -52,6 +52,7 @@ public sealed class OperatorOptions : IProgramOptions
         Name = "storage-node-label")]
     public Dictionary<string, string> StorageNodeLabels { get; init; } = new(StringComparer.Ordinal);
 
+    /// <summary>The agents report an invalid value. It must not stop the operator, without which no volume fails over.</summary>
     [Option("NETWORKS", $"the network for replication: {NetworkChoice.Allowed}. By default, the nodes' usual network")]
     public string ReplicationNetwork { get; init; } = "";
 
@@ -153,11 +154,6 @@ public sealed class OperatorOptions : IProgramOptions
                 && guests is { Scheme: "nbd" or "nbds", Port: > 0 } && GuestAddress.Count(c => c == '/') == 2))
         {
             yield return $"--guest-address: needs --guest-tcp, and nbd://HOST:PORT or nbds://HOST:PORT, not '{GuestAddress}'";
-        }
-
-        if (ReplicationNetwork.Length > 0 && NetworkChoice.Parse(ReplicationNetwork) is null)
-        {
-            yield return $"--replication-network: expected {NetworkChoice.Allowed}, not '{ReplicationNetwork}'";
         }
 
         if (FreePodsOfLostNodes && !Csi)

@@ -74,7 +74,7 @@ internal sealed class VolumeAdmission(
     }
 
     public bool TryReserveCopies(VolumeSession session, ReconcileDecision decision, VolumePlan plan) =>
-        nodes.TryReserve(session.Uid, decision.Input.SpecWithDiskSize, plan.NewCopies);
+        nodes.TryReserve(session.Uid, decision.Input.SpecWithDiskSize, plan.NewCopies, decision.Input.DataBytes);
 
     public bool TryReserveGrowth(VolumeInput input, long sizeBytes) => nodes.TryReserveGrowth(input, sizeBytes);
 

@@ -218,7 +218,7 @@ spec:
                     - LatestWrite
                     - LastCheckpoint
                   heartbeatTimeout:
-                    description: Time for which the primary's agent must be unreachable, by the operator's clock, before a failover starts. This field must be from 500ms to 5m.
+                    description: Time for which the primary's agent must be unreachable, by the operator's clock, before a failover starts. With the recovery point LatestWrite, a value below 3s also applies to a dead secondary, and to the takeover of a VM with this disk. This field must be from 500ms to 5m.
                     type: string
                     maxLength: 64
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"

@@ -87,23 +87,23 @@ groups:
             {{- with printf "colo_pool_snapshot_bytes%s / colo_pool_total_bytes > 0" $pool | query -}}
             , and snapshots take {{ . | first | value | humanizePercentage }}{{ end }}
             {{- $rate := printf "(-deriv(colo_pool_free_bytes%s[15m]) > 0)" $pool }}
-            {{- with printf "ceil(colo_pool_free_bytes%s / %s / 60) * 60 > 0 < 30 * 86400" $pool $rate | query -}}
+            {{- with printf "clamp_min(round(colo_pool_free_bytes%s / %s, 60), 60) < 30 * 86400" $pool $rate | query -}}
             . At this rate it is full in {{ . | first | value | humanizeDuration }}{{ end }}
           description: >-
             If this pool runs full, its volumes lose their protection. If their other pool is full too, writes fail.
-            Snapshots cannot use the space that volumes have reserved.
+            Unless the pool is thin, snapshots cannot use the space that volumes have reserved.
           runbook: Grow the pool's filesystem, delete snapshots or unused claims, or remove the files of other programs.
           runbook_url: http://localhost:4173/runbooks/ColoPoolNearlyFull.html
       # A cut cable affects the nodes at both ends, so all links share one alert.
       - alert: ColoReplicationNetworkDown
         expr: |-
-          group(colo_replication_network_faulted == 1 or colo_replication_network_links{state=~"NoAnswer|DropsLargePackets"} > 0)
+          group(colo_replication_network_faulted == 1 or colo_replication_network_links{state!~"Up|Testing"} > 0)
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: >-
             The replication network has failed on
-            {{- $failed := "colo_replication_network_faulted == 1 or colo_replication_network_links{state=~'NoAnswer|Drops.*'} > 0" }}
+            {{- $failed := "colo_replication_network_faulted == 1 or colo_replication_network_links{state!~'Up|Testing'} > 0" }}
             {{- range $i, $node := printf "topk(5, group by (node) (%s))" $failed | query | sortByLabel "node" }}
             {{- if $i }},{{ end }} {{ $node.Labels.node }}{{ end }}
           description: These nodes replicate on their usual network, which may be slower. Their volumes stay protected.

@@ -37,8 +37,7 @@ public sealed class SourceAddresses(AgentOptions options, BoundAddresses bound)
     {
         string[] listeners = [bound.Grpc, bound.Replication, bound.Guest, options.MetricsListen, options.ReplicationListen,
             options.GuestListen, .. options.GrpcListen.Split(',', StringSplitOptions.TrimEntries)];
-        if (port == options.LinkPort
-            || listeners.Any(address => address.EndsWith(FormattableString.Invariant($":{port}"), StringComparison.Ordinal)))
+        if (listeners.Any(address => address.EndsWith(FormattableString.Invariant($":{port}"), StringComparison.Ordinal)))
         {
             throw new FillException($"Port {port} is not allowed, because the agents use it. Serve the source on another port.");
         }

@@ -58,10 +58,7 @@ internal sealed record Relocation(string? Target, string Reason)
         }
 
         NodeFacts[] nodes =
-        [
-            .. input.Candidates.Where(n => node is null ? !record.Names(n.Name) : n.Name == node)
-                .Select(n => input.WithIncomingData(n, record)),
-        ];
+            [.. input.Candidates.Where(n => node is null ? !record.Names(n.Name) : n.Name == node).Select(input.WithIncomingData)];
         try
         {
             return nodes.Length == 0

@@ -6,6 +6,8 @@ namespace Colo.Cluster.Lab;
 /// <summary>The layout of docs/two-servers.md: node1 and node2 hold the copies and share a direct link. Disposing it ends that.</summary>
 internal sealed class TwoServers(KubeCluster cluster) : IAsyncDisposable
 {
+    private static readonly PageSections Recipe = new("../two-servers.md", $"CHART={ClusterSettings.Chart}");
+
     public Node First => cluster.Nodes[0];
 
     public Node Second => cluster.Nodes[1];
@@ -14,13 +16,29 @@ internal sealed class TwoServers(KubeCluster cluster) : IAsyncDisposable
 
     public async Task ApplyAsync()
     {
-        PageSections recipe = new("../two-servers.md", $"CHART={ClusterSettings.Chart}");
-        await recipe.RunAsync("1. Label the storage nodes");
-        await recipe.RunAsync("2. Set the values");
+        await Recipe.RunAsync("1. Label the storage nodes");
+        await Recipe.RunAsync("2. Set the values");
         await KubeCluster.RunAsync("kubectl", "rollout", "status", "deployment/colo-operator");
         await cluster.HealthyAsync();
         await WaitForLinkAsync("Up");
-        TestContext.Current.TestOutputHelper?.WriteLine(await recipe.RunAsync("3. Check"));
+        TestContext.Current.TestOutputHelper?.WriteLine(await Recipe.RunAsync("3. Check"));
+    }
+
+    /// <summary>Gives the third node the leading operator and etcd's leader.</summary>
+    public async Task LeadOnThirdAsync()
+    {
+        await Third.LeadEtcdAsync();
+        await Poll.UntilAsync("the third node leads", async () =>
+        {
+            Node? leader = await cluster.LeaderAsync();
+            IReadOnlyList<Pod> pods = await cluster.PodsAsync("operator");
+            if (leader != Third && pods.All(pod => pod.IsReady) && pods.FirstOrDefault(pod => pod.Node == leader?.Name) is { } leading)
+            {
+                await KubeCluster.RunAsync("kubectl", "delete", "pod", leading.Name);
+            }
+
+            return leader == Third ? null : $"{leader}";
+        });
     }
 
     /// <summary>Waits until the second node reports this state of its link to the first.</summary>
@@ -50,9 +68,7 @@ internal sealed class TwoServers(KubeCluster cluster) : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await cluster.Kubectl.OutputAsync("annotate", "nodes", "--all", "colo.dev/replication-network-");
-        await KubeCluster.RunAsync(
-            "helm", "upgrade", ClusterSettings.Release, ClusterSettings.Chart, "--reuse-values", "--wait",
-            "--set", @"replicationNetwork=,storageNodeSelector.colo\.dev/storage=null");
+        await Recipe.RunAsync("Undo it");
         await cluster.Kubectl.OutputAsync("label", "nodes", "--all", "colo.dev/storage-");
         await Poll.UntilAsync("the agents have removed their rules", async () =>
             await First.ShellAsync("ip rule") is var rules && rules.Contains("9544", StringComparison.Ordinal) ? rules : null);

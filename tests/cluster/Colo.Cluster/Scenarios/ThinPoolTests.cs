@@ -3,7 +3,7 @@ using Colo.Cluster.Lab;
 
 namespace Colo.Cluster.Scenarios;
 
-/// <summary>Two nodes have a thin pool on a small ext4, which both fill at the same time.</summary>
+/// <summary>Two nodes have a thin pool on a small XFS, which both fill at the same time.</summary>
 public sealed class ThinPoolTests(KubeCluster cluster) : Scenario(cluster)
 {
     private const string Pool = "/var/lib/colo/thin", Image = "/var/tmp/thin.img";
@@ -35,7 +35,7 @@ public sealed class ThinPoolTests(KubeCluster cluster) : Scenario(cluster)
         Node[] nodes = [.. Cluster.Nodes.Take(2)];
         try
         {
-            await OnAsync(nodes, $"truncate -s 400M {Image}; mkfs.ext4 -qF -m 0 {Image}; mkdir -p {Pool}; mount -o loop {Image} {Pool}");
+            await OnAsync(nodes, $"truncate -s 400M {Image}; mkfs.xfs -qf {Image}; mkdir -p {Pool}; mount -o loop {Image} {Pool}");
             await Cluster.Kubectl.OutputAsync("label", "node", "node3", "colo.dev/excluded=true");
             await SetPoolsAsync($$"""{{Default}}, {"name": "thin", "path": "{{Pool}}", "mount": "/var/lib/colo", "overcommit": 3}""");
             await Cluster.Kubectl.ApplyAsync(
@@ -53,7 +53,7 @@ public sealed class ThinPoolTests(KubeCluster cluster) : Scenario(cluster)
             await Cluster.Kubectl.OutputAsync("delete", "storageclass", "thin", "--ignore-not-found");
             await Cluster.Kubectl.OutputAsync("label", "node", "node3", "colo.dev/excluded-");
             await SetPoolsAsync(Default);
-            await OnAsync(nodes, $"umount --lazy {Pool} || true; rm -f {Image} /var/lib/colo-agent/*thin*");
+            await OnAsync(nodes, $"umount --lazy {Pool} || true; rm -f {Image}");
         }
     }
 
@@ -69,16 +69,16 @@ public sealed class ThinPoolTests(KubeCluster cluster) : Scenario(cluster)
         await WaitForPoolAsync(pool => (long)pool["roomBytes"]! < 8 << 20, "roomBytes");
         await using OnCall onCall = await OnCall.StartAsync(speed: 10, pools: 6);
 
-        int most = (int)(mebibytes * 0.3), limit = (int)(mebibytes * 0.5);
+        int most = (int)(mebibytes * 0.28), limit = (int)(mebibytes * 0.5);
         (await WriteAsync(claims, most)).ShouldAllBe(blocks => blocks == most);
-        await onCall.WaitForAlertAsync("ColoPoolNearlyFull", "At this rate it is full in");
+        await onCall.WaitForAlertAsync("ColoPoolNearlyFull", "on node1 is left. At this rate it is full in");
         (await KubeCluster.ColoctlAsync("nodes", "node1", "-o", "wide")).ShouldMatch(@"LowSpace +thin +\S+ MiB +0 B +3 ");
 
         int[] flushed = await WriteAsync(claims, limit);
         flushed.ShouldAllBe(blocks => blocks < limit, "a write has failed");
         Measurements.Add($"{flushed.Sum()} MiB flushed into a pool of {mebibytes} MiB");
 
-        await OnAsync(nodes, $"truncate -s 1G {Image}; loop=$(findmnt -no SOURCE {Pool}); losetup --set-capacity $loop; resize2fs $loop");
+        await OnAsync(nodes, $"truncate -s 1G {Image}; losetup --set-capacity $(findmnt -no SOURCE {Pool}); xfs_growfs {Pool}");
         await Task.WhenAll(claims.Select(claim => claim.WaitProtectedAsync()));
         (await WriteAsync(claims, limit)).ShouldAllBe(blocks => blocks == limit);
         foreach (Claim claim in claims)

@@ -78,12 +78,14 @@ public sealed class TwoServerTests(KubeCluster cluster) : Scenario(cluster)
         await vm.ApplyAsync(ProtectionMode.Lockstep);
         await vm.WaitProtectedAsync(site.Second, site.First);
         await new PageSections("../failover.md", $"VOLUMES={vm.Name}-boot {vm.Name}-data").RunAsync("A failover in about a second");
+        await Cluster.Kubectl.OutputAsync(
+            "patch", "rvol", $"{vm.Name}-boot", $"{vm.Name}-data", "--type=merge",
+            "-p", """{"spec": {"failover": {"heartbeatTimeout": "500ms"}}}""");
         foreach ((Node victim, string role) in ((Node, string)[])[(site.First, "secondary"), (site.Second, "primary")])
         {
-            await site.Third.LeadEtcdAsync();
+            await site.LeadOnThirdAsync();
             await client.WaitForRecordsAsync();
-            string leader = $"{(await Cluster.LeaderAsync())?.Name} leads";
-            Measurements.Add($"{role} on {victim.Name} killed, {leader}: paused for", await client.LongestPauseAsync(victim.KillAsync));
+            Measurements.Add($"{role} killed: the VM paused for", await client.LongestPauseAsync(victim.KillAsync));
             await Cluster.HealthyAsync();
             await vm.WaitAsync("Protected", status => status.Phase == VmPhase.Protected);
         }

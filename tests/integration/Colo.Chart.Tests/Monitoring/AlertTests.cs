@@ -19,7 +19,7 @@ public sealed partial class AlertTests
         "ColoResyncWithoutProgress", "ColoReplicationError", "ColoCopiesDiffered", "ColoAgentDown", "ColoFailoverFailed",
         "ColoVmDown", "ColoVmNotProtected", "ColoCertificateExpiresSoon", "ColoMountDead", "ColoPoolNearlyFull",
         "ColoBackupFailing", "ColoBackupLate", "ColoReconcileFailing",
-        "ColoBackupPruneFailing", "ColoBackupDamaged", "ColoBackupCheckFailing",
+        "ColoBackupPruneFailing", "ColoBackupDamaged", "ColoBackupCheckFailing", "ColoReplicationNetworkDown",
     ];
 
     [Fact]

@@ -559,9 +559,60 @@ tests:
               summary: Only 5% of pool default on a is left, and snapshots take 40%
               description: >-
                 If this pool runs full, its volumes lose their protection. If their other pool is full too, writes fail.
-                Snapshots cannot use the space that volumes have reserved.
+                Unless the pool is thin, snapshots cannot use the space that volumes have reserved.
               runbook: Grow the pool's filesystem, delete snapshots or unused claims, or remove the files of other programs.
               runbook_url: http://localhost:4173/runbooks/ColoPoolNearlyFull.html
+  - name: ColoPoolNearlyFull follows a pool's own minimum, and says when a thin pool will be full
+    interval: 1m
+    input_series:
+      - {series: 'colo_pool_free_bytes{node="thin",pool="default"}', values: '500-10x30'}
+      - {series: 'colo_pool_total_bytes{node="thin",pool="default"}', values: '1000x30'}
+      - {series: 'colo_pool_capacity_bytes{node="thin",pool="default"}', values: '3000x30'}
+      - {series: 'colo_pool_min_free_bytes{node="thin",pool="default"}', values: '150x30'}
+      - {series: 'colo_pool_free_bytes{node="above",pool="default"}', values: '380-10x30'}
+      - {series: 'colo_pool_total_bytes{node="above",pool="default"}', values: '1000x30'}
+      - {series: 'colo_pool_capacity_bytes{node="above",pool="default"}', values: '1000x30'}
+      - {series: 'colo_pool_min_free_bytes{node="above",pool="default"}', values: '50x30'}
+      - {series: 'colo_pool_free_bytes{node="below",pool="default"}', values: '500x25 250x5'}
+      - {series: 'colo_pool_total_bytes{node="below",pool="default"}', values: '1000x30'}
+      - {series: 'colo_pool_min_free_bytes{node="below",pool="default"}', values: '300x30'}
+    alert_rule_test:
+      - {alertname: ColoPoolNearlyFull, eval_time: 10m, exp_alerts: []}
+      - alertname: ColoPoolNearlyFull
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {node: thin, pool: default, severity: warning}
+            exp_annotations:
+              summary: Only 30% of pool default on thin is left. At this rate it is full in 30m 0s
+              description: >-
+                If this pool runs full, its volumes lose their protection. If their other pool is full too, writes fail.
+                Unless the pool is thin, snapshots cannot use the space that volumes have reserved.
+              runbook: Grow the pool's filesystem, delete snapshots or unused claims, or remove the files of other programs.
+              runbook_url: http://localhost:4173/runbooks/ColoPoolNearlyFull.html
+    promql_expr_test:
+      - expr: group by (node) (ALERTS{alertname="ColoPoolNearlyFull",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{node="thin"}', value: 1}, {labels: '{node="below"}', value: 1}]
+  - name: ColoReplicationNetworkDown fires once for both ends of a cable, and not for a short break
+    interval: 30s
+    input_series:
+      - {series: 'colo_replication_network_faulted{node="a"}', values: '0x10 1x10'}
+      - {series: 'colo_replication_network_links{node="b",state="NoAnswer"}', values: '0 0 1 0x7 1x10'}
+      - {series: 'colo_replication_network_links{node="c",state="Up"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoReplicationNetworkDown",alertstate="firing"}[5m])
+        eval_time: 5m
+        exp_samples: []
+    alert_rule_test:
+      - alertname: ColoReplicationNetworkDown
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: The replication network has failed on a, b
+              description: These nodes replicate on their usual network, which may be slower. Their volumes stay protected.
+              runbook: Run `kubectl colo doctor`, which names the cause.
+              runbook_url: http://localhost:4173/runbooks/ColoReplicationNetworkDown.html
   - name: ColoPoolNearlyFull does not fire for a pool with room, nor for one that has failed
     interval: 30s
     input_series:

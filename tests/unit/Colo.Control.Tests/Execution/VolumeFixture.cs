@@ -87,13 +87,15 @@ internal sealed class VolumeFixture : IAsyncDisposable
             fixture.pools[name] = await ForgetfulPool.CreateAsync(Path.Combine(group.Root, name[^1..]));
         }
 
-        foreach (AgentUnderTest agent in await Task.WhenAll(names.Select(n => group.StartAsync(n))))
-        {
-            fixture.agents.Add(agent.Node, agent);
-            fixture.Watcher.Set(agent.Node, agent.GrpcAddress);
-        }
+        await fixture.WatchAsync(await Task.WhenAll(names.Select(n => group.StartAsync(n))));
+        return fixture;
+    }
 
-        await Eventually.TrueAsync(() => names.All(n => fixture.Watcher.Describe(n).Answers), "the watcher hears every agent");
+    /// <summary>The caller starts the agents in the group's directories, and disposes them.</summary>
+    public static async Task<VolumeFixture> StartAsync(Func<AgentGroup, Task<AgentUnderTest[]>> startAgents)
+    {
+        VolumeFixture fixture = new(AgentGroup.Create());
+        await fixture.WatchAsync(await startAgents(fixture.group));
         return fixture;
     }
 
@@ -215,6 +217,17 @@ internal sealed class VolumeFixture : IAsyncDisposable
 
     public VolumeReconciler NewReconciler() =>
         new(Uid, new WatchedAgents(Watcher, this), new WatchedRecord(Records, () => RecordChanged), Options, TimeProvider.System);
+
+    private Task WatchAsync(AgentUnderTest[] started)
+    {
+        foreach (AgentUnderTest agent in started)
+        {
+            agents.Add(agent.Node, agent);
+            Watcher.Set(agent.Node, agent.GrpcAddress);
+        }
+
+        return Eventually.TrueAsync(() => started.All(agent => Watcher.Describe(agent.Node).Answers), "the watcher hears every agent");
+    }
 
     private NodeFacts Facts(string node)
     {

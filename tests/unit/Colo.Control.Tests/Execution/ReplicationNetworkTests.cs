@@ -1,0 +1,131 @@
+using Colo.Contracts;
+using Colo.Testing;
+using static Colo.Control.Tests.Execution.CabledPair;
+
+namespace Colo.Control.Tests.Execution;
+
+public sealed class ReplicationNetworkTests
+{
+    private const int Mebibytes = 4;
+
+    /// <summary>A busy machine must not cost the secondary.</summary>
+    private static readonly string[] Patient = ["--peer-timeout", "30s"];
+
+    [Theory(NeedsRoot = true)]
+    [InlineData(false, "10.1.0.0/16")]
+    [InlineData(true, "eth1")]
+    public async Task An_open_connection_takes_the_link_leaves_it_while_it_is_cut_and_returns(bool isIpv6, string network)
+    {
+        await using CabledPair pair = await StartAsync(isIpv6, Patient);
+        long revision = pair.Volume.Record.Revision;
+
+        await pair.WaitForLinkAsync(LinkState.Up, network);
+        await WritesOverAsync(pair, "eth1", 0x41);
+        await pair.CutAsync(B, "eth1");
+        await WritesOverAsync(pair, "eth0", 0x42);
+        await pair.WaitForLinkAsync(LinkState.NoAnswer, network);
+        await pair.CutAsync(B, "eth1", isCut: false);
+        await pair.WaitForLinkAsync(LinkState.Up, network);
+        await WritesOverAsync(pair, "eth1", 0x43);
+        await pair.ConfigureUntilAsync("", report => report.Links is []);
+        await WritesOverAsync(pair, "eth0", 0x44);
+
+        pair.Volume.Record.Revision.ShouldBe(revision, "the secondary stays in sync");
+        (await pair.RunAsync(A, "ip rule; ip -6 rule; ip route show table all")).ShouldNotContain("954");
+    }
+
+    [Fact(NeedsRoot = true)]
+    public async Task A_link_that_drops_large_packets_carries_no_data()
+    {
+        await using CabledPair pair = await StartAsync(isIpv6: false, Patient);
+        await pair.WaitForLinkAsync(LinkState.Up);
+
+        await pair.RunAsync(B, "ip link set eth1 mtu 1500");
+
+        await pair.WaitForLinkAsync(LinkState.DropsLargePackets);
+        await WritesOverAsync(pair, "eth0", 0x41);
+    }
+
+    [Fact(NeedsRoot = true)]
+    public async Task A_link_that_loses_some_packets_carries_no_data()
+    {
+        await using CabledPair pair = await StartAsync(isIpv6: false, Patient);
+        await pair.WaitForLinkAsync(LinkState.Up);
+
+        await pair.RunAsync(B, "iptables -w -A INPUT -i eth1 -m statistic --mode random --probability 0.1 -j DROP");
+
+        await pair.WaitForLinkAsync(LinkState.Lossy);
+        await WritesOverAsync(pair, "eth0", 0x41);
+    }
+
+    [Fact(NeedsRoot = true)]
+    public async Task Many_absent_peers_neither_take_a_link_away_nor_delay_its_fallback()
+    {
+        await using CabledPair pair = await StartAsync(isIpv6: false);
+        long revision = pair.Volume.Record.Revision;
+        pair.AbsentPeers = 200;
+        await pair.WaitForLinkAsync(LinkState.Up);
+        await Eventually.TrueAsync(() => pair.Volume[A].Log.Contains("with gone-209 uses the usual network"), "they count as failed");
+
+        (await pair.RunAsync(A, "awk '/^Udp: [0-9]/ { print $7 }' /proc/net/snmp")).Trim().ShouldBe("0", "no send buffer was full");
+        await WritesOverAsync(pair, "eth1", 0x41);
+        await pair.CutAsync(B, "eth1");
+        await WritesOverAsync(pair, "eth0", 0x42);
+
+        pair.Volume.Record.Revision.ShouldBe(revision, "the secondary stays in sync");
+    }
+
+    [Fact(NeedsRoot = true)]
+    public async Task A_restarted_agent_does_not_use_the_route_that_it_has_left()
+    {
+        await using CabledPair pair = await StartAsync(isIpv6: false, Patient);
+        await pair.WaitForLinkAsync(LinkState.Up);
+        await pair.Volume[A].KillAsync();
+        await pair.CutAsync(B, "eth1");
+
+        await pair.Volume[A].StartAsync();
+
+        (await pair.RunAsync(A, "ip rule; ip route show table all")).ShouldNotContain("954");
+        await pair.UntilProtectedAsync();
+        await WritesOverAsync(pair, "eth0", 0x41);
+    }
+
+    [Fact(NeedsRoot = true)]
+    public async Task Each_bad_value_names_its_cause_and_the_link_returns_when_that_is_gone()
+    {
+        await using CabledPair pair = await StartAsync(isIpv6: false, Patient);
+
+        await FaultAsync("10.9.0.0/24", "it has no IPv4 address in its replication network 10.9.0.0/24");
+        await FaultAsync("10.1.0.0", "its replication network must be subnets");
+        await FaultAsync("eth0", "its replication network eth0 is its usual network");
+        await pair.RunAsync(A, "sysctl -qw net.ipv4.conf.all.rp_filter=1 net.ipv4.conf.eth1.rp_filter=0");
+        await FaultAsync("eth1", "its interface eth1 has a strict rp_filter");
+        await pair.RunAsync(A, "sysctl -qw net.ipv4.conf.all.rp_filter=2");
+        await pair.WaitForLinkAsync(LinkState.Up);
+        await pair.RunAsync(A, "ip link set eth1 down");
+        await FaultAsync("eth1", "its interface eth1 is down");
+        await pair.WaitForLinkAsync(LinkState.NoAnswer);
+        await WritesOverAsync(pair, "eth0", 0x41);
+
+        await pair.RunAsync(A, "ip link set eth1 up");
+        await pair.WaitForLinkAsync(LinkState.Up);
+        await WritesOverAsync(pair, "eth1", 0x42);
+
+        Task FaultAsync(string network, string cause) =>
+            pair.ConfigureUntilAsync(network, report => report.Fault.StartsWith(cause, StringComparison.Ordinal));
+    }
+
+    /// <summary>On a busy machine, lost probes can take a working link away for a moment. So the write is repeated.</summary>
+    private static async Task WritesOverAsync(CabledPair pair, string device, byte pattern)
+    {
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                long before = await pair.SentBytesAsync(device);
+                await Guest.WriteAsync(pair.Volume.GuestUri(), pattern, lengthMebibytes: Mebibytes);
+                return await pair.SentBytesAsync(device) - before > 0.95 * (Mebibytes << 20);
+            },
+            $"a write crosses {device}");
+        (await Tool.RunAsync("cmp", [.. new[] { A, B }.Select(node => pair.Volume[node].DiskPath(VolumeFixture.Uid))])).EnsureSuccess();
+    }
+}
