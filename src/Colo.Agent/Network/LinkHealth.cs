@@ -27,8 +27,8 @@ internal sealed class LinkHealth
     /// <summary>The peer may learn of a new link some calls of the operator later.</summary>
     private static readonly TimeSpan TestingTime = TimeSpan.FromSeconds(15);
 
-    /// <summary>A bit for each of the last small probes that has no answer. Bit 0 is the newest.</summary>
-    private ulong unanswered;
+    /// <summary>A bit for each of the last small probes that has no answer. Bit 0 is the newest. A new link counts as silent.</summary>
+    private ulong unanswered = LatestProbes;
     private int lostFull;
     private TimeSpan failedAt;
 

@@ -171,7 +171,7 @@ internal sealed class LinkMonitor : IDisposable
 
         try
         {
-            routes.Set(one.Link.Route, carriesData: state == LinkState.Up);
+            routes.Set(one.Link.Route, carriesData: state == LinkState.Up, isChange: state != one.Applied);
         }
         catch (IOException e)
         {

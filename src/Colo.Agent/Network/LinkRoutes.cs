@@ -21,7 +21,8 @@ internal sealed class LinkRoutes(AddressFamily family, int replicationPort, int 
         data.Select(ProtocolType.Tcp, replicationPort);
     }
 
-    public void Set(HostRoute route, bool carriesData)
+    /// <param name="isChange">False if the call only restores what may have been removed.</param>
+    public void Set(HostRoute route, bool carriesData, bool isChange)
     {
         // This comes first, because the kernel refuses a route through an interface that is down.
         if (!carriesData)
@@ -33,6 +34,11 @@ internal sealed class LinkRoutes(AddressFamily family, int replicationPort, int 
         if (carriesData)
         {
             data.Set(route);
+        }
+
+        if (carriesData && isChange)
+        {
+            data.Reroute();
         }
     }
 

@@ -33,12 +33,11 @@ internal sealed class KeeperLink : IAsyncDisposable
     private long? agentSilentSince;
     private long failedAt;
     private long sentAt;
-    private long agentAnsweredAt;
 
     public KeeperLink(IAgents agents, string node, VmOrder first, TimeProvider time, Action changed)
     {
         (this.agents, this.node, order, this.time, this.changed) = (agents, node, first, time, changed);
-        sentAt = agentAnsweredAt = time.GetTimestamp();
+        sentAt = time.GetTimestamp();
         running = Task.Run(RunAsync);
     }
 
@@ -65,13 +64,7 @@ internal sealed class KeeperLink : IAsyncDisposable
     {
         lock (guard)
         {
-            return new()
-            {
-                Report = report,
-                SilentFor = Since(silentSince),
-                AgentSilentFor = Since(agentSilentSince),
-                SinceAgentAnswered = time.GetElapsedTime(agentAnsweredAt),
-            };
+            return new() { Report = report, SilentFor = Since(silentSince), AgentSilentFor = Since(agentSilentSince) };
         }
     }
 
@@ -143,7 +136,7 @@ internal sealed class KeeperLink : IAsyncDisposable
             bool isNews = answer.Version != next.SeenVersion || silentSince is not null;
             lock (guard)
             {
-                (report, silentSince, agentSilentSince, agentAnsweredAt) = (answer, null, null, time.GetTimestamp());
+                (report, silentSince, agentSilentSince) = (answer, null, null);
             }
 
             if (isNews)
@@ -178,7 +171,6 @@ internal sealed class KeeperLink : IAsyncDisposable
             // The keeper gets its own time to answer after its agent is back.
             silentSince = agentAnswers && agentSilentSince is not null ? since : silentSince ?? since;
             agentSilentSince = agentAnswers ? null : agentSilentSince ?? since;
-            agentAnsweredAt = agentAnswers ? now : agentAnsweredAt;
         }
 
         if (isNews)

@@ -75,9 +75,6 @@ public sealed record ObservedDisk(string Volume)
 
     public bool IsManual { get; init; }
 
-    /// <inheritdoc cref="FastFailover.TimeoutOf(FailoverSpec, RecoveryPoint)"/>
-    public TimeSpan? FastTimeout { get; init; }
-
     public long Term { get; init; }
 
     public long RollbackTerm { get; init; }
@@ -109,7 +106,6 @@ public sealed record ObservedDisk(string Volume)
             IsProtected = status is { SecondaryState: SecondaryState.InSync, Phase: VolumePhase.Protected },
             IsBeingCopied = status.Resync is { Percent: < 100 },
             IsManual = volume.Spec.Failover.Policy == FailoverMode.Manual,
-            FastTimeout = FastFailover.TimeoutOf(volume.Spec.Failover, volume.Spec.EffectiveRecoveryPoint),
             Term = status.Term,
             RollbackTerm = status.RecordRollbackTerm ?? 0,
             Obstacle =
@@ -141,9 +137,6 @@ public sealed record ObservedInstance
 
     /// <summary>The same for the node's agent. It is zero if only the keeper is silent.</summary>
     public TimeSpan AgentSilentFor { get; init; }
-
-    /// <summary>Unlike <see cref="AgentSilentFor"/>, this grows before a call has failed. It is never zero.</summary>
-    public TimeSpan SinceAgentAnswered { get; init; }
 
     /// <summary>Null if there is no pod or process.</summary>
     public HostedInstance? Hosted { get; init; }

@@ -243,9 +243,7 @@ public static partial class VmPlanner
 
         // The volumes decide whether their node is dead. They wait longer for an agent that restarts, and may be set to Manual.
         // If they had left the node before it fell silent, the VM waits as long as they would for a restart.
-        bool isSilent = input.Primary.AgentSilentFor >= input.Spec.Protection.HeartbeatTimeout
-            || input.Disks.All(disk => disk.Primary != primary.Node && input.Primary.SinceAgentAnswered >= disk.FastTimeout);
-        bool isNodeLost = isSilent
+        bool isNodeLost = input.Primary.AgentSilentFor >= input.Spec.Protection.HeartbeatTimeout
             && (!input.WantsToRun || !input.Disks.Any(disk => disk.Primary == primary.Node))
             && (!input.Primary.HadRemoteDisks || input.Primary.AgentSilentFor >= Failover.RestartTimeout);
         if (end is null && !isNodeLost)

@@ -29,6 +29,9 @@ public sealed class RoutingTable(int number, AddressFamily family)
     /// <summary>RTN_UNICAST in a route, and FR_ACT_TO_TBL in a rule.</summary>
     private const byte Ordinary = 1;
 
+    /// <summary>RFC 3692 reserves this number, so a rule for it matches no packet.</summary>
+    private const byte ExperimentalProtocol = 253;
+
     /// <summary>The size of rtmsg and of fib_rule_hdr.</summary>
     private const int HeadBytes = 12;
 
@@ -58,6 +61,14 @@ public sealed class RoutingTable(int number, AddressFamily family)
             .. Attribute(RouteSource, route.Source.GetAddressBytes()),
         ];
         Require(Change(NewRoute, Create | Replace, body));
+    }
+
+    /// <summary>Makes open connections look up their route again. With IPv6, a new route does that only within its own table.</summary>
+    public void Reroute()
+    {
+        byte[] rule = [.. Rule(), .. Attribute(RuleProtocol, [ExperimentalProtocol])];
+        Require(Change(NewRule, Create | Exclusive, rule), unless: Errno.EEXIST);
+        Require(Change(DeleteRule, flags: 0, rule), unless: Errno.ENOENT);
     }
 
     public void Remove(IPAddress host) => Remove(host.GetAddressBytes());

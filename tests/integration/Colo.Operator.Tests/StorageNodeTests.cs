@@ -44,7 +44,7 @@ public sealed class StorageNodeTests(KubeApiServerFixture kube) : ClusterTest(ku
             Cluster.AddNodeAsync("b", "--pool-overcommit=default=3", "--pool-min-free=default=1Mi"),
             Cluster.AddNodeAsync("c", "--pool-overcommit=default=9", "--pool-min-free=default=1Pi"));
         await HostOperatorAsync();
-        long mebibytes = new DriveInfo(Cluster["a"].PoolDirectory).TotalSize >> 20;
+        long mebibytes = new DriveInfo(Cluster["a"].Root).TotalSize >> 20;
 
         await Cluster.CreateVolumeAsync("v", $"size: {2 * mebibytes}Mi");
         await Cluster.PhaseAsync("v", "Protected");
@@ -91,13 +91,14 @@ public sealed class StorageNodeTests(KubeApiServerFixture kube) : ClusterTest(ku
             // The slow copy keeps the first move from taking its space.
             await Cluster.CreateVolumeAsync(name, $"{WithPrimaryOn("a")}, resync: {{maxBytesPerSecond: 65536}}");
             await Cluster.PhaseAsync(name, "Protected");
-            string uri = (string)(await Cluster.VolumeAsync(name))["status"]!["endpoint"]!["uri"]!;
+            string uri = (await Cluster.StatusAsync(name, "endpoint.uri"))!;
             (await Tool.RunAsync("qemu-io", "-f", "raw", "-c", "write -f -P 7 0 16M", uri)).EnsureSuccess();
         }
 
         await Eventually.TrueAsync(
             async () => (await Cluster["a"].Client.StatusAsync(new())).Volumes.All(copy => copy.DataBytes > 0), "the data is measured");
         AgentUnderTest small = await Cluster.AddNodeAsync("c", thin);
+        await Eventually.TrueAsync(() => Directory.Exists(small.PoolDirectory), "the agent has created its pool");
         (await Tool.RunAsync("mount", "-t", "tmpfs", "-o", "size=64M,mode=700", "colo-test", small.PoolDirectory)).EnsureSuccess();
         try
         {

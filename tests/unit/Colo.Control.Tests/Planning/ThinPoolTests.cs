@@ -27,7 +27,7 @@ public sealed class ThinPoolTests
         NodeFacts spare = PlacementTests.Node("c") with { Pools = new Dictionary<string, PoolFacts> { ["default"] = thin } };
         VolumeInput input = new("uid", Given.Spec(), record, [Given.Primary() with { DataBytes = 10 * Gi }], VolumeIntent.None)
         {
-            Candidates = [PlacementTests.Node("a"), spare],
+            Candidates = [PlacementTests.Node(record.Primary), spare],
         };
 
         Replacement.Target(input, record, preferred: "", out string refusal).ShouldBe(reason is null ? "c" : null);

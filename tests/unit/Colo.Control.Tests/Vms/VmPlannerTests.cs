@@ -378,21 +378,6 @@ public sealed class VmPlannerTests
         Settle(blocked with { Request = new(VmRequest.Restart, Now) }).Record.LastRequest!.Outcome.ShouldBe(RequestOutcome.Refused);
     }
 
-    [Theory]
-    [InlineData(2, 600, "b")]
-    [InlineData(2, 200, "a")]
-    [InlineData(1, 600, "a")]
-    public void A_takeover_follows_the_short_timeout_of_disks_that_have_moved(int movedDisks, int quietMilliseconds, string node)
-    {
-        VmInput input = Pair with
-        {
-            Primary = Pair.Primary with { SinceAgentAnswered = TimeSpan.FromMilliseconds(quietMilliseconds) },
-            Disks = [.. Moved(movedDisks).Select(disk => disk with { FastTimeout = TimeSpan.FromMilliseconds(500) })],
-        };
-
-        Settle(input).Record.Primary!.Node.ShouldBe(node);
-    }
-
     [Fact]
     public void A_vm_with_offloads_gets_no_secondary() =>
         VmPlanner.Plan(Alone with { Record = Alone.Record with { Machine = new() { Offloads = true } } })
