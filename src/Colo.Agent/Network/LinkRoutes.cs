@@ -30,6 +30,12 @@ internal sealed class LinkRoutes(AddressFamily family, int replicationPort, int 
             data.Remove(route.Host);
         }
 
+        // Without a carrier, packets wait 3 s for the peer's hardware address. TCP repeats none that is still inside this machine.
+        if (!carriesData && isChange)
+        {
+            Neighbours.DropWaitingPackets(route.Gateway, route.InterfaceIndex);
+        }
+
         probes.Set(route);
         if (carriesData)
         {

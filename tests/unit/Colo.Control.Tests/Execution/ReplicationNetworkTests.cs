@@ -34,6 +34,24 @@ public sealed class ReplicationNetworkTests
         (await pair.RunAsync(A, "ip rule; ip -6 rule; ip route show table all")).ShouldNotContain("954");
     }
 
+    /// <summary>Without a carrier, the kernel asks for the peer's hardware address. Here it asks for longer than any timeout.</summary>
+    [Theory(NeedsRoot = true)]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_write_does_not_wait_behind_a_pulled_cable(bool isIpv6)
+    {
+        await using CabledPair pair = await StartAsync(isIpv6, Patient);
+        long revision = pair.Volume.Record.Revision;
+        await pair.WaitForLinkAsync(LinkState.Up);
+        await pair.RunAsync(A, "sysctl -qw net.ipv4.neigh.eth1.mcast_solicit=600 net.ipv6.neigh.eth1.mcast_solicit=600");
+
+        await pair.RunAsync(B, "ip link set eth1 down");
+        await Guest.WriteAsync(pair.Volume.GuestUri(), 0x41, lengthMebibytes: 1);
+
+        await WritesOverAsync(pair, "eth0", 0x42);
+        pair.Volume.Record.Revision.ShouldBe(revision, "the secondary stays in sync");
+    }
+
     [Fact(NeedsRoot = true)]
     public async Task A_link_that_drops_large_packets_carries_no_data()
     {
