@@ -15,6 +15,9 @@ public sealed record GroupDisk(string Name, ReplicatedVolumeSpec Spec, string Pr
 
     public bool IsNextComplete { get; init; }
 
+    /// <inheritdoc cref="VolumeInput.DataBytes"/>
+    public long DataBytes { get; init; }
+
     public bool IsPlaced => Primary.Length > 0;
 
     public bool IsOn(string node) => Primary == node || Secondary == node;
@@ -95,12 +98,12 @@ public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string
         NodeFacts left = node with { HasIgnoredCopy = false };
         foreach (GroupDisk disk in Disks.Where(disk => !disk.HasSpaceOn(node.Name)))
         {
-            if (!filter.Admits(left, disk.Spec))
+            if (!filter.Admits(left with { IncomingBytes = disk.DataBytes }, disk.Spec))
             {
                 return false;
             }
 
-            left = left.WithCopyOf(disk.Spec);
+            left = left.WithCopyOf(disk.Spec, disk.DataBytes);
         }
 
         return filter.AdmitsUnless(node, node switch

@@ -57,6 +57,7 @@ internal sealed class DiskGroups : IVolumeInput
                 IsInSync = status.SecondaryState == SecondaryState.InSync,
                 NextSecondary = status.NextSecondary ?? "",
                 IsNextComplete = IsNextComplete(status),
+                DataBytes = watch.Cluster.Agents.LastReport(status.CurrentPrimary, volume.Value.DataUid)?.DataBytes ?? 0,
             };
     }
 

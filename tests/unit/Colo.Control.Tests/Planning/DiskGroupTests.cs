@@ -16,6 +16,19 @@ public sealed class DiskGroupTests
         Should.Throw<PlacementException>(() => group.Place("root", nodes[..3])).Message.ShouldContain("all disks of the VM vm (11Gi)");
     }
 
+    [Theory]
+    [InlineData(20, true)]
+    [InlineData(15, false)]
+    public void The_disks_move_to_a_thin_pool_only_if_the_data_of_all_fits(long spareGiB, bool fits)
+    {
+        GroupDisk root = Disk("root", 10, "a", "b") with { DataBytes = 10L << 30 };
+        DiskGroup group = new("vm", [root, root with { Name = "data" }]);
+        Dictionary<string, PoolFacts> thin = new() { ["default"] = new(100L << 30) { SpareBytes = spareGiB << 30 } };
+
+        group.Destination([Nodes[0], Nodes[1] with { Excluded = true }, Nodes[2] with { Pools = thin }], out _)
+            .Contains("c").ShouldBe(fits);
+    }
+
     [Fact]
     public void A_further_disk_waits_for_the_first_and_gets_its_nodes_in_the_same_roles()
     {
