@@ -24,7 +24,11 @@ internal sealed class InstallationChecks(Installation installation, PodAnswers a
 
     public IEnumerable<Finding> Crds()
     {
-        string[] needed = ["replicatedvolumes", ColoNode.Plural, "imagesources", "protectedvirtualmachines"];
+        string[] needed =
+        [
+            "replicatedvolumes", ColoNode.Plural, "imagesources", "protectedvirtualmachines", ReplicatedVolumeSnapshot.Plural,
+            SnapshotSchedule.Plural,
+        ];
         string[] missing = [.. needed.Except(installation.Served.Value, StringComparer.Ordinal)];
         yield return missing.Length == 0 ? Finding.Ok(ReplicatedVolume.GroupVersion) : Finding.Problem(
             $"The cluster lacks the CRDs {string.Join(", ", missing)}.", "Install or upgrade the chart with crds.install=true.");

@@ -26,7 +26,7 @@ internal sealed class ChartInstallation(RealCluster cluster) : IAsyncDisposable
     {
         ChartInstallation chart = new(await RealCluster.StartAsync(kube.Server, await kube.NewNamespaceAsync(), realAgents));
         await chart.Kubelet.StartAsync();
-        foreach (string plural in (string[])["imagesources", "protectedvirtualmachines"])
+        foreach (string plural in (string[])["imagesources", "protectedvirtualmachines", "replicatedvolumesnapshots", "snapshotschedules"])
         {
             string crd = Path.Combine(Built.Repository, "crds", $"colo.dev_{plural}.yaml");
             await kube.Admin.OutputAsync("apply", "--server-side", "--validate=false", "-f", crd);
