@@ -5,13 +5,13 @@ import { filesIn, manual } from "./paths";
 
 /** An entry that ends with a slash stands for the remaining pages of that folder. */
 const sections: Record<string, string[]> = {
-    "Get started": ["quickstart", "vms/quickstart", "local", "concepts", "guarantees", "failover", "comparison"],
+    "Get started": ["quickstart", "vms/quickstart", "local", "concepts", "guarantees", "failover", "comparison", "faq"],
     "Plan and install": ["install", "two-servers", "clusters", "sizing", "performance", "security", "quotas", "upgrade"],
     Volumes: ["claims", "snapshots", "backups", "filling", "nbd", "kubevirt", "replication-network"],
     "Virtual machines": ["vms", "vms/"],
-    Tasks: ["tasks/"],
+    Tasks: ["tasks/index", "tasks/"],
     "On call": ["troubleshooting", "doctor", "monitoring"],
-    Runbooks: ["runbooks/"],
+    Runbooks: ["runbooks/index", "runbooks/"],
     Reference: ["api", "api-vm", "api-snapshot", "reference/commands", "reference/helm-values", "reference/flags", "reference/"],
 };
 
