@@ -201,9 +201,9 @@ spec:
                   type: object
                   required: [type, status, reason]
                   properties:
-                    type: {type: string}
-                    status: {type: string, enum: ["True", "False", Unknown]}
-                    reason: {type: string}
-                    message: {type: string}
-                    lastTransitionTime: {type: string, format: date-time}
-                    observedGeneration: {type: integer, format: int64}
+                    type: {type: string, description: Always Ready.}
+                    status: {type: string, enum: ["True", "False", Unknown], description: Whether the condition holds.}
+                    reason: {type: string, description: The cause as one word.}
+                    message: {type: string, description: The cause in full.}
+                    lastTransitionTime: {type: string, format: date-time, description: When the status last changed.}
+                    observedGeneration: {type: integer, format: int64, description: The generation of the spec that it describes.}

@@ -21,6 +21,9 @@ public sealed class ReferenceTests
         ["events"] = StatusPages.Events,
         ["conditions"] = StatusPages.Conditions,
         ["annotations"] = AnnotationsPage.Create,
+        ["colonode"] = () => ResourcePage.Create(ColoNode.Plural),
+        ["imagesource"] = () => ResourcePage.Create("imagesources"),
+        ["snapshotschedule"] = () => ResourcePage.Create(SnapshotSchedule.Plural),
     };
 
     private static readonly Lazy<LiteralExpressionSyntax[]> Literals =
