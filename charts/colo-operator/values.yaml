@@ -271,8 +271,8 @@ podDisruptionBudget:
   maxUnavailable: 1               # operator pods only. minAvailable is not offered, because with one replica it would block every drain
 
 networkPolicy:
-  # Creates policies for the operator, and for the VMs' pods unless they use a bridge. A NetworkPolicy does not apply to pods on
-  # the host network.
+  # Creates policies for the operator, the backup pods, and the VMs' pods unless they use a bridge. A NetworkPolicy does not apply to
+  # pods on the host network.
   enabled: false
   metricsFrom: []                 # peers that may scrape; empty: all
   vmPortsFrom: []                 # peers that may reach the declared ports of VMs; empty: all

@@ -10,7 +10,7 @@ spec:
     matchLabels:
       {{- include "colo-operator.selectorLabels" . | nindent 6 }}
       app.kubernetes.io/component: operator
-  # Only metrics scrapers connect to the operator. Egress is not restricted, because no selector matches the node addresses of the API
+  # vm-access.yaml opens the operator's other port. Egress is not restricted, because no selector matches the node addresses of the API
   # server and the agents.
   policyTypes: [Ingress]
   ingress:
