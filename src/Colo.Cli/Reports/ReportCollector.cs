@@ -70,6 +70,7 @@ internal sealed class ReportCollector(ClusterConnection cluster, Installation in
         }
 
         yield return new(ReplicatedVolume.Group, ReplicatedVolumeSnapshot.Plural);
+        yield return new(ReplicatedVolume.Group, SnapshotSchedule.Plural);
         if (installation.Namespace is { } space)
         {
             ListOptions inside = new() { Namespace = space };

@@ -17,7 +17,7 @@ internal static class SnapshotOptions
 
     public static readonly Option<string?> Name = new("--name")
     {
-        Description = "Name of the snapshot or group (default: the volume's name and the time)",
+        Description = "Name of the snapshot or group (default: the name of the volume or VM, and the time)",
         HelpName = "NAME",
     };
 
