@@ -40,6 +40,8 @@ internal sealed class Installation
     public required Reading<V1Node[]> Nodes { get; init; }
 
     /// <summary>The static pods of etcd, as kubeadm labels them.</summary>
+    public static ListOptions StaticEtcdPods => new() { Namespace = "kube-system", LabelSelector = "component=etcd,tier=control-plane" };
+
     public required Reading<V1Pod[]> EtcdPods { get; init; }
 
     public required Reading<V1CSIDriver[]> Drivers { get; init; }
@@ -91,8 +93,7 @@ internal sealed class Installation
             ColoNodes = await Inside(NodeClient.Type),
             NamespaceObject = await Reading.OfAsync(async () => (await namespaces.GetAsync(new("", Space()), token)).Value, token),
             Nodes = await All(ResourceTypes.Nodes, new()),
-            EtcdPods =
-                await All(ResourceTypes.Pods, new() { Namespace = "kube-system", LabelSelector = "component=etcd,tier=control-plane" }),
+            EtcdPods = await All(ResourceTypes.Pods, StaticEtcdPods),
             Drivers = await All<V1CSIDriver>(new(Storage, "v1", "csidrivers"), new()),
             CsiNodes = await All<V1CSINode>(new(Storage, "v1", "csinodes"), new()),
             Classes = await All<V1StorageClass>(new(Storage, "v1", "storageclasses"), new()),

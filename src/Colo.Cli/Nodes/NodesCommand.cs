@@ -13,7 +13,7 @@ internal static class NodesCommand
     private static readonly TextColumn<Row>[] Columns =
     [
         new("NODE", row => row.Node.Metadata.Name),
-        new("STATE", State),
+        new("STATE", row => StateOf(row.Node.Status, row.Pool)),
         new("POOL", row => row.Pool.Name),
         new("SIZE", row => NodeOutput.Size(row.Pool.TotalBytes)),
         new("ROOM", row => NodeOutput.Size(row.Pool.RoomBytes)),
@@ -39,7 +39,7 @@ internal static class NodesCommand
         Argument<string?> name = new("node") { Description = "Show only this node", Arity = ArgumentArity.ZeroOrOne };
         Command command = new("nodes", "Show the pools of each node, with their room and copies")
         {
-            name, NodeOutput.Format, NodeClient.OperatorNamespace,
+            name, LossReport.IfDead, NodeOutput.Format, NodeClient.OperatorNamespace,
         };
         command.SetAction(async (parsed, token) =>
         {
@@ -48,7 +48,11 @@ internal static class NodesCommand
             IReadOnlyList<ColoNode> nodes = await client.ListAsync(parsed.GetValue(name), token);
             await NodeOutput.WarnIfOutdatedAsync(cluster, nodes, token);
             ClusterOutput? format = parsed.GetValue(NodeOutput.Format);
-            if (!NodeOutput.TryWriteDocument(format, new { ApiVersion = "v1", Kind = "List", Items = nodes }))
+            if (parsed.GetValue(LossReport.IfDead))
+            {
+                await LossReport.WriteAsync(cluster, await client.ListAsync(null, token), parsed.GetValue(name), format, token);
+            }
+            else if (!NodeOutput.TryWriteDocument(format, new { ApiVersion = "v1", Kind = "List", Items = nodes }))
             {
                 Row[] rows = [.. nodes.SelectMany(n => n.Status.Pools.DefaultIfEmpty(UnknownPool), (node, pool) => new Row(node, pool))];
                 Terminal.Output.Write(TextTable.Of(rows, format == ClusterOutput.Wide ? WideColumns : Columns));
@@ -75,15 +79,16 @@ internal static class NodesCommand
     private static string Links(NodeNetwork? network) =>
         network is { Links: [_, ..] links } ? $"{links.Count(link => link.State == LinkState.Up)}/{links.Count}" : "-";
 
-    private static string State(Row row) => row.Node.Status switch
+    /// <param name="pool">Null: the node's own state.</param>
+    public static string StateOf(ColoNodeStatus node, NodePool? pool) => node switch
     {
         { Removed: true } => "Removed",
         { Online: false } => "Offline",
-        _ when row.Pool.Fault is not null => "Faulted",
+        _ when pool?.Fault is not null => "Faulted",
         { WithoutStorage: true } => "NoStorage",
         { Excluded: true } => "Excluded",
         { Cordoned: true } => "Cordoned",
-        _ when row.Pool.IsBelowMinimum() => "LowSpace",
+        _ when pool?.IsBelowMinimum() == true => "LowSpace",
         _ => "Ready",
     };
 }

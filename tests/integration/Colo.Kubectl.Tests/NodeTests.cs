@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
 using Colo.Contracts;
 using Colo.Nbd.Client;
 using Colo.Testing;
@@ -66,6 +67,26 @@ public sealed class NodeTests(ColoCluster kube) : IAsyncLifetime
         (await RunAsync("evacuate", A, "--undo")).EnsureSuccess();
         (await kube.Server.SendAsync(HttpMethod.Get, $"/api/v1/nodes/{A}")).Body["metadata"]!["labels"]!["colo.dev/excluded"]
             .ShouldBeNull();
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task What_is_forecast_for_a_dead_node_then_happens()
+    {
+        await cluster.CreateVolumeAsync("v", $"size: 16Mi, placement: {{primaryNode: {A}}}, failover: {{replaceAfter: 30s}}");
+        await cluster.PhaseAsync("v", "Protected");
+        await ForecastAsync($"{cluster.Namespace} +v +FailsOver +{B} +-\n");
+        await cluster.AddNodeAsync("c");
+        string c = cluster.Node("c");
+        await ForecastAsync($"{cluster.Namespace} +v +FailsOver +{B} +{c}\n");
+        (await RunAsync("nodes", "--if-dead")).EnsureSuccess().ShouldMatch($"{A} +0 +1 +0 +0\n{B} +1 +0 +0 +0\n{c} +0 +0 +0 +0\n");
+
+        await cluster["a"].KillAsync();
+
+        await Eventually.TrueAsync(async () => await cluster.StatusAsync("v", "currentSecondary") == c, "the copy is rebuilt");
+        (await cluster.StatusAsync("v", "currentPrimary")).ShouldBe(B);
+
+        Task ForecastAsync(string pattern) =>
+            Eventually.TrueAsync(async () => Regex.IsMatch((await RunAsync("nodes", A, "--if-dead")).Output, pattern), pattern);
     }
 
     [Fact]

@@ -1,9 +1,9 @@
 using k8s.Models;
 
-namespace Colo.Operator.Cluster;
+namespace Colo.Contracts;
 
 /// <summary>Interprets the cordon, taints and role of a Node.</summary>
-internal static class NodeMarks
+public static class NodeMarks
 {
     /// <summary>The cluster autoscaler and Karpenter (v1 and v1beta1) set these instead of a cordon before they drain a node.</summary>
     private static readonly string[] DrainTaints = ["ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted", "karpenter.sh/disruption"];

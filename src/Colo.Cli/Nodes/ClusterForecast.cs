@@ -1,0 +1,59 @@
+using Colo.Cli.Cluster;
+using Colo.Cli.Doctor;
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Kubernetes;
+using k8s.Models;
+
+namespace Colo.Cli.Nodes;
+
+/// <summary>Reads the input of a <see cref="LossForecast"/> from the cluster.</summary>
+internal sealed class ClusterForecast(
+    IReadOnlyList<NodeFacts> nodes, IReadOnlyList<ReplicatedVolume> volumes, IReadOnlyList<ProtectedVirtualMachine> vms,
+    ControlPlaneLayout layout, Dictionary<(string, string), (string, string)> names)
+{
+    /// <param name="published">The ColoNodes of one installation.</param>
+    public static async Task<ClusterForecast> ReadAsync(
+        ClusterConnection cluster, IReadOnlyList<ColoNode> published, CancellationToken token)
+    {
+        if (published.DistinctBy(node => node.Metadata.Namespace).Skip(1).Any())
+        {
+            throw new CommandException(
+                ExitCode.Usage, "the cluster has several installations. Choose one with `nodes --if-dead --operator-namespace NS`");
+        }
+
+        IReadOnlyList<ClusterVolume> listed = await new VolumeClient(cluster).ListAsync(null, token);
+        Claims claims = await Claims.ReadAsync(cluster, token);
+        ResourceClient<V1Node> client = new(cluster.Client, ResourceTypes.Nodes) { RequestTimeout = cluster.Timeout };
+        Dictionary<string, V1Node> machines = (await ClusterFault.ExplainedAsync(cluster, () => client.ListAsync(new(), token)))
+            .Items.ToDictionary(node => node.Key.Name, node => node.Value, StringComparer.Ordinal);
+        IReadOnlyList<Resource<V1Pod>> etcd = await cluster.TryListAsync(ResourceTypes.Pods, Installation.StaticEtcdPods, token) ?? [];
+        ReplicatedVolume[] volumes = [.. listed.Select(volume => volume.Readable())];
+        return new(
+            [.. published.Select(node => FactsOf(node, machines.GetValueOrDefault(node.Metadata.Name), volumes))],
+            volumes,
+            [.. await new VmClient(cluster).ListVisibleAsync(token)],
+            new(machines.Values, DateTimeOffset.UtcNow, [.. etcd.Select(pod => pod.Value.Node()).OfType<string>()]),
+            listed.ToDictionary(volume => (volume.Namespace, volume.Name), volume => (claims.NamespaceOf(volume), claims.NameOf(volume))));
+    }
+
+    public LossSummary Without(string node) => LossSummary.Of(
+        LossForecast.Of(node, nodes, volumes, vms, layout.CauseOf(layout.RiskOf(node))), volume => names[(volume.Namespace, volume.Name)]);
+
+    private static NodeFacts FactsOf(ColoNode node, V1Node? machine, ReplicatedVolume[] volumes) => new(node.Metadata.Name)
+    {
+        Labels = new Dictionary<string, string>(machine?.Metadata.Labels ?? new Dictionary<string, string>(), StringComparer.Ordinal),
+        AgentAnswers = node.Status.Online,
+        Schedulable = !node.Status.Cordoned,
+        IsAvoided = machine?.IsAvoided() == true,
+        Excluded = node.Status.Excluded,
+        IsWithoutStorage = node.Status.WithoutStorage,
+        IsRemoved = node.Status.Removed,
+        Primaries = volumes.Count(volume => volume.Status?.CurrentPrimary == node.Metadata.Name),
+        Secondaries = volumes.Count(volume => volume.Status?.CurrentSecondary == node.Metadata.Name),
+        Pools = node.Status.Pools.ToDictionary(
+            pool => pool.Name,
+            pool => new PoolFacts(pool.RoomBytes, Healthy: pool.Fault is null) { SpareBytes = pool.FreeBytes - (pool.MinFreeBytes ?? 0) },
+            StringComparer.Ordinal),
+    };
+}

@@ -1,0 +1,160 @@
+using Colo.Contracts;
+
+namespace Colo.Control;
+
+/// <summary>
+/// Asks the planner's own rules what they would do without a node. Their input is the published status instead of the agents' reports.
+/// </summary>
+public sealed class LossForecast
+{
+    /// <summary>Longer than every timeout.</summary>
+    private static readonly TimeSpan Forever = TimeSpan.FromDays(100_000);
+
+    private readonly string dead;
+    private readonly string? controlPlaneStops;
+    private readonly Dictionary<(string Namespace, string Volume), DiskGroup> groups = [];
+
+    /// <summary>Each rebuilt copy takes its room from these.</summary>
+    private NodeFacts[] nodes;
+
+    private LossForecast(string dead, IEnumerable<NodeFacts> nodes, string? controlPlaneStops)
+    {
+        (this.dead, this.controlPlaneStops) = (dead, controlPlaneStops);
+        this.nodes = [.. nodes.Select(node => node.Name == dead ? node with { AgentAnswers = false } : node)];
+    }
+
+    /// <param name="nodes">All nodes of the cluster.</param>
+    /// <param name="controlPlaneStops">See <see cref="ControlPlaneLayout.CauseOf"/>.</param>
+    public static NodeLoss Of(
+        string dead, IEnumerable<NodeFacts> nodes, IEnumerable<ReplicatedVolume> volumes, IEnumerable<ProtectedVirtualMachine> vms,
+        string? controlPlaneStops)
+    {
+        LossForecast forecast = new(dead, nodes, controlPlaneStops);
+        Dictionary<(string, string), ReplicatedVolume> placed =
+            volumes.Where(volume => volume.Status is { Term: > 0, CurrentPrimary.Length: > 0 }).ToDictionary(KeyOf);
+        ProtectedVirtualMachine[] machines = [.. vms];
+        foreach (ProtectedVirtualMachine vm in machines)
+        {
+            GroupDisk[] disks = [.. DisksOf(vm).Select(placed.GetValueOrDefault).OfType<ReplicatedVolume>().Select(DiskOf)];
+            if (disks.Length > 1)
+            {
+                forecast.Remember(vm.Metadata.Namespace, new(vm.Metadata.Name, disks));
+            }
+        }
+
+        VolumeLoss[] losses =
+            [.. placed.Values.Where(v => v.Status!.CurrentPrimary == dead || v.Status.CurrentSecondary == dead).Select(forecast.Of)];
+        ILookup<(string, string), VolumeLoss> byVolume = losses.ToLookup(loss => KeyOf(loss.Volume));
+        return new(
+            dead, controlPlaneStops, losses,
+            [.. machines.Select(vm => forecast.Of(vm, [.. DisksOf(vm).SelectMany(disk => byVolume[disk])])).OfType<VmLoss>()]);
+    }
+
+    private VolumeLoss Of(ReplicatedVolume volume)
+    {
+        ReplicatedVolumeStatus status = volume.Status!;
+        SecondaryState state = status.CurrentSecondary.Length == 0 ? SecondaryState.None : status.SecondaryState;
+        VolumeRecord record = new(volume.DataUid, status.Term, status.CurrentPrimary, status.CurrentSecondary, state, initialized: true);
+        VolumeInput input = new(volume.DataUid, volume.Spec, record, Observe(volume, record), VolumeIntent.None)
+        {
+            Metadata = volume.Metadata,
+            Candidates = nodes,
+            DiskSizeBefore = status.Size,
+        };
+        Failover failover = new(input, record);
+        string survivor = record.Primary == dead ? record.Secondary : record.Primary;
+        string? obstacle = failover.State switch
+        {
+            // The advice after the first sentence is for a node that has really died.
+            VolumeState.PrimaryLost when record.Primary == dead => failover.Explain().Split(". ")[0],
+            not null when record.Primary != dead => $"its primary on {survivor} does not serve",
+            _ => failover.IsInSync && controlPlaneStops is not null ? "the control plane stops" : null,
+        };
+        if (obstacle is not null)
+        {
+            return new(volume, LossOutcome.Stops, obstacle);
+        }
+
+        LossOutcome outcome = record.Primary != dead ? LossOutcome.Continues
+            : failover.Successor.RollsBack ? LossOutcome.RollsBack
+            : LossOutcome.FailsOver;
+        VolumeLoss loss = new(volume, outcome, survivor);
+        return controlPlaneStops is not null
+            ? loss
+            : WithRebuild(loss, input, record with { Primary = survivor, Secondary = dead, SecondaryState = SecondaryState.Stale });
+    }
+
+    private VolumeLoss WithRebuild(VolumeLoss loss, VolumeInput before, VolumeRecord record)
+    {
+        ObservedReplica primary =
+            new(record.Primary, TimeSpan.Zero) { Role = Role.Primary, Term = record.Term, State = ReplicaState.Degraded };
+        DiskGroup? group = groups.GetValueOrDefault(KeyOf(loss.Volume));
+        VolumeInput input = before with { Record = record, Nodes = [primary, new(dead, Forever)], Group = group };
+        if (input.WantsSingleCopy || Replacement.Due(input, record, primary, input.Replica(dead)) is null)
+        {
+            return loss;
+        }
+
+        if (Replacement.Target(input, record, out string refusal) is not { } target)
+        {
+            return loss with { NoRebuild = nodes.Length > 2 ? refusal : "there is no third node" };
+        }
+
+        nodes = [.. nodes.Select(node => node.Name == target ? node.WithCopyOf(input.SpecWithDiskSize) : node)];
+        if (group is not null)
+        {
+            Remember(input.Metadata.Namespace, group.With(input.Metadata.Name, record with { Secondary = target }));
+        }
+
+        return loss with { RebuiltOn = target };
+    }
+
+    /// <summary>Null if the VM is off, or does not use the node.</summary>
+    private VmLoss? Of(ProtectedVirtualMachine vm, VolumeLoss[] disks)
+    {
+        if (vm.Status?.Record is not { Primary: { } primary } record || disks is not [var first, ..])
+        {
+            return null;
+        }
+
+        return disks.FirstOrDefault(disk => disk.Outcome == LossOutcome.Stops) is { } stopped
+                ? new(vm, LossOutcome.Stops, $"its volume {stopped.Volume.Metadata.Name} stops")
+            : primary.Node != dead ? new(vm, LossOutcome.Continues, primary.Node)
+            : record.Secondary is { Stage: InstanceStage.InSync } secondary ? new(vm, LossOutcome.FailsOver, secondary.Node)
+            : new(vm, LossOutcome.Reboots, first.Detail);
+    }
+
+    private ObservedReplica[] Observe(ReplicatedVolume volume, VolumeRecord record) =>
+    [
+        .. from replica in volume.Status!.Replicas
+           where record.Names(replica.Node)
+           let node = nodes.FirstOrDefault(facts => facts.Name == replica.Node)
+           let isPoolFailing = node?.Pools.GetValueOrDefault(volume.Spec.StoragePool) is { Healthy: false }
+           select new ObservedReplica(replica.Node, replica.Online && node is { AgentAnswers: true } ? TimeSpan.Zero : Forever)
+           {
+               Role = replica.Role,
+               State = Enum.TryParse(replica.State, out ReplicaState state) ? state : ReplicaState.Absent,
+               Term = replica.Term,
+               Error = replica.Error,
+               PoolFailingFor = isPoolFailing ? Forever : null,
+               PoolFault = isPoolFailing ? "see its node" : null,
+           },
+    ];
+
+    private void Remember(string @namespace, DiskGroup group)
+    {
+        foreach (GroupDisk disk in group.Disks)
+        {
+            groups[(@namespace, disk.Name)] = group;
+        }
+    }
+
+    private static GroupDisk DiskOf(ReplicatedVolume volume) => new(
+        volume.Metadata.Name, volume.Spec with { Size = volume.Status!.Size ?? volume.Spec.Size }, volume.Status.CurrentPrimary,
+        volume.Status.CurrentSecondary);
+
+    private static IEnumerable<(string, string)> DisksOf(ProtectedVirtualMachine vm) =>
+        vm.VolumeNames().Select(name => (vm.Metadata.Namespace, name));
+
+    private static (string, string) KeyOf(ReplicatedVolume volume) => (volume.Metadata.Namespace, volume.Metadata.Name);
+}
