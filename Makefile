@@ -37,7 +37,7 @@ SEED_FIRST ?= 1
 ROUNDS ?= 20
 SEED ?=
 # Each takes less than an hour on two cores.
-PARTS ?= rare large faults seeds upgrade kubevirt e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-stacked e2e-machine cgroup2 \
+PARTS ?= rare ui-test large faults seeds upgrade kubevirt e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-stacked e2e-machine cgroup2 \
 	vm migration kvm memory stages powercut fuzz chaos pauses deaths lossy load \
 	simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable
 
@@ -62,6 +62,16 @@ run-vm: ## Demo: a VM loses its node, and a TCP connection continues
 
 build: ## Build everything; needs only the .NET SDK
 	@eng/build.sh
+
+.PHONY: ui ui-test
+ui: ## Build everything with the web page of `kubectl colo ui` (needs npm)
+	@eng/ui.sh
+	@eng/build.sh
+
+ui-test: ui ## Lint that page, and test it in Chromium against real agents
+	@eng/deps.sh browser
+	@eng/ui.sh lint
+	@eng/ui.sh test
 
 deps: ## Install the Debian packages that tests need (root or sudo)
 	@eng/deps.sh

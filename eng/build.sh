@@ -13,7 +13,7 @@ readonly stamps=artifacts/built/$configuration programs=(src/Colo.{Agent,VmKeepe
 # Prints a checksum of the names, sizes and times of the files that find selects.
 checksum() { find "$@" -type f -printf '%p %s %T@\n' | sort | sha1sum; }
 
-sources_in() { checksum "$@" ./*.{sln,props,targets,json} .editorconfig \( -name bin -o -name obj -o -name '*.md' \) -prune -o; }
+sources_in() { checksum "$@" artifacts/ui ./*.{sln,props,targets,json} .editorconfig \( -name bin -o -name obj -o -name node_modules -o -name '*.md' \) -prune -o; }
 
 # A stamp covers the output too, so that a deleted or overwritten program is built again.
 output_in() { checksum "$@" -path "*/bin/$configuration/*" -iname 'colo*'; }
@@ -23,6 +23,8 @@ case $scope in
   programs) target=eng/programs.slnf inputs=(src) outputs=("${programs[@]}") ;;
   *) echo "usage: eng/build.sh [programs]" >&2; exit 2 ;;
 esac
+
+mkdir -p artifacts/ui
 
 # The sources are read before the build, so that an edit during it is not missed.
 sources=$(sources_in "${inputs[@]}") program_sources=$(sources_in src)

@@ -7,6 +7,7 @@
 #   eng/deps.sh lint       the linters that Debian has
 #   eng/deps.sh [test]     everything that `make test` needs
 #   eng/deps.sh bench      also PostgreSQL and the C headers for `make bench`
+#   eng/deps.sh browser    also Chromium for `make ui-test`
 #   eng/deps.sh memory     also the two kernels of `make memory`
 #   eng/deps.sh machine    also the system of the emulated machine in tests/machine
 #   eng/deps.sh guest      also the tools that build the Debian guest, and its clients
@@ -83,6 +84,11 @@ bench_requirements() {
   echo "postgresql-15 /usr/lib/postgresql/*/bin/postgres"
   echo "libc6-dev /usr/include/stdio.h"
   echo "libssl-dev /usr/include/openssl/ssl.h"
+}
+
+browser_requirements() {
+  test_requirements
+  echo "chromium chromium"
 }
 
 memory_requirements() {
@@ -201,8 +207,8 @@ main() {
   require_dotnet
   case $purpose in
     build) return ;;
-    demo | recording | lint | test | bench | memory | machine | guest | cluster | release) ;;
-    *) echo "usage: eng/deps.sh [build|demo|recording|lint|test|bench|memory|machine|guest|cluster|release]" >&2; exit 2 ;;
+    demo | recording | lint | test | bench | browser | memory | machine | guest | cluster | release) ;;
+    *) echo "usage: eng/deps.sh [build|demo|recording|lint|test|bench|browser|memory|machine|guest|cluster|release]" >&2; exit 2 ;;
   esac
   mapfile -t missing < <(missing_packages)
   if [[ ${#missing[@]} -gt 0 ]]; then

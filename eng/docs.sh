@@ -8,21 +8,10 @@
 #
 # DOCS_BASE is the path under which a server offers the site (default: /).
 set -euo pipefail
-cd "$(dirname "$0")/site"
-PATH=$PWD/node_modules/.bin:$PATH
+cd "$(dirname "$0")/.."
+# shellcheck source=eng/npm.sh
+. eng/npm.sh eng/site
 
-die() { echo "docs: error: $*" >&2; exit 2; }
-
-install_packages() {
-  if ! command -v npm >/dev/null || ! node -e 'process.exit(parseInt(process.versions.node) < 18 ? 1 : 0)'; then
-    die "Node.js 18 or later and npm are needed. On Debian, run: sudo apt-get install nodejs npm"
-  fi
-  ! cmp -s package-lock.json node_modules/.installed || return 0
-  npm ci --include=dev --no-audit --no-fund
-  cp package-lock.json node_modules/.installed
-}
-
-install_packages
 case ${1:-} in
   "")
     biome check --error-on-warnings

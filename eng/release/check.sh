@@ -53,6 +53,7 @@ check_archive() {
   mkdir bin
   ln -s "$folder/kubectl-colo" bin
   bin/kubectl-colo --help | grep -F 'kubectl colo [command]'
+  test -s "$folder/lib/coloctl/ui/main.js"
   "$folder/colo-backup" --help
   "$folder/colo-vm-keeper" --help
   fail_over "$folder/coloctl"

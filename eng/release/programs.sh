@@ -53,6 +53,7 @@ add_images() {
 sdk=$(dotnet --version) pinned_sdk=$(jq -r .sdk.version eng/release/sdk.json)
 [[ $sdk == "$pinned_sdk" ]] || say "warning: the SDK is $sdk, but published releases are built with $pinned_sdk"
 rm -rf "${staged:?}"/{portable,amd64,arm64}
+eng/ui.sh
 dotnet publish eng/release/programs.slnf -c Release -v quiet -nologo -p:RunAnalyzers=false -p:RestoreLockedMode=true \
   -p:PublishRoot="$staged/portable"
 for file in "$staged"/portable/*/*.runtimeconfig.json; do mv "${file%/*}" "$staged/portable/$(basename "$file" .runtimeconfig.json)"; done

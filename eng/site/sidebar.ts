@@ -10,7 +10,7 @@ const sections: Record<string, string[]> = {
     Volumes: ["claims", "snapshots", "backups", "filling", "nbd", "kubevirt", "replication-network"],
     "Virtual machines": ["vms", "vms/"],
     Tasks: ["tasks/index", "tasks/"],
-    "On call": ["troubleshooting", "doctor", "monitoring"],
+    "On call": ["ui", "troubleshooting", "doctor", "monitoring"],
     Runbooks: ["runbooks/index", "runbooks/"],
     Reference: ["api", "api-vm", "api-snapshot", "reference/commands", "reference/helm-values", "reference/flags", "reference/"],
 };

@@ -15,6 +15,8 @@ internal sealed class Claims
     public const string NoAccess = "Claims are not shown: no access to PersistentVolumes";
     public const string Driver = "csi.colo.dev";
 
+    private const string Provisioner = "volume.kubernetes.io/storage-provisioner";
+
     private static readonly ResourceType<Persistent> PersistentVolumes = new("", "v1", "persistentvolumes", JsonSerializerOptions.Web);
     private static readonly ResourceType<Claim> VolumeClaims = new("", "v1", "persistentvolumeclaims", JsonSerializerOptions.Web);
     private static readonly ResourceType<Pod> Pods = new("", "v1", "pods", JsonSerializerOptions.Web);
@@ -50,6 +52,12 @@ internal sealed class Claims
         (await cluster.TryListAsync(VolumeClaims, new() { Namespace = cluster.Namespace }, token))
             ?.Where(claim => claim.Key.Name == name).Select(claim => claim.Value.Status?.Phase).FirstOrDefault();
 
+    /// <summary>The bound claims of our driver in the current namespace. It needs no right outside of that.</summary>
+    public static async Task<IEnumerable<string>> BoundNamesAsync(ClusterConnection cluster, CancellationToken token) =>
+        from claim in await cluster.TryListAsync(VolumeClaims, new() { Namespace = cluster.Namespace }, token) ?? []
+        where claim.Value.Status?.Phase == "Bound" && claim.Value.Metadata.Annotations?.GetValueOrDefault(Provisioner) == Driver
+        select Prefix + claim.Key.Name;
+
     /// <summary>A PersistentVolume names a volume of the operator's namespace. If that is unknown, the driver's label decides.</summary>
     public VolumeClaim? Of(ClusterVolume volume) =>
         (operatorNamespaces.Count > 0 ? operatorNamespaces.Contains(volume.Namespace) : volume.Volume?.IsProvisioned() == true)
@@ -83,7 +91,9 @@ internal sealed class Claims
     // These parts of the objects have no quantities, whose parsing a tenant could make arbitrarily slow.
     private sealed record Persistent(PersistentSpec Spec, PersistentStatus? Status);
 
-    private sealed record Claim(PersistentStatus? Status);
+    private sealed record Claim(ClaimMetadata Metadata, PersistentStatus? Status);
+
+    private sealed record ClaimMetadata(Dictionary<string, string>? Annotations);
 
     private sealed record PersistentSpec(CsiSource? Csi, ClaimReference? ClaimRef);
 

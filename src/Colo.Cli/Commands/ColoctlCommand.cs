@@ -6,6 +6,7 @@ using Colo.Cli.Nodes;
 using Colo.Cli.Reports;
 using Colo.Cli.Restores;
 using Colo.Cli.Snapshots;
+using Colo.Cli.Ui;
 using Colo.Contracts;
 
 namespace Colo.Cli.Commands;
@@ -91,6 +92,7 @@ internal static class ColoctlCommand
         RootCommand root = new(Purpose)
         {
             ClusterStatusCommand.Create(),
+            UiCommand.OnCluster(),
             ClusterRequestCommands.Checkpoint(),
             ClusterRequestCommands.SwitchOver(),
             ClusterRequestCommands.FailOver(),
@@ -129,6 +131,7 @@ internal static class ColoctlCommand
         {
             UpCommand.Create(),
             StatusCommand.Create(),
+            UiCommand.Local(),
             RequestCommands.Checkpoint(),
             RequestCommands.SwitchOver(),
             RequestCommands.FailOver(),

@@ -63,7 +63,7 @@ internal static class SnapshotTable
         ]);
     }
 
-    private static string Backup(SnapshotRow row) => row.Status.Backup switch
+    public static string Backup(SnapshotRow row) => row.Status.Backup switch
     {
         { Damage: { } damage } => damage.Reason,
         { Reference: null, Reason: { } reason } => reason,

@@ -99,7 +99,7 @@ public sealed partial class CodeRulesTests
     private static IEnumerable<string> Lines(string folder, Regex forbidden) =>
         Repository.CodeLines(folder).Where(l => forbidden.IsMatch(l.Code)).Select(l => $"{l.Where}: {l.Code.Trim()}");
 
-    [GeneratedRegex(@"\bunsafe\b(?!\.)|\bDllImport\b|\bLibraryImport\b", RegexOptions.ExplicitCapture, 1000)]
+    [GeneratedRegex(@"\bunsafe\b(?![.-])|\bDllImport\b|\bLibraryImport\b", RegexOptions.ExplicitCapture, 1000)]
     private static partial Regex Native();
 
     [GeneratedRegex(

@@ -1,0 +1,18 @@
+using Colo.Cli.Nodes;
+using Colo.Contracts;
+
+namespace Colo.Cli.Ui;
+
+/// <summary>A cluster, or a local installation. Each method throws a <see cref="CommandException"/> with a message for the user.</summary>
+internal interface IUiSource
+{
+    Task<Overview> ReadAsync(CancellationToken token);
+
+    /// <param name="namespace">That of the object, not of its claim.</param>
+    /// <param name="name">That of the object, not of its claim.</param>
+    Task<History> HistoryAsync(string @namespace, string name, CancellationToken token);
+
+    Task<LossSummary> WithoutAsync(string node, CancellationToken token);
+
+    Task<Stream> ConnectAsync(VmView vm, VmChannel channel, CancellationToken token);
+}

@@ -1,0 +1,90 @@
+using System.Diagnostics;
+using System.Net;
+using System.Net.WebSockets;
+using System.Text;
+using Colo.Cli.Local;
+using Colo.Cli.VmAccess;
+using Colo.Contracts;
+
+namespace Colo.Cli.Ui;
+
+/// <summary>The calls of the page. Each can only name an object or a command that the overview lists.</summary>
+/// <param name="timeout">For each reading.</param>
+internal sealed class UiApi(IUiSource source, TimeSpan timeout) : IDisposable
+{
+    private readonly OverviewCache overview = new(source);
+
+    private sealed record ActionResult(bool Succeeded, string Output);
+
+    public async Task<object> AnswerAsync(HttpListenerRequest request, CancellationToken token)
+    {
+        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
+        limit.CancelAfter(timeout);
+        Overview now = await overview.GetAsync(limit.Token);
+        string? id = request.QueryString["id"];
+        switch (request.HttpMethod, request.Url!.AbsolutePath)
+        {
+            case ("GET", "/api/overview"):
+                return now;
+            case ("GET", "/api/history"):
+                string[] key = Find(now.Volumes, volume => volume.Id == id).Id.Split('/');
+                return await source.HistoryAsync(key[0], key[1], limit.Token);
+            case ("GET", "/api/loss"):
+                return await source.WithoutAsync(Find(now.Nodes ?? [], node => node.Name == id).Name, limit.Token);
+            case ("POST", "/api/run"):
+                IEnumerable<ActionView> offered = now.Volumes.SelectMany(v => v.Actions).Concat(now.Vms.SelectMany(vm => vm.Actions));
+                return await RunAsync(Find(offered, action => action.Command == id), token);
+            default:
+                throw new CommandException(ExitCode.Usage, "there is no such call");
+        }
+    }
+
+    /// <summary>Joins a WebSocket to a VM's screen or console. A page cannot read a refusal, so the last frame names it.</summary>
+    public async Task RelayAsync(HttpListenerContext context, CancellationToken token)
+    {
+        using WebSocket page = (await context.AcceptWebSocketAsync(subProtocol: null)).WebSocket;
+        string reason;
+        try
+        {
+            VmView vm = Find((await overview.GetAsync(token)).Vms, one => one.Id == context.Request.QueryString["id"]);
+            VmChannel channel = context.Request.Url!.AbsolutePath == "/api/screen" ? VmChannel.Vnc : VmChannel.Console;
+            await using Stream guest = await source.ConnectAsync(vm, channel, token);
+            await ByteRelay.JoinAsync(WebSocketStream.Create(page, WebSocketMessageType.Binary), guest, token);
+            reason = SessionEnd.ReasonOf(guest) ?? "";
+        }
+        catch (Exception e) when (e is CommandException or IOException)
+        {
+            reason = e.Message;
+        }
+
+        // The frame has room for 123 bytes.
+        reason = Encoding.ASCII.GetString([.. Encoding.ASCII.GetBytes(reason).Take(123)]);
+        await page.CloseOutputAsync(WebSocketCloseStatus.NormalClosure, reason, token)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    public void Dispose() => overview.Dispose();
+
+    private static T Find<T>(IEnumerable<T> listed, Func<T, bool> matches)
+        where T : class =>
+        listed.FirstOrDefault(matches) ?? throw new CommandException(ExitCode.Usage, "that is no longer available");
+
+    private static async Task<ActionResult> RunAsync(ActionView action, CancellationToken token)
+    {
+        string[] self = ProgramPath.CommandOf(ProgramPath.Self());
+        using Process command = Process.Start(new ProcessStartInfo(self[0], [.. self[1..], .. action.Arguments])
+        {
+            UseShellExecute = false,
+            RedirectStandardInput = true,
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        })!;
+        command.StandardInput.Close();
+        string[] texts = await Task.WhenAll(command.StandardError.ReadToEndAsync(token), command.StandardOutput.ReadToEndAsync(token));
+        await command.WaitForExitAsync(token);
+
+        // The progress on stderr matters only after a failure.
+        bool succeeded = command.ExitCode == ExitCode.Ok;
+        return new(succeeded, (succeeded && texts[1].Length > 0 ? texts[1] : string.Concat(texts)).Trim());
+    }
+}

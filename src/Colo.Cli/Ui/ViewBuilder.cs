@@ -1,0 +1,77 @@
+using Colo.Contracts;
+
+namespace Colo.Cli.Ui;
+
+/// <summary>Turns resources into views, and chooses their actions. No action may destroy data.</summary>
+/// <param name="complete">Makes the arguments of a command from its words and the object's namespace.</param>
+internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func<string[], string, string[]> complete)
+{
+    private static readonly string[] Risks =
+        [ConditionType.ControlPlaneSurvives, ConditionType.SnapshotsProtected, ConditionType.SpecApplied];
+
+    private readonly ILookup<string, string> vmsByVolume =
+        vms.SelectMany(VolumesOf, (vm, volume) => (vm, volume)).ToLookup(pair => pair.volume, pair => pair.vm.Metadata.Name);
+
+    public static string IdOf(ObjectMetadata metadata) => $"{metadata.Namespace}/{metadata.Name}";
+
+    /// <param name="namespace">That of its claim, if it has one.</param>
+    /// <param name="name">That of its claim, if it has one.</param>
+    public VolumeView Of(ReplicatedVolume volume, string @namespace, string name)
+    {
+        ReplicatedVolumeStatus status = volume.Status ?? new();
+        VolumePhase phase = volume.Metadata.DeletionTimestamp is null ? status.Phase : VolumePhase.Deleting;
+        string? vm = vmsByVolume[IdOf(volume.Metadata)].FirstOrDefault();
+        List<ActionView> actions = [];
+        if (phase is VolumePhase.Protected or VolumePhase.SingleCopy or VolumePhase.Degraded or VolumePhase.Syncing)
+        {
+            actions.Add(new("Take a snapshot", complete(["snapshot", "create", name], @namespace)));
+        }
+
+        // A VM's disks follow the VM. With --to, a second click does not switch back.
+        if (phase == VolumePhase.Protected && vm is null)
+        {
+            actions.Add(new("Switch over", complete(["switchover", name, $"--to={status.CurrentSecondary}"], @namespace)));
+        }
+
+        return new(
+            IdOf(volume.Metadata), @namespace, name, vm, phase, status.Message, [.. status.Conditions.Where(IsRisk).Select(c => c.Message)],
+            (status.Size ?? volume.Spec.Size).Bytes, volume.Spec.StoragePool, CopiesOf(status),
+            status.Resync is { } resync ? new(resync.Percent, resync.BytesRemaining.Bytes, resync.EstimatedFinish) : null,
+            ActionView.CommandOf(complete(["status", name], @namespace)), actions);
+    }
+
+    public VmView Of(ProtectedVirtualMachine vm)
+    {
+        VmStatus status = vm.Status ?? new();
+        List<ActionView> actions = [vm.Spec.Running ? Action("Stop", "stop") : Action("Start", "start")];
+        if (status.Record.Migration is null && status.Conditions.Any(c => c is { Type: ConditionType.Migratable, Status: "True" }))
+        {
+            actions.Add(Action("Migrate", "migrate"));
+        }
+
+        return new(
+            IdOf(vm.Metadata), vm.Metadata.Namespace, vm.Metadata.Name, status.Phase, status.Message, vm.Spec.Protection.Mode.ToString(),
+            status.Record.Primary?.Node, status.Record.Secondary?.Node, status.Addresses ?? [], [.. VolumesOf(vm)],
+            status.Record.Machine?.HardwareVersion >= 2, Action("", "status").Command, actions);
+
+        ActionView Action(string label, string verb) => new(label, complete(["vm", verb, vm.Metadata.Name], vm.Metadata.Namespace));
+    }
+
+    private static bool IsRisk(VolumeCondition condition) => condition.Type is ConditionType.MountDead or ConditionType.BufferFull
+        ? condition.Status == "True"
+        : condition.Status == "False" && Risks.Contains(condition.Type);
+
+    /// <summary>The record gives the roles, because a silent copy reports none, and a replaced one may report its former role.</summary>
+    private static CopyView[] CopiesOf(ReplicatedVolumeStatus status) =>
+    [
+        .. from replica in status.Replicas
+           let role = replica.Node == status.CurrentPrimary ? Role.Primary
+               : replica.Node == status.CurrentSecondary ? Role.Secondary
+               : Role.None
+           orderby replica.Node
+           select new CopyView(replica.Node, role, replica.State, replica.Online, replica.InSync),
+    ];
+
+    private static IEnumerable<string> VolumesOf(ProtectedVirtualMachine vm) =>
+        vm.VolumeNames().Select(name => $"{vm.Metadata.Namespace}/{name}");
+}

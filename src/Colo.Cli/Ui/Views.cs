@@ -1,0 +1,53 @@
+using Colo.Cli.Snapshots;
+using Colo.Contracts;
+
+namespace Colo.Cli.Ui;
+
+// The JSON that the page reads. src/ui/model.ts has the same types. It is no public API.
+
+/// <param name="Namespace">The only namespace that is shown. Null: all.</param>
+/// <param name="Warning">Why the status may be outdated.</param>
+/// <param name="Nodes">Null if the user may not read them.</param>
+internal sealed record Overview(
+    string Title, string? Namespace, string? Warning, IReadOnlyList<VolumeView> Volumes, IReadOnlyList<VmView> Vms,
+    IReadOnlyList<NodeView>? Nodes)
+{
+    public DateTimeOffset ReadAt { get; init; }
+
+    /// <summary>The user's claims whose volumes they may not read.</summary>
+    public IReadOnlyList<string> HiddenClaims { get; init; } = [];
+}
+
+/// <param name="Id">The object's namespace and name.</param>
+/// <param name="Namespace">That of its claim, if it has one.</param>
+/// <param name="Name">That of its claim, if it has one.</param>
+/// <param name="Warnings">Risks that the phase does not show.</param>
+/// <param name="Next">The command that shows more.</param>
+internal sealed record VolumeView(
+    string Id, string Namespace, string Name, string? Vm, VolumePhase Phase, string Message, IReadOnlyList<string> Warnings, long SizeBytes,
+    string Pool, IReadOnlyList<CopyView> Copies, ResyncView? Resync, string Next, IReadOnlyList<ActionView> Actions);
+
+internal sealed record CopyView(string Node, Role Role, string State, bool Online, bool InSync);
+
+internal sealed record ResyncView(double Percent, long RemainingBytes, DateTimeOffset? Finish);
+
+internal sealed record VmView(
+    string Id, string Namespace, string Name, VmPhase Phase, string Message, string Mode, string? Node, string? SecondaryNode,
+    IReadOnlyList<string> Addresses, IReadOnlyList<string> Volumes, bool HasScreen, string Next, IReadOnlyList<ActionView> Actions);
+
+/// <param name="Next">The command for a node that does not answer.</param>
+internal sealed record NodeView(string Name, bool Online, string State, IReadOnlyList<NodePool> Pools, string Next);
+
+/// <param name="Events">Null if the user may not read them.</param>
+/// <param name="Snapshots">Null if the user may not read them.</param>
+internal sealed record History(IReadOnlyList<EventView>? Events, IReadOnlyList<SnapshotView>? Snapshots);
+
+internal sealed record EventView(DateTimeOffset Time, bool IsWarning, string Reason, string Message);
+
+/// <param name="Backup">Its state in words. Null if none is wanted.</param>
+internal sealed record SnapshotView(string Name, DateTimeOffset? Time, SnapshotPhase Phase, long UsedBytes, string? Backup, bool IsBackedUp)
+{
+    public static SnapshotView Of(SnapshotRow row) => new(
+        row.Name, row.Status.Time, row.Phase, row.Status.UsedBytes, SnapshotTable.Backup(row) is [_, ..] backup ? backup : null,
+        row.Status.Backup is { Reference: not null, Damage: null });
+}

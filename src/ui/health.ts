@@ -1,0 +1,37 @@
+import type { Copy, Node, Pool, Workload } from "./model";
+
+export type Tone = "bad" | "warn" | "good" | "idle";
+
+const TONES: Record<string, Tone> = {
+    Protected: "good",
+    Ready: "good",
+    Faulted: "bad",
+    Offline: "bad",
+    Unavailable: "bad",
+    SingleCopy: "idle",
+    Stopped: "idle",
+    Deleting: "idle",
+    NoStorage: "idle",
+};
+
+const ORDER: Tone[] = ["bad", "warn", "idle", "good"];
+
+/** An unknown phase counts as a warning. */
+export const toneOf = (phase: string): Tone => TONES[phase] ?? "warn";
+
+export const needsAttention = (workload: Workload): boolean => ["bad", "warn"].includes(toneOf(workload.phase));
+
+export const toneOfCopy = (copy: Copy): Tone => (!copy.online || copy.state === "Faulted" ? "bad" : copy.inSync ? "good" : "warn");
+
+export function worstFirst<T extends Workload>(workloads: T[]): T[] {
+    const rank = (workload: T): number => ORDER.indexOf(toneOf(workload.phase));
+    return workloads.toSorted((a, b) => rank(a) - rank(b) || a.namespace.localeCompare(b.namespace) || a.name.localeCompare(b.name));
+}
+
+export const faultOfPool = (pool: Pool): string | undefined =>
+    pool.fault ?? (pool.freeBytes < (pool.minFreeBytes ?? 0) ? "it is below its minimum of free space" : undefined);
+
+export function faultOfNode(node: Node): string | undefined {
+    const pool = node.pools.find(faultOfPool);
+    return !node.online ? "its agent does not answer" : pool && `the pool ${pool.name} has a problem: ${faultOfPool(pool)}`;
+}

@@ -1,0 +1,100 @@
+// The JSON of src/Colo.Cli/Ui/Views.cs.
+
+export interface Overview {
+    title: string;
+    namespace?: string;
+    warning?: string;
+    volumes: Volume[];
+    vms: Vm[];
+    nodes?: Node[];
+    readAt: string;
+    hiddenClaims: string[];
+}
+
+/** A volume or a VM. */
+export interface Workload {
+    id: string;
+    namespace: string;
+    name: string;
+    phase: string;
+    message: string;
+    next: string;
+    actions: Action[];
+}
+
+export interface Volume extends Workload {
+    vm?: string;
+    warnings: string[];
+    sizeBytes: number;
+    pool: string;
+    copies: Copy[];
+    resync?: { percent: number; remainingBytes: number; finish?: string };
+}
+
+export interface Vm extends Workload {
+    mode: string;
+    node?: string;
+    secondaryNode?: string;
+    addresses: string[];
+    volumes: string[];
+    hasScreen: boolean;
+}
+
+export interface Copy {
+    node: string;
+    role: "Primary" | "Secondary" | "None";
+    state: string;
+    online: boolean;
+    inSync: boolean;
+}
+
+export interface Action {
+    label: string;
+    command: string;
+}
+
+export interface Node {
+    name: string;
+    online: boolean;
+    state: string;
+    pools: Pool[];
+    next: string;
+}
+
+export interface Pool {
+    name: string;
+    totalBytes: number;
+    freeBytes: number;
+    roomBytes: number;
+    minFreeBytes?: number;
+    fault?: string;
+}
+
+export interface History {
+    events?: { time: string; isWarning: boolean; reason: string; message: string }[];
+    snapshots?: Snapshot[];
+}
+
+export interface Snapshot {
+    name: string;
+    time?: string;
+    phase: string;
+    usedBytes: number;
+    backup?: string;
+    isBackedUp: boolean;
+}
+
+export interface Loss {
+    controlPlaneStops?: string;
+    items: LossItem[];
+}
+
+export interface LossItem {
+    namespace: string;
+    name: string;
+    outcome: "Stops" | "Reboots" | "RollsBack" | "FailsOver" | "Continues";
+    runsOn?: string;
+    reason?: string;
+    rebuiltOn?: string;
+    noRebuild?: string;
+}

@@ -1,0 +1,11 @@
+/** The part of noVNC's docs/API.md that the page uses. */
+declare module "@novnc/novnc" {
+    export default class Rfb extends EventTarget {
+        constructor(target: HTMLElement, channel: WebSocket);
+        scaleViewport: boolean;
+        background: string;
+        disconnect(): void;
+        focus(): void;
+        sendCtrlAltDel(): void;
+    }
+}

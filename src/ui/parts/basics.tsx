@@ -1,0 +1,82 @@
+import type { ComponentChildren, JSX } from "preact";
+import { useState } from "preact/hooks";
+import { sentence } from "../format";
+import { type Tone, toneOf } from "../health";
+
+const PAGE_ROWS = 100;
+
+export const linkTo = (kind: "volumes" | "vms" | "nodes", id: string): string => `#/${kind}/${id}`;
+
+export function Badge({ text, tone = toneOf(text) }: { text: string; tone?: Tone }): JSX.Element {
+    return <span class={`badge ${tone}`}>{text}</span>;
+}
+
+/** Shows the commands that a message quotes as code. */
+export function Message({ text }: { text: string }): JSX.Element {
+    const parts = sentence(text).split("`");
+    return <>{parts.map((part, index) => (index % 2 ? <code key={part}>{part}</code> : part))}</>;
+}
+
+export function Command({ text }: { text: string }): JSX.Element {
+    const [copied, setCopied] = useState("");
+    const copy = (): Promise<void> => navigator.clipboard.writeText(text).then(() => setCopied(text));
+    return (
+        <span class="command">
+            <code>{text}</code>
+            <button type="button" class="quiet" onClick={copy} aria-label={`Copy ${text}`}>
+                {copied === text ? "Copied" : "Copy"}
+            </button>
+        </span>
+    );
+}
+
+export function Section({ title, children }: { title: string; children: ComponentChildren }): JSX.Element {
+    return (
+        <section>
+            <h2>{title}</h2>
+            {children}
+        </section>
+    );
+}
+
+export function Empty({ children }: { children: ComponentChildren }): JSX.Element {
+    return <p class="empty">{children}</p>;
+}
+
+interface TableProps<T> {
+    rows: T[];
+    keyOf: (row: T, index: number) => string;
+    columns: Record<string, (row: T) => ComponentChildren>;
+}
+
+/** Shows a hundred rows at first, so that thousands do not slow the page. */
+export function Table<T>({ rows, keyOf, columns }: TableProps<T>): JSX.Element {
+    const [shown, setShown] = useState(PAGE_ROWS);
+    return (
+        <div class="card table">
+            <table>
+                <thead>
+                    <tr>
+                        {Object.keys(columns).map((title) => (
+                            <th key={title}>{title}</th>
+                        ))}
+                    </tr>
+                </thead>
+                <tbody>
+                    {rows.slice(0, shown).map((row, index) => (
+                        <tr key={keyOf(row, index)}>
+                            {Object.entries(columns).map(([title, cell]) => (
+                                <td key={title}>{cell(row)}</td>
+                            ))}
+                        </tr>
+                    ))}
+                </tbody>
+            </table>
+            {rows.length > shown && (
+                <button type="button" class="quiet more" onClick={() => setShown(shown + PAGE_ROWS)}>
+                    Show more ({(rows.length - shown).toLocaleString("en")} left)
+                </button>
+            )}
+        </div>
+    );
+}

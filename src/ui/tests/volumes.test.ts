@@ -1,0 +1,123 @@
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import type { Page } from "playwright-core";
+import type { Overview } from "../model";
+import { act, Site, volume } from "./site";
+
+const site = new Site();
+before(() => site.start(volume("db"), volume("logs")));
+after(() => site.stop());
+
+const headline = (page: Page, name: string | RegExp) => page.getByRole("heading", { name }).waitFor();
+
+/** Changes the real answer before the page gets it. */
+const changing = (change: (overview: Overview) => void) => (page: Page) =>
+    page.route("**/api/overview*", async (route) => {
+        const json = await (await route.fetch()).json();
+        change(json);
+        await route.fulfill({ json });
+    });
+
+test("the forecast for a node comes true when it is killed, and the first screen's command repairs it", async () => {
+    const { currentPrimary: node = "", currentSecondary: other = "" } = await site.status("status", "db");
+    const forecast = await site.open(`/nodes/${node}`);
+    assert.match(await forecast.getByRole("row", { name: /^db / }).innerText(), new RegExp(`Fails over\\s+${other}`));
+    await forecast.close();
+    const page = await site.open();
+    await headline(page, "Everything is safe");
+
+    await site.local("stop-agent", node, "--kill");
+
+    await headline(page, "2 volumes are not Protected");
+    await site.local("wait", "db", "--serving", "--primary", other);
+    await page.getByRole("listitem").filter({ hasText: "default/db Degraded" }).waitFor();
+    const next = await page
+        .getByRole("listitem")
+        .filter({ hasText: `${node} Offline` })
+        .locator("code")
+        .innerText();
+    await site.local(...next.split(" ").slice(2, -1));
+    await headline(page, "Everything is safe");
+    await page.close();
+});
+
+test("a snapshot and a switchover run the commands that they show", async () => {
+    const { currentSecondary: target } = await site.status("status", "logs");
+    const page = await site.open("/volumes/default/logs");
+
+    assert.match(await act(page, "Take a snapshot"), /^coloctl local snapshot create logs --dir=/);
+    assert.match(await act(page, "Switch over"), new RegExp(`^coloctl local switchover logs --to=${target} `));
+
+    await page.getByRole("row", { name: /^logs-.* Ready/ }).waitFor();
+    await page.getByText(`Primaryon ${target}`).waitFor();
+    assert.equal((await site.status("status", "logs")).currentPrimary, target);
+    await page.close();
+});
+
+test("the keyboard alone opens a volume and cancels an action", async () => {
+    const page = await site.open();
+    await headline(page, "Everything is safe");
+    for (const text of ["Volumes", "db", "Take a snapshot"]) {
+        await page.getByText(text, { exact: true }).first().waitFor();
+        for (let presses = 0; (await page.evaluate("document.activeElement.textContent")) !== text; presses++) {
+            assert.ok(presses < 20, `Tab does not reach ${text}`);
+            await page.keyboard.press("Tab");
+        }
+        await page.keyboard.press("Enter");
+    }
+
+    await page.getByRole("dialog").waitFor();
+    await page.keyboard.press("Escape");
+    await page.getByRole("dialog").waitFor({ state: "detached" });
+    assert.doesNotMatch(await site.local("snapshot", "list"), /^db-/m);
+    await page.close();
+});
+
+test("one faulted volume among 2,000 is on the first screen and first in the list", async () => {
+    const multiply = changing((overview) => {
+        const [model] = overview.volumes;
+        assert.ok(model);
+        overview.volumes = Array.from({ length: 2000 }, (_, n) => ({
+            ...model,
+            id: `default/v${n}`,
+            name: `v${n}`,
+            phase: n === 1777 ? "Faulted" : "Protected",
+        }));
+    });
+    const page = await site.open("/", multiply);
+    await page.getByRole("link", { name: "default/v1777" }).waitFor();
+
+    await page.getByRole("link", { name: "Volumes", exact: true }).click();
+    assert.match(await page.getByRole("row").nth(1).innerText(), /^v1777\s/);
+    await page.getByRole("searchbox").fill("v1999");
+    await headline(page, "1 volume");
+    await page.close();
+});
+
+test("markup in a name or message stays text, and the page asks no other host", async () => {
+    const markup = "<img src=x class=injected>";
+    const origins = new Set<string>();
+    const page = await site.open("/", (page) => {
+        page.on("request", (request) => origins.add(new URL(request.url()).origin));
+        return changing(({ volumes }) => Object.assign(volumes[0] ?? {}, { name: markup, phase: "Faulted", message: `\`${markup}\`` }))(
+            page,
+        );
+    });
+
+    await page.getByRole("link", { name: `default/${markup}` }).click();
+
+    await page.locator("code", { hasText: markup }).waitFor();
+    assert.equal(await page.locator(".injected").count(), 0);
+    assert.deepEqual([...origins], [new URL(site.address).origin]);
+    await page.close();
+});
+
+test("without its command, the page says that it is old, and no longer that all is safe", async () => {
+    const page = await site.open();
+    await headline(page, "Everything is safe");
+
+    site.server?.kill();
+
+    await page.getByText(/This is \d+ s old/).waitFor();
+    await headline(page, "The present state is unknown");
+});

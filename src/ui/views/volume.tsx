@@ -1,0 +1,123 @@
+import type { JSX } from "preact";
+import { usePolled } from "../api";
+import { ago, size, span } from "../format";
+import { toneOfCopy } from "../health";
+import type { Copy, History, Snapshot, Volume } from "../model";
+import { Heading } from "../parts/actions";
+import { Badge, Empty, linkTo, Message, Section, Table } from "../parts/basics";
+
+const HISTORY_MILLISECONDS = 4000;
+
+export function VolumePage({ volume }: { volume: Volume }): JSX.Element {
+    const { value: history, error } = usePolled<History>("history", volume.id, HISTORY_MILLISECONDS);
+    const missing = <Empty>{error ? <Message text={error} /> : history ? "You may not read them." : "Loading…"}</Empty>;
+    return (
+        <>
+            <Heading workload={volume} kind={`${size(volume.sizeBytes)} volume`} />
+            {[volume.message, ...volume.warnings].filter(Boolean).map((text) => (
+                <p key={text}>
+                    <Message text={text} />
+                </p>
+            ))}
+            <Section title="Copies">
+                <div class="copies">
+                    {volume.copies.map((copy) => (
+                        <CopyCard key={copy.node} copy={copy} pool={volume.pool} />
+                    ))}
+                </div>
+                {volume.resync && (
+                    <label class="resync">
+                        <progress max={100} value={volume.resync.percent} />
+                        Resync: {Math.floor(volume.resync.percent)} %, {size(volume.resync.remainingBytes)} left
+                        {volume.resync.finish && `, about ${span(Date.parse(volume.resync.finish) - Date.now())}`}
+                    </label>
+                )}
+            </Section>
+            <Section title="Snapshots and backups">{history?.snapshots ? <Snapshots snapshots={history.snapshots} /> : missing}</Section>
+            <Section title="Events">{history?.events ? <Events events={history.events} /> : missing}</Section>
+        </>
+    );
+}
+
+function CopyCard({ copy, pool }: { copy: Copy; pool: string }): JSX.Element {
+    const tone = toneOfCopy(copy);
+    const state = !copy.online ? "Offline" : tone === "bad" ? copy.state : copy.inSync ? "In sync" : "Behind";
+    return (
+        <div class={`card copy ${tone}`}>
+            <i class={`square ${copy.role}`} />
+            <div>
+                <b>{copy.role === "None" ? "Further copy" : copy.role}</b>
+                <p class="muted">
+                    on <a href={linkTo("nodes", copy.node)}>{copy.node}</a>, pool {pool}
+                </p>
+            </div>
+            <Badge text={state} tone={tone} />
+        </div>
+    );
+}
+
+function Snapshots({ snapshots }: { snapshots: Snapshot[] }): JSX.Element {
+    if (snapshots.length === 0) return <Empty>It has none.</Empty>;
+    const now = Date.now();
+    const ageOf = (snapshot: Snapshot): number => (snapshot.time ? Math.max(0, now - Date.parse(snapshot.time)) : 0);
+    const newestFirst = snapshots.toSorted((a, b) => ageOf(a) - ageOf(b));
+    const oldest = Math.max(1, ...snapshots.map(ageOf));
+    return (
+        <>
+            <div class="card timeline" role="img" aria-label="The snapshots below on a time line">
+                <div class="axis">
+                    {newestFirst.map((one) => (
+                        <i
+                            key={one.name}
+                            title={one.name}
+                            class={one.isBackedUp ? "mark backed" : "mark"}
+                            style={{ right: `${(100 * ageOf(one)) / oldest}%` }}
+                        />
+                    ))}
+                </div>
+                <p class="muted">
+                    <span>{span(oldest)} ago</span>
+                    <span>
+                        <i class="mark" /> snapshot <i class="mark backed" /> with a backup
+                    </span>
+                    <span>now</span>
+                </p>
+            </div>
+            <Table
+                rows={newestFirst}
+                keyOf={(one) => one.name}
+                columns={{
+                    Name: (one) => one.name,
+                    Taken: (one) => (one.time ? <Time time={one.time} /> : "–"),
+                    Phase: (one) => <Badge text={one.phase} />,
+                    Uses: (one) => size(one.usedBytes),
+                    Backup: (one) => one.backup ?? "–",
+                }}
+            />
+        </>
+    );
+}
+
+function Events({ events }: { events: NonNullable<History["events"]> }): JSX.Element {
+    return events.length === 0 ? (
+        <Empty>It has no recent ones.</Empty>
+    ) : (
+        <Table
+            rows={events.toReversed()}
+            keyOf={(_, index) => `${index}`}
+            columns={{
+                When: (event) => <Time time={event.time} />,
+                Reason: (event) => <span class={`dot ${event.isWarning ? "warn" : "idle"}`}>{event.reason}</span>,
+                Message: (event) => <Message text={event.message} />,
+            }}
+        />
+    );
+}
+
+function Time({ time }: { time: string }): JSX.Element {
+    return (
+        <time dateTime={time} title={new Date(time).toLocaleString()}>
+            {ago(time)}
+        </time>
+    );
+}

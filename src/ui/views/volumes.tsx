@@ -1,0 +1,56 @@
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { count, size } from "../format";
+import { toneOfCopy, worstFirst } from "../health";
+import type { Volume } from "../model";
+import { Badge, Empty, linkTo, Table } from "../parts/basics";
+
+export function Volumes({ volumes }: { volumes: Volume[] }): JSX.Element {
+    const [filter, setFilter] = useState("");
+    const words = filter.toLowerCase().split(/\s+/);
+    const found = volumes.filter((volume) => {
+        const text = [volume.id, volume.namespace, volume.name, volume.vm, volume.phase, ...volume.copies.map((copy) => copy.node)];
+        return words.every((word) => text.join(" ").toLowerCase().includes(word));
+    });
+    return (
+        <>
+            <div class="heading">
+                <h1>{count(found.length, "volume")}</h1>
+                <input
+                    type="search"
+                    aria-label="Filter"
+                    placeholder="Filter by name, VM, node or phase"
+                    onInput={(event) => setFilter(event.currentTarget.value)}
+                />
+            </div>
+            {found.length === 0 ? <Empty>No volume {filter ? "matches" : "exists yet"}.</Empty> : <VolumeTable volumes={found} />}
+        </>
+    );
+}
+
+export function VolumeTable({ volumes }: { volumes: Volume[] }): JSX.Element {
+    const nodeOf = (volume: Volume, role: string): JSX.Element | string => {
+        const copy = volume.copies.find((one) => one.role === role);
+        const fault = !copy?.online ? " (offline)" : copy.inSync ? "" : " (behind)";
+        return copy ? <span class={`dot ${toneOfCopy(copy)}`}>{copy.node + fault}</span> : "–";
+    };
+    return (
+        <Table
+            rows={worstFirst(volumes)}
+            keyOf={(volume) => volume.id}
+            columns={{
+                Name: (volume) => <a href={linkTo("volumes", volume.id)}>{volume.name}</a>,
+                Namespace: (volume) => volume.namespace,
+                VM: ({ vm, namespace }) => (vm ? <a href={linkTo("vms", `${namespace}/${vm}`)}>{vm}</a> : "–"),
+                Phase: (volume) => (
+                    <>
+                        <Badge text={volume.phase} /> {volume.resync && `${Math.floor(volume.resync.percent)} %`}
+                    </>
+                ),
+                Primary: (volume) => nodeOf(volume, "Primary"),
+                Secondary: (volume) => nodeOf(volume, "Secondary"),
+                Size: (volume) => size(volume.sizeBytes),
+            }}
+        />
+    );
+}
