@@ -56,6 +56,8 @@ done
 # The VMs' image is large, so only the scenarios that need it pay for it.
 needs_vms() { [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *@(.Scenarios.Vm|_a_vm_)* ]]; }
 
+needs_postgres() { [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *.QuickstartTests.* ]]; }
+
 quiet_dotnet() {
   dotnet "$@" -c "$configuration" -v quiet -nologo -clp:NoSummary >"$results/build.log" 2>&1 || { cat "$results/build.log" >&2; exit 1; }
 }
@@ -107,6 +109,7 @@ unpack_release() {
 }
 
 build_images() {
+  ! needs_postgres || tests/cluster/images.sh postgres "$results/images"
   [[ -z ${RELEASE:-} ]] || { unpack_release; return; }
   tests/cluster/images.sh project "$results/images"
   [[ $with_vms == false ]] || tests/cluster/images.sh vm "$results/images"
@@ -115,6 +118,7 @@ build_images() {
 load_images() {
   local roles=(operator agent) archives=() role
   [[ $with_vms == false ]] || roles+=(vm)
+  ! needs_postgres || roles+=(postgres)
   for role in "${roles[@]}"; do archives+=("$results/images/$role.tar"); done
   tests/cluster/load.sh "${archives[@]}"
   [[ -z ${FROM:-} ]] || load_older_images

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# images.sh pause|project|vm FOLDER - builds container images as archives, without a registry or a Docker daemon.
+# images.sh pause|project|vm|postgres FOLDER - builds container images as archives, without a registry or a Docker daemon.
 #
 #   pause     what a pod's sandbox runs
 #   project   the operator's and the agent's, from the Dockerfile at the root and what `dotnet publish` left in artifacts/publish
 #   vm        likewise the VMs' image, but with the QEMU of eng/qemu.sh instead of the release's
+#   postgres  this machine's PostgreSQL, under the name of the image that docs/quickstart.md uses
 #
 # All use a cached base image (COLO_IMAGE_CACHE, default ~/.cache/colo-operator/images) with Debian's essential packages and this machine's
 # .NET runtime. It is rebuilt if the runtime or make_base changes. With PRECOMPILED=1 they get the runtime of eng/precompile.sh on top.
@@ -114,6 +115,24 @@ make_qemu_image() {
   buildah_on_base commit --quiet --rm "$container" "$qemu_image" >/dev/null
 }
 
+make_postgres_image() {
+  local container root=$work/postgres image programs
+  image=docker.io/library/$(awk '$1 == "image:" { print $2 }' "$repo/config/samples/postgres.yaml")
+  programs=$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)
+  mkdir "$root"
+  cp -r --parents "$programs"/{postgres,initdb,psql} "${programs%/bin}"/lib/*.so /usr/share/postgresql /usr/share/zoneinfo "$root"
+  ldd "$programs"/{postgres,initdb,psql} | awk '$2 == "=>" { sub("^/lib", "/usr/lib", $3); print $3 }' | sort -u |
+    xargs cp --parents --dereference -t "$root"
+  cp "$repo/tests/cluster/postgres-entrypoint.sh" "$root/entrypoint"
+  chmod -R a+rX "$root"
+  container=$(buildah_on_base from --pull-never "$runtime_image")
+  buildah_on_base add --quiet "$container" "$root" / >/dev/null
+  buildah_on_base config --env "PATH=$programs:/usr/sbin:/usr/bin" --entrypoint '["/entrypoint"]' "$container"
+  buildah_on_base commit --quiet --rm "$container" "$image" >/dev/null
+  rm -f "$out/postgres.tar"
+  buildah_on_base push --quiet "$image" "docker-archive:$out/postgres.tar:$image"
+}
+
 build() {   # ROLE...
   local role
   for role in "$@"; do
@@ -133,5 +152,6 @@ case $what in
   pause) ln -f "$base/pause.tar" "$out/pause.tar" 2>/dev/null || cp "$base/pause.tar" "$out/pause.tar" ;;
   project) build operator agent ;;
   vm) make_qemu_image; build vm ;;
+  postgres) make_postgres_image ;;
   *) say "no '$what'"; exit 1 ;;
 esac

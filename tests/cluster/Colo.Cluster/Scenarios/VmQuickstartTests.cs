@@ -40,19 +40,19 @@ public sealed class VmQuickstartTests(KubeCluster cluster) : Scenario(cluster)
         finally
         {
             await Cluster.HealthyAsync();
-            await page.RunAsync("6. Clean up");
+            await page.CheckAsync("6. Clean up");
         }
     }
 
     private async Task FollowAsync(PageSections page, string ssh)
     {
         long start = Stopwatch.GetTimestamp();
-        await page.RunAsync("3. Create the VM");
+        await page.CheckAsync("3. Create the VM");
         await Poll.UntilAsync("the VM boots", async () => await NodeAsync() is [] ? await StatusAsync("message") : null, BootTimeout);
         await using VmService service = await VmService.ConnectAsync(Cluster, Name);
         (await AskAsync(ssh, service, "hostname")).ShouldBe(Name);
         Measurements.Add("apply to the first login", Stopwatch.GetElapsedTime(start));
-        await page.RunAsync("4. Log in");
+        await page.CheckAsync("4. Log in");
 
         Node node = Cluster.NodeOf(await NodeAsync());
         await node.KillAsync();
@@ -60,7 +60,7 @@ public sealed class VmQuickstartTests(KubeCluster cluster) : Scenario(cluster)
         (await AskAsync(ssh, service, "cat note")).ShouldBe("still here");
         Measurements.Add("kill to the next login", Stopwatch.GetElapsedTime(start));
         (await NodeAsync()).ShouldNotBe(node.Name);
-        (await page.RunAsync("5. Lose the node")).ShouldContain("still here");
+        await page.CheckAsync("5. Lose the node");
     }
 
     /// <summary>Creates an ssh with a key and known hosts of its own. It rejects a host key that has changed.</summary>
