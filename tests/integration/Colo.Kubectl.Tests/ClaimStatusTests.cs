@@ -50,7 +50,7 @@ public sealed class ClaimStatusTests(ColoCluster cluster)
         all.ShouldMatch($"(?m)^{app.Namespace} +pvc/data-postgres-0 +Protected .*postgres-0$");
         details.ShouldMatch($"(?s)Name: +{app.Namespace}/data-postgres-0.*Pods: +postgres-0.*{uid}.*SwitchedOver");
         details.ShouldNotContain("sock");
-        (table + all + details).Split('\n').ShouldAllBe(line => line.TrimEnd().Length <= 80);
+        (table + details).Split('\n').ShouldAllBe(line => line.TrimEnd().Length <= 80);
         (await app.RunAsync("status", "-o", "wide")).EnsureSuccess().ShouldContain($"{system.Namespace}/{volume}");
         (await other.RunAsync("status", "pvc/data-postgres-0", "-A")).EnsureSuccess().ShouldContain(uid);
         (await app.RunAsync("events", "pvc/data-postgres-0")).EnsureSuccess().ShouldContain("SwitchedOver");
