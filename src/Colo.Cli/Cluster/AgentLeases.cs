@@ -16,7 +16,7 @@ internal static class AgentLeases
     public static async Task<string> DescribeAsync(ClusterConnection cluster, CancellationToken token)
     {
         const string unknown = "It is unknown whether the agents run.";
-        if (await cluster.TryListAsync(ResourceTypes.Leases, OfAgents, token) is not { } leases)
+        if (await OwnLeases.TryListAsync(cluster, OfAgents, token) is not { } leases)
         {
             return unknown;
         }
@@ -27,7 +27,7 @@ internal static class AgentLeases
             // The clocks may differ, so a second read decides.
             HashSet<string> versions = new(leases.Select(l => l.ResourceVersion), StringComparer.Ordinal);
             await Task.Delay(Duration, token);
-            IReadOnlyList<Resource<V1Lease>>? later = await cluster.TryListAsync(ResourceTypes.Leases, OfAgents, token);
+            IReadOnlyList<Resource<V1Lease>>? later = await OwnLeases.TryListAsync(cluster, OfAgents, token);
             if (later is null)
             {
                 return unknown;

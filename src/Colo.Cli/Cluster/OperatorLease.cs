@@ -128,7 +128,7 @@ internal sealed class OperatorLease
     }
 
     private static async Task<IReadOnlyList<V1Lease>?> ReadAsync(ClusterConnection cluster, CancellationToken token) =>
-        (await cluster.TryListAsync(ResourceTypes.Leases, new() { FieldSelector = $"metadata.name={Name}" }, token))
+        (await OwnLeases.TryListAsync(cluster, new() { FieldSelector = $"metadata.name={Name}" }, token))
             ?.Select(r => r.Value).ToList();
 
     private static V1Lease? Renewed(IReadOnlyList<V1Lease> before, IReadOnlyList<V1Lease> now) => now.FirstOrDefault(
