@@ -14,7 +14,7 @@ export function takeToken(): void {
 export async function call<T>(method: "GET" | "POST", name: string, id = ""): Promise<T> {
     const headers = { Authorization: `Bearer ${localStorage.getItem("token")}` };
     const response = await fetch(`api/${name}?${new URLSearchParams({ id })}`, { method, headers }).catch(() => {
-        throw new Error("the command that serves this page does not answer. Start it again");
+        throw new Error("the command that serves this page does not answer. Start it again, and open its new address");
     });
     if (!response.ok) {
         throw new Error(await response.text());
@@ -32,6 +32,7 @@ export function openSocket(name: "screen" | "console", id: string): WebSocket {
 export interface Polled<T> {
     /** The last good answer. It stays after an error. */
     value?: T;
+    receivedAt?: number;
     error?: string;
 }
 
@@ -45,7 +46,7 @@ export function usePolled<T>(name: string, id = "", milliseconds = POLL_MILLISEC
                 const next: Polled<T> = document.hidden
                     ? {}
                     : await call<T>("GET", name, id).then(
-                          (value) => ({ value, error: undefined }),
+                          (value) => ({ value, receivedAt: Date.now(), error: undefined }),
                           (error: Error) => ({ error: error.message }),
                       );
                 setState((before) => (isActive ? { ...before, ...next } : before));

@@ -3,7 +3,7 @@ const UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
 export function size(bytes: number): string {
     const power = Math.min(UNITS.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
     const value = bytes / 1024 ** power;
-    return `${Number(value.toFixed(value < 10 ? 1 : 0))} ${UNITS[power]}`;
+    return `${Number(value.toFixed(value < 10 ? 1 : 0))}\u00a0${UNITS[power]}`;
 }
 
 export function span(milliseconds: number): string {

@@ -14,6 +14,9 @@ const TONES: Record<string, Tone> = {
     NoStorage: "idle",
 };
 
+/** These have no data to lose yet. */
+const NEW = ["Pending", "Provisioning"];
+
 const ORDER: Tone[] = ["bad", "warn", "idle", "good"];
 
 /** An unknown phase counts as a warning. */
@@ -24,7 +27,7 @@ export const needsAttention = (workload: Workload): boolean => ["bad", "warn"].i
 export const toneOfCopy = (copy: Copy): Tone => (!copy.online || copy.state === "Faulted" ? "bad" : copy.inSync ? "good" : "warn");
 
 export function worstFirst<T extends Workload>(workloads: T[]): T[] {
-    const rank = (workload: T): number => ORDER.indexOf(toneOf(workload.phase));
+    const rank = (workload: T): number => 2 * ORDER.indexOf(toneOf(workload.phase)) + Number(NEW.includes(workload.phase));
     return workloads.toSorted((a, b) => rank(a) - rank(b) || a.namespace.localeCompare(b.namespace) || a.name.localeCompare(b.name));
 }
 
@@ -33,5 +36,6 @@ export const faultOfPool = (pool: Pool): string | undefined =>
 
 export function faultOfNode(node: Node): string | undefined {
     const pool = node.pools.find(faultOfPool);
-    return !node.online ? "its agent does not answer" : pool && `the pool ${pool.name} has a problem: ${faultOfPool(pool)}`;
+    if (!node.online) return "its agent does not answer";
+    return pool ? `the pool ${pool.name} has a problem: ${faultOfPool(pool)}` : node.warning;
 }

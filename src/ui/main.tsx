@@ -19,11 +19,11 @@ const OUTDATED_MILLISECONDS = 20000;
 const TABS = { "": "Overview", volumes: "Volumes", vms: "VMs", nodes: "Nodes" };
 
 function App(): JSX.Element {
-    const { value: overview, error } = usePolled<Overview>("overview");
+    const { value: overview, receivedAt = 0, error } = usePolled<Overview>("overview");
     const [tab = "", ...rest] = useRoute().split("/");
     const now = useClock();
-    const age = overview ? now - Date.parse(overview.readAt) : 0;
-    const warning = error ?? overview?.warning ?? (age > OUTDATED_MILLISECONDS ? "the next reading is late" : undefined);
+    const age = overview ? now - receivedAt + overview.ageMilliseconds : 0;
+    const warning = error ?? overview?.warning ?? (age > OUTDATED_MILLISECONDS ? "the next update is late" : undefined);
     return (
         <>
             <header>
@@ -43,7 +43,7 @@ function App(): JSX.Element {
             </header>
             {warning && (
                 <p class="outdated warn">
-                    {overview && <b>{overview.warning && !error ? "This may be outdated. " : `This is ${span(age)} old. `}</b>}
+                    {overview && <b>{overview.warning && !error ? "This may be outdated. " : `Last updated ${span(age)} ago. `}</b>}
                     <span role="alert">
                         <Message text={warning} />
                     </span>

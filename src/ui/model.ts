@@ -7,7 +7,7 @@ export interface Overview {
     volumes: Volume[];
     vms: Vm[];
     nodes?: Node[];
-    readAt: string;
+    ageMilliseconds: number;
     hiddenClaims: string[];
 }
 
@@ -18,13 +18,13 @@ export interface Workload {
     name: string;
     phase: string;
     message: string;
+    warnings: string[];
     next: string;
     actions: Action[];
 }
 
 export interface Volume extends Workload {
     vm?: string;
-    warnings: string[];
     sizeBytes: number;
     pool: string;
     copies: Copy[];
@@ -34,7 +34,6 @@ export interface Volume extends Workload {
 export interface Vm extends Workload {
     mode: string;
     node?: string;
-    secondaryNode?: string;
     addresses: string[];
     volumes: string[];
     hasScreen: boolean;
@@ -58,6 +57,7 @@ export interface Node {
     online: boolean;
     state: string;
     pools: Pool[];
+    warning?: string;
     next: string;
 }
 
@@ -95,6 +95,7 @@ export interface LossItem {
     outcome: "Stops" | "Reboots" | "RollsBack" | "FailsOver" | "Continues";
     runsOn?: string;
     reason?: string;
+    losesPod: boolean;
     rebuiltOn?: string;
     noRebuild?: string;
 }

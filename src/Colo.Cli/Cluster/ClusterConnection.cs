@@ -28,6 +28,9 @@ internal sealed class ClusterConnection : IDisposable
 
     public TimeSpan Timeout { get; }
 
+    /// <summary>For a verdict: optional information may be forbidden or absent, but other failures are errors.</summary>
+    public bool IsStrict { get; set; }
+
     public static ClusterConnection Open(string? kubeconfig, string? context, string? @namespace, TimeSpan timeout)
     {
         try
@@ -62,9 +65,9 @@ internal sealed class ClusterConnection : IDisposable
         {
             return (await new ResourceClient<T>(Client, type) { RequestTimeout = Timeout }.ListAsync(options, token)).Items;
         }
-        catch (ApiException)
+        catch (ApiException e)
         {
-            return null;
+            return IsStrict && e.Kind is not (ApiErrorKind.Forbidden or ApiErrorKind.NotFound) ? throw ClusterFault.Explain(e, this) : null;
         }
     }
 

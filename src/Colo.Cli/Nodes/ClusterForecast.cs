@@ -22,18 +22,26 @@ internal sealed class ClusterForecast(
                 ExitCode.Usage, "the cluster has several installations. Choose one with `nodes --if-dead --operator-namespace NS`");
         }
 
+        cluster.IsStrict = true;
         IReadOnlyList<ClusterVolume> listed = await new VolumeClient(cluster).ListAsync(null, token);
         Claims claims = await Claims.ReadAsync(cluster, token);
         ResourceClient<V1Node> client = new(cluster.Client, ResourceTypes.Nodes) { RequestTimeout = cluster.Timeout };
         Dictionary<string, V1Node> machines = (await ClusterFault.ExplainedAsync(cluster, () => client.ListAsync(new(), token)))
             .Items.ToDictionary(node => node.Key.Name, node => node.Value, StringComparer.Ordinal);
         IReadOnlyList<Resource<V1Pod>> etcd = await cluster.TryListAsync(ResourceTypes.Pods, Installation.StaticEtcdPods, token) ?? [];
-        ReplicatedVolume[] volumes = [.. listed.Select(volume => volume.Readable())];
+        ReplicatedVolume[] volumes = [.. listed.Select(volume => volume.Volume).OfType<ReplicatedVolume>()];
+        foreach (ClusterVolume unreadable in listed.Where(volume => volume.Volume is null))
+        {
+            await Console.Error.WriteLineAsync($"{unreadable.Namespace}/{unreadable.Name} is left out, because this coloctl cannot read it");
+        }
+
+        // A member that has just died already counts as down.
+        DateTimeOffset later = DateTimeOffset.UtcNow + ControlPlaneLayout.DownAfter;
         return new(
             [.. published.Select(node => FactsOf(node, machines.GetValueOrDefault(node.Metadata.Name), volumes))],
             volumes,
             [.. await new VmClient(cluster).ListVisibleAsync(token)],
-            new(machines.Values, DateTimeOffset.UtcNow, [.. etcd.Select(pod => pod.Value.Node()).OfType<string>()]),
+            new(machines.Values, later, [.. etcd.Select(pod => pod.Value.Node()).OfType<string>()]),
             listed.ToDictionary(volume => (volume.Namespace, volume.Name), volume => (claims.NamespaceOf(volume), claims.NameOf(volume))));
     }
 

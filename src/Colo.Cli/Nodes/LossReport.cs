@@ -21,6 +21,7 @@ internal static class LossReport
         new("CONTINUE", summary => Count(summary, item => item.Outcome == LossOutcome.Continues)),
         new("FAIL OVER", summary => Count(summary, item => item.Outcome is not (LossOutcome.Continues or LossOutcome.Stops))),
         new("STOP", summary => Count(summary, item => item.Outcome == LossOutcome.Stops)),
+        new("LOSE POD", summary => Count(summary, item => item.LosesPod)),
         new("NO REBUILD", summary => Count(summary, item => item.NoRebuild is not null)),
     ];
 
@@ -31,6 +32,7 @@ internal static class LossReport
         new("OUTCOME", item => item.Outcome.ToString()),
         new("RUNS ON", item => item.RunsOn ?? "-"),
         new("REBUILT ON", item => item.RebuiltOn ?? "-"),
+        new("POD", item => item.LosesPod ? "dies" : "-"),
     ];
 
     /// <param name="nodes">All nodes.</param>
@@ -55,6 +57,12 @@ internal static class LossReport
             WriteItems(summaries[0]);
         }
 
+        foreach (LossSummary summary in summaries.Where(summary => summary.Items.Any(item => item.Outcome == LossOutcome.RollsBack)))
+        {
+            string count = Count(summary, item => item.Outcome == LossOutcome.RollsBack);
+            Console.WriteLine(Printable.Of($"Volumes that lose the writes since their checkpoint without {summary.Node}: {count}."));
+        }
+
         foreach (LossSummary summary in summaries.Where(summary => summary.ControlPlaneStops is not null))
         {
             Console.WriteLine(Printable.Of($"The control plane stops without {summary.Node}, because {summary.ControlPlaneStops}."));
@@ -65,7 +73,7 @@ internal static class LossReport
     {
         if (summary.Items.Count == 0)
         {
-            Console.WriteLine(Printable.Of($"No volume has a copy on {summary.Node}."));
+            Console.WriteLine(Printable.Of($"No volume has a copy or pod on {summary.Node}."));
             return;
         }
 

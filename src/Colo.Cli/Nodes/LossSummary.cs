@@ -9,8 +9,12 @@ internal sealed record LossSummary(string Node, string? ControlPlaneStops, IRead
     /// <param name="nameOf">Gives a volume the namespace and name of its claim.</param>
     public static LossSummary Of(NodeLoss loss, Func<ObjectMetadata, (string Namespace, string Name)> nameOf)
     {
-        IEnumerable<LossItem> volumes = loss.Volumes.Select(one =>
-            ItemOf(nameOf(one.Volume.Metadata), one.Outcome, one.Detail) with { RebuiltOn = one.RebuiltOn, NoRebuild = one.NoRebuild });
+        IEnumerable<LossItem> volumes = loss.Volumes.Select(one => ItemOf(nameOf(one.Volume.Metadata), one.Outcome, one.Detail) with
+        {
+            LosesPod = one.LosesPod,
+            RebuiltOn = one.RebuiltOn,
+            NoRebuild = one.NoRebuild,
+        });
         IEnumerable<LossItem> vms =
             loss.Vms.Select(one => ItemOf((one.Vm.Metadata.Namespace, $"vm/{one.Vm.Metadata.Name}"), one.Outcome, one.Detail));
         return new(
@@ -32,6 +36,8 @@ internal sealed record LossItem(string Namespace, string Name, LossOutcome Outco
 
     /// <summary>Why it stops.</summary>
     public string? Reason { get; init; }
+
+    public bool LosesPod { get; init; }
 
     public string? RebuiltOn { get; init; }
 

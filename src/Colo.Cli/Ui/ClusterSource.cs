@@ -1,8 +1,10 @@
 using Colo.Cli.Cluster;
+using Colo.Cli.Doctor;
 using Colo.Cli.Nodes;
 using Colo.Cli.Snapshots;
 using Colo.Cli.VmAccess;
 using Colo.Contracts;
+using Colo.Kubernetes;
 
 namespace Colo.Cli.Ui;
 
@@ -15,6 +17,7 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
 
     public async Task<Overview> ReadAsync(CancellationToken token)
     {
+        cluster.IsStrict = true;
         IReadOnlyList<ClusterVolume>? all = wantsAll ? await volumes.TryListAllAsync(token) : null;
         StatusQuery query = new(volumes, Name: null, AllNamespaces: all is not null, ClusterOutput.Json);
         IReadOnlyList<ClusterVolume> shown = all is null ? await query.ReadAsync(token) : await query.ReadClaimsAsync(all, token);
@@ -31,14 +34,16 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
         };
     }
 
-    public async Task<History> HistoryAsync(string @namespace, string name, CancellationToken token)
+    public async Task<History> HistoryAsync(ObjectMetadata volume, CancellationToken token)
     {
+        (string @namespace, string name) = (volume.Namespace, volume.Name);
         IReadOnlyList<ClusterEvent>? events = await OptionalAsync(VolumeEventReader.ReadAsync(cluster, @namespace, name, token));
         SnapshotClient client = new(cluster);
         IReadOnlyList<SnapshotRow>? snapshots =
             await OptionalAsync(client.ListAsync(scope: null, token)) ?? await OptionalAsync(client.ListAsync(@namespace, token));
         return new(
-            events?.Select(e => new EventView(e.Time, e.Type == "Warning", e.Reason, e.Message)).ToArray(),
+            events?.Where(e => e.VolumeUid.Length == 0 || e.VolumeUid == volume.Uid)
+                .Select(e => new EventView(e.Time, e.Type == "Warning", e.Reason, e.Message)).ToArray(),
             snapshots?.Where(row => row.Key.Namespace == @namespace && row.Snapshot.Spec.Volume == name).Select(SnapshotView.Of).ToArray());
     }
 
@@ -50,7 +55,10 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
 
     private NodeView ViewOf(ColoNode node) => new(
         node.Metadata.Name, node.Status.Online, NodesCommand.StateOf(node.Status, pool: null), node.Status.Pools,
-        ActionView.CommandOf(["doctor", .. sameCluster]));
+        ActionView.CommandOf(["doctor", .. sameCluster]))
+    {
+        Warning = NetworkFindings.Of(node.Status).FirstOrDefault(finding => finding.Result == CheckResult.Problem)?.Message,
+    };
 
     private static ReplicatedVolume Unreadable(ClusterVolume volume) => new()
     {
@@ -66,7 +74,7 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
         {
             return await reading;
         }
-        catch (CommandException)
+        catch (CommandException e) when (e.InnerException is ApiException { Kind: ApiErrorKind.Forbidden })
         {
             return null;
         }

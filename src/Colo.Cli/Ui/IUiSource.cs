@@ -8,9 +8,7 @@ internal interface IUiSource
 {
     Task<Overview> ReadAsync(CancellationToken token);
 
-    /// <param name="namespace">That of the object, not of its claim.</param>
-    /// <param name="name">That of the object, not of its claim.</param>
-    Task<History> HistoryAsync(string @namespace, string name, CancellationToken token);
+    Task<History> HistoryAsync(ObjectMetadata volume, CancellationToken token);
 
     Task<LossSummary> WithoutAsync(string node, CancellationToken token);
 

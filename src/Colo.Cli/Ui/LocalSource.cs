@@ -24,8 +24,9 @@ internal sealed class LocalSource(LocalLayout layout, string[] sameDirectory) : 
             [.. vms.Select(views.Of)], nodes);
     }
 
-    public async Task<History> HistoryAsync(string @namespace, string name, CancellationToken token)
+    public async Task<History> HistoryAsync(ObjectMetadata volume, CancellationToken token)
     {
+        string name = volume.Name;
         ControlReply status = await new ControlClient(layout).SendAsync(new("status", name), token);
         SnapshotReply list =
             await new SnapshotRequest(SnapshotVerb.List) { Volumes = [name] }.SendAsync(layout, Timeout.InfiniteTimeSpan, token);

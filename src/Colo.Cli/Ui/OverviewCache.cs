@@ -21,13 +21,13 @@ internal sealed class OverviewCache(IUiSource source) : IDisposable
         {
             if (latest is null || Stopwatch.GetElapsedTime(readAt) >= rest)
             {
-                (long start, DateTimeOffset now) = (Stopwatch.GetTimestamp(), DateTimeOffset.UtcNow);
-                latest = await source.ReadAsync(token) with { ReadAt = now };
+                long start = Stopwatch.GetTimestamp();
+                latest = await source.ReadAsync(token);
                 readAt = Stopwatch.GetTimestamp();
                 rest = new(Math.Min(MaxRest.Ticks, (Stopwatch.GetElapsedTime(start) * RestPerReadingTime).Ticks));
             }
 
-            return latest;
+            return latest with { AgeMilliseconds = Stopwatch.GetElapsedTime(readAt).TotalMilliseconds };
         }
         finally
         {

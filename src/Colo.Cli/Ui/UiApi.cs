@@ -27,8 +27,7 @@ internal sealed class UiApi(IUiSource source, TimeSpan timeout) : IDisposable
             case ("GET", "/api/overview"):
                 return now;
             case ("GET", "/api/history"):
-                string[] key = Find(now.Volumes, volume => volume.Id == id).Id.Split('/');
-                return await source.HistoryAsync(key[0], key[1], limit.Token);
+                return await source.HistoryAsync(Find(now.Volumes, volume => volume.Id == id).Metadata, limit.Token);
             case ("GET", "/api/loss"):
                 return await source.WithoutAsync(Find(now.Nodes ?? [], node => node.Name == id).Name, limit.Token);
             case ("POST", "/api/run"):

@@ -7,7 +7,7 @@ namespace Colo.Cli.Ui;
 internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func<string[], string, string[]> complete)
 {
     private static readonly string[] Risks =
-        [ConditionType.ControlPlaneSurvives, ConditionType.SnapshotsProtected, ConditionType.SpecApplied];
+        [ConditionType.ControlPlaneSurvives, ConditionType.SnapshotsProtected, ConditionType.SpecApplied, ConditionType.Bootable];
 
     private readonly ILookup<string, string> vmsByVolume =
         vms.SelectMany(VolumesOf, (vm, volume) => (vm, volume)).ToLookup(pair => pair.volume, pair => pair.vm.Metadata.Name);
@@ -34,7 +34,7 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
         }
 
         return new(
-            IdOf(volume.Metadata), @namespace, name, vm, phase, status.Message, [.. status.Conditions.Where(IsRisk).Select(c => c.Message)],
+            volume.Metadata, @namespace, name, vm, phase, status.Message, [.. status.Conditions.Where(IsRisk).Select(c => c.Message)],
             (status.Size ?? volume.Spec.Size).Bytes, volume.Spec.StoragePool, CopiesOf(status),
             status.Resync is { } resync ? new(resync.Percent, resync.BytesRemaining.Bytes, resync.EstimatedFinish) : null,
             ActionView.CommandOf(complete(["status", name], @namespace)), actions);
@@ -50,9 +50,10 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
         }
 
         return new(
-            IdOf(vm.Metadata), vm.Metadata.Namespace, vm.Metadata.Name, status.Phase, status.Message, vm.Spec.Protection.Mode.ToString(),
-            status.Record.Primary?.Node, status.Record.Secondary?.Node, status.Addresses ?? [], [.. VolumesOf(vm)],
-            status.Record.Machine?.HardwareVersion >= 2, Action("", "status").Command, actions);
+            IdOf(vm.Metadata), vm.Metadata.Namespace, vm.Metadata.Name, status.Phase, status.Message,
+            [.. status.Conditions.Where(IsRisk).Select(c => c.Message)], vm.Spec.Protection.Mode.ToString(), status.Record.Primary?.Node,
+            status.Addresses ?? [], [.. VolumesOf(vm)], status.Record.Machine?.HardwareVersion >= 2, Action("", "status").Command,
+            actions);
 
         ActionView Action(string label, string verb) => new(label, complete(["vm", verb, vm.Metadata.Name], vm.Metadata.Namespace));
     }
@@ -68,7 +69,8 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
            let role = replica.Node == status.CurrentPrimary ? Role.Primary
                : replica.Node == status.CurrentSecondary ? Role.Secondary
                : Role.None
-           orderby replica.Node
+           where role != Role.None || replica.Node == status.NextSecondary
+           orderby role == Role.None, role != Role.Primary
            select new CopyView(replica.Node, role, replica.State, replica.Online, replica.InSync),
     ];
 

@@ -1,3 +1,4 @@
+using System.Text.Json.Serialization;
 using Colo.Cli.Snapshots;
 using Colo.Contracts;
 
@@ -12,31 +13,38 @@ internal sealed record Overview(
     string Title, string? Namespace, string? Warning, IReadOnlyList<VolumeView> Volumes, IReadOnlyList<VmView> Vms,
     IReadOnlyList<NodeView>? Nodes)
 {
-    public DateTimeOffset ReadAt { get; init; }
+    /// <summary>The browser may have another clock, so it gets no time.</summary>
+    public double AgeMilliseconds { get; init; }
 
     /// <summary>The user's claims whose volumes they may not read.</summary>
     public IReadOnlyList<string> HiddenClaims { get; init; } = [];
 }
 
-/// <param name="Id">The object's namespace and name.</param>
 /// <param name="Namespace">That of its claim, if it has one.</param>
 /// <param name="Name">That of its claim, if it has one.</param>
 /// <param name="Warnings">Risks that the phase does not show.</param>
 /// <param name="Next">The command that shows more.</param>
 internal sealed record VolumeView(
-    string Id, string Namespace, string Name, string? Vm, VolumePhase Phase, string Message, IReadOnlyList<string> Warnings, long SizeBytes,
-    string Pool, IReadOnlyList<CopyView> Copies, ResyncView? Resync, string Next, IReadOnlyList<ActionView> Actions);
+    [property: JsonIgnore] ObjectMetadata Metadata, string Namespace, string Name, string? Vm, VolumePhase Phase, string Message,
+    IReadOnlyList<string> Warnings, long SizeBytes, string Pool, IReadOnlyList<CopyView> Copies, ResyncView? Resync, string Next,
+    IReadOnlyList<ActionView> Actions)
+{
+    public string Id => ViewBuilder.IdOf(Metadata);
+}
 
 internal sealed record CopyView(string Node, Role Role, string State, bool Online, bool InSync);
 
 internal sealed record ResyncView(double Percent, long RemainingBytes, DateTimeOffset? Finish);
 
 internal sealed record VmView(
-    string Id, string Namespace, string Name, VmPhase Phase, string Message, string Mode, string? Node, string? SecondaryNode,
+    string Id, string Namespace, string Name, VmPhase Phase, string Message, IReadOnlyList<string> Warnings, string Mode, string? Node,
     IReadOnlyList<string> Addresses, IReadOnlyList<string> Volumes, bool HasScreen, string Next, IReadOnlyList<ActionView> Actions);
 
 /// <param name="Next">The command for a node that does not answer.</param>
-internal sealed record NodeView(string Name, bool Online, string State, IReadOnlyList<NodePool> Pools, string Next);
+internal sealed record NodeView(string Name, bool Online, string State, IReadOnlyList<NodePool> Pools, string Next)
+{
+    public string? Warning { get; init; }
+}
 
 /// <param name="Events">Null if the user may not read them.</param>
 /// <param name="Snapshots">Null if the user may not read them.</param>

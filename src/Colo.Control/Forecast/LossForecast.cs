@@ -43,7 +43,14 @@ public sealed class LossForecast
         }
 
         VolumeLoss[] losses =
-            [.. placed.Values.Where(v => v.Status!.CurrentPrimary == dead || v.Status.CurrentSecondary == dead).Select(forecast.Of)];
+        [
+            .. from volume in placed.Values
+               let hasCopy = volume.Status!.CurrentPrimary == dead || volume.Status.CurrentSecondary == dead
+               let hasPod = volume.Status!.Consumers?.Any(consumer => consumer.Node == dead) == true
+               where hasCopy || hasPod
+               let loss = hasCopy ? forecast.Of(volume) : new(volume, LossOutcome.Continues, volume.Status!.CurrentPrimary)
+               select loss with { LosesPod = hasPod },
+        ];
         ILookup<(string, string), VolumeLoss> byVolume = losses.ToLookup(loss => KeyOf(loss.Volume));
         return new(
             dead, controlPlaneStops, losses,
@@ -65,8 +72,8 @@ public sealed class LossForecast
         string survivor = record.Primary == dead ? record.Secondary : record.Primary;
         string? obstacle = failover.State switch
         {
-            // The advice after the first sentence is for a node that has really died.
-            VolumeState.PrimaryLost when record.Primary == dead => failover.Explain().Split(". ")[0],
+            // The advice that follows the cause is for a node that has really died.
+            VolumeState.PrimaryLost when record.Primary == dead => failover.Explain().Split([". ", ": run `"], StringSplitOptions.None)[0],
             not null when record.Primary != dead => $"its primary on {survivor} does not serve",
             _ => failover.IsInSync && controlPlaneStops is not null ? "the control plane stops" : null,
         };

@@ -23,6 +23,9 @@ public enum LossOutcome
 /// <param name="Detail">The reason if it stops. Otherwise the node on which it continues.</param>
 public sealed record VolumeLoss(ReplicatedVolume Volume, LossOutcome Outcome, string Detail)
 {
+    /// <summary>A pod that uses the volume dies with the node.</summary>
+    public bool LosesPod { get; init; }
+
     /// <summary>The node that gets the lost copy after spec.failover.replaceAfter, or null.</summary>
     public string? RebuiltOn { get; init; }
 
@@ -33,6 +36,6 @@ public sealed record VolumeLoss(ReplicatedVolume Volume, LossOutcome Outcome, st
 /// <param name="Detail">The reason if it stops. Otherwise the node on which it continues.</param>
 public sealed record VmLoss(ProtectedVirtualMachine Vm, LossOutcome Outcome, string Detail);
 
-/// <summary>What would happen if a node died now. It lists only the volumes with a copy there, and the VMs on those.</summary>
+/// <summary>What would happen if a node died now. It lists only the volumes with a copy or pod there, and the VMs on those.</summary>
 /// <param name="ControlPlaneStops">The cause, or null if it is not known to stop.</param>
 public sealed record NodeLoss(string Node, string? ControlPlaneStops, IReadOnlyList<VolumeLoss> Volumes, IReadOnlyList<VmLoss> Vms);

@@ -1,15 +1,23 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { call } from "../api";
+import { needsAttention } from "../health";
 import type { Action, Workload } from "../model";
-import { Badge, Command } from "./basics";
+import { Badge, Command, Message } from "./basics";
+
+const EFFECTS: Record<string, string> = {
+    "Take a snapshot": "The volume stays in use.",
+    "Switch over": "The two copies swap their roles. I/O pauses briefly.",
+    Stop: "The guest is asked to shut down, and is powered off after its shutdownTimeout.",
+    Migrate: "The guest moves to its other node, and keeps running.",
+};
 
 interface Result {
     succeeded: boolean;
     output: string;
 }
 
-/** The name and phase of a volume or VM, with its buttons. */
+/** The name and state of a volume or VM, with its buttons. */
 export function Heading({ workload, kind }: { workload: Workload; kind: string }): JSX.Element {
     const [chosen, setChosen] = useState<Action>();
     return (
@@ -29,6 +37,14 @@ export function Heading({ workload, kind }: { workload: Workload; kind: string }
                     </button>
                 ))}
             </div>
+            <div class="state">
+                {[workload.message, ...workload.warnings].filter(Boolean).map((text) => (
+                    <p key={text}>
+                        <Message text={text} />
+                    </p>
+                ))}
+                {needsAttention(workload) && <Command text={workload.next} />}
+            </div>
             {chosen && <Confirmation action={chosen} name={workload.name} onClose={() => setChosen(undefined)} />}
         </div>
     );
@@ -40,6 +56,7 @@ function Confirmation({ action, name, onClose }: { action: Action; name: string;
     useEffect(() => dialog.current?.showModal(), []);
     const run = async (): Promise<void> => {
         setState("running");
+        dialog.current?.querySelector<HTMLElement>(".buttons button")?.focus();
         setState(await call<Result>("POST", "run", action.command).catch((error: Error) => ({ succeeded: false, output: error.message })));
     };
     return (
@@ -47,10 +64,10 @@ function Confirmation({ action, name, onClose }: { action: Action; name: string;
             <h2 id="action">
                 {action.label}: {name}
             </h2>
-            <p class="muted">This runs the command:</p>
+            <p class="muted">{EFFECTS[action.label]} The command is:</p>
             <Command text={action.command} />
             <div role="status">
-                {state === "running" && <p>It runs, and continues if you close this.</p>}
+                {state === "running" && <p>Running. Closing this dialog does not stop it.</p>}
                 {typeof state === "object" && (
                     <>
                         <p>

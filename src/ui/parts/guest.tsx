@@ -74,7 +74,7 @@ export function Guest({ vm }: { vm: Vm }): JSX.Element {
                     Open the screen
                 </button>
                 <span class="muted" role="status">
-                    {session && ending ? <Message text={ending} /> : session && "Ctrl-] leaves."}
+                    {session && ending ? <Message text={ending} /> : session && "Press Ctrl-] to disconnect."}
                     {!session && !vm.hasScreen && "A screen needs spec.hardwareVersion 2."}
                 </span>
             </div>

@@ -30,7 +30,10 @@ test("the forecast for a node comes true when it is killed, and the first screen
 
     await headline(page, "2 volumes are not Protected");
     await site.local("wait", "db", "--serving", "--primary", other);
-    await page.getByRole("listitem").filter({ hasText: "default/db Degraded" }).waitFor();
+    await page
+        .getByRole("listitem")
+        .filter({ hasText: /default\/db.* Degraded/ })
+        .waitFor();
     const next = await page
         .getByRole("listitem")
         .filter({ hasText: `${node} Offline` })
@@ -85,12 +88,13 @@ test("one faulted volume among 2,000 is on the first screen and first in the lis
         }));
     });
     const page = await site.open("/", multiply);
+    await headline(page, "1 volume is down");
     await page.getByRole("link", { name: "default/v1777" }).waitFor();
 
     await page.getByRole("link", { name: "Volumes", exact: true }).click();
     assert.match(await page.getByRole("row").nth(1).innerText(), /^v1777\s/);
     await page.getByRole("searchbox").fill("v1999");
-    await headline(page, "1 volume");
+    await headline(page, /^1 volume$/);
     await page.close();
 });
 
@@ -118,6 +122,6 @@ test("without its command, the page says that it is old, and no longer that all 
 
     site.server?.kill();
 
-    await page.getByText(/This is \d+ s old/).waitFor();
+    await page.getByText(/Last updated \d+ s ago/).waitFor();
     await headline(page, "The present state is unknown");
 });

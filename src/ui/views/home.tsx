@@ -1,11 +1,14 @@
 import type { JSX } from "preact";
 import { count } from "../format";
 import { faultOfNode, needsAttention, type Tone, toneOf, worstFirst } from "../health";
-import type { Overview, Volume, Workload } from "../model";
+import type { Overview, Workload } from "../model";
 import { Badge, Command, Empty, linkTo, Message, Section } from "../parts/basics";
 import { NodeCards } from "./nodes";
 
 const MAX_LISTED = 8;
+const TIME = /\d\d:\d\d:\d\d/g;
+
+type Verdict = [tone: Tone, headline: string, detail?: string];
 
 interface Problem {
     link: string;
@@ -14,6 +17,7 @@ interface Problem {
     tone: Tone;
     message: string;
     next: string;
+    others?: number;
 }
 
 /** The first screen. With outdated data, it claims nothing. */
@@ -21,30 +25,31 @@ export function Home({ overview, isOutdated }: { overview: Overview; isOutdated:
     const volumes = worstFirst(overview.volumes.filter(needsAttention));
     const vms = worstFirst(overview.vms.filter(needsAttention));
     const nodes = (overview.nodes ?? []).flatMap((node): Problem[] => {
-        const [message, badge] = [faultOfNode(node), node.online ? "Pool" : node.state];
+        const [message, badge] = [faultOfNode(node), node.online ? "Fault" : node.state];
         return message ? [{ link: linkTo("nodes", node.name), name: node.name, badge, tone: "bad", message, next: node.next }] : [];
     });
-    const risks = risksOf(overview.volumes);
-    const [tone, headline] = isOutdated
+    const risks = grouped([...risksOf("volumes", overview.volumes), ...risksOf("vms", overview.vms)]);
+    const [tone, headline, detail]: Verdict = isOutdated
         ? ["idle", "The present state is unknown"]
         : verdictOf(overview, volumes, vms, nodes.length + risks.length);
     return (
         <>
             <div class={`card verdict ${tone}`}>
                 <h1 aria-live="polite">{headline}</h1>
+                {detail && <p class="muted">{detail}</p>}
                 <div class="tallies">
-                    <Tally link="#/volumes" title="volumes Protected" all={overview.volumes.map((one) => toneOf(one.phase))} />
-                    <Tally link="#/vms" title="VMs Protected" all={overview.vms.map((one) => toneOf(one.phase))} />
+                    <Tally link="#/volumes" title="Protected volumes" all={overview.volumes.map((one) => toneOf(one.phase))} />
+                    <Tally link="#/vms" title="Protected VMs" all={overview.vms.map((one) => toneOf(one.phase))} />
                     <Tally
                         link="#/nodes"
-                        title="nodes working"
+                        title="Working nodes"
                         all={(overview.nodes ?? []).map((one) => (faultOfNode(one) ? "bad" : "good"))}
                     />
                 </div>
             </div>
             <Problems title="Nodes" all="#/nodes" problems={nodes} />
             <Problems title="VMs" all="#/vms" problems={vms.map((vm) => problemOf("vms", vm))} />
-            <Problems title="Volumes" all="#/volumes" problems={volumes.map((volume) => problemOf("volumes", volume))} />
+            <Problems title="Volumes" all="#/volumes" problems={grouped(volumes.map((volume) => problemOf("volumes", volume)))} />
             <Problems title="Risks" all="#/volumes" problems={risks} />
             {overview.hiddenClaims.length > 0 && (
                 <Section title="Claims">
@@ -62,18 +67,23 @@ export function Home({ overview, isOutdated }: { overview: Overview; isOutdated:
     );
 }
 
-function verdictOf(overview: Overview, volumes: Workload[], vms: Workload[], otherProblems: number): [Tone, string] {
-    const affected = [...volumes, ...vms];
-    if (affected.length > 0) {
-        const names = [volumes.length && count(volumes.length, "volume"), vms.length && count(vms.length, "VM")].filter(Boolean);
-        const tone = affected.some((one) => toneOf(one.phase) === "bad") ? "bad" : "warn";
-        return [tone, `${names.join(" and ")} ${affected.length === 1 ? "is" : "are"} not Protected`];
-    }
+function verdictOf(overview: Overview, volumes: Workload[], vms: Workload[], otherProblems: number): Verdict {
+    const down = volumes.filter((volume) => toneOf(volume.phase) === "bad").length;
+    const others = namesOf(volumes.length - down, vms.length);
+    if (down > 0) return ["bad", `${namesOf(down, 0)} down`, others && `Besides, ${others} not Protected.`];
+    if (others) return ["warn", `${others} not Protected`];
     if (otherProblems > 0) return ["warn", `${count(otherProblems, "risk")} to look at`];
     if (overview.hiddenClaims.length > 0) return ["idle", `You may not read the state of ${count(overview.hiddenClaims.length, "claim")}`];
     if (overview.volumes.length === 0) return ["idle", "There is no volume yet"];
     const single = overview.volumes.filter((volume) => volume.phase === "SingleCopy").length;
-    return ["good", single ? `Everything is safe, except ${count(single, "volume")} with one copy by choice` : "Everything is safe"];
+    const copies = single ? `${namesOf(single, 0)} specified with a single copy.` : "Each volume has two copies in sync.";
+    return ["good", single ? "Everything is as specified" : "Everything is safe", `${copies} Backups are not checked here.`];
+}
+
+/** Such as "2 volumes and 1 VM are". It is empty for none. */
+function namesOf(volumes: number, vms: number): string {
+    const names = [volumes && count(volumes, "volume"), vms && count(vms, "VM")].filter(Boolean).join(" and ");
+    return names && `${names} ${volumes + vms === 1 ? "is" : "are"}`;
 }
 
 function problemOf(kind: "volumes" | "vms", workload: Workload): Problem {
@@ -81,19 +91,21 @@ function problemOf(kind: "volumes" | "vms", workload: Workload): Problem {
     return { link: linkTo(kind, id), name: `${namespace}/${name}`, badge: phase, tone: toneOf(phase), message, next };
 }
 
-/** One risk, such as a control plane that would stop, usually applies to many volumes. */
-function risksOf(volumes: Volume[]): Problem[] {
-    const risks = new Map<string, { first: Volume; others: number }>();
-    for (const volume of volumes) {
-        for (const warning of volume.warnings) {
-            const known = risks.get(warning);
-            risks.set(warning, known ? { ...known, others: known.others + 1 } : { first: volume, others: 0 });
-        }
+function risksOf(kind: "volumes" | "vms", workloads: Workload[]): Problem[] {
+    return workloads.flatMap((one) =>
+        one.warnings.map((message): Problem => ({ ...problemOf(kind, one), badge: "Risk", tone: "warn", message })),
+    );
+}
+
+/** One cause, such as a dead node, usually applies to many volumes. */
+function grouped(problems: Problem[]): Problem[] {
+    const causes = new Map<string, Problem>();
+    for (const problem of problems) {
+        const cause = [problem.badge, problem.message.replace(TIME, "")].join();
+        const first = causes.get(cause);
+        causes.set(cause, first ? { ...first, others: (first.others ?? 0) + 1 } : problem);
     }
-    return [...risks].map(([message, { first, others }]) => {
-        const problem = problemOf("volumes", first);
-        return { ...problem, name: problem.name + (others ? ` and ${others} more` : ""), badge: "Risk", tone: "warn", message };
-    });
+    return [...causes.values()];
 }
 
 function Tally({ link, title, all }: { link: string; title: string; all: Tone[] }): JSX.Element | null {
@@ -101,7 +113,7 @@ function Tally({ link, title, all }: { link: string; title: string; all: Tone[] 
     return all.length === 0 ? null : (
         <a class="tally" href={link}>
             <span>
-                <b>{share("good").toLocaleString("en")}</b> of {all.length.toLocaleString("en")} {title}
+                {title}: <b>{share("good").toLocaleString("en")}</b> of {all.length.toLocaleString("en")}
             </span>
             <span class="bar">
                 {(["good", "idle", "warn", "bad"] as const).map((tone) => (
@@ -119,7 +131,14 @@ function Problems({ title, all, problems }: { title: string; all: string; proble
                 {problems.slice(0, MAX_LISTED).map((problem) => (
                     <li key={problem.link + problem.message}>
                         <p>
-                            <a href={problem.link}>{problem.name}</a> <Badge text={problem.badge} tone={problem.tone} />
+                            <a href={problem.link}>{problem.name}</a>
+                            {problem.others && (
+                                <>
+                                    {" "}
+                                    and <a href={all}>{problem.others.toLocaleString("en")} more</a>
+                                </>
+                            )}{" "}
+                            <Badge text={problem.badge} tone={problem.tone} />
                         </p>
                         <p>
                             <Message text={problem.message} />

@@ -11,7 +11,7 @@ const LOSS_MILLISECONDS = 15000;
 const OUTCOMES: Record<LossItem["outcome"], [string, Tone]> = {
     Stops: ["Stops", "bad"],
     Reboots: ["Boots again", "warn"],
-    RollsBack: ["Returns to its checkpoint", "warn"],
+    RollsBack: ["Loses recent writes", "warn"],
     FailsOver: ["Fails over", "good"],
     Continues: ["Continues", "good"],
 };
@@ -29,30 +29,41 @@ export function LossPage({ node }: { node: Node }): JSX.Element {
 }
 
 function Forecast({ loss }: { loss: Loss }): JSX.Element {
-    if (loss.items.length === 0) return <Empty>No volume has a copy there.</Empty>;
-    const stopping = loss.items.filter((item) => item.outcome === "Stops").length;
-    const rebooting = loss.items.filter((item) => item.outcome === "Reboots").length;
-    const alone = loss.items.filter((item) => item.noRebuild).length;
+    const share = (matches: (item: LossItem) => unknown): number => loss.items.filter(matches).length;
+    const stopping = share((item) => item.outcome === "Stops");
+    const rollingBack = share((item) => item.outcome === "RollsBack");
+    const effects: [number, string, string][] = [
+        [rollingBack, "volume", "would lose the writes since the last checkpoint"],
+        [share((item) => item.outcome === "Reboots"), "VM", "would boot again on another node"],
+        [share((item) => item.losesPod), "claim", "would be unused until Kubernetes starts the pod elsewhere"],
+        [share((item) => item.noRebuild), "volume", "would have one copy until the node returns"],
+    ];
+    const [tone, headline] = stopping
+        ? ["bad", `${count(stopping, "workload")} would stop`]
+        : rollingBack
+          ? ["warn", "Writes would be lost"]
+          : [loss.controlPlaneStops ? "warn" : "good", "No volume would stop"];
     return (
         <>
-            <div class={`card verdict ${stopping ? "bad" : "good"}`}>
-                <h2>{stopping ? `${stopping} of ${loss.items.length} would stop` : "Nothing would stop"}</h2>
+            <div class={`card verdict ${tone}`}>
+                <h2>{headline}</h2>
                 {loss.controlPlaneStops && <p>The control plane would stop, because {loss.controlPlaneStops}.</p>}
-                {rebooting > 0 && <p>{count(rebooting, "VM")} would boot again on another node.</p>}
-                {alone > 0 && <p>{count(alone, "volume")} would have one copy until the node returns.</p>}
+                {effects.map(([number, noun, effect]) => number > 0 && <p key={effect}>{`${count(number, noun)} ${effect}.`}</p>)}
             </div>
-            <Table
-                rows={loss.items}
-                keyOf={(item) => `${item.namespace}/${item.name}`}
-                columns={{
-                    Name: (item) => item.name,
-                    Namespace: (item) => item.namespace,
-                    Outcome: (item) => <Badge text={OUTCOMES[item.outcome][0]} tone={OUTCOMES[item.outcome][1]} />,
-                    "Runs on": (item) => item.runsOn ?? "–",
-                    "Rebuilt on": (item) => item.rebuiltOn ?? "–",
-                    Obstacle: (item) => <Message text={item.reason ?? item.noRebuild ?? ""} />,
-                }}
-            />
+            {loss.items.length > 0 && (
+                <Table
+                    rows={loss.items}
+                    keyOf={(item) => `${item.namespace}/${item.name}`}
+                    columns={{
+                        Name: (item) => item.name,
+                        Namespace: (item) => item.namespace,
+                        Outcome: (item) => <Badge text={OUTCOMES[item.outcome][0]} tone={OUTCOMES[item.outcome][1]} />,
+                        "Runs on": (item) => item.runsOn ?? <Message text={`Nowhere: ${item.reason}`} />,
+                        "Second copy rebuilt on": (item) =>
+                            item.rebuiltOn ?? (item.noRebuild ? <Message text={`Nowhere: ${item.noRebuild}`} /> : "–"),
+                    }}
+                />
+            )}
         </>
     );
 }

@@ -11,10 +11,6 @@ export function Nodes({ nodes, volumes }: { nodes: Node[]; volumes: Volume[] }):
         <>
             <div class="heading">
                 <h1>{count(nodes.length, "node")}</h1>
-                <p class="muted legend">
-                    <i class="square Primary good" /> primary <i class="square good" /> secondary <i class="square warn" /> behind{" "}
-                    <i class="square bad" /> unavailable
-                </p>
             </div>
             <NodeCards nodes={nodes} volumes={volumes} />
         </>
@@ -23,20 +19,26 @@ export function Nodes({ nodes, volumes }: { nodes: Node[]; volumes: Volume[] }):
 
 export function NodeCards({ nodes, volumes }: { nodes: Node[]; volumes: Volume[] }): JSX.Element {
     return (
-        <div class="nodes">
-            {nodes.map((node) => (
-                <div class="card node" key={node.name}>
-                    <h2>
-                        {node.name} <Badge text={node.state} />
-                    </h2>
-                    {node.pools.map((pool) => (
-                        <PoolBar key={pool.name} pool={pool} />
-                    ))}
-                    <Squares node={node.name} volumes={volumes} />
-                    {node.online && <a href={linkTo("nodes", node.name)}>What if this node dies?</a>}
-                </div>
-            ))}
-        </div>
+        <>
+            <div class="nodes">
+                {nodes.map((node) => (
+                    <div class="card node" key={node.name}>
+                        <h2>
+                            {node.name} <Badge text={node.state} />
+                        </h2>
+                        {node.pools.map((pool) => (
+                            <PoolBar key={pool.name} pool={pool} />
+                        ))}
+                        <Squares node={node.name} volumes={volumes} />
+                        {node.online && <a href={linkTo("nodes", node.name)}>What if this node dies?</a>}
+                    </div>
+                ))}
+            </div>
+            <p class="muted legend">
+                <i class="square Primary good" /> primary <i class="square good" /> secondary <i class="square warn" /> behind{" "}
+                <i class="square bad" /> unavailable
+            </p>
+        </>
     );
 }
 
@@ -54,7 +56,7 @@ function PoolBar({ pool }: { pool: Pool }): JSX.Element {
                 <i style={{ width: width(used) }} />
                 <i class="reserved" style={{ width: width(pool.freeBytes - pool.roomBytes) }} />
             </span>
-            <p class="muted">{fault ? <Message text={fault} /> : `${size(used)} used, room for ${size(pool.roomBytes)} of copies`}</p>
+            <p class="muted">{fault ? <Message text={fault} /> : `${size(used)} used, ${size(pool.roomBytes)} left for volumes`}</p>
         </div>
     );
 }
@@ -68,7 +70,7 @@ function Squares({ node, volumes }: { node: string; volumes: Volume[] }): JSX.El
     return (
         <div class="held">
             <p>
-                Copies: {primaries} primary, {copies.length - primaries} secondary
+                Copies: {primaries} primary, {copies.filter(({ copy }) => copy.role === "Secondary").length} secondary
             </p>
             <div class="squares">
                 {copies.slice(0, MAX_SQUARES).map(({ volume, copy, tone }) => (

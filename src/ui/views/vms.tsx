@@ -3,7 +3,7 @@ import { count } from "../format";
 import { worstFirst } from "../health";
 import type { Vm, Volume } from "../model";
 import { Heading } from "../parts/actions";
-import { Badge, Empty, linkTo, Message, Section, Table } from "../parts/basics";
+import { Badge, Empty, linkTo, Section, Table } from "../parts/basics";
 import { Guest } from "../parts/guest";
 import { VolumeTable } from "./volumes";
 
@@ -14,7 +14,6 @@ export function Vms({ vms }: { vms: Vm[] }): JSX.Element {
         Phase: (vm) => <Badge text={vm.phase} />,
         Mode: (vm) => vm.mode,
         Node: (vm) => vm.node ?? "–",
-        Secondary: (vm) => vm.secondaryNode ?? "–",
         Addresses: (vm) => vm.addresses.join(", ") || "–",
     };
     return (
@@ -31,9 +30,6 @@ export function VmPage({ vm, volumes }: { vm: Vm; volumes: Volume[] }): JSX.Elem
     return (
         <>
             <Heading workload={vm} kind={"VM"} />
-            <p>
-                <Message text={vm.message} />
-            </p>
             <Section title="Guest">{vm.node ? <Guest vm={vm} /> : <Empty>It does not run.</Empty>}</Section>
             <Section title="Disks">
                 <VolumeTable volumes={volumes.filter((volume) => vm.volumes.includes(volume.id))} />

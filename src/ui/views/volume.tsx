@@ -4,7 +4,7 @@ import { ago, size, span } from "../format";
 import { toneOfCopy } from "../health";
 import type { Copy, History, Snapshot, Volume } from "../model";
 import { Heading } from "../parts/actions";
-import { Badge, Empty, linkTo, Message, Section, Table } from "../parts/basics";
+import { Badge, Empty, Message, Section, Table } from "../parts/basics";
 
 const HISTORY_MILLISECONDS = 4000;
 
@@ -14,11 +14,6 @@ export function VolumePage({ volume }: { volume: Volume }): JSX.Element {
     return (
         <>
             <Heading workload={volume} kind={`${size(volume.sizeBytes)} volume`} />
-            {[volume.message, ...volume.warnings].filter(Boolean).map((text) => (
-                <p key={text}>
-                    <Message text={text} />
-                </p>
-            ))}
             <Section title="Copies">
                 <div class="copies">
                     {volume.copies.map((copy) => (
@@ -46,9 +41,9 @@ function CopyCard({ copy, pool }: { copy: Copy; pool: string }): JSX.Element {
         <div class={`card copy ${tone}`}>
             <i class={`square ${copy.role}`} />
             <div>
-                <b>{copy.role === "None" ? "Further copy" : copy.role}</b>
+                <b>{copy.role === "None" ? "Next secondary" : copy.role}</b>
                 <p class="muted">
-                    on <a href={linkTo("nodes", copy.node)}>{copy.node}</a>, pool {pool}
+                    on {copy.node}, pool {pool}
                 </p>
             </div>
             <Badge text={state} tone={tone} />

@@ -74,11 +74,11 @@ public sealed class NodeTests(ColoCluster kube) : IAsyncLifetime
     {
         await cluster.CreateVolumeAsync("v", $"size: 16Mi, placement: {{primaryNode: {A}}}, failover: {{replaceAfter: 30s}}");
         await cluster.PhaseAsync("v", "Protected");
-        await ForecastAsync($"{cluster.Namespace} +v +FailsOver +{B} +-\n");
+        await ForecastAsync($"{cluster.Namespace} +v +FailsOver +{B} +- +-\n");
         await cluster.AddNodeAsync("c");
         string c = cluster.Node("c");
-        await ForecastAsync($"{cluster.Namespace} +v +FailsOver +{B} +{c}\n");
-        (await RunAsync("nodes", "--if-dead")).EnsureSuccess().ShouldMatch($"{A} +0 +1 +0 +0\n{B} +1 +0 +0 +0\n{c} +0 +0 +0 +0\n");
+        await ForecastAsync($"{cluster.Namespace} +v +FailsOver +{B} +{c} +-\n");
+        (await RunAsync("nodes", "--if-dead")).EnsureSuccess().ShouldMatch($"{A} +0 +1( +0){{3}}\n{B} +1( +0){{4}}\n{c}( +0){{5}}\n");
 
         await cluster["a"].KillAsync();
 

@@ -1,7 +1,10 @@
 using System.Text.Json.Nodes;
+using Colo.Cli;
 using Colo.Cli.Cluster;
 using Colo.Cli.Ui;
 using Colo.Contracts;
+using Colo.Kubernetes;
+using Colo.Testing.Kube;
 
 namespace Colo.KubectlTests;
 
@@ -30,7 +33,7 @@ public sealed class UiSourceTests(ColoCluster kube)
         overview.Volumes.Select(volume => volume.Id).ShouldBe([$"{own}/mine"]);
         overview.HiddenClaims.ShouldBe(["pvc/data"]);
         overview.Nodes.ShouldBeNull();
-        (await source.HistoryAsync(own, "mine", Token)).ShouldBe(new(Events: null, Snapshots: null));
+        (await source.HistoryAsync(overview.Volumes[0].Metadata, Token)).ShouldBe(new(Events: null, Snapshots: null));
     }
 
     [Fact]
@@ -41,6 +44,7 @@ public sealed class UiSourceTests(ColoCluster kube)
         (status["phase"], status["message"]) = ("Degraded", "node-b does not answer");
         string uid = await kube.CreateVolumeAsync(space, "db", status);
         await kube.AddEventAsync(space, "db", uid, "Degraded", "node-b has left", TimeSpan.FromMinutes(1), type: "Warning");
+        await kube.AddEventAsync(space, "db", "uid-of-a-predecessor", "Deleted", "it is gone", TimeSpan.FromMinutes(2));
         using ClusterConnection cluster = Connect(kube.Server.AdminKubeconfig, "default");
         ClusterSource source = new(cluster, wantsAll: true, ["--context=a b"]);
 
@@ -49,7 +53,44 @@ public sealed class UiSourceTests(ColoCluster kube)
         (volume.Phase, volume.Message).ShouldBe((VolumePhase.Degraded, "node-b does not answer"));
         volume.Next.ShouldEndWith($" status db -n {space} '--context=a b'");
         volume.Actions.Select(action => action.Label).ShouldBe(["Take a snapshot"]);
-        (await source.HistoryAsync(space, "db", Token)).Events.ShouldNotBeNull().ShouldHaveSingleItem().Message.ShouldBe("node-b has left");
+        (await source.HistoryAsync(volume.Metadata, Token)).Events!.Select(e => e.Message).ShouldBe(["node-b has left"]);
+    }
+
+    [Fact]
+    public async Task A_strict_connection_does_not_take_a_failed_list_for_a_forbidden_one()
+    {
+        using ClusterConnection cluster = Connect(kube.Server.AdminKubeconfig, "default");
+        ListOptions rejected = new() { FieldSelector = "no.such.field=1" };
+        (await cluster.TryListAsync(ResourceTypes.Pods, rejected, Token)).ShouldBeNull();
+
+        await new ClusterSource(cluster, wantsAll: true, []).ReadAsync(Token);
+
+        await Should.ThrowAsync<CommandException>(() => cluster.TryListAsync(ResourceTypes.Pods, rejected, Token));
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task The_Lease_of_a_tenant_does_not_hide_a_dead_operator()
+    {
+        await using KubeApiServer server = await KubeApiServer.StartAsync();
+        await server.InstallCrdAsync();
+        await server.Admin.ApplyAsync(
+            """
+            ---
+            {apiVersion: colo.dev/v1alpha1, kind: ColoNode, metadata: {name: a, namespace: kube-system}}
+            ---
+            apiVersion: coordination.k8s.io/v1
+            kind: Lease
+            metadata: {name: colo-operator, namespace: kube-system}
+            spec: {holderIdentity: dead, leaseDurationSeconds: 6, renewTime: "2020-01-01T00:00:00.000000Z"}
+            ---
+            apiVersion: coordination.k8s.io/v1
+            kind: Lease
+            metadata: {name: colo-operator, namespace: default}
+            spec: {holderIdentity: tenant, leaseDurationSeconds: 6, renewTime: "2999-01-01T00:00:00.000000Z"}
+            """);
+        using ClusterConnection cluster = Connect(server.AdminKubeconfig, "default");
+
+        (await new ClusterSource(cluster, wantsAll: true, []).ReadAsync(Token)).Warning.ShouldStartWith("No operator runs");
     }
 
     private async Task BoundClaimAsync(string @namespace, string name, string driver)

@@ -26,7 +26,7 @@ public sealed class LossForecastTests
 
         Stops(Volume("v", "a", "b", SecondaryState.Stale)).ShouldBe("b is Stale: it misses acknowledged writes");
         Stops(Volume("v", "a", "", SecondaryState.None)).ShouldBe("there is no secondary");
-        Stops(manual).ShouldStartWith("spec.failover.policy is Manual");
+        Stops(manual).ShouldBe("spec.failover.policy is Manual");
         Stops(Volume("v", "a", "gone")).ShouldBe("gone does not answer either");
         Stops(Volume("v", "gone", "a")).ShouldBe("its primary on gone does not serve");
 
@@ -57,6 +57,18 @@ public sealed class LossForecastTests
         VolumeLoss loss = LossForecast.Of("a", Nodes, [volume], [], null).Volumes[0];
 
         (loss.Outcome, loss.RebuiltOn, loss.NoRebuild).ShouldBe((LossOutcome.RollsBack, null, null));
+    }
+
+    [Fact]
+    public void A_pod_on_the_node_is_named_although_its_copies_are_elsewhere()
+    {
+        ReplicatedVolume volume = Volume("v", "b", "c");
+        volume = volume with { Status = volume.Status! with { Consumers = [new("a", 1, default)] } };
+
+        VolumeLoss loss = LossForecast.Of("a", Nodes, [volume], [], null).Volumes.ShouldHaveSingleItem();
+
+        (loss.Outcome, loss.Detail, loss.LosesPod).ShouldBe((LossOutcome.Continues, "b", true));
+        LossForecast.Of("b", Nodes, [volume], [], null).Volumes[0].LosesPod.ShouldBeFalse();
     }
 
     [Theory]
