@@ -18,6 +18,7 @@ export const ago = (time: string): string => `${span(Date.now() - Date.parse(tim
 export const count = (number: number, noun: string): string => `${number.toLocaleString("en")} ${noun}${number === 1 ? "" : "s"}`;
 
 /** The product's messages are parts of sentences. Their first word may be a name, which keeps its case. */
-export const sentence = (message: string): string => message.replace(/^(the|a|an|there|it|its|no|this) /, capital).replace(/[^.]$/, "$&.");
+export const sentence = (message: string): string =>
+    message.replace(/^(the|a|an|there|snapshots|it|its|no|this) /, capital).replace(/[^.]$/, "$&.");
 
 const capital = (word: string): string => word.charAt(0).toUpperCase() + word.slice(1);

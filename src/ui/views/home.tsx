@@ -91,10 +91,11 @@ function problemOf(kind: "volumes" | "vms", workload: Workload): Problem {
     return { link: linkTo(kind, id), name: `${namespace}/${name}`, badge: phase, tone: toneOf(phase), message, next };
 }
 
+/** The risks of what is not Protected mostly follow from that, and its own page has them. */
 function risksOf(kind: "volumes" | "vms", workloads: Workload[]): Problem[] {
-    return workloads.flatMap((one) =>
-        one.warnings.map((message): Problem => ({ ...problemOf(kind, one), badge: "Risk", tone: "warn", message })),
-    );
+    return workloads
+        .filter((one) => !needsAttention(one))
+        .flatMap((one) => one.warnings.map((message): Problem => ({ ...problemOf(kind, one), badge: "Risk", tone: "warn", message })));
 }
 
 /** One cause, such as a dead node, usually applies to many volumes. */
