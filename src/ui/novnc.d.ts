@@ -1,4 +1,4 @@
-/** The part of noVNC's docs/API.md that the page uses. */
+/** The part of noVNC's API that the page uses. */
 declare module "@novnc/novnc" {
     export default class Rfb extends EventTarget {
         constructor(target: HTMLElement, channel: WebSocket);
