@@ -593,16 +593,21 @@ tests:
       - expr: group by (node) (ALERTS{alertname="ColoPoolNearlyFull",alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{node="thin"}', value: 1}, {labels: '{node="below"}', value: 1}]
-  - name: ColoReplicationNetworkDown fires once for both ends of a cable, and not for a short break
+  - name: ColoReplicationNetworkDown does not fire for a short break, nor while a link is tested
     interval: 30s
     input_series:
-      - {series: 'colo_replication_network_faulted{node="a"}', values: '0x10 1x10'}
-      - {series: 'colo_replication_network_links{node="b",state="NoAnswer"}', values: '0 0 1 0x7 1x10'}
-      - {series: 'colo_replication_network_links{node="c",state="Up"}', values: '1x20'}
+      - {series: 'colo_replication_network_links{node="a",state="NoAnswer"}', values: '0 0 1 0x7'}
+      - {series: 'colo_replication_network_links{node="b",state="Testing"}', values: '1x10'}
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertname="ColoReplicationNetworkDown",alertstate="firing"}[5m])
         eval_time: 5m
         exp_samples: []
+  - name: ColoReplicationNetworkDown fires once for both ends of a cable
+    interval: 30s
+    input_series:
+      - {series: 'colo_replication_network_faulted{node="a"}', values: '0x10 1x10'}
+      - {series: 'colo_replication_network_links{node="b",state="NoAnswer"}', values: '0x10 1x10'}
+      - {series: 'colo_replication_network_links{node="c",state="Up"}', values: '1x20'}
     alert_rule_test:
       - alertname: ColoReplicationNetworkDown
         eval_time: 8m
