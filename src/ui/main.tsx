@@ -71,7 +71,13 @@ function viewOf(overview: Overview, tab: string, id: string, isOutdated: boolean
         case "nodes": {
             if (!nodes) return <Empty>You may not read the nodes.</Empty>;
             const node = nodes.find((one) => one.name === id);
-            return !id ? <Nodes nodes={nodes} volumes={volumes} /> : node ? <LossPage key={id} node={node} /> : gone;
+            return !id ? (
+                <Nodes nodes={nodes} volumes={volumes} namespace={overview.namespace} />
+            ) : node ? (
+                <LossPage key={id} node={node} />
+            ) : (
+                gone
+            );
         }
         default:
             return <Home overview={overview} isOutdated={isOutdated} />;

@@ -86,6 +86,7 @@ export interface Snapshot {
 
 export interface Loss {
     controlPlaneStops?: string;
+    alsoOffline: string[];
     items: LossItem[];
 }
 

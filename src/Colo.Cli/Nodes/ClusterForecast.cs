@@ -45,8 +45,12 @@ internal sealed class ClusterForecast(
             listed.ToDictionary(volume => (volume.Namespace, volume.Name), volume => (claims.NamespaceOf(volume), claims.NameOf(volume))));
     }
 
-    public LossSummary Without(string node) => LossSummary.Of(
-        LossForecast.Of(node, nodes, volumes, vms, layout.CauseOf(layout.RiskOf(node))), volume => names[(volume.Namespace, volume.Name)]);
+    public LossSummary Without(string node)
+    {
+        NodeLoss loss = LossForecast.Of(node, nodes, volumes, vms, layout.CauseOf(layout.RiskOf(node)));
+        IEnumerable<string> offline = nodes.Where(one => one is { AgentAnswers: false, IsRemoved: false }).Select(one => one.Name);
+        return LossSummary.Of(loss, volume => names[(volume.Namespace, volume.Name)]) with { AlsoOffline = [.. offline.Except([node])] };
+    }
 
     private static NodeFacts FactsOf(ColoNode node, V1Node? machine, ReplicatedVolume[] volumes) => new(node.Metadata.Name)
     {

@@ -67,6 +67,12 @@ internal static class LossReport
         {
             Console.WriteLine(Printable.Of($"The control plane stops without {summary.Node}, because {summary.ControlPlaneStops}."));
         }
+
+        if (summaries.FirstOrDefault(summary => summary is { ControlPlaneStops: null, AlsoOffline.Count: > 0 }) is { } unsure)
+        {
+            string offline = string.Join(", ", unsure.AlsoOffline);
+            Console.WriteLine(Printable.Of($"This assumes that the control plane survives. Already offline: {offline}."));
+        }
     }
 
     private static void WriteItems(LossSummary summary)

@@ -6,6 +6,9 @@ namespace Colo.Cli.Nodes;
 /// <summary>A <see cref="NodeLoss"/> with the names that users know, worst first. It is the JSON of <c>nodes --if-dead</c>.</summary>
 internal sealed record LossSummary(string Node, string? ControlPlaneStops, IReadOnlyList<LossItem> Items)
 {
+    /// <summary>Other nodes that are offline. They may be members of etcd, although the Nodes do not show that.</summary>
+    public IReadOnlyList<string> AlsoOffline { get; init; } = [];
+
     /// <param name="nameOf">Gives a volume the namespace and name of its claim.</param>
     public static LossSummary Of(NodeLoss loss, Func<ObjectMetadata, (string Namespace, string Name)> nameOf)
     {

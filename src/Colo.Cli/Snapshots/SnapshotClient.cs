@@ -210,7 +210,11 @@ internal sealed class SnapshotClient(ClusterConnection cluster)
                 ExitCode.NotRunning,
                 $"{e.Message}. If the CRD of {ReplicatedVolumeSnapshot.KindName} is missing, apply this release's CRDs");
         }
-        catch (ApiException e) when (e.Kind is ApiErrorKind.AlreadyExists or ApiErrorKind.Invalid or ApiErrorKind.Conflict)
+        catch (ApiException e) when (e.Kind == ApiErrorKind.AlreadyExists)
+        {
+            throw new CommandException(ExitCode.Usage, "a snapshot of that name already exists. See `kubectl colo snapshot list`");
+        }
+        catch (ApiException e) when (e.Kind is ApiErrorKind.Invalid or ApiErrorKind.Conflict)
         {
             throw new CommandException(ExitCode.Usage, e.Message);
         }

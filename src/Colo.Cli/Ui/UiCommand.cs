@@ -19,7 +19,7 @@ internal static class UiCommand
 
     public static Command OnCluster()
     {
-        Command command = new("ui", Description) { Port };
+        Command command = new("ui", Description) { Port, ClusterOptions.AllNamespaces };
         command.SetAction(async (parsed, token) =>
         {
             using ClusterConnection cluster = parsed.Connect(parsed.TimeoutOfReading());

@@ -53,13 +53,11 @@ export function Home({ overview, isOutdated }: { overview: Overview; isOutdated:
             <Problems title="Risks" all="#/volumes" problems={risks} />
             {overview.hiddenClaims.length > 0 && (
                 <Section title="Claims">
-                    <Empty>
-                        {overview.hiddenClaims.join(", ")}: bound. Their volumes are in the operator's namespace, so ask your administrator.
-                    </Empty>
+                    <Empty>Only an administrator can read the state of these bound claims: {overview.hiddenClaims.join(", ")}.</Empty>
                 </Section>
             )}
             {overview.nodes && overview.nodes.length <= MAX_LISTED && (
-                <Section title="Where the copies are">
+                <Section title={overview.namespace ? `Where the copies of ${overview.namespace} are` : "Where the copies are"}>
                     <NodeCards nodes={overview.nodes} volumes={overview.volumes} />
                 </Section>
             )}
@@ -74,7 +72,8 @@ function verdictOf(overview: Overview, volumes: Workload[], vms: Workload[], oth
     if (others) return ["warn", `${others} not Protected`];
     if (otherProblems > 0) return ["warn", `${count(otherProblems, "risk")} to look at`];
     if (overview.hiddenClaims.length > 0) return ["idle", `You may not read the state of ${count(overview.hiddenClaims.length, "claim")}`];
-    if (overview.volumes.length === 0) return ["idle", "There is no volume yet"];
+    if (overview.volumes.length === 0)
+        return ["idle", overview.namespace ? `There is no volume in ${overview.namespace}` : "There is no volume yet"];
     const single = overview.volumes.filter((volume) => volume.phase === "SingleCopy").length;
     const copies = single ? `${namesOf(single, 0)} specified with a single copy.` : "Each volume has two copies in sync.";
     return ["good", single ? "Everything is as specified" : "Everything is safe", `${copies} Backups are not checked here.`];

@@ -35,19 +35,22 @@ function Forecast({ loss }: { loss: Loss }): JSX.Element {
     const effects: [number, string, string][] = [
         [rollingBack, "volume", "would lose the writes since the last checkpoint"],
         [share((item) => item.outcome === "Reboots"), "VM", "would boot again on another node"],
-        [share((item) => item.losesPod), "claim", "would be unused until Kubernetes starts the pod elsewhere"],
+        [share((item) => item.losesPod), "claim", "would lose a pod, which Kubernetes must start elsewhere"],
         [share((item) => item.noRebuild), "volume", "would have one copy until the node returns"],
     ];
     const [tone, headline] = stopping
-        ? ["bad", `${count(stopping, "workload")} would stop`]
+        ? ["bad", `${stopping} of the ${loss.items.length} below would stop`]
         : rollingBack
           ? ["warn", "Writes would be lost"]
-          : [loss.controlPlaneStops ? "warn" : "good", "No volume would stop"];
+          : [loss.controlPlaneStops || loss.alsoOffline.length ? "warn" : "good", "No volume would stop"];
     return (
         <>
             <div class={`card verdict ${tone}`}>
                 <h2>{headline}</h2>
                 {loss.controlPlaneStops && <p>The control plane would stop, because {loss.controlPlaneStops}.</p>}
+                {!loss.controlPlaneStops && loss.alsoOffline.length > 0 && (
+                    <p>This assumes that the control plane survives. Already offline: {loss.alsoOffline.join(", ")}.</p>
+                )}
                 {effects.map(([number, noun, effect]) => number > 0 && <p key={effect}>{`${count(number, noun)} ${effect}.`}</p>)}
             </div>
             {loss.items.length > 0 && (
@@ -57,7 +60,12 @@ function Forecast({ loss }: { loss: Loss }): JSX.Element {
                     columns={{
                         Name: (item) => item.name,
                         Namespace: (item) => item.namespace,
-                        Outcome: (item) => <Badge text={OUTCOMES[item.outcome][0]} tone={OUTCOMES[item.outcome][1]} />,
+                        Outcome: (item) => (
+                            <>
+                                <Badge text={OUTCOMES[item.outcome][0]} tone={OUTCOMES[item.outcome][1]} />{" "}
+                                {item.losesPod && <Badge text="Its pod dies" />}
+                            </>
+                        ),
                         "Runs on": (item) => item.runsOn ?? <Message text={`Nowhere: ${item.reason}`} />,
                         "Second copy rebuilt on": (item) =>
                             item.rebuiltOn ?? (item.noRebuild ? <Message text={`Nowhere: ${item.noRebuild}`} /> : "–"),

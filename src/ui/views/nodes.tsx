@@ -6,11 +6,12 @@ import { Badge, linkTo, Message } from "../parts/basics";
 
 const MAX_SQUARES = 150;
 
-export function Nodes({ nodes, volumes }: { nodes: Node[]; volumes: Volume[] }): JSX.Element {
+export function Nodes({ nodes, volumes, namespace }: { nodes: Node[]; volumes: Volume[]; namespace?: string }): JSX.Element {
     return (
         <>
             <div class="heading">
                 <h1>{count(nodes.length, "node")}</h1>
+                {namespace && <p class="muted">Only the copies of {namespace} are shown.</p>}
             </div>
             <NodeCards nodes={nodes} volumes={volumes} />
         </>

@@ -84,6 +84,7 @@ public sealed class NodeTests(ColoCluster kube) : IAsyncLifetime
 
         await Eventually.TrueAsync(async () => await cluster.StatusAsync("v", "currentSecondary") == c, "the copy is rebuilt");
         (await cluster.StatusAsync("v", "currentPrimary")).ShouldBe(B);
+        (await RunAsync("nodes", B, "--if-dead")).EnsureSuccess().ShouldContain($"control plane survives. Already offline: {A}.");
 
         Task ForecastAsync(string pattern) =>
             Eventually.TrueAsync(async () => Regex.IsMatch((await RunAsync("nodes", A, "--if-dead")).Output, pattern), pattern);
