@@ -41,8 +41,8 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
         call.ResponseStream.Current.ListServicesResponse.Service.Select(s => s.Name)
             .ShouldBe(
                 [
-                    "colo.agent.v1.Agent", "colo.agent.v1.Inventory", "grpc.health.v1.Health", "grpc.reflection.v1alpha.ServerReflection",
-                    "grpc.reflection.v1.ServerReflection",
+                    "colo.agent.v1.Agent", "colo.agent.v1.Inventory", "colo.agent.v1.NodeSetup", "grpc.health.v1.Health",
+                    "grpc.reflection.v1alpha.ServerReflection", "grpc.reflection.v1.ServerReflection",
                 ],
                 ignoreOrder: true);
     }

@@ -33,7 +33,7 @@ public sealed class InstallTests(CrdFixture crd)
     [InlineData("rvol", "A disk of a pod or virtual machine that is kept on two nodes")]
     [InlineData("rvol.spec", "cannot be set below the size of the disk")]
     [InlineData("rvol.spec.size", "a multiple of 4Ki")]
-    [InlineData("rvol.spec.failover.heartbeatTimeout", "before a failover starts. This field must be from 500ms to 5m")]
+    [InlineData("rvol.spec.failover.heartbeatTimeout", "a VM with this disk. This field must be from 500ms to 5m")]
     [InlineData("rvol.spec.mode", "MicroCheckpoint: You save VM state")]
     [InlineData("rvol.status.conditions.reason", "Machine-readable reason")]
     [InlineData("rvol.status.replicas", "True if the replica holds every acknowledged write")]

@@ -16,8 +16,8 @@ public sealed class IsolationTests(KubeApiServerFixture kube) : ClusterTest(kube
     private static readonly string[] MinorControllers =
     [
         "agentcertificate", "backupcatalog", "backupmetrics", "clone", "colonode", "deadmount", "deletedclaim", "drain", "driverlabels",
-        "formerclaims", "formerprovisioner", "keeperrollout", "lostnode", "protectedvirtualmachine", "provisioner", "removednode",
-        "replicatedvolumesnapshot", "resizer", "snapshotcut", "snapshotschedule", "storageclass", "vmservice",
+        "formerclaims", "formerprovisioner", "keeperrollout", "lostnode", "nodesettings", "protectedvirtualmachine", "provisioner",
+        "removednode", "replicatedvolumesnapshot", "resizer", "snapshotcut", "snapshotschedule", "storageclass", "vmservice",
         "volumegroupsnapshotcontent", "volumesnapshotcontent",
     ];
 
