@@ -6,6 +6,10 @@ import { Message } from "./basics";
 
 type Channel = "screen" | "console";
 
+/** A session that ends this soon, and without data, is repeated, because QEMU may be starting. Another user may have taken a later one. */
+const START_MILLISECONDS = 10000;
+const RETRY_MILLISECONDS = 2000;
+
 /** Draws a session into the element, and returns the function that ends it. The libraries load only when they are needed. */
 const VIEWERS: Record<Channel, (element: HTMLElement, open: () => WebSocket) => Promise<() => void>> = {
     async screen(element, open) {
@@ -47,7 +51,14 @@ export function Guest({ vm }: { vm: Vm }): JSX.Element {
         setEnding(undefined);
         const opened = VIEWERS[session.channel](frame.current, () => {
             const socket = openSocket(session.channel, vm.id);
-            socket.addEventListener("close", ({ reason }) => isActive && setEnding(reason || "the connection has ended"));
+            let repeatsUntil = Date.now() + START_MILLISECONDS;
+            socket.addEventListener("message", () => {
+                repeatsUntil = 0;
+            });
+            socket.addEventListener("close", ({ reason }) => {
+                if (isActive) setEnding(reason || "the connection has ended");
+                if (Date.now() < repeatsUntil) setTimeout(() => isActive && setSession({ ...session }), RETRY_MILLISECONDS);
+            });
             return socket;
         });
         return () => {

@@ -50,6 +50,19 @@ test("the console takes keys, keeps the guest's markup as text, and follows a mi
     await page.close();
 });
 
+test("a console that is refused at first connects by itself", async () => {
+    let attempts = 0;
+    const page = await site.open("/vms/default/erp", (page) =>
+        page.routeWebSocket(/api\/console/, (socket) => (attempts++ ? void socket.connectToServer() : socket.close())),
+    );
+
+    await page.getByRole("button", { name: "Open the console" }).click();
+
+    await page.locator(".xterm-rows").getByText("#").first().waitFor();
+    assert.equal(attempts, 2);
+    await page.close();
+});
+
 test("the screen shows the guest's pixels", async () => {
     const page = await site.open("/vms/default/erp");
 
