@@ -72,7 +72,12 @@ internal static class AgentCommands
     {
         Argument<string> whose = new("process") { Description = "One of node-a, node-b or control", DefaultValueFactory = _ => "control" };
         Option<bool> follow = new("--follow", "-f") { Description = "Keep printing new lines" };
-        Option<int> lines = new("--lines", "-n") { Description = "Number of lines to show", DefaultValueFactory = _ => 50 };
+        Option<int> lines = new("--lines", "-n")
+        {
+            Description = "Number of lines to show",
+            DefaultValueFactory = _ => 50,
+            CustomParser = result => CommonOptions.ParseNumber(result, "--lines", int.MinValue, int.MaxValue),
+        };
         Command command = new("logs", "Show a log") { whose, follow, lines };
         command.SetAction(async (parsed, token) =>
         {

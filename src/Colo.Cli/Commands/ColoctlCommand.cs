@@ -67,9 +67,9 @@ internal static class ColoctlCommand
         }
 
         ParseResult parsed = root.Parse(args, Syntax);
-        if (parsed.Errors.Count > 0)
+        if (SyntaxErrors.Of(parsed) is [_, ..] errors)
         {
-            foreach (string message in parsed.Errors.Select(e => e.Message).Distinct(StringComparer.Ordinal))
+            foreach (string message in errors)
             {
                 await Console.Error.WriteLineAsync($"{CalledAs.Command}: {message}");
             }

@@ -1,5 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
+using System.Globalization;
+using System.Net;
 using Colo.Contracts;
 using Colo.Cli.Local;
 
@@ -13,6 +15,13 @@ internal static class CommonOptions
         HelpName = "DIR",
         DefaultValueFactory = _ => new DirectoryInfo(LocalLayout.DefaultDirectory()),
         Recursive = true,
+    };
+
+    public static readonly Option<int> Port = new("--port")
+    {
+        Description = "Listen on this port of 127.0.0.1 (default: a free one)",
+        HelpName = "PORT",
+        CustomParser = result => ParseNumber(result, "--port", 0, IPEndPoint.MaxPort),
     };
 
     /// <summary>A timer of .NET counts at most 2^32 milliseconds.</summary>
@@ -41,6 +50,21 @@ internal static class CommonOptions
         }
 
         return duration > LongestTimeout ? LongestTimeout : duration;
+    }
+
+    public static int ParseNumber(ArgumentResult result, string option, int least, int most)
+    {
+        string text = result.Tokens.Count == 1 ? result.Tokens[0].Value : "";
+        if (!int.TryParse(text, CultureInfo.InvariantCulture, out int number))
+        {
+            result.AddError($"{option}: '{text}' is not a whole number");
+        }
+        else if (number < least || number > most)
+        {
+            result.AddError(FormattableString.Invariant($"{option}: {number} is not between {least} and {most}"));
+        }
+
+        return number;
     }
 
     public static Option<T?> Choice<T>(string description, params string[] names)

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Net;
 using Colo.Cli.Cluster;
 using Colo.Cli.Commands;
 using Colo.Cli.Local;
@@ -11,15 +10,9 @@ internal static class UiCommand
 {
     private const string Description = "Serve a web page with the volumes, VMs and nodes on 127.0.0.1, until Ctrl-C";
 
-    private static readonly Option<int> Port = new("--port")
-    {
-        Description = "Listen on this port of 127.0.0.1 (default: a free one)",
-        HelpName = "PORT",
-    };
-
     public static Command OnCluster()
     {
-        Command command = new("ui", Description) { Port, ClusterOptions.AllNamespaces };
+        Command command = new("ui", Description) { CommonOptions.Port, ClusterOptions.AllNamespaces };
         command.SetAction(async (parsed, token) =>
         {
             using ClusterConnection cluster = parsed.Connect(parsed.TimeoutOfReading());
@@ -31,30 +24,25 @@ internal static class UiCommand
                 .. cluster.Context is { } context ? [$"--context={context}"] : (string[])[],
             ];
             ClusterSource source = new(cluster, wantsAll: parsed.GetValue(ClusterOptions.Namespace) is null, same);
-            return await ServeAsync(source, parsed.GetValue(Port), cluster.Timeout, token);
+            return await ServeAsync(source, parsed.GetValue(CommonOptions.Port), cluster.Timeout, token);
         });
         return command.OnCluster();
     }
 
     public static Command Local()
     {
-        Command command = new("ui", Description) { Port };
+        Command command = new("ui", Description) { CommonOptions.Port };
         command.SetAction((parsed, token) =>
         {
             LocalLayout layout = parsed.Layout();
             LocalSource source = new(layout, parsed.GetResult(CommonOptions.Dir) is { Implicit: false } ? [$"--dir={layout.Root}"] : []);
-            return ServeAsync(source, parsed.GetValue(Port), ClusterOptions.ReadTimeout, token);
+            return ServeAsync(source, parsed.GetValue(CommonOptions.Port), ClusterOptions.ReadTimeout, token);
         });
         return command;
     }
 
     private static async Task<int> ServeAsync(IUiSource source, int port, TimeSpan timeout, CancellationToken token)
     {
-        if (port is < 0 or > IPEndPoint.MaxPort)
-        {
-            throw new CommandException(ExitCode.Usage, FormattableString.Invariant($"--port: {port} is not between 0 and 65535"));
-        }
-
         string page = Path.Combine(AppContext.BaseDirectory, "ui");
         if (!File.Exists(Path.Combine(page, "index.html")))
         {

@@ -10,7 +10,7 @@ internal static class SshClient
 {
     private static readonly Argument<string> Destination = new("vm") { Description = "The VM, as NAME or USER@NAME" };
 
-    private static readonly Argument<string[]> Rest = new("ssh-arguments")
+    public static readonly Argument<string[]> Rest = new("ssh-arguments")
     {
         Description = "After --: options of ssh, then a command for the guest",
     };

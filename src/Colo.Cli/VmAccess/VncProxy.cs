@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Net;
 using System.Net.Sockets;
+using Colo.Cli.Commands;
 using Colo.Contracts;
 using static System.FormattableString;
 
@@ -9,12 +10,6 @@ namespace Colo.Cli.VmAccess;
 /// <summary>`vm vnc`: offers a VM's screen on a port of localhost, and runs a viewer.</summary>
 internal static class VncProxy
 {
-    private static readonly Option<int> Port = new("--port")
-    {
-        Description = "Listen on this port of 127.0.0.1 (default: a free one)",
-        HelpName = "PORT",
-    };
-
     private static readonly Option<bool> ProxyOnly = new("--proxy-only") { Description = "Start no viewer, and listen until Ctrl-C" };
 
     /// <summary>Each program, and its form of the address without the port.</summary>
@@ -24,7 +19,7 @@ internal static class VncProxy
     private static bool HasDisplay =>
         (Environment.GetEnvironmentVariable("DISPLAY") + Environment.GetEnvironmentVariable("WAYLAND_DISPLAY")).Length > 0;
 
-    public static Command Command(Argument vm) => new("vnc", "Show the VM's screen in a VNC viewer") { vm, Port, ProxyOnly };
+    public static Command Command(Argument vm) => new("vnc", "Show the VM's screen in a VNC viewer") { vm, CommonOptions.Port, ProxyOnly };
 
     /// <param name="connect">Connects to the current primary, so that a viewer can reconnect after a failover.</param>
     public static async Task<int> RunAsync(ParseResult parsed, RunningVm vm, Func<Task<Stream>> connect, CancellationToken token)
@@ -36,7 +31,7 @@ internal static class VncProxy
                 $"{vm.Metadata.Name} has hardware version 1, which has no screen. Stop it, set spec.hardwareVersion to 2, and start it");
         }
 
-        using TcpListener listener = Listen(parsed.GetValue(Port));
+        using TcpListener listener = Listen(parsed.GetValue(CommonOptions.Port));
         int port = ((IPEndPoint)listener.LocalEndpoint).Port;
 
         // Report missing rights here. A viewer would only show a closed connection.
@@ -60,9 +55,7 @@ internal static class VncProxy
 
     private static TcpListener Listen(int port)
     {
-        TcpListener listener = port is >= 0 and <= IPEndPoint.MaxPort
-            ? new(IPAddress.Loopback, port)
-            : throw new CommandException(ExitCode.Usage, Invariant($"--port: {port} is not between 0 and 65535"));
+        TcpListener listener = new(IPAddress.Loopback, port);
         try
         {
             listener.Start();

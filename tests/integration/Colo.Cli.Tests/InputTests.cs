@@ -139,6 +139,31 @@ public sealed class InputTests : IDisposable
         await ShouldRefuseAsync("the name is empty", "local", "up", "-f", "", "--dir", directory.File("s"));
     }
 
+    [Theory]
+    [InlineData("nodes --ifdead", "nodes has no option '--ifdead'")]
+    [InlineData("nodes --ifdead node1", "nodes has no option '--ifdead'")]
+    [InlineData("status -x", "status has no option '-x'")]
+    [InlineData("local snapshot create a --wiat", "create has no option '--wiat'")]
+    [InlineData("ui --port abc", "--port: 'abc' is not a whole number")]
+    [InlineData("vm vnc a --port 65536", "--port: 65536 is not between 0 and 65535")]
+    [InlineData("local logs -n many", "--lines: 'many' is not a whole number")]
+    public async Task A_mistyped_option_is_named(string line, string cause)
+    {
+        ToolResult result = await ColoctlAsync(line.Split(' '));
+
+        result.ExitCode.ShouldBe(ExitCode.Usage);
+        result.Error.ShouldStartWith($"coloctl: {cause}\n");
+    }
+
+    [Theory]
+    [InlineData("vm ssh a -v")]
+    [InlineData("vm ssh a -- ls --all")]
+    [InlineData("status -- --a")]
+    [InlineData("nodes --ifdead --help")]
+    [InlineData("local logs -n -5")]
+    public void A_dash_is_no_error_in_other_places(string line) =>
+        SyntaxErrors.Of(ColoctlCommand.Create().Parse(line.Split(' '), ColoctlCommand.Syntax)).ShouldBeEmpty();
+
     [Fact]
     public async Task A_timeout_may_be_longer_than_a_timer() =>
         (await ColoctlAsync("local", "checkpoint", "--timeout", "99999h", "--dir", directory.File("s")))
