@@ -63,6 +63,7 @@ internal sealed class SimulatedFleet : IAsyncDisposable
         await host.StartAsync();
         await Parallel.ForEachAsync(Nodes, CreateAsync);
         running.AddRange(Nodes.Select(n => KeepLeaseAsync(n, stop.Token)));
+        running.AddRange(Nodes.Select(n => BeatAsync(n, stop.Token)));
     }
 
     public void Served(string uid, string node) => served[uid] = (node, Stopwatch.GetTimestamp());
@@ -121,7 +122,6 @@ internal sealed class SimulatedFleet : IAsyncDisposable
             try
             {
                 await timer.WaitForNextTickAsync(end.Token);
-                node.Beat();
                 lease = await client.CoordinationV1.ReplaceNamespacedLeaseAsync(
                     Lease(node, lease.Metadata.ResourceVersion), "colo-agent-" + node.Name, Namespace, cancellationToken: end.Token);
             }
@@ -129,6 +129,16 @@ internal sealed class SimulatedFleet : IAsyncDisposable
             {
                 return;
             }
+        }
+    }
+
+    /// <summary>Like a real agent's heartbeat, it does not wait for the API server.</summary>
+    private static async Task BeatAsync(SimulatedNode node, CancellationToken token)
+    {
+        using PeriodicTimer timer = new(TimeSpan.FromSeconds(1));
+        while (await timer.WaitForNextTickAsync(token) && !node.IsDead)
+        {
+            node.Beat();
         }
     }
 
