@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
-using System.Text.Json.Nodes;
 using Colo.Testing;
 using Colo.Testing.Kube;
 using k8s;
@@ -43,8 +42,7 @@ internal sealed class ScaleRun(ScalePlan plan, Action<string> say)
         long start = Stopwatch.GetTimestamp();
         await CreateVolumesAsync(client);
         say($"created after {Since(start):0} s");
-        await UntilAsync(
-            @operator, async () => (await VolumesAsync(client)).Count(v => Phase(v) == "Protected"), plan.Volumes, "Protected");
+        await UntilAsync(@operator, () => CountProtectedAsync(client), plan.Volumes, "Protected");
         double convergence = Since(start);
         OperatorUsage converged = await OperatorUsage.ReadAsync(@operator);
 
@@ -71,8 +69,6 @@ internal sealed class ScaleRun(ScalePlan plan, Action<string> say)
     }
 
     private static double Since(long start) => Stopwatch.GetElapsedTime(start).TotalSeconds;
-
-    private static string? Phase(JsonNode volume) => (string?)volume["status"]?["phase"];
 
     /// <summary>The first volumes name the victim as their primary. The operator places the others.</summary>
     private async Task CreateVolumesAsync(IKubernetes client) =>
@@ -119,11 +115,12 @@ internal sealed class ScaleRun(ScalePlan plan, Action<string> say)
         }
     }
 
-    private static async Task<IReadOnlyList<JsonNode>> VolumesAsync(IKubernetes client)
+    private static async Task<int> CountProtectedAsync(IKubernetes client)
     {
         // From the API server's cache: the measurement must not load etcd.
-        object list = await client.CustomObjects.ListClusterCustomObjectAsync(
+        JsonElement list = (JsonElement)await client.CustomObjects.ListClusterCustomObjectAsync(
             "colo.dev", "v1alpha1", "replicatedvolumes", resourceVersion: "0");
-        return [.. JsonNode.Parse(((JsonElement)list).GetRawText())!["items"]!.AsArray().Select(i => i!)];
+        return list.GetProperty("items").EnumerateArray().Count(volume => volume.TryGetProperty("status", out JsonElement status)
+            && status.TryGetProperty("phase", out JsonElement phase) && phase.ValueEquals("Protected"));
     }
 }
