@@ -7,7 +7,7 @@ namespace Colo.Cli.Commands;
 
 internal static class SyntaxErrors
 {
-    /// <summary>An unknown option comes alone. The parser takes it as an argument, and then blames the words that follow.</summary>
+    /// <summary>An unknown option hides all other errors, because the parser reads it as an argument and blames the next word.</summary>
     public static string[] Of(ParseResult parsed) =>
         parsed.Action is not HelpAction && UnknownOption(parsed) is { } word
             ? [$"{parsed.CommandResult.Command.Name} has no option '{word}'"]
