@@ -173,10 +173,12 @@ public sealed class AgentWatcherTests
             [.. Enumerable.Range(0, 40).Select(i => watcher.PollAsync($"v{i}", ["node-a"], CancellationToken.None))];
 
         await Eventually.TrueAsync(() => asked.Count(a => a.IsCompleted) == 32, "all but 8 have gone on");
-        agent.Service.Questions.ShouldBe(8);
         asked.Where(a => a.IsCompleted).ShouldAllBe(a => !a.Result[0].Answers, "an old report is not used");
         answer.SetResult();
         await Task.WhenAll(asked);
+
+        // Until its answer, a question may still be on its way.
+        agent.Service.Questions.ShouldBe(8);
     }
 
     /// <summary>Without limits, such reports could use hundreds of MiB or more in the operator.</summary>
