@@ -97,6 +97,11 @@ public sealed class ReplicationNetworkTests
     public async Task A_restarted_agent_does_not_use_the_route_that_it_has_left()
     {
         await using CabledPair pair = await StartAsync(isIpv6: false, Patient);
+
+        // A slow restart must not cause a failover, after which the other node would send the writes.
+        ReplicatedVolume volume = pair.Volume.Volume;
+        pair.Volume.Volume = volume with { Spec = volume.Spec with { Failover = new() { HeartbeatTimeout = Duration.FromSeconds(60) } } };
+        await pair.UntilProtectedAsync();
         await pair.WaitForLinkAsync(LinkState.Up);
         await pair.Volume[A].KillAsync();
         await pair.CutAsync(B, "eth1");
@@ -105,6 +110,7 @@ public sealed class ReplicationNetworkTests
 
         (await pair.RunAsync(A, "ip rule; ip route show table all")).ShouldNotContain("954");
         await pair.UntilProtectedAsync();
+        pair.Volume.Record.Primary.ShouldBe(A);
         await WritesOverAsync(pair, "eth0", 0x41);
     }
 
