@@ -4,7 +4,7 @@ using Colo.Contracts;
 
 namespace Colo.Cli.Reports;
 
-/// <summary>Removes secrets. Fields with free content are removed whole. Other text loses what looks like a credential.</summary>
+/// <summary>Removes secrets. An object keeps the text of listed fields only. All text loses what looks like a credential.</summary>
 internal static partial class Redaction
 {
     public const string Mark = "REDACTED";
@@ -21,25 +21,16 @@ internal static partial class Redaction
         return Credential.Replace(text, "${keep}" + Mark);
     }
 
-    public static JsonNode? OfObject(JsonNode? node, string field = "") => node switch
+    /// <param name="field">The name under which the node stands.</param>
+    /// <param name="parent">The name of the object that has this field.</param>
+    public static JsonNode? OfObject(JsonNode? node, string field = "", string parent = "") => node switch
     {
-        JsonObject map => new JsonObject(map.Where(p => p.Key != "managedFields").Select(
-            p => KeyValuePair.Create(p.Key, IsSecret(field, p.Key, p.Value) ? JsonValue.Create(Mark) : OfObject(p.Value, p.Key)))),
+        JsonObject map => new JsonObject(
+            map.Where(p => p.Key != "managedFields").Select(p => KeyValuePair.Create(p.Key, OfObject(p.Value, p.Key, field)))),
         JsonArray list => new JsonArray(
-            [.. list.Select((item, i) => i > 0 && IsSecretFlag(list[i - 1]) ? JsonValue.Create(Mark) : OfObject(item, field))]),
-        JsonValue value when value.TryGetValue(out string? text) => JsonValue.Create(OfText(text)),
+            [.. list.Select((item, i) => i > 0 && IsSecretFlag(list[i - 1]) ? JsonValue.Create(Mark) : OfObject(item, field, parent))]),
+        JsonValue value when value.TryGetValue(out string? text) => JsonValue.Create(ListedFields.Has(parent, field) ? OfText(text) : Mark),
         _ => node?.DeepClone(),
-    };
-
-    private static bool IsSecret(string parent, string key, JsonNode? value) => parent switch
-    {
-        "cloudInit" => key != "secretName",
-        "labels" => false,
-        "env" or "httpHeaders" => key == "value",
-
-        // kubectl, kapp, Rancher and others each store a copy of the manifest in an annotation.
-        "annotations" => !KnownAnnotation.IsMatch(key),
-        _ => value is JsonValue scalar && scalar.TryGetValue(out string? _) && SecretName.IsMatch(key),
     };
 
     private static bool IsSecretFlag(JsonNode? node) =>
@@ -81,7 +72,4 @@ internal static partial class Redaction
 
     [GeneratedRegex(SecretWord + "$", Options)]
     private static partial Regex SecretName { get; }
-
-    [GeneratedRegex(@"^(colo\.dev|meta\.helm\.sh|(pv|volume|csi\.volume|storageclass|deployment)\.kubernetes\.io)/", Options)]
-    private static partial Regex KnownAnnotation { get; }
 }

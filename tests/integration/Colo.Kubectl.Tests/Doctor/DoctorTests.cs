@@ -180,6 +180,7 @@ public sealed class DoctorTests(KubeApiServerFixture kube) : IClassFixture<KubeA
         await chart.WarnAsync(await chart.CrashAsync("agent-a"), "GET https://images.example/a?sig=hunter2 failed");
         chart.Kubelet.Log = previous => $"previous is {previous}\nAuthorization: Bearer hunter2\n";
         await chart.PostAsync($"{chart.Core}/secrets", "login", "'stringData': {'a': 'hunter2'}");
+        string definition = Convert.ToBase64String("userData: hunter2"u8);
         await kube.Admin.OutputAsync("set", "env", "daemonsets", "--all", "-n", chart.Admin.Namespace, "PLAIN=hunter2");
         await kube.Admin.ApplyAsync(
             $$"""
@@ -190,6 +191,11 @@ public sealed class DoctorTests(KubeApiServerFixture kube) : IClassFixture<KubeA
               memory: 1Gi
               disks: [{name: root, size: 1Gi, source: {url: "https://images.example/hunter2?s=hunter2"} }]
               cloudInit: {userData: "#!/bin/sh\necho hunter2", networkData: "version: 2 # hunter2"}
+            ---
+            apiVersion: colo.dev/v1alpha1
+            kind: ReplicatedVolumeSnapshot
+            metadata: {name: first, namespace: {{chart.Admin.Namespace}}, annotations: {colo.dev/vm-definition: "{{definition}}"} }
+            spec: {volume: web-root}
             ---
             apiVersion: v1
             kind: PersistentVolumeClaim
@@ -209,7 +215,7 @@ public sealed class DoctorTests(KubeApiServerFixture kube) : IClassFixture<KubeA
         files["resources/daemonsets.yaml"].ShouldContain("PLAIN");
         files["missing.txt"].ShouldContain("pods/agent-dead/agent.log: The node is not Ready");
         files["missing.txt"].ShouldNotContain(".yaml");
-        string.Concat(files.Values).ShouldNotMatch("hunter2|aHVudGVyMg");
+        files.Where(file => Leaks.Contains(file.Value, "hunter2")).ShouldBeEmpty();
     }
 
     private static OperatorProcess StartLeader(ChartInstallation chart) => OperatorProcess.Start(

@@ -3,6 +3,7 @@ using System.IO.Compression;
 using System.Text.Json.Nodes;
 using Colo.Cli.Reports;
 using Colo.Testing;
+using Colo.Testing.Local;
 
 namespace Colo.KubectlTests.Doctor;
 
@@ -96,8 +97,31 @@ public sealed class ReportTests(ColoCluster cluster)
     [InlineData("""{"cloudInit":{"userData":"hunter2","sshKeys":["hunter2"]}}""")]
     [InlineData("""{"annotations":{"kubectl.kubernetes.io/last-applied-configuration":"hunter2"}}""")]
     [InlineData("""{"parameters":{"adminPassword":"hunter2"}}""")]
+    [InlineData("""{"annotations":{"colo.dev/of-a-later-version":"hunter2"}}""")]
+    [InlineData("""{"status":{"vmDefinition":"hunter2","ofALaterVersion":["hunter2"]}}""")]
     public void A_field_with_a_secret_is_removed(string json) =>
         Redaction.OfObject(JsonNode.Parse(json))!.ToJsonString().ShouldNotContain("hunter2");
+
+    [Fact]
+    public async Task A_report_keeps_each_choice_of_our_kinds_and_no_free_text_of_a_spec_except_names_and_selectors()
+    {
+        JsonNode crds = await cluster.Admin.JsonAsync("apply", "--dry-run=client", "-k", Path.Combine(Built.Repository, "crds"));
+        (string Path, JsonNode Schema)[] fields =
+            [.. crds["items"]!.AsArray().SelectMany(crd => Leaves("", crd!["spec"]!["versions"]![0]!["schema"]!["openAPIV3Schema"]!))];
+
+        fields.Where(field => field.Schema["enum"] is not null && !IsKept(field.Path)).Select(field => field.Path).ShouldBeEmpty();
+        fields.Where(field => field.Path.StartsWith(".spec.", StringComparison.Ordinal) && IsKept(field.Path)
+                && (string?)field.Schema["type"] == "string" && (field.Schema["enum"] ?? field.Schema["pattern"]) is null)
+            .Select(field => field.Path.Split('.')[^1]).Distinct()
+            .ShouldBe(["url", "nbd", "checksum", "secretName", "key", "values", "cron", "timeZone"], ignoreOrder: true);
+
+        static bool IsKept(string path) => Redaction.OfObject("marker", path.Split('.')[^1], path.Split('.')[^2])!.ToString() == "marker";
+
+        static IEnumerable<(string, JsonNode)> Leaves(string path, JsonNode schema) =>
+            schema["properties"] is JsonObject inner ? inner.SelectMany(field => Leaves($"{path}.{field.Key}", field.Value!))
+            : schema["items"] is { } item ? Leaves(path, item)
+            : [(path, schema)];
+    }
 
     internal static async Task<Dictionary<string, string>> ReportAsync(Coloctl user)
     {
