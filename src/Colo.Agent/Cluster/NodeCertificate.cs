@@ -92,7 +92,7 @@ public sealed class NodeCertificate(
         {
             string message = e is HttpOperationException { Response: { } answer }
                 ? $"{(int)answer.StatusCode} {answer.Content}"
-                : e.GetBaseException().Message;
+                : Cause.Of(e);
             if (lastError != message)
             {
                 lastError = message;

@@ -141,7 +141,7 @@ public sealed class NodeLease(
             held = null;
             string reason = e is OperationCanceledException ? $"no answer within {cluster.RequestTimeout.TotalSeconds:0.#} s"
                 : e is HttpOperationException { Response: { } response } ? $"{(int)response.StatusCode} {response.Content}"
-                : e.GetBaseException().Message;
+                : Cause.Of(e);
             SetState(NodeLeaseState.Failing, reason);
         }
     }

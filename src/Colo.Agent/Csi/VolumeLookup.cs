@@ -54,7 +54,7 @@ internal sealed class VolumeLookup(ClusterAccess cluster) : IVolumeLookup
         catch (Exception e) when (!token.IsCancellationRequested)
         {
             throw Error(
-                StatusCode.Unavailable, $"The ReplicatedVolume {cluster.Namespace}/{name} cannot be read: {e.GetBaseException().Message}");
+                StatusCode.Unavailable, $"The ReplicatedVolume {cluster.Namespace}/{name} cannot be read: {Cause.Of(e)}");
         }
     }
 }

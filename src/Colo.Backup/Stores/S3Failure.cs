@@ -51,7 +51,7 @@ internal sealed class S3Failure(Exception error, TimeSpan storeAhead)
         _ when IsSilence => $"the server was silent for {new Duration(idleTimeout)} (--s3-idle-timeout)",
         _ when Status == HttpStatusCode.ProxyAuthenticationRequired => "the proxy requires another user or password",
         _ when Code.Length > 0 => $"{Code}: {error.Message}",
-        _ => error.GetBaseException().Message,
+        _ => Cause.Of(error),
     };
 
     private static bool IsTimeout(Exception? e) =>

@@ -18,7 +18,7 @@ internal static class ClusterFault
         }
         catch (Exception e) when (e is KubeConfigException or KubernetesClientException)
         {
-            throw new CommandException(ExitCode.Failed, $"no credentials for {Where(cluster)}: {Innermost(e)}");
+            throw new CommandException(ExitCode.Failed, $"no credentials for {Where(cluster)}: {Cause.Of(e)}");
         }
     }
 
@@ -26,7 +26,7 @@ internal static class ClusterFault
     {
         ApiErrorKind.Unreachable when e.InnerException is OperationCanceledException =>
             new CommandException(ExitCode.NotRunning, $"{Where(cluster)} did not answer within {new Duration(cluster.Timeout)}"),
-        ApiErrorKind.Unreachable => new CommandException(ExitCode.NotRunning, $"{Where(cluster)} cannot be reached: {Innermost(e)}"),
+        ApiErrorKind.Unreachable => new CommandException(ExitCode.NotRunning, $"{Where(cluster)} cannot be reached: {Cause.Of(e)}"),
         ApiErrorKind.Forbidden => new CommandException(ExitCode.Failed, $"no access: {AfterForbidden(e.Message)}", e),
         ApiErrorKind.Unauthorized => new CommandException(ExitCode.Failed,
             $"{Where(cluster)} does not accept the credentials{(cluster.Context is null ? "" : $" of context '{cluster.Context}'")}"),
@@ -48,14 +48,4 @@ internal static class ClusterFault
 
     private static string Where(ClusterConnection cluster) =>
         cluster.Context is null ? $"the cluster at {cluster.Server}" : $"the cluster at {cluster.Server} (context '{cluster.Context}')";
-
-    private static string Innermost(Exception e)
-    {
-        while (e.InnerException is { } inner)
-        {
-            e = inner;
-        }
-
-        return e.Message;
-    }
 }

@@ -47,7 +47,7 @@ internal static class ColoctlCommand
             bool traces = args is ["local", "control", ..] || Environment.GetEnvironmentVariable(TraceVariable) == "1";
             string message = e is CommandException or IOException or UnauthorizedAccessException ? e.Message
                 : traces ? e.ToString()
-                : $"unexpected error: {e.Message} (set {TraceVariable}=1 for details)";
+                : $"unexpected error: {Cause.Of(e)} (set {TraceVariable}=1 for details)";
             await Console.Error.WriteLineAsync($"{CalledAs.Command}: {Printable.Of(message)}");
             return (e as CommandException)?.Code ?? ExitCode.Failed;
         }

@@ -1,6 +1,7 @@
 using System.Net.WebSockets;
 using System.Text;
 using Colo.Cli.Cluster;
+using Colo.Contracts;
 using Colo.Kubernetes;
 using k8s;
 using k8s.Autorest;
@@ -47,7 +48,7 @@ internal sealed class PodAccess(ClusterConnection cluster)
         }
         catch (Exception e) when (e is WebSocketException or HttpOperationException or HttpRequestException or IOException)
         {
-            throw new NotCheckedException($"The exec in the pod failed: {e.Message}", "Check that the API server reaches the kubelet.");
+            throw new NotCheckedException($"The exec in the pod failed: {Cause.Of(e)}", "Check that the API server reaches the kubelet.");
         }
     }
 

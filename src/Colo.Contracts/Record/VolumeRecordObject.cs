@@ -183,7 +183,7 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
         catch (Exception e)
         {
             // A failure of the connection, TLS or credentials.
-            throw new RecordUnreachableException($"{Location}: {e.GetBaseException().Message}", e);
+            throw new RecordUnreachableException($"{Location}: {Cause.Of(e)}", e);
         }
     }
 

@@ -24,11 +24,5 @@ internal readonly record struct AgentPoll(StatusReply? Reply, string Fault)
         }
     }
 
-    public static string FaultOf(Exception e) => e switch
-    {
-        RpcException { StatusCode: StatusCode.DeadlineExceeded } => "it does not answer",
-        RpcException rpc => $"{ReportCheck.Cut(rpc.Status.Detail)} ({rpc.StatusCode})",
-        ObjectDisposedException => "the connection to it was closed",
-        _ => e.Message,
-    };
+    public static string FaultOf(Exception e) => ReportCheck.Cut(Cause.Of(e));
 }

@@ -1,5 +1,4 @@
 using System.Net.Security;
-using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using Colo.Contracts;
 
@@ -28,7 +27,7 @@ public sealed record AgentTls(Func<CertificateSet> Own)
         // Throw instead of returning false, so that the reason reaches the user.
         RemoteCertificateValidationCallback = (_, presented, sent, _) =>
             Refusal(presented as X509Certificate2, sent?.ChainPolicy.ExtraStore, node) is { } refusal
-                ? throw new AuthenticationException(refusal)
+                ? throw new CertificateRefusedException(refusal)
                 : true,
     };
 

@@ -74,7 +74,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         }
         catch (RpcException e) when (!token.IsCancellationRequested)
         {
-            return ActionOutcome.Failure($"{Describe(action)}: {ReportCheck.Cut(e.Status.Detail)} ({e.StatusCode})") with
+            return ActionOutcome.Failure($"{Describe(action)}: {AgentPoll.FaultOf(e)}") with
             {
                 IsRejection = e.StatusCode is not (StatusCode.Unavailable or StatusCode.DeadlineExceeded or StatusCode.Cancelled),
             };
@@ -82,7 +82,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         catch (Exception e) when (e is IOException or InvalidDataException or ObjectDisposedException && !token.IsCancellationRequested)
         {
             // ObjectDisposed: the agent moved to another address while it was called.
-            return ActionOutcome.Failure($"{Describe(action)}: {e.Message}");
+            return ActionOutcome.Failure($"{Describe(action)}: {(e is ObjectDisposedException ? Cause.Of(e) : e.Message)}");
         }
     }
 

@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Http.Headers;
 using System.Reflection;
 using System.Text.Json;
+using Colo.Contracts;
 using k8s;
 
 namespace Colo.Kubernetes;
@@ -100,10 +101,7 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
     }
 
     private static ApiException Unreachable(HttpMethod method, string path, Exception cause) =>
-        new(ApiErrorKind.Unreachable, $"no answer to {method} {path}: {Innermost(cause)}", inner: cause);
-
-    private static string Innermost(Exception cause) =>
-        cause is OperationCanceledException ? "timed out" : cause.GetBaseException().Message;
+        new(ApiErrorKind.Unreachable, $"no answer to {method} {path}: {Cause.Of(cause)}", inner: cause);
 
     private async Task<HttpResponseMessage> SendAsync(HttpMethod method, string path, HttpContent? content, CancellationToken token)
     {

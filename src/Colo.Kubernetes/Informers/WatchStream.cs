@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Colo.Contracts;
 
 namespace Colo.Kubernetes;
 
@@ -38,7 +39,7 @@ internal sealed class WatchStream<T>(JsonBody body, ResourceType<T> type) : IDis
         }
         catch (Exception e) when (ApiRequests.IsTransportFailure(e, token))
         {
-            throw new ApiException(ApiErrorKind.Unreachable, $"the watch of {type.Plural} broke: {e.GetBaseException().Message}", inner: e);
+            throw new ApiException(ApiErrorKind.Unreachable, $"the watch of {type.Plural} broke: {Cause.Of(e)}", inner: e);
         }
     }
 

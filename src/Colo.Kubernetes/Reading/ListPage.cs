@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Colo.Contracts;
 using k8s.Models;
 
 namespace Colo.Kubernetes;
@@ -30,7 +31,7 @@ internal sealed class ListPage<T>(JsonBody body, ResourceType<T> type) : IDispos
         }
         catch (Exception e) when (ApiRequests.IsTransportFailure(e, token))
         {
-            throw new ApiException(ApiErrorKind.Unreachable, $"the list of {type.Plural} broke: {e.GetBaseException().Message}", inner: e);
+            throw new ApiException(ApiErrorKind.Unreachable, $"the list of {type.Plural} broke: {Cause.Of(e)}", inner: e);
         }
     }
 

@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
-using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using Colo.Contracts;
 using Colo.Hosting;
@@ -103,16 +102,15 @@ internal sealed class BackupConnection : IDisposable
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.InvalidArgument)
         {
-            return failed(new() { Reason = BackupReason.InvalidRequest, Message = e.Status.Detail });
+            return failed(new() { Reason = BackupReason.InvalidRequest, Message = Cause.Of(e) });
         }
         catch (RpcException e)
         {
             token.ThrowIfCancellationRequested();
-            string cause = e.Status.DebugException?.GetBaseException().Message ?? $"{e.StatusCode} {e.Status.Detail}".Trim();
             return failed(new()
             {
                 Reason = BackupReason.TargetUnavailable,
-                Message = $"colo-backup of the target {Target} does not answer: {cause.TrimEnd('.')}. "
+                Message = $"colo-backup of the target {Target} does not answer: {Cause.Of(e).TrimEnd('.')}. "
                     + $"Run: kubectl -n {ownNamespace} describe pods -l colo.dev/backup-target={Target}",
             });
         }
@@ -158,7 +156,7 @@ internal sealed class BackupConnection : IDisposable
         // Throw instead of returning false, so that the reason reaches the user.
         RemoteCertificateValidationCallback = (_, presented, sent, _) =>
             Refusal(certificates.Current, presented as X509Certificate2, sent?.ChainPolicy.ExtraStore) is { } refusal
-                ? throw new AuthenticationException(refusal)
+                ? throw new CertificateRefusedException(refusal)
                 : true,
     };
 

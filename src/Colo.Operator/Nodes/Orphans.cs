@@ -83,7 +83,7 @@ internal sealed class Orphans(
         catch (Exception e) when (e is RpcException or ApiException or ObjectDisposedException)
         {
             token.ThrowIfCancellationRequested();
-            return Printable.Of(e is RpcException call ? $"{call.StatusCode}: {call.Status.Detail}" : e.Message, MaxReasonLength);
+            return Printable.Of(e is ApiException ? e.Message : Cause.Of(e), MaxReasonLength);
         }
     }
 

@@ -46,8 +46,9 @@ internal sealed partial class AccessEndpoint(
         {
             HttpStatusCode code = (e as AccessRefusedException)?.Code ?? HttpStatusCode.BadGateway;
             context.Response.StatusCode = (int)code;
+            string message = e is HttpRequestException ? Cause.Of(e) : e.Message;
             await context.Response.WriteAsJsonAsync(
-                new { apiVersion = "v1", kind = "Status", status = "Failure", code = (int)code, reason = $"{code}", message = e.Message },
+                new { apiVersion = "v1", kind = "Status", status = "Failure", code = (int)code, reason = $"{code}", message },
                 context.RequestAborted);
         }
     }

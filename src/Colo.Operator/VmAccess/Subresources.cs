@@ -59,7 +59,7 @@ internal sealed class Subresources(
         catch (RpcException e)
         {
             throw new AccessRefusedException(
-                e.StatusCode == StatusCode.NotFound ? HttpStatusCode.NotFound : HttpStatusCode.Conflict, e.Status.Detail);
+                e.StatusCode == StatusCode.NotFound ? HttpStatusCode.NotFound : HttpStatusCode.Conflict, Cause.Of(e));
         }
     }
 

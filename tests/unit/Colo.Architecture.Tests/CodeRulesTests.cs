@@ -43,6 +43,12 @@ public sealed partial class CodeRulesTests
     public void No_file_of_a_replica_counts_as_missing_after_an_error() =>
         Lines(Folder("Colo.Agent/Volumes"), SilentExists()).Concat(Lines(Folder("Colo.Fronts"), SilentExists())).ShouldBeEmpty();
 
+    /// <summary>Use Cause.Of. The CSI drivers may read the details of their own errors.</summary>
+    [Fact]
+    public void No_message_quotes_the_exception_of_a_failed_call() =>
+        Lines(Path.Combine(Repository.Root, "src"), RawFailure()).Where(line => !line.Contains("/Csi/", StringComparison.Ordinal))
+            .ShouldAllBe(line => line.StartsWith("src/Colo.Contracts/Api/Cause.cs", StringComparison.Ordinal));
+
     /// <summary>Thread.Start throws at a limit of the process, when its caller may have queued a request already.</summary>
     [Fact]
     public void Only_BackgroundThread_creates_threads() =>
@@ -114,6 +120,9 @@ public sealed partial class CodeRulesTests
 
     [GeneratedRegex(@"\b(File|Directory|Path)\.Exists\b", RegexOptions.ExplicitCapture, 1000)]
     private static partial Regex SilentExists();
+
+    [GeneratedRegex(@"GetBaseException\(\)\.Message|\bDebugException\b|\.Status\.Detail\b", RegexOptions.ExplicitCapture, 1000)]
+    private static partial Regex RawFailure();
 
     [GeneratedRegex(@"\bStopwatch\b", RegexOptions.ExplicitCapture, 1000)]
     private static partial Regex Watch();

@@ -3,6 +3,7 @@ using System.Diagnostics;
 using Colo.Agent.Cluster;
 using Colo.Agent.Options;
 using Colo.Agent.Service;
+using Colo.Contracts;
 using Colo.Nbd.Client;
 using Colo.Replication;
 using k8s;
@@ -135,7 +136,7 @@ public sealed class PrimaryLinks(
         catch (Exception e) when (!token.IsCancellationRequested)
         {
             return addresses.GetValueOrDefault(node).Address
-                ?? throw new IOException($"the Lease {NodeLease.NameOf(node)} cannot be used: {e.GetBaseException().Message}", e);
+                ?? throw new IOException($"the Lease {NodeLease.NameOf(node)} cannot be used: {Cause.Of(e)}", e);
         }
     }
 }

@@ -90,7 +90,7 @@ internal sealed class BackupProcess : IAsyncDisposable
         catch (RpcException e)
         {
             token.ThrowIfCancellationRequested();
-            throw Ended($"failed: {e.Status.Detail}");
+            throw Ended($"failed: {Cause.Of(e)}");
         }
     }
 

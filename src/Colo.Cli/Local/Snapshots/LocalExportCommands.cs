@@ -64,7 +64,7 @@ internal static class LocalExportCommands
         catch (RpcException e)
         {
             agent.Dispose();
-            throw new CommandException(ExitCode.Failed, $"the agent of {location.Node} cannot export it: {e.Status.Detail}");
+            throw new CommandException(ExitCode.Failed, $"the agent of {location.Node} cannot export it: {Cause.Of(e)}");
         }
 
         (Socket near, Socket far) = SocketPair.Create();

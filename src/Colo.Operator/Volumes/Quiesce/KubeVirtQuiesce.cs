@@ -102,7 +102,7 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
         }
         catch (Exception e) when (e is HttpRequestException or IOException or OperationCanceledException && !token.IsCancellationRequested)
         {
-            throw new QuiesceException($"virtual machine {instance}: {e.Message}", e);
+            throw new QuiesceException($"virtual machine {instance}: {Cause.Of(e)}", e);
         }
     }
 
