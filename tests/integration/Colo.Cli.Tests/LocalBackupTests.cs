@@ -36,6 +36,12 @@ public sealed class LocalBackupTests
         Task<ToolResult> BackupAsync(string file, params string[] arguments) =>
             local.LocalAsync("backup", [.. arguments, "--from", store, "--password-file", file]);
         (await BackupAsync(password, "list")).EnsureSuccess().ShouldMatch($@"\n{firstId} +disk .* 64Mi .*\n\w{{8}} +disk ");
+
+        // Such a variable has made backups with the trimmed password.
+        ToolResult padded =
+            await Tool.BashAsync($"COLO_BACKUP_PASSWORD=$'correct horse\\r' {local.CommandLine($"backup list --from '{store}'")}");
+        padded.EnsureSuccess().ShouldContain(firstId);
+        padded.Error.ShouldContain("restic would reject it");
         (await BackupAsync(wrong, "restore", "disk")).Error.ShouldContain("WrongPassword");
         (await BackupAsync(password, "restore", "other")).Error.ShouldContain("no backup 'other'");
         Directory.Exists(local.State).ShouldBeFalse();
@@ -88,7 +94,7 @@ public sealed class LocalBackupTests
 
     [Theory]
     [InlineData("does not exist", "missing", "/dev/null")]
-    [InlineData("Give a password", "", "/dev/null")]
+    [InlineData("/dev/null contains no password", "", "/dev/null")]
     [InlineData("longer than 4096 bytes", "", "/dev/zero")]
     [InlineData("--password-file: ", "", "/nowhere/password")]
     public async Task Bad_input_is_refused_before_anything_starts(string reason, string folder, string password)

@@ -18,19 +18,58 @@ internal static class BackupPassword
         HelpName = "FILE",
     };
 
-    /// <summary>Reads the file only once, so it may be a pipe.</summary>
-    public static Secret Read(ParseResult parsed)
+    /// <summary>Reads the file only once, so it may be a pipe. Existing backups open with the value that made them.</summary>
+    public static Secret Read(ParseResult parsed) => Read(parsed, isForNewBackup: false);
+
+    /// <summary>Refuses a variable whose value would not open the backup as RESTIC_PASSWORD.</summary>
+    public static Secret ReadForNewBackup(ParseResult parsed) => Read(parsed, isForNewBackup: true);
+
+    private static Secret Read(ParseResult parsed, bool isForNewBackup)
     {
         string inherited = Environment.GetEnvironmentVariable(Variable) ?? "";
 
         // The agents and the control loop that a restore starts must not inherit it.
         Environment.SetEnvironmentVariable(Variable, null);
-        byte[] password = parsed.GetValue(File) is { } path ? ReadFile(path) : Encoding.UTF8.GetBytes(inherited);
-        return password.Length > MaxBytes ? throw new CommandException(ExitCode.Usage, $"the password is longer than {MaxBytes} bytes")
-            : string.IsNullOrWhiteSpace(Encoding.UTF8.GetString(password))
-                ? throw new CommandException(ExitCode.Usage, $"backups are encrypted. Give a password with {File.Name} or ${Variable}")
-            : new Secret(password);
+        if (parsed.GetValue(File) is { } path)
+        {
+            return Checked(ReadFile(path), $"{File.Name}: {path}");
+        }
+
+        Secret password = inherited.Length > 0
+            ? Checked(Encoding.UTF8.GetBytes(inherited), $"${Variable}")
+            : throw new CommandException(ExitCode.Usage, $"backups are encrypted. Give a password with {File.Name} or ${Variable}");
+        if (DifferenceToRestic(inherited) is { } difference)
+        {
+            if (isForNewBackup)
+            {
+                throw new CommandException(ExitCode.Usage, difference);
+            }
+
+            Console.Error.WriteLine($"warning: {difference}");
+        }
+
+        return password;
     }
+
+    /// <summary>colo-backup reads the value as a file, whereas restic takes the bytes of its variable as they are.</summary>
+    private static string? DifferenceToRestic(string value)
+    {
+        byte[] bytes = Encoding.UTF8.GetBytes(value);
+
+        // The runtime has already replaced each invalid byte.
+        return value.Contains('\uFFFD', StringComparison.Ordinal)
+            ? $"${Variable} is not valid UTF-8, so restic would reject it. Existing backups have the character U+FFFD in place of each "
+                + $"invalid byte. Write the password so, and give it with {File.Name}"
+            : !SecretText.OfFile(bytes).SequenceEqual(bytes)
+                ? $"${Variable} has white space or a byte order mark around the password, such as the CR of a Windows file, so restic "
+                    + "would reject it. Remove that. Existing backups open without it"
+                : null;
+    }
+
+    private static Secret Checked(byte[] content, string origin) =>
+        content.Length > MaxBytes ? throw new CommandException(ExitCode.Usage, $"{origin} is longer than {MaxBytes} bytes")
+        : SecretText.OfFile(content).IsEmpty ? throw new CommandException(ExitCode.Usage, $"{origin} contains no password")
+        : new(content);
 
     private static byte[] ReadFile(string path)
     {
@@ -42,7 +81,14 @@ internal static class BackupPassword
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or ArgumentException)
         {
-            throw new CommandException(ExitCode.Usage, $"{File.Name}: {e.Message}");
+            string cause = e switch
+            {
+                ArgumentException => "the name is empty",
+                FileNotFoundException or DirectoryNotFoundException => $"{path} does not exist",
+                UnauthorizedAccessException => $"{path} is a directory, or you may not read it",
+                _ => $"{path} cannot be read",
+            };
+            throw new CommandException(ExitCode.Usage, $"{File.Name}: {cause}");
         }
     }
 }
