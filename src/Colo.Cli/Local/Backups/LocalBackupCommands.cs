@@ -61,7 +61,8 @@ internal static class LocalBackupCommands
                 throw new CommandException(ExitCode.Usage, "--snapshot excludes a volume and --vm");
             }
 
-            await using BackupProcess backups = await BackupProcess.StartAsync(request.BackupDirectory, BackupPassword.Read(parsed), token);
+            await using BackupProcess backups =
+                await BackupProcess.StartAsync(request.BackupDirectory, BackupPassword.ReadForNewBackup(parsed), token);
             await TakeAsync(parsed.Layout(), request, backups, parsed.GetValue(CheckReport.Full), token);
         });
         return command;
