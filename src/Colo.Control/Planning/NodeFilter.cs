@@ -38,9 +38,9 @@ internal sealed class NodeFilter
 
     public override string ToString() => string.Join("; ", nodesOf.Select(r => $"{Names(r.Value)}: {r.Key}"));
 
-    private static string? Reason(NodeFacts node, ReplicatedVolumeSpec spec)
+    /// <summary>Returns why the node must not see a volume's data, or null.</summary>
+    public static string? Exclusion(NodeFacts node, PlacementSpec placement)
     {
-        PlacementSpec placement = spec.Placement;
         string[] missing = [.. placement.NodeSelector.Where(s => node.Label(s.Key) != s.Value).Select(s => $"{s.Key}={s.Value}")];
         if (missing.Length > 0)
         {
@@ -52,9 +52,15 @@ internal sealed class NodeFilter
             return "removed from the cluster";
         }
 
-        if (node.Excluded)
+        return !node.Excluded ? null : node.IsWithoutStorage ? "not a storage node" : "excluded from placement";
+    }
+
+    private static string? Reason(NodeFacts node, ReplicatedVolumeSpec spec)
+    {
+        PlacementSpec placement = spec.Placement;
+        if (Exclusion(node, placement) is { } exclusion)
         {
-            return node.IsWithoutStorage ? "not a storage node" : "excluded from placement";
+            return exclusion;
         }
 
         if (node.HasIgnoredCopy)

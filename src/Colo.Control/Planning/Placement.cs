@@ -76,6 +76,23 @@ public static class Placement
                 nodes.Count(n => n.Name != primary && n.Name != leaving)));
     }
 
+    /// <summary>
+    /// Chooses a node that relays a volume's data without storing it, so it needs no room. The choice is stable, so that few nodes see
+    /// the data.
+    /// </summary>
+    /// <param name="holders">These nodes are preferred, because they have the data anyway.</param>
+    /// <exception cref="PlacementException">No node fits. The message gives the reason for each node.</exception>
+    public static string ChooseRelay(
+        string uid, PlacementSpec placement, IReadOnlyCollection<string?> holders, IReadOnlyList<NodeFacts> nodes)
+    {
+        NodeFilter filter = new();
+        return nodes
+            .Where(n => filter.AdmitsUnless(n, NodeFilter.Exclusion(n, placement) ?? (n.AgentAnswers ? null : "its agent does not answer")))
+            .OrderBy(n => (!holders.Contains(n.Name, StringComparer.Ordinal), n.IsAvoided))
+            .ThenBy(n => VolumeFill.IdOf(uid, n.Name), StringComparer.Ordinal).FirstOrDefault()?.Name
+            ?? throw new PlacementException(filter.ToString());
+    }
+
     /// <summary>Counts the nodes that could hold a volume with this spec. The volume must take no checkpoints.</summary>
     public static PlacementCapacity Capacity(ReplicatedVolumeSpec spec, IReadOnlyList<NodeFacts> nodes)
     {

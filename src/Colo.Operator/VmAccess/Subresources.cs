@@ -22,7 +22,8 @@ internal sealed record Subresource(
 
 /// <summary>The kinds of sessions, and the way to each. It needs no state of the leader.</summary>
 internal sealed class Subresources(
-    IKubernetes api, SnapshotSources sources, RestoreSources volumeSnapshots, AgentWatcher agents, OperatorOptions options)
+    IKubernetes api, SnapshotSources sources, RestoreSources volumeSnapshots, ClusterWatch cluster, NodeInventory nodes,
+    OperatorOptions options)
 {
     private readonly ResourceClient<ProtectedVirtualMachine> vms = new(api, VmWatch.Type);
     private readonly ResourceClient<ReplicatedVolumeSnapshot> snapshots = new(api, SnapshotWatch.Type);
@@ -70,12 +71,27 @@ internal sealed class Subresources(
             : await sources.LocateForExportAsync(snapshot, token);
         SnapshotLocation location = found.Location ?? throw new AccessRefusedException(
             found.IsOpening ? (HttpStatusCode)VmAccessApi.OpeningStatus : HttpStatusCode.Conflict, found.Fault!);
-
-        // Any agent can read a backup.
-        string node = location.Node.Length > 0 ? location.Node
-            : agents.Nodes.Where(name => agents.Describe(name).Answers).Shuffle().FirstOrDefault()
-            ?? throw new AccessRefusedException(HttpStatusCode.BadGateway, "no agent answers");
+        string node = location.Node.Length > 0 ? location.Node : RelayOfBackup(snapshot.Value.Status?.Backup?.Reference ?? "");
         return new(node, new() { Snapshot = location.For(node) });
+    }
+
+    /// <summary>The relay can read and change the whole backup. So it must be a node that could hold the backup's volume.</summary>
+    /// <param name="reference">NAMESPACE/UID/ID. The UID also finds the volume of a backup that was imported.</param>
+    private string RelayOfBackup(string reference)
+    {
+        IReadOnlyList<NodeFacts> facts =
+            nodes.Facts() ?? throw new AccessRefusedException(HttpStatusCode.ServiceUnavailable, "the operator is starting. Try again");
+        string uid = StoredBackup.RepositoryIn(reference).Split('/')[^1];
+        ReplicatedVolume? volume = cluster.Volumes.FirstOrDefault(one => one.Value.DataUid == uid)?.Value;
+        try
+        {
+            return Placement.ChooseRelay(
+                uid, volume?.Spec.Placement ?? new(), [volume?.Status?.CurrentPrimary, volume?.Status?.CurrentSecondary], facts);
+        }
+        catch (PlacementException e)
+        {
+            throw new AccessRefusedException(HttpStatusCode.Conflict, $"no node may read the backup. {e.Message}");
+        }
     }
 
     private bool IsManaged(ObjectKey key) =>

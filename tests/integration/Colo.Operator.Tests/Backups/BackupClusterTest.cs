@@ -26,6 +26,8 @@ public abstract class BackupClusterTest(KubeApiServerFixture kube) : ClusterTest
 
     protected virtual IReadOnlyList<string> MoreOperatorArguments => [];
 
+    private protected MortalOperator Operator { get; private set; } = null!;
+
     protected TestAuthority Authority { get; } = new("cluster-ca");
 
     protected int MetricsPort { get; } = LoopbackPort.FindFree();
@@ -48,7 +50,7 @@ public abstract class BackupClusterTest(KubeApiServerFixture kube) : ClusterTest
         await AddNodeAsync("a");
         await AddNodeAsync("b");
         await InstallAsync();
-        await HostOperatorAsync(
+        Operator = await HostOperatorAsync(
         [
             $"--tls-directory={await CertificateAsync(TestAuthority.OperatorName)}", $"--backup-target={Target}=127.0.0.1:{backupPort}",
             $"--watch-namespaces={Cluster.Namespace},{Tenant}", $"--metrics-listen=127.0.0.1:{MetricsPort}", .. MoreOperatorArguments,

@@ -26,6 +26,8 @@ internal sealed class MortalOperator : IAsyncDisposable
 
     public Mortality Mortality { get; }
 
+    public IServiceProvider Services => app.Services;
+
     /// <summary>If <paramref name="isStep"/> is set, only these writes to the API server count as steps. It gets "METHOD PATH".</summary>
     /// <remarks><paramref name="hangs"/> sees every request to the API server, and selects those that get no answer.</remarks>
     public static async Task<MortalOperator> StartAsync(
