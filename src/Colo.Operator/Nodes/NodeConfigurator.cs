@@ -60,21 +60,38 @@ internal sealed class NodeConfigurator(ClusterWatch cluster, OperatorOptions opt
         return ReconcileResult.Done;
     }
 
+    /// <summary>
+    /// If Nodes list an address, only the claims of their agents count. An address that two agents still claim gets no route. So an agent
+    /// can neither draw the packets for another node to itself, nor take that node's route away.
+    /// </summary>
+    internal static IEnumerable<LinkPeer> PeersOf(IEnumerable<AgentNode> agents, IEnumerable<V1Node> nodes)
+    {
+        ILookup<IPAddress?, string> owners = nodes
+            .SelectMany(node => node.Status?.Addresses ?? [], (node, listed) => (Node: node.Name(), listed.Address))
+            .ToLookup(pair => IPAddress.TryParse(pair.Address, out IPAddress? address) ? address : null, pair => pair.Node);
+        return
+            from agent in agents
+            let address = ClaimOf(agent)
+            where address is not null && (!owners.Contains(address) || owners[address].Contains(agent.Node, StringComparer.Ordinal))
+            group agent by address into claims
+            where claims.Take(2).Count() == 1
+            let only = claims.Single()
+            where AddressesOf(only.Status!).Length > 0
+            select new LinkPeer
+            {
+                Node = only.Node,
+                Address = claims.Key!.ToString(),
+                LinkAddresses = { AddressesOf(only.Status!) },
+                IsOffline = !only.Answers,
+            };
+    }
+
     private string ChoiceOf(string node) =>
         (cluster.Node(node)?.Value.GetAnnotation(NetworkAnnotation)?.Trim() is { Length: > 0 } own ? own : options.ReplicationNetwork)
         is not NetworkChoice.None and var choice ? Printable.Of(choice, MaxChoiceLength) : "";
 
-    /// <summary>An address that two agents claim gets no route. So no agent can draw the packets for another node to itself.</summary>
-    private IEnumerable<LinkPeer> Peers() => cluster.Agents.Nodes.Select(cluster.Agents.Describe)
-        .GroupBy(agent => IPEndPoint.TryParse(agent.Status?.ReplicationAddress ?? "", out IPEndPoint? at) ? at.Address : null)
-        .Where(claims => claims.Key is not null && claims.Count() == 1 && AddressesOf(claims.Single().Status!).Length > 0)
-        .SelectMany(claims => claims, (claims, agent) => new LinkPeer
-        {
-            Node = agent.Node,
-            Address = claims.Key!.ToString(),
-            LinkAddresses = { AddressesOf(agent.Status!) },
-            IsOffline = !agent.Answers,
-        });
+    private IEnumerable<LinkPeer> Peers() =>
+        PeersOf(cluster.Agents.Nodes.Select(cluster.Agents.Describe), cluster.Nodes.Select(n => n.Value));
 
     private async Task<NetworkReport?> TryConfigureAsync(string node, NodeSettings settings, CancellationToken token)
     {
@@ -106,6 +123,9 @@ internal sealed class NodeConfigurator(ClusterWatch cluster, OperatorOptions opt
                     Enum.IsDefined(link.State) ? link.State : LinkState.Testing)),
         ],
         report.Fault.Length > 0 ? Printable.Of(report.Fault, VolumeStatus.MaxTextLength) : null);
+
+    private static IPAddress? ClaimOf(AgentNode agent) =>
+        IPEndPoint.TryParse(agent.Status?.ReplicationAddress ?? "", out IPEndPoint? at) ? at.Address : null;
 
     private static string[] AddressesOf(NodeStatus status) =>
         [.. status.LinkAddresses.Take(NetworkChoice.MaxAddresses).Select(text => LinkAddress.Parse(text)?.ToString()).OfType<string>()];
