@@ -98,12 +98,15 @@ agent:
     anyNode: false
   # The servers from which an agent may fill a volume (docs/filling.md). Tenants choose the address, and the agent is in the host network.
   source:
-    deny: []                      # networks such as 10.0.0.0/8. Loopback, link-local and multicast addresses are always included
-    allow: []                     # exceptions. The ports of the agents are never allowed
+    deny: []                      # more networks to deny, beside private ones and those of nodes, pods and Services
+    allow: []                     # exceptions, such as 10.1.2.3/32 for your mirror. The ports of the agents are never allowed
     proxy: ""                     # http://HOST:PORT, for images
     proxySecret: ""               # instead: a Secret whose key url is http://USER:PASSWORD@HOST:PORT
     noProxy: []                   # domains, addresses and networks that are reached directly
     caConfigMap: ""               # a ConfigMap whose key ca.crt has additional authorities for images
+    # true: qemu-img, tar and the decompressors run without their empty root, so only file modes protect the agent's files.
+    # Without csi.enabled they then also share the node's network, and only this lets you import images that need them.
+    sharedRoot: false
   logFormat: json                 # json | text. The format of log lines
   extraArgs: []                   # more flags (docs/reference/flags.md)
   priorityClassName: system-node-critical  # priority class of the pods
