@@ -177,6 +177,9 @@ spec:
             {{- with .Values.agent.source.noProxy }}
             - {name: COLO_AGENT_SOURCE_NO_PROXY, value: {{ join "," . | quote }}}
             {{- end }}
+            {{- if .Values.agent.source.sharedRoot }}
+            - {name: COLO_AGENT_SOURCE_SHARED_ROOT, value: "true"}
+            {{- end }}
             {{- if .Values.agent.source.caConfigMap }}
             - {name: COLO_AGENT_SOURCE_CA_FILE, value: /etc/colo/source/ca.crt}
             {{- end }}

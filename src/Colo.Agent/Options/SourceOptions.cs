@@ -36,6 +36,9 @@ public sealed class SourceOptions
     [Option("FILE", "additional CA certificates for the servers of images (PEM)")]
     public string CaFile { get; init; } = "";
 
+    [Option("BOOL", "run the image tools without an empty root, on a node that forbids one. Only file modes then protect the agent")]
+    public bool SharedRoot { get; init; }
+
     public IEnumerable<string> Faults() => [.. Faults("--source-deny", Deny), .. Faults("--source-allow", Allow)];
 
     public bool UsesProxyFor(Uri url) => Proxy.Length > 0 && !NoProxy.Any(entry => Covers(entry, url.IdnHost));

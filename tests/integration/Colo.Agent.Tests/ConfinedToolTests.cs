@@ -7,10 +7,10 @@ namespace Colo.Agent.Tests;
 public sealed class ConfinedToolTests : IDisposable
 {
     /// <summary>The chart's capabilities without csi.enabled: KILL, SETGID and SETUID.</summary>
-    private static readonly Confinement Unprivileged = new(0b111 << 5, hasAllUserIds: true);
+    private static readonly Confinement Unprivileged = new(0b111 << 5, HasAllUserIds: true);
 
     /// <summary>Like `coloctl local` of a user.</summary>
-    private static readonly Confinement WithoutCapabilities = new(0, hasAllUserIds: true);
+    private static readonly Confinement WithoutCapabilities = new(0, HasAllUserIds: true);
 
     private readonly TempDirectory directory = new(onTmpfs: true);
 
@@ -30,17 +30,28 @@ public sealed class ConfinedToolTests : IDisposable
         seen.ShouldBe("input");
     }
 
-    [Fact(NeedsRoot = true)]
-    public async Task A_tool_of_an_unprivileged_agent_reads_neither_its_token_nor_the_image_of_another_tool()
+    [Fact]
+    public async Task An_unprivileged_agent_runs_no_tool_and_names_the_value_that_allows_it()
     {
+        FillException refusal = await Should.ThrowAsync<FillException>(StartAsync(Unprivileged, "true"));
+
+        refusal.Message.ShouldContain("lacks the capability SYS_ADMIN");
+        refusal.Message.ShouldContain("agent.source.sharedRoot=true");
+        refusal.RejectsContent.ShouldBeFalse();
+    }
+
+    [Fact(NeedsRoot = true)]
+    public async Task A_tool_in_the_shared_root_reads_neither_the_agents_token_nor_the_image_of_another_tool()
+    {
+        Confinement shared = Unprivileged with { SharesRoot = true };
         string token = await PublicFileAsync("token");
         (await Tool.RunAsync("chmod", "400", token)).EnsureSuccess();
         await using ConfinedTool other = await ConfinedTool.StartAsync(
-            Unprivileged, ["bash", "-c", "echo $$; exec sleep 600"], await PublicFileAsync("image"), null, 0, Token);
+            shared, ["bash", "-c", "echo $$; exec sleep 600"], await PublicFileAsync("image"), null, 0, Token);
         using StreamReader output = new(other.Output);
         string? id = await output.ReadLineAsync(Token);
 
-        (await RunAsync(Unprivileged, $"cat {ConfinedTool.InputPath} {token} /proc/{id}/fd/0")).ShouldBe("input");
+        (await RunAsync(shared, $"cat {ConfinedTool.InputPath} {token} /proc/{id}/fd/0")).ShouldBe("input");
     }
 
     [Fact(NeedsRoot = true)]
@@ -59,15 +70,20 @@ public sealed class ConfinedToolTests : IDisposable
     }
 
     [Fact]
-    public async Task A_tool_that_is_installed_elsewhere_still_runs()
+    public async Task A_tool_that_is_installed_elsewhere_runs_only_in_the_shared_root()
     {
         // The tmpfs of the other files may forbid programs.
         using TempDirectory programs = new();
         string program = programs.File("cat");
         File.Copy("/bin/cat", program);
         (await Tool.RunAsync("chmod", "a+rx", programs.Path, program)).EnsureSuccess();
-        await using ConfinedTool tool = await ConfinedTool.StartAsync([program], await PublicFileAsync("input"), null, 0, Token);
+        string input = await PublicFileAsync("input");
 
+        (await Should.ThrowAsync<FillException>(ConfinedTool.StartAsync(Confinement.OfThisProcess, [program], input, null, 0, Token)))
+            .Message.ShouldContain("must be installed below /usr");
+
+        await using ConfinedTool tool =
+            await ConfinedTool.StartAsync(Confinement.OfThisProcess with { SharesRoot = true }, [program], input, null, 0, Token);
         (await tool.Output.ReadAsync(new byte[9], Token)).ShouldBe("input".Length);
         (await tool.ExitCodeAsync(Token)).ShouldBe(0);
     }
@@ -84,7 +100,8 @@ public sealed class ConfinedToolTests : IDisposable
     [Fact]
     public async Task A_missing_tool_is_not_blamed_on_the_image()
     {
-        await using ConfinedTool tool = await ConfinedTool.StartAsync(["no-such-tool"], await PublicFileAsync("input"), null, 0, Token);
+        await using ConfinedTool tool = await ConfinedTool.StartAsync(
+            Confinement.OfThisProcess with { SharesRoot = true }, ["no-such-tool"], await PublicFileAsync("input"), null, 0, Token);
 
         (await Should.ThrowAsync<FillException>(tool.ExitCodeAsync(Token))).Message.ShouldContain("cannot run no-such-tool");
     }

@@ -7,7 +7,7 @@ namespace Colo.Agent.Volumes;
 /// Fills a disk from a URL, with one request unless it resumes. A raw image is written as it arrives. Any other one is first downloaded
 /// into the replica's directory, so its checksum is verified before it is parsed.
 /// </summary>
-internal sealed class HttpImage(FillTarget target, HttpAccess access, FillablePrimary primary)
+internal sealed class HttpImage(FillTarget target, HttpAccess access, FillablePrimary primary, Confinement confinement)
 {
     private readonly byte[] buffer = new byte[FillTarget.ChunkBytes];
 
@@ -137,7 +137,10 @@ internal sealed class HttpImage(FillTarget target, HttpAccess access, FillablePr
         try
         {
             target.Show(FillStep.Copying, 0, 0);
-            ImageUnpacker unpacker = new(path, target.LengthBytes, target.Time, done => target.Show(FillStep.Copying, done, 0));
+            ImageUnpacker unpacker = new(path, target.LengthBytes, target.Time, done => target.Show(FillStep.Copying, done, 0))
+            {
+                Confinement = confinement,
+            };
             await using IBlockDevice image = await unpacker.OpenAsync(token);
 
             // An older agent may have begun to copy the same file as raw. Its progress must not count.

@@ -26,6 +26,7 @@ public sealed class VolumeFiller(
     private const int RejectionPauseFactor = 10;
 
     private readonly SemaphoreSlim slots = new(options.Source.MaxFills);
+    private readonly Confinement confinement = Confinement.OfThisProcess with { SharesRoot = options.Source.SharedRoot };
 
     /// <exception cref="VolumeFaultException">The request is invalid, or this node has no such primary that waits for its fill.</exception>
     public void Start(FillRequest request)
@@ -101,7 +102,7 @@ public sealed class VolumeFiller(
         : request.SourceUid.Length > 0 ? CopyVolumeAsync(primary.Served.Spec, target, request, token)
         : request.Nbd.Length > 0 ? CopyExportAsync(target, request.Nbd, token)
         : Uri.TryCreate(request.Url, UriKind.Absolute, out Uri? url)
-            ? new HttpImage(target, new(url, target.Access, addresses, options.Source), primary).CopyAsync(token)
+            ? new HttpImage(target, new(url, target.Access, addresses, options.Source), primary, confinement).CopyAsync(token)
         : throw new FillException("The URL is malformed. Correct it.");
 
     private async Task CopyExportAsync(FillTarget target, string uri, CancellationToken token)

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using Colo.Contracts;
 
 namespace Colo.Agent.Volumes;
 
@@ -20,6 +21,10 @@ internal sealed class ConfinedTool : IAsyncDisposable
     /// <summary>qemu-img repeats the image's options before it names the cause.</summary>
     private const int MaxErrorLength = 512;
 
+    /// <summary>The remedy must still fit into the status.</summary>
+    private const int MaxTrialErrorLength = 160;
+
+    private const int NotFoundExitCode = 127;
     private const string Redirect = """exec <"$1" 3<>"$2"; shift 2; exec "$@" """;
     private const string NoFile = "/dev/null";
 
@@ -51,9 +56,7 @@ internal sealed class ConfinedTool : IAsyncDisposable
 
     /// <param name="output">An existing file in a private directory, or null.</param>
     /// <param name="maxBytes">Limits the size of that file, and the CPU time.</param>
-    public static Task<ConfinedTool> StartAsync(string[] command, string input, string? output, long maxBytes, CancellationToken token) =>
-        StartAsync(Confinement.OfThisProcess, command, input, output, maxBytes, token);
-
+    /// <exception cref="FillException">The sandbox is not available.</exception>
     public static async Task<ConfinedTool> StartAsync(
         Confinement confinement, string[] command, string input, string? output, long maxBytes, CancellationToken token)
     {
@@ -70,7 +73,8 @@ internal sealed class ConfinedTool : IAsyncDisposable
             File.SetUnixFileMode(output, Readable | UnixFileMode.OtherWrite);
         }
 
-        return new(await StrictestAsync(confinement, command[0], token), command, input, output ?? NoFile, maxBytes);
+        string[] sandbox = confinement.SharesRoot ? confinement.InSharedRoot() : await EmptyRootAsync(confinement, command[0], token);
+        return new(sandbox, command, input, output ?? NoFile, maxBytes);
     }
 
     /// <exception cref="FillException">The program could not be started.</exception>
@@ -104,21 +108,20 @@ internal sealed class ConfinedTool : IAsyncDisposable
     }
 
     /// <summary>Tries the empty root without the tenant's file. It fails if the machine forbids it, or the program is outside it.</summary>
-    private static async Task<string[]> StrictestAsync(Confinement confinement, string program, CancellationToken token)
+    private static async Task<string[]> EmptyRootAsync(Confinement confinement, string program, CancellationToken token)
     {
-        if (confinement.InEmptyRoot() is not { } emptyRoot)
-        {
-            return confinement.InSharedRoot();
-        }
-
+        string[] emptyRoot = confinement.InEmptyRoot() ?? throw NoSandbox(program, "it lacks the capability SYS_ADMIN");
         if (!RunsInEmptyRoot.ContainsKey((confinement, program)))
         {
             await using ConfinedTool trial = new(emptyRoot, [program, "--help"], NoFile, NoFile, 0);
             await trial.Output.CopyToAsync(Stream.Null, token);
             await trial.process.WaitForExitAsync(token);
-            if (trial.process.ExitCode != 0)
+            if (trial.process.ExitCode is not 0 and var code)
             {
-                return confinement.InSharedRoot();
+                string error = Printable.Of((await trial.errors).Split('\n')[0], MaxTrialErrorLength);
+                throw NoSandbox(program, code == NotFoundExitCode ? $"it must be installed below /usr. {error}"
+                    : error.Length > 0 ? error
+                    : $"exit code {code}");
             }
 
             RunsInEmptyRoot[(confinement, program)] = true;
@@ -126,6 +129,11 @@ internal sealed class ConfinedTool : IAsyncDisposable
 
         return emptyRoot;
     }
+
+    private static FillException NoSandbox(string program, string cause) => new(
+        $"This image needs {program}, and the agent cannot run that in a sandbox ({cause}). Use an uncompressed raw or qcow2 file. "
+        + "Or an administrator can accept less isolation with the chart value agent.source.sharedRoot=true. For coloctl local, "
+        + "run `coloctl local down --keep-data`, and then `COLO_AGENT_SOURCE_SHARED_ROOT=true coloctl local up`.");
 
     private async Task<string> ReadErrorsAsync()
     {

@@ -4,7 +4,7 @@ using Colo.Linux;
 namespace Colo.Agent.Volumes;
 
 /// <summary>Builds the commands that take rights away from a program. Each runs the rest of its arguments.</summary>
-internal sealed class Confinement(ulong capabilities, bool hasAllUserIds)
+internal sealed record Confinement(ulong Capabilities, bool HasAllUserIds)
 {
     private const ulong CapKillSetGidSetUid = 0b111 << 5;
     private const ulong CapSysAdmin = 1 << 21;
@@ -41,9 +41,12 @@ internal sealed class Confinement(ulong capabilities, bool hasAllUserIds)
             CultureInfo.InvariantCulture),
         HasAllIds("/proc/self/uid_map") && HasAllIds("/proc/self/gid_map"));
 
-    private bool CanUnshare => (capabilities & CapSysAdmin) != 0;
+    /// <summary>The administrator has given up the empty root.</summary>
+    public bool SharesRoot { get; init; }
 
-    private bool CanChangeUser => (capabilities & CapKillSetGidSetUid) == CapKillSetGidSetUid;
+    private bool CanUnshare => (Capabilities & CapSysAdmin) != 0;
+
+    private bool CanChangeUser => (Capabilities & CapKillSetGidSetUid) == CapKillSetGidSetUid;
 
     /// <summary>The program sees the agent's files. Only their modes protect them.</summary>
     public string[] InSharedRoot() => [.. CanUnshare ? ["unshare", "--net", "--ipc"] : (string[])[], .. WithoutPrivileges()];
@@ -68,7 +71,7 @@ internal sealed class Confinement(ulong capabilities, bool hasAllUserIds)
     /// <summary>Programs of one user could open each other's files through /proc. So each run gets a new user if it can.</summary>
     private string[] WithoutPrivileges()
     {
-        string id = (hasAllUserIds ? FirstUserId + (Interlocked.Increment(ref runs) % UserIds) : Nobody)
+        string id = (HasAllUserIds ? FirstUserId + (Interlocked.Increment(ref runs) % UserIds) : Nobody)
             .ToString(CultureInfo.InvariantCulture);
         string[] user = CanChangeUser ? ["--reuid=" + id, "--regid=" + id, "--clear-groups"] : [];
         return ["setpriv", "--no-new-privs", "--inh-caps=-all", .. user];

@@ -26,6 +26,8 @@ internal sealed class ImageUnpacker(string download, long volumeBytes, TimeProvi
     /// <summary>Limits a layer that is not the raw disk. It leaves room for tables, large blocks and snapshots.</summary>
     private readonly long maxLayerBytes = (4 * volumeBytes) + (1L << 30) + (16 * new FileInfo(download).Length);
 
+    public Confinement Confinement { get; init; } = Confinement.OfThisProcess;
+
     /// <exception cref="FillException">The file is no usable image, or its disk does not fit.</exception>
     public async Task<IBlockDevice> OpenAsync(CancellationToken token)
     {
@@ -75,7 +77,7 @@ internal sealed class ImageUnpacker(string download, long volumeBytes, TimeProvi
     {
         string[] command = format.Decompressor ?? TarListing.Extraction(await OutputOfAsync(format, TarListing.Command, input, token));
         using ScratchFile file = new(output, volumeBytes, time) { LengthBytes = 0 };
-        await using ConfinedTool tool = await ConfinedTool.StartAsync(command, input, null, maxLayerBytes, token);
+        await using ConfinedTool tool = await ConfinedTool.StartAsync(Confinement, command, input, null, maxLayerBytes, token);
         RawCheck? raw = null;
         long length = 0;
         while (await tool.Output.ReadAtLeastAsync(buffer, buffer.Length, throwOnEndOfStream: false, token) is > 0 and var count)
@@ -118,7 +120,7 @@ internal sealed class ImageUnpacker(string download, long volumeBytes, TimeProvi
 
         // A conversion reads clusters behind the end of the file as zeroes. 3 means leaked clusters, and 63 a format without a check.
         string[] command = ["qemu-img", "check", "-q", image];
-        await using (ConfinedTool check = await ConfinedTool.StartAsync(command, input, null, volumeBytes, token))
+        await using (ConfinedTool check = await ConfinedTool.StartAsync(Confinement, command, input, null, volumeBytes, token))
         {
             if (await check.ExitCodeAsync(token) is not (3 or 63))
             {
@@ -134,7 +136,7 @@ internal sealed class ImageUnpacker(string download, long volumeBytes, TimeProvi
         using ScratchFile file = new(output, volumeBytes, time) { LengthBytes = 0 };
         file.LengthBytes = diskBytes;
         string[] convert = ["qemu-img", "convert", "-n", "--target-is-zero", "-O", "raw", image, ConfinedTool.OutputPath];
-        await using ConfinedTool tool = await ConfinedTool.StartAsync(convert, input, output, volumeBytes, token);
+        await using ConfinedTool tool = await ConfinedTool.StartAsync(Confinement, convert, input, output, volumeBytes, token);
         Task<int> exit = tool.ExitCodeAsync(token);
         for (bool hasEnded = false; !hasEnded;)
         {
@@ -155,7 +157,7 @@ internal sealed class ImageUnpacker(string download, long volumeBytes, TimeProvi
     {
         long fileBytes = new FileInfo(input).Length;
         await using ConfinedTool map =
-            await ConfinedTool.StartAsync(["qemu-img", "map", "--output=json", image], input, null, volumeBytes, token);
+            await ConfinedTool.StartAsync(Confinement, ["qemu-img", "map", "--output=json", image], input, null, volumeBytes, token);
         try
         {
             await foreach (JsonNode? extent in JsonSerializer.DeserializeAsyncEnumerable<JsonNode>(map.Output, cancellationToken: token))
@@ -174,7 +176,7 @@ internal sealed class ImageUnpacker(string download, long volumeBytes, TimeProvi
 
     private async Task<string> OutputOfAsync(ImageFormat format, string[] command, string input, CancellationToken token)
     {
-        await using ConfinedTool tool = await ConfinedTool.StartAsync(command, input, null, volumeBytes, token);
+        await using ConfinedTool tool = await ConfinedTool.StartAsync(Confinement, command, input, null, volumeBytes, token);
         int count = await tool.Output.ReadAtLeastAsync(buffer, buffer.Length, throwOnEndOfStream: false, token);
         if (count == buffer.Length)
         {
