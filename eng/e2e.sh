@@ -148,7 +148,7 @@ install_chart() {
     --namespace "$namespace" --create-namespace --wait --timeout "$timeout" \
     --set image.repository=localhost/colo,image.tag=e2e,image.pullPolicy=Never --set operator.deletionGrace=20s \
     --set csi.freePodsOfLostNodes=true --set "vm.enabled=$with_vms,vm.accelerator=tcg,vm.allowedBridges={br-vm}" \
-    --set 'vm.serviceSubnets={10.77.0.0/28}' \
+    --set 'vm.serviceSubnets={10.77.0.0/28}' --set 'agent.source.allow={10.88.0.1/32}' \
     --set "agent.extraArgs={--csi-device-reuse-delay=30s}" "${slow[@]}" >"$results/helm.log" 2>&1 ||
     { cat "$results/helm.log" >&2; kubectl -n "$namespace" get pods -o wide >&2; return 1; }
   kubectl -n "$namespace" rollout status "daemonset/$release-agent" --timeout="$timeout" >/dev/null

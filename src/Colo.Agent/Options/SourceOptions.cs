@@ -15,7 +15,8 @@ public sealed class SourceOptions
 
     [Option(
         "NETWORKS",
-        "networks from which no volume is filled, separated by commas. Loopback, link-local and multicast addresses are always included")]
+        "networks from which no volume is filled, separated by commas. Loopback, link-local and multicast addresses are always included. "
+        + "On a cluster, so are private networks, nodes, pods and Services")]
     public IReadOnlyList<string> Deny { get; init; } = [];
 
     [Option("NETWORKS", "exceptions to --source-deny, such as 10.1.0.0/16, separated by commas. The agents' ports are never allowed")]
@@ -43,7 +44,9 @@ public sealed class SourceOptions
 
     public bool UsesProxyFor(Uri url) => Proxy.Length > 0 && !NoProxy.Any(entry => Covers(entry, url.IdnHost));
 
-    public bool Allows(IPAddress address) => Contains(Allow, address) || !Contains(Deny.Concat(NodeNetworks), address);
+    public bool Allows(IPAddress address) => Contains(Allow, address);
+
+    public bool Denies(IPAddress address) => Contains(Deny.Concat(NodeNetworks), address);
 
     private static bool Covers(string entry, string host) => IPNetwork.TryParse(entry, out IPNetwork network)
         ? IPAddress.TryParse(host, out IPAddress? address) && network.Contains(address)

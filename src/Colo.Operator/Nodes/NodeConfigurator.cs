@@ -10,8 +10,9 @@ using k8s.Models;
 
 namespace Colo.Operator.Nodes;
 
-/// <summary>Sends each agent its <see cref="NodeSettings"/>, unless the defaults apply, and keeps its answer.</summary>
-internal sealed class NodeConfigurator(ClusterWatch cluster, OperatorOptions options, TimeProvider time) : IControllerSource, IReconciler
+/// <summary>Sends each agent its <see cref="NodeSettings"/>, and keeps its answer.</summary>
+internal sealed class NodeConfigurator(ClusterWatch cluster, ClusterAddresses addresses, OperatorOptions options, TimeProvider time)
+    : IControllerSource, IReconciler
 {
     /// <summary>
     /// Annotation on a Node. It replaces the chart's value replicationNetwork for this node. Set it to <c>none</c> for the usual network.
@@ -27,12 +28,19 @@ internal sealed class NodeConfigurator(ClusterWatch cluster, OperatorOptions opt
 
     private readonly ConcurrentDictionary<string, NodeNetwork> networks = new(StringComparer.Ordinal);
 
+    /// <summary>By node, the cluster's networks that its agent process has received.</summary>
+    private readonly ConcurrentDictionary<string, (string Instance, ClusterNetworks? Networks)> sent = new(StringComparer.Ordinal);
+
     public IEnumerable<ControllerDefinition> DefineControllers() =>
     [
         new("nodesettings", this)
         {
             Workers = Workers,
-            Watches = [KeySources.Every(Interval, time, () => cluster.Agents.Nodes.Select(node => new ObjectKey("", node)))],
+            Watches =
+            [
+                KeySources.Running(addresses.RunAsync),
+                KeySources.Every(Interval, time, () => cluster.Agents.Nodes.Select(node => new ObjectKey("", node))),
+            ],
             Synced = cluster.Heard,
         },
     ];
@@ -47,13 +55,15 @@ internal sealed class NodeConfigurator(ClusterWatch cluster, OperatorOptions opt
         {
             IsWithoutStorage = cluster.Node(key.Name) is { } node && !cluster.IsStorageNode(node.Value),
             ReplicationNetwork = ChoiceOf(key.Name),
+            Cluster = addresses.Current(),
         };
-        if (agent is { Answers: true, Status: { } status } && (status.IsConfigured || !settings.Equals(new NodeSettings())))
+        if (agent is { Answers: true, Status: { } status } && IsDue(key.Name, status, settings))
         {
             settings.Peers.AddRange(settings.ReplicationNetwork.Length > 0 ? Peers().Where(peer => peer.Node != key.Name) : []);
             if (await TryConfigureAsync(key.Name, settings, token) is { } report)
             {
                 networks[key.Name] = Describe(settings, status, report);
+                sent[key.Name] = (status.Instance, settings.Cluster);
             }
         }
 
@@ -85,6 +95,11 @@ internal sealed class NodeConfigurator(ClusterWatch cluster, OperatorOptions opt
                 IsOffline = !only.Answers,
             };
     }
+
+    /// <summary>An agent with the default settings is called only if it lacks the cluster's networks.</summary>
+    private bool IsDue(string node, NodeStatus status, NodeSettings settings) =>
+        status.IsConfigured || settings.IsWithoutStorage || settings.ReplicationNetwork.Length > 0
+        || (settings.Cluster is not null && !sent.GetValueOrDefault(node).Equals((status.Instance, settings.Cluster)));
 
     private string ChoiceOf(string node) =>
         (cluster.Node(node)?.Value.GetAnnotation(NetworkAnnotation)?.Trim() is { Length: > 0 } own ? own : options.ReplicationNetwork)

@@ -11,6 +11,7 @@ internal static class NodeServices
         services.AddSingleton<LiveVolumes>();
         services.AddSingleton<Orphans>();
         services.AddSingleton<NodeDescriber>();
+        services.AddSingleton<ClusterAddresses>();
         services.AddSingleton<NodeConfigurator>();
         services.AddSingleton<IControllerSource>(all => all.GetRequiredService<NodeConfigurator>());
         services.AddSingleton<IControllerSource, NodePublisher>();
