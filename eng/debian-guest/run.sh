@@ -59,6 +59,8 @@ wait_for_services() {
 }
 
 write_manifest() {
+  local checksum
+  checksum=$(sha256sum "$(eng/debian-guest/make.sh)" | cut -d ' ' -f 1)
   cat >"$work/vm.yaml" <<YAML
 apiVersion: colo.dev/v1alpha1
 kind: ProtectedVirtualMachine
@@ -67,7 +69,7 @@ spec:
   memory: 512Mi
   hangTimeout: 2m
   firmware: ${FIRMWARE:-Bios}
-  disks: [{name: root, size: 4Gi, source: {url: "http://$image_server/debian.qcow2"}}]
+  disks: [{name: root, size: 4Gi, source: {url: "http://$image_server/debian.qcow2", checksum: "sha256:$checksum"}}]
   networks: [{name: lan, bridge: lan, mac: "$mac"}]
   protection: {mode: ${MODE:-Lockstep}}
   cloudInit:

@@ -222,7 +222,7 @@ public sealed record SourceSpec
     [Text(2048, MinLength = 1, Pattern = "^nbd://[!->@-~]+$", Allowed = "nbd://HOST[:PORT][/EXPORT]", ForNewVolumes = true)]
     public string? Nbd { get; init; }
 
-    /// <summary>Checksum of the file at the URL, or of the whole NBD export.</summary>
+    /// <summary>Checksum of the file at the URL, or of the whole NBD export. A fill over http:// or nbd:// waits for it.</summary>
     [Text(135, Pattern = "^(sha256:[0-9a-fA-F]{64}|sha512:[0-9a-fA-F]{128})$", Allowed = "sha256:HEX or sha512:HEX")]
     public string? Checksum { get; init; }
 

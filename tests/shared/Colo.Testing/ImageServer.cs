@@ -50,6 +50,12 @@ public sealed class ImageServer : IAsyncDisposable
 
     public static string ChecksumOf(byte[] content) => "sha256:" + Convert.ToHexStringLower(SHA256.HashData(content));
 
+    public static string ChecksumOfFile(string path)
+    {
+        using FileStream file = File.OpenRead(path);
+        return "sha256:" + Convert.ToHexStringLower(SHA256.HashData(file));
+    }
+
     /// <summary>Content that compresses well, differs in every block, and has a hole in its second MiB.</summary>
     public static byte[] Content(int lengthBytes, int seed = 1)
     {

@@ -8,7 +8,7 @@ using Colo.Contracts;
 namespace Colo.Agent.Volumes;
 
 /// <summary>How the agent reaches a source's URL and its redirects: the proxy, the authorities and the credentials.</summary>
-internal sealed class HttpAccess(Uri url, FillAccess? secret, SourceAddresses addresses, SourceOptions options)
+internal sealed class HttpAccess(Uri url, FillAccess? secret, bool hasChecksum, SourceAddresses addresses, SourceOptions options)
 {
     public Uri Url => url;
 
@@ -25,6 +25,11 @@ internal sealed class HttpAccess(Uri url, FillAccess? secret, SourceAddresses ad
             : Uri.TryCreate(options.Proxy, UriKind.Absolute, out Uri? parsed) && parsed.Scheme is "http" ? parsed
             : throw new FillException(
                 "The agent's proxy is not http://[USER:PASSWORD@]HOST:PORT, or its Secret is missing. Correct it, and restart the agent.");
+        if (hop.Scheme is "http")
+        {
+            PlainSource.RequireChecksum(hasChecksum, hop.IdnHost, proxy?.IdnHost);
+        }
+
         if (proxy is not null)
         {
             await addresses.RequireAllowedBehindProxyAsync(hop.IdnHost, hop.Port, token);

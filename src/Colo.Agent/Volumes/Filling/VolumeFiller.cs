@@ -102,12 +102,13 @@ public sealed class VolumeFiller(
         : request.SourceUid.Length > 0 ? CopyVolumeAsync(primary.Served.Spec, target, request, token)
         : request.Nbd.Length > 0 ? CopyExportAsync(target, request.Nbd, token)
         : Uri.TryCreate(request.Url, UriKind.Absolute, out Uri? url)
-            ? new HttpImage(target, new(url, target.Access, addresses, options.Source), primary, confinement).CopyAsync(token)
+            ? new HttpImage(target, new(url, target.Access, target.HasChecksum, addresses, options.Source), primary, confinement)
+                .CopyAsync(token)
         : throw new FillException("The URL is malformed. Correct it.");
 
     private async Task CopyExportAsync(FillTarget target, string uri, CancellationToken token)
     {
-        await using NbdClientDevice export = await ConnectAsync(uri, token);
+        await using NbdClientDevice export = await ConnectAsync(uri, target.HasChecksum, token);
         await using CancellationTokenRegistration stopping = token.Register(export.Abort);
 
         // NBD has no validator. Only a checksum detects an export that changed between two attempts.
@@ -122,11 +123,12 @@ public sealed class VolumeFiller(
         await target.VerifyDiskAsync(export.LengthBytes, [], token);
     }
 
-    private async Task<NbdClientDevice> ConnectAsync(string uri, CancellationToken token)
+    private async Task<NbdClientDevice> ConnectAsync(string uri, bool hasChecksum, CancellationToken token)
     {
         try
         {
             NbdEndpoint named = NbdEndpoint.Parse(uri) is { Host: not null, UseTls: false } tcp ? tcp : throw new FormatException();
+            PlainSource.RequireChecksum(hasChecksum, named.Host);
             IPAddress[] allowed = await addresses.ResolveAsync(named.Host!, named.Port, token);
             for (int i = 0; ; i++)
             {

@@ -10,7 +10,7 @@ internal sealed class DebianVm(KubeCluster cluster, string name) : IAsyncDisposa
 {
     public const string Address = RecordClient.GuestAddress;
 
-    private const string ImageServer = "10.88.0.1:8077";
+    private const string ImageAddress = "10.88.0.1:8077";
 
     private static readonly TimeSpan BootTimeout = TimeSpan.FromMinutes(5);
 
@@ -23,7 +23,7 @@ internal sealed class DebianVm(KubeCluster cluster, string name) : IAsyncDisposa
     {
         string image = (await Tool.RunAsync(Path.Combine(Built.Repository, "eng", "debian-guest", "make.sh"))).EnsureSuccess().Trim();
         await using RunningTool server =
-            RunningTool.Start("busybox", ["httpd", "-f", "-p", ImageServer, "-h", Path.GetDirectoryName(image)!]);
+            RunningTool.Start("busybox", ["httpd", "-f", "-p", ImageAddress, "-h", Path.GetDirectoryName(image)!]);
         Ssh = await VmQuickstartTests.CreateSshAsync(user, readsInput: true);
         await cluster.Kubectl.ApplyAsync(
             $$$"""
@@ -33,7 +33,11 @@ internal sealed class DebianVm(KubeCluster cluster, string name) : IAsyncDisposa
             spec:
               running: false
               memory: 512Mi
-              disks: [{name: root, size: 2Gi, source: {url: "http://{{{ImageServer}}}/debian.qcow2"}}, {name: data, size: 256Mi}]
+              disks:
+                - name: root
+                  size: 2Gi
+                  source: {url: "http://{{{ImageAddress}}}/debian.qcow2", checksum: "{{{ImageServer.ChecksumOfFile(image)}}}"}
+                - {name: data, size: 256Mi}
               networks: [{name: lan, bridge: {{{Vm.Bridge}}}}]
               cloudInit:
                 sshKeys: ["{{{(await File.ReadAllTextAsync(user.File("key.pub"))).Trim()}}}"]

@@ -171,10 +171,11 @@ internal sealed class KubeVirtVm(KubeCluster cluster) : IAsyncDisposable
         foreach ((Claim claim, string image) in claims.Zip(["boot.img", "data.img"]))
         {
             string url = images.Add(image, await File.ReadAllBytesAsync(files.File(image)));
+            string source = $"'{url}', checksum: '{ImageServer.ChecksumOfFile(files.File(image))}'";
             await cluster.Kubectl.ApplyAsync(string.Join("---\n", documents[..^1])
                 .Replace("erp-root", claim.Name, StringComparison.Ordinal)
                 .Replace("10Gi", "32Mi", StringComparison.Ordinal)
-                .Replace("https://images.example.com/debian.qcow2", url, StringComparison.Ordinal));
+                .Replace("\"https://images.example.com/debian.qcow2\"", source, StringComparison.Ordinal));
         }
 
         JsonNode vm = JsonNode.Parse((await cluster.Kubectl.RunWithInputAsync(

@@ -14,7 +14,7 @@ internal sealed class Vm(KubeCluster cluster, Node first, Node second) : IAsyncD
 {
     /// <summary>Must match tests/cluster/lib.sh.</summary>
     public const string Bridge = "br-vm";
-    private const string ImageServer = "10.88.0.1:8077";
+    private const string ImageAddress = "10.88.0.1:8077";
 
     /// <summary>An emulated guest boots slowly while two cores also run the cluster.</summary>
     private static readonly TimeSpan BootTimeout = 2 * Poll.StepTimeout;
@@ -51,7 +51,7 @@ internal sealed class Vm(KubeCluster cluster, Node first, Node second) : IAsyncD
     {
         string make = Path.Combine(Built.Repository, "eng", "vm-guest", "make.sh");
         (await Tool.RunAsync("env", $"GUEST_ADDRESS={guestAddress}", make, files.Path)).EnsureSuccess();
-        imageServer = RunningTool.Start("busybox", ["httpd", "-f", "-p", ImageServer, "-h", files.Path]);
+        imageServer = RunningTool.Start("busybox", ["httpd", "-f", "-p", ImageAddress, "-h", files.Path]);
         await cluster.Kubectl.ApplyAsync(string.Join("\n---\n", Disks.Select(disk =>
             $$"""
             apiVersion: colo.dev/v1alpha1
@@ -59,7 +59,9 @@ internal sealed class Vm(KubeCluster cluster, Node first, Node second) : IAsyncD
             metadata: {name: {{Name}}-{{disk}}, namespace: default}
             spec:
               size: 32Mi
-              source: {url: "http://{{ImageServer}}/{{disk}}.img"}
+              source:
+                url: http://{{ImageAddress}}/{{disk}}.img
+                checksum: "{{ImageServer.ChecksumOfFile(files.File(disk + ".img"))}}"
               failover: {replaceAfter: {{30 * ClusterSettings.Patience}}s, heartbeatTimeout: {{3 * ClusterSettings.Patience}}s}
               placement: {primaryNode: {{first.Name}}, secondaryNode: {{second.Name}}}
             """)));

@@ -25,7 +25,8 @@ public sealed class ImportTests(KubeCluster cluster) : Scenario(cluster)
         string name = Measurements.ObjectName;
         PageSections page = new(
             "import-a-private-image.md",
-            "NAMESPACE=default", $"NAME={name}", "SIZE=16Mi", $"URL={url}", $"SERVER={server.UrlOf("")}", "LOGIN=a", "PASSWORD=b");
+            "NAMESPACE=default", $"NAME={name}", "SIZE=16Mi", $"URL={url}", $"SERVER={server.UrlOf("")}", "LOGIN=a", "PASSWORD=b",
+            $"CHECKSUM={ImageServer.ChecksumOfFile(directory.File("ova"))}");
         try
         {
             await page.RunAsync("Store the credentials");

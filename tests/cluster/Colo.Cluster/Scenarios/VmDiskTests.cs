@@ -18,13 +18,13 @@ public sealed class VmDiskTests(KubeCluster cluster) : Scenario(cluster)
         (await Tool.RunAsync(Path.Combine(Built.Repository, "eng", "vm-guest", "make.sh"), files.Path)).EnsureSuccess();
         await using RunningTool server = RunningTool.Start("busybox", ["httpd", "-f", "-p", ImageAddress, "-h", files.Path]);
         Vm vm = await VmAsync();
-        await ApplyAsync(vm, dataSize: "32Mi");
+        await ApplyAsync(vm, files, dataSize: "32Mi");
         await vm.WaitAsync("Protected", s => s.Phase == VmPhase.Protected);
         string firstBoot = await vm.BootIdAsync();
         await using RecordClient client = new();
         await client.WaitForRecordsAsync();
 
-        await ApplyAsync(vm, dataSize: "48Mi");
+        await ApplyAsync(vm, files, dataSize: "48Mi");
         await Poll.UntilAsync("the disk has grown", async () => await StatusAsync(vm, "size") is ["32Mi", "48Mi"] ? null : "not yet");
         await client.WaitForRecordsAsync();
 
@@ -48,7 +48,7 @@ public sealed class VmDiskTests(KubeCluster cluster) : Scenario(cluster)
             "the VM is gone",
             async () => await Cluster.Kubectl.OutputAsync("get", "pvm", vm.Name, "--ignore-not-found") is [_, ..] left ? left : null,
             2 * Poll.StepTimeout);
-        await ApplyAsync(vm, dataSize: "48Mi");
+        await ApplyAsync(vm, files, dataSize: "48Mi");
         (await vm.BootIdAsync()).ShouldNotBe(firstBoot);
         await vm.VerifyAsync(client);
     }
@@ -57,7 +57,10 @@ public sealed class VmDiskTests(KubeCluster cluster) : Scenario(cluster)
     private async Task<string[]> StatusAsync(Vm vm, string field) => (await Cluster.Kubectl.OutputAsync(
         "get", "rvol", "-l", $"{VmVolumes.VmLabel}={vm.Name}", "-o", $"jsonpath={{.items[*].status.{field}}}")).Trim().Split(' ');
 
-    private Task ApplyAsync(Vm vm, string dataSize) => Cluster.Kubectl.ApplyAsync(
+    private static string SourceOf(TempDirectory files, string image) =>
+        $"{{url: 'http://{ImageAddress}/{image}', checksum: '{ImageServer.ChecksumOfFile(files.File(image))}'}}";
+
+    private Task ApplyAsync(Vm vm, TempDirectory files, string dataSize) => Cluster.Kubectl.ApplyAsync(
         $$"""
         apiVersion: colo.dev/v1alpha1
         kind: ProtectedVirtualMachine
@@ -65,8 +68,8 @@ public sealed class VmDiskTests(KubeCluster cluster) : Scenario(cluster)
         spec:
           memory: 128Mi
           disks:
-            - {name: boot, source: {url: "http://{{ImageAddress}}/boot.img"}, size: 32Mi}
-            - {name: data, source: {url: "http://{{ImageAddress}}/data.img"}, size: {{dataSize}}}
+            - {name: boot, source: {{SourceOf(files, "boot.img")}}, size: 32Mi}
+            - {name: data, source: {{SourceOf(files, "data.img")}}, size: {{dataSize}}}
           networks: [{name: lan, bridge: {{Vm.Bridge}}, mac: "52:54:00:77:00:10"}]
         """);
 }

@@ -9,7 +9,7 @@ namespace Colo.Cluster.Scenarios;
 
 public sealed class VmMigrationTests(KubeCluster cluster) : Scenario(cluster)
 {
-    private const string ImageServer = "10.88.0.1:8077";
+    private const string ImageAddress = "10.88.0.1:8077";
     private const string Mac = "52:54:00:77:00:10";
 
     [Fact]
@@ -17,11 +17,11 @@ public sealed class VmMigrationTests(KubeCluster cluster) : Scenario(cluster)
     {
         string image = (await Tool.RunAsync(Path.Combine(Built.Repository, "eng", "debian-guest", "make.sh"))).EnsureSuccess().Trim();
         await using RunningTool server =
-            RunningTool.Start("busybox", ["httpd", "-f", "-p", ImageServer, "-h", Path.GetDirectoryName(image)!]);
+            RunningTool.Start("busybox", ["httpd", "-f", "-p", ImageAddress, "-h", Path.GetDirectoryName(image)!]);
         using TempDirectory user = new();
         string ssh = await VmQuickstartTests.CreateSshAsync(user, readsInput: true);
         Vm vm = await VmAsync();
-        await ApplyDebianAsync(vm.Name, await File.ReadAllTextAsync(user.File("key.pub")));
+        await ApplyDebianAsync(vm.Name, image, await File.ReadAllTextAsync(user.File("key.pub")));
         try
         {
             await vm.WaitAsync("has an address", status => status.Addresses is not null);
@@ -181,14 +181,17 @@ public sealed class VmMigrationTests(KubeCluster cluster) : Scenario(cluster)
     }
 
     /// <summary>The manifest names no address, so the Service needs the guest agent.</summary>
-    private Task ApplyDebianAsync(string name, string key) => Cluster.Kubectl.ApplyAsync(
+    private Task ApplyDebianAsync(string name, string image, string key) => Cluster.Kubectl.ApplyAsync(
         $$$"""
         apiVersion: colo.dev/v1alpha1
         kind: ProtectedVirtualMachine
         metadata: {name: {{{name}}}, namespace: default}
         spec:
           memory: 512Mi
-          disks: [{name: root, size: 2Gi, source: {url: "http://{{{ImageServer}}}/debian.qcow2"}}]
+          disks:
+            - name: root
+              size: 2Gi
+              source: {url: "http://{{{ImageAddress}}}/debian.qcow2", checksum: "{{{ImageServer.ChecksumOfFile(image)}}}"}
           networks: [{name: lan, bridge: {{{Vm.Bridge}}}, mac: "{{{Mac}}}", ports: [{port: 22}, {port: 5432}]}]
           cloudInit:
             sshKeys: ["{{{key.Trim()}}}"]

@@ -10,7 +10,7 @@ namespace Colo.Cluster.Scenarios;
 public sealed class VmQuickstartTests(KubeCluster cluster) : Scenario(cluster)
 {
     private const string Name = "first";
-    private const string ImageServer = "10.88.0.1:8077";
+    private const string ImageAddress = "10.88.0.1:8077";
 
     /// <summary>Enough to import the image and boot it in the emulator, while two cores also run the cluster.</summary>
     private static readonly TimeSpan BootTimeout = TimeSpan.FromMinutes(10);
@@ -20,12 +20,13 @@ public sealed class VmQuickstartTests(KubeCluster cluster) : Scenario(cluster)
     {
         string make = Path.Combine(Built.Repository, "eng", "debian-guest", "make.sh");
         string folder = Path.GetDirectoryName((await Tool.RunAsync(make, [], BootTimeout)).EnsureSuccess().Trim())!;
-        await using RunningTool server = RunningTool.Start("busybox", ["httpd", "-f", "-p", ImageServer, "-h", folder]);
+        await using RunningTool server = RunningTool.Start("busybox", ["httpd", "-f", "-p", ImageAddress, "-h", folder]);
         using TempDirectory user = new();
         string ssh = await CreateSshAsync(user);
         string programs = Path.GetDirectoryName(await KubePrograms.PathOfAsync("kubectl"))!;
         PageSections page = new(
-            "../vms/quickstart.md", $"IMAGE=http://{ImageServer}/debian.qcow2", $"KEY={user.File("key.pub")}",
+            "../vms/quickstart.md", $"IMAGE=http://{ImageAddress}/debian.qcow2", $"KEY={user.File("key.pub")}",
+            $"CHECKSUM={ImageServer.ChecksumOfFile(Path.Combine(folder, "debian.qcow2"))}",
             $"PATH={user.Path}:{programs}:{Environment.GetEnvironmentVariable("PATH")}");
         try
         {

@@ -153,13 +153,14 @@ public sealed partial class FillTests : IAsyncLifetime
     {
         Use(new() { Url = server.AddResponse("ssh", "SECRET-2.0\r\n\r\n") });
         await FailsAsync("does not answer with valid HTTP");
-        string denied = $"127.0.0.2:{server.Port}";
+        (string denied, string checksum) = ($"127.0.0.2:{server.Port}", ImageServer.ChecksumOf(content));
         (SourceSpec Source, string Says)[] cases =
         [
             (new() { Url = server.UrlOf("missing") }, "HTTP 404"),
             (new() { Url = $"http://{denied}/" }, "address of the source's server is not allowed"),
-            (new() { Url = $"http://[::ffff:127.0.0.2]:{server.Port}/" }, "is not allowed"),
-            (new() { Url = $"http://0.0.0.0:{server.Port}/" }, "is not allowed"),
+            (new() { Url = $"http://[::ffff:127.0.0.2]:{server.Port}/", Checksum = checksum }, "is not allowed"),
+            (new() { Url = $"http://0.0.0.0:{server.Port}/", Checksum = checksum }, "is not allowed"),
+            (new() { Url = "http://127.0.0.2:9544/" }, "Port 9544 is not allowed"),
             (new() { Url = $"http://[::1]:{server.Port}/" }, "is not allowed"),
             (new() { Url = $"http://{Primary.MetricsAddress}/metrics" }, "because the agents use it"),
             (new() { Url = server.AddRedirect("inside", $"http://{denied}/") }, "is not allowed"),
@@ -186,6 +187,26 @@ public sealed partial class FillTests : IAsyncLifetime
         }
 
         Primary.Log.ShouldNotContain("SECRET");
+    }
+
+    /// <summary>The address 0.0.0.0 stands for a remote server. It is denied, so no connection is made.</summary>
+    [Fact]
+    public async Task A_remote_source_without_TLS_needs_a_checksum()
+    {
+        string remote = $"0.0.0.0:{server.Port}";
+        SourceSpec[] sources =
+        [
+            new() { Url = $"http://{remote}/" }, new() { Nbd = $"nbd://{remote}/" },
+            new() { Url = server.AddRedirect("out", $"http://{remote}/") },
+        ];
+        foreach (SourceSpec source in sources)
+        {
+            Use(source);
+            await FailsAsync("needs a checksum");
+
+            Use(source with { Checksum = ImageServer.ChecksumOf(content) });
+            await FailsAsync("is not allowed");
+        }
     }
 
     [Fact]
