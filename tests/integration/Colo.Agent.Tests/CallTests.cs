@@ -182,7 +182,10 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
         await Guest.WriteAsync(A.GuestUri(uid), 7, "0", "4k");
         await Pair.B.Client.CheckPromotionAsync(new CheckPromotionRequest
         {
-            Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default", AcceptDataLoss = true,
+            Volume = Ref(uid, 2),
+            RecoveryPoint = RecoveryPoint.LatestWrite,
+            Pool = "default",
+            AcceptDataLoss = true,
         });
         await A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
         await Eventually.TrueAsync(async () => (await Pair.B.StatusAsync(uid)).State == ReplicaState.Prepared, "b has reset itself");
@@ -199,7 +202,9 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
         await A.Client.PrepareAsync(Request("no-peer", 1, Role.Primary));
         StartRequest start = new()
         {
-            Volume = Ref("no-peer", 1), Resync = ResyncMode.None, Peer = new() { Node = "b", ReplicationAddress = "127.0.0.1:1" },
+            Volume = Ref("no-peer", 1),
+            Resync = ResyncMode.None,
+            Peer = new() { Node = "b", ReplicationAddress = "127.0.0.1:1" },
         };
         (await RefusedAsync(A.Client.StartAsync(start))).StatusCode.ShouldBe(StatusCode.Unavailable);
         start.Peer = Pair.PeerB;
@@ -253,7 +258,7 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task A_disk_that_serves_a_guest_is_deleted_only_with_its_volume()
+    public async Task A_disk_that_serves_a_guest_is_not_deleted_even_with_its_volume()
     {
         string uid = await Pair.CreateAsync("serves");
         await using RunningTool guest = RunningTool.Start(
@@ -268,9 +273,12 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
             s => s.StatusCode.ShouldBe(StatusCode.FailedPrecondition), s => s.Detail.ShouldContain("serves a guest"));
         leftover.StatusCode.ShouldBe(StatusCode.FailedPrecondition);
         File.Exists(A.DiskPath(uid)).ShouldBeTrue();
-        await A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1), VolumeDeleted = true });
-        File.Exists(A.DiskPath(uid)).ShouldBeFalse();
+        DeleteRequest withVolume = new() { Volume = Ref(uid, 1), VolumeDeleted = true };
+        (await RefusedAsync(A.Client.DeleteAsync(withVolume))).Detail.ShouldContain("serves a guest");
         guest.Process.Kill();
+        await Eventually.TrueAsync(async () => (await A.StatusAsync(uid)).GuestConnections == 0, "the guest has left");
+        await A.Client.DeleteAsync(withVolume);
+        File.Exists(A.DiskPath(uid)).ShouldBeFalse();
     }
 
     [Fact]

@@ -21,6 +21,7 @@ internal static class DeletionCheck
         }
 
         string uid = request.Volume.Uid;
+        Require(primary is not { IsFenced: false, GuestConnections: > 0 }, $"volume {uid} serves a guest on node {node}");
         if (request.VolumeDeleted)
         {
             // The caller may be a second control plane, which was restored from a backup of this one.
@@ -31,7 +32,6 @@ internal static class DeletionCheck
         if (request.RecordRevision == 0)
         {
             // An older control plane does not say why it deletes. The volume itself may be deleted, so only a connected guest is protected.
-            Require(primary is not { IsFenced: false, GuestConnections: > 0 }, $"volume {uid} serves a guest on node {node}");
             return null;
         }
 
