@@ -53,6 +53,7 @@ spec:
     {{- $any := "''" }}
     {{- $rules := list
       (list "revert a volume" "variables.reverts" "patch" $volumes "variables.spec.?volume.orValue('')")
+      (list "revert a group" "variables.reverts && object.metadata.annotations['colo.dev/revert'].endsWith(' group')" "patch" $volumes $any)
       (list "revert a volume" "variables.reverts" "create" $snapshots $any)
       (list "create an object whose deletion removes an existing snapshot or backup"
         "variables.kind == 'ReplicatedVolumeSnapshot' && (variables.spec.?backup != variables.old.?backup || variables.setsOperatorsAnnotation)"

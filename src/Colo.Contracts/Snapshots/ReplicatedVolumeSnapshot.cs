@@ -14,9 +14,12 @@ public sealed record ReplicatedVolumeSnapshot
 
     /// <summary>
     /// Request on a snapshot. Returns its unused volume to it. The value is the present time (RFC 3339), and expires after a minute. The
-    /// answer is in <c>status.lastRevert</c>.
+    /// answer is in <c>status.lastRevert</c>. If a space and <c>group</c> follow the time, all volumes of its group are reverted, or none.
     /// </summary>
     public const string RevertAnnotation = "colo.dev/revert";
+
+    /// <summary>Ends the request for the revert of a whole group.</summary>
+    public const string RevertGroupSuffix = " group";
 
     /// <summary>Annotation on a snapshot. The operator records <c>status.consistency</c> in it, together with the ID.</summary>
     public const string ConsistencyAnnotation = "colo.dev/consistency";

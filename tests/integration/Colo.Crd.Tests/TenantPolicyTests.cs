@@ -146,6 +146,23 @@ public sealed class TenantPolicyTests(AdmissionPolicies policies) : IAsyncLifeti
     }
 
     [Fact]
+    public async Task The_revert_of_a_group_needs_the_right_to_patch_more_than_the_volume_of_one_member()
+    {
+        await CreateAsync(Snapshot);
+        await GrantAsync("patch replicatedvolumesnapshots.colo.dev");
+        await GrantAsync("create replicatedvolumesnapshots.colo.dev");
+        await Server.Admin.OutputAsync(
+            "create", "role", "one", "-n", space, "--verb=patch", "--resource=replicatedvolumes.colo.dev", "--resource-name=v");
+        await Server.Admin.OutputAsync("create", "rolebinding", "one", "-n", space, "--role=one", $"--user={Tenant.Name}");
+        await Eventually.TrueAsync(async () => (await RevertAsync("now")).IsSuccess, "the tenant may revert that volume");
+
+        await NeedsAsync(() => RevertAsync("now group"), ["patch replicatedvolumes.colo.dev"]);
+
+        Task<KubeAnswer> RevertAsync(string request) =>
+            PatchAsync(Snapshot, $"{{'metadata': {{'annotations': {{'colo.dev/revert': '{request}'}}}}}}");
+    }
+
+    [Fact]
     public async Task The_role_of_the_manual_lets_a_tenant_create_both_kinds_of_schedule()
     {
         string page = await File.ReadAllTextAsync(
