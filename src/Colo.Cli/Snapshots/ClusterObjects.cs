@@ -66,6 +66,24 @@ internal sealed class ClusterObjects(ClusterConnection cluster, string group, st
             }
         });
 
+    /// <summary>Deletes a volume right after its VM. The admission policy refuses that until its cache shows the VM's deletion.</summary>
+    public async Task DeleteDiskAsync(Resource<JsonObject> found, CancellationToken token)
+    {
+        const int Attempts = 10;
+        for (int attempt = 1; ; attempt++)
+        {
+            try
+            {
+                await DeleteAsync(found, token);
+                return;
+            }
+            catch (CommandException e) when (e.InnerException is ApiException { Kind: ApiErrorKind.Forbidden } && attempt < Attempts)
+            {
+                await Task.Delay(TimeSpan.FromMilliseconds(250), token);
+            }
+        }
+    }
+
     public Task DeleteAsync(Resource<JsonObject> found, CancellationToken token) =>
         ClusterFault.ExplainedAsync(cluster, () => client.DeleteAsync(found.Key, found.Uid, token));
 }

@@ -123,7 +123,7 @@ internal static class VmRestoreCommands
         });
 
     /// <summary>The VM comes first, so that its volumes get the same two nodes. If one is refused or has no room, nothing stays.</summary>
-    /// <param name="vm">It exists if it has a UID.</param>
+    /// <param name="vm">It exists if it has a UID. It then keeps its volumes, and a repeated command continues.</param>
     private static async Task<ProtectedVirtualMachine> CreateAsync(
         ParseResult parsed, ClusterConnection cluster, ProtectedVirtualMachine vm, List<ReplicatedVolume> missing, CancellationToken token)
     {
@@ -144,14 +144,14 @@ internal static class VmRestoreCommands
             await RequireRoomAsync(volumes, cluster.Namespace, created, parsed.TimeoutOfRequest(), token);
             return stored;
         }
-        catch (CommandException e) when (e.Code != ExitCode.NotRunning)
+        catch (CommandException e) when (e.Code != ExitCode.NotRunning && vm.Metadata.Uid is null)
         {
-            await (vm.Metadata.Uid is null ? vms.DeleteAsync(stored, token) : Task.CompletedTask);
+            await vms.DeleteAsync(stored, token);
             foreach (string name in created)
             {
                 if (await objects.FindAsync(new(cluster.Namespace, name), token) is { } found)
                 {
-                    await objects.DeleteAsync(found, token);
+                    await objects.DeleteDiskAsync(found, token);
                 }
             }
 
