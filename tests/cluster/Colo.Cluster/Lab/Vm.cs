@@ -122,7 +122,10 @@ internal sealed class Vm(KubeCluster cluster, Node first, Node second) : IAsyncD
         await (imageServer?.DisposeAsync() ?? ValueTask.CompletedTask);
         files.Dispose();
         string[] objects = [$"pvm/{Name}", .. Disks.Select(disk => $"rvol/{Name}-{disk}")];
-        await cluster.Kubectl.OutputAsync(["delete", "--wait=false", "--ignore-not-found", .. objects]);
+        await Poll.UntilAsync(
+            "the policy has seen that the VM is being deleted",
+            async () => await cluster.Kubectl.RunAsync(["delete", "--wait=false", "--ignore-not-found", .. objects])
+                is { ExitCode: not 0 } refused ? refused.Error : null);
         await Poll.UntilAsync(
             $"{Name} and its volumes are deleted",
             async () => await cluster.Kubectl.OutputAsync(["get", "--ignore-not-found", .. objects]) is [_, ..] left ? left : null);
