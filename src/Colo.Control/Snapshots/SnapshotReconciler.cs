@@ -91,11 +91,11 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
             VolumeRecord record = input.Record;
             RequireFilled(record, acceptsRevert: true);
             IReadOnlyList<ObservedAgent> primary = await agents.PollAsync(uid, [record.Primary], token);
-            if (record.Consumers.Count > 0 || primary is [{ Volume.GuestConnections: > 0 }])
+            RequireUnused(new()
             {
-                throw new SnapshotException(SnapshotRefusal.InUse, "the volume is in use. Stop its pod, VM or guest first");
-            }
-
+                PodNodes = [.. record.Consumers.Select(consumer => consumer.Node)],
+                HasGuest = primary is [{ Volume.GuestConnections: > 0 }],
+            });
             ObservedSnapshot? snapshot = SnapshotPlanner.Describe(input).Find(id);
             if ((snapshot is null ? "no node has it" : snapshot.Unprotected) is { } lack)
             {

@@ -142,6 +142,8 @@ public static class OperatorHost
         services.AddSingleton<UnreachableAgents>();
         services.AddSingleton<PodChecker>();
         services.AddSingleton<DataSources>().AddSingleton<IVolumeInput>(s => s.GetRequiredService<DataSources>());
+        services.AddSingleton<IVolumeUser>(s => s.GetRequiredService<DataSources>());
+        services.AddSingleton<VolumeUsers>().AddSingleton<IVolumeInput>(s => s.GetRequiredService<VolumeUsers>());
         services.AddSingleton<UnreadPools>();
         services.AddSingleton<FormerCopies>();
         services.AddSingleton<Adopter>();
@@ -193,7 +195,7 @@ public static class OperatorHost
         if (options.Vm.IsEnabled)
         {
             services.AddSingleton<VmWatch>();
-            services.AddSingleton<IVolumeInput, DiskGroups>();
+            services.AddSingleton<IVolumeInput, DiskGroups>().AddSingleton<IVolumeUser, DiskUsers>();
             services.AddSingleton<VmObjects>();
             services.AddSingleton<ISnapshotVms, SnapshotVms>();
             services.AddSingleton<IControllerSource, VmController>();

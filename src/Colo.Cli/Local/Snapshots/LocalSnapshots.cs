@@ -8,7 +8,7 @@ namespace Colo.Cli.Local;
 
 /// <summary>The snapshots of an installation, in its control loop. It answers the commands, and finds the sources of restores.</summary>
 /// <param name="vms">Returns the VMs with their current spec.</param>
-internal sealed class LocalSnapshots(
+internal sealed partial class LocalSnapshots(
     LocalLayout layout, SnapshotStore store, IAgents agents, Func<IEnumerable<ProtectedVirtualMachine>> vms)
 {
     /// <summary>Begins the value of spec.source.snapshot for a volume that is restored from a backup.</summary>
@@ -127,37 +127,6 @@ internal sealed class LocalSnapshots(
         store.MarkDeleted(snapshots);
         snapshots.Select(LoopOf).ToList().ForEach(loop => loop.Wake());
         return new(ExitCode.Ok);
-    }
-
-    /// <summary>Checks all volumes first, so that a refusal changes none of them.</summary>
-    private async Task<SnapshotReply> RevertAsync(IReadOnlyList<LocalSnapshot> snapshots, CancellationToken token)
-    {
-        SnapshotLoop[] volumes = [.. snapshots.Select(LoopOf)];
-        HashSet<string> names = [.. volumes.Select(loop => loop.Volume.Name)];
-        if (vms().FirstOrDefault(vm => vm.Spec.Running && names.Overlaps(vm.VolumeNames())) is { } user)
-        {
-            throw new CommandException(ExitCode.Failed, $"the VM {user.Metadata.Name} uses the volume. Run `coloctl local vm stop` first");
-        }
-
-        await BeginAsync(checksOnly: true, "");
-        bool[] isReverting = await Task.WhenAll(volumes.Select(loop => loop.Reconciler.IsRevertingAsync(token)));
-        SnapshotLoop[] intact = [.. volumes.Where((_, i) => !isReverting[i])];
-        IReadOnlyList<LocalSnapshot> safety = intact.Length == 0 ? [] : await TakeAsync(
-            Reserve(intact, name: null, "before-revert", backupDirectory: null), ofVm: null,
-            "the present content cannot be saved first", token);
-        await BeginAsync(checksOnly: false, volumes.Length > 1 ? ", although others of its group may be" : "");
-        return new(ExitCode.Ok) { Taken = [.. safety, .. snapshots] };
-
-        async Task BeginAsync(bool checksOnly, string others)
-        {
-            foreach ((SnapshotLoop loop, LocalSnapshot snapshot) in volumes.Zip(snapshots))
-            {
-                await RetryAsync(
-                    () => loop.Reconciler.BeginRevertAsync(snapshot.Id!, checksOnly, token),
-                    $"{loop.Volume.Name} was not reverted{others}",
-                    token);
-            }
-        }
     }
 
     private async Task<SnapshotReply> LocateAsync(LocalSnapshot snapshot, CancellationToken token) =>
