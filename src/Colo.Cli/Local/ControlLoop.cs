@@ -78,6 +78,7 @@ public sealed class ControlLoop : IDisposable
                     .FirstOrDefault(vm => vm.VolumeNames().Contains(volume.Name, StringComparer.Ordinal))?.Metadata.Name,
                 SaveHolders = holders => Save(volume.Name, v => v with { Holders = holders }),
                 FindSnapshot = snapshots.FindSourceAsync,
+                AwaitedByRevert = fill => snapshots.AwaitedByRevert(volume.Uid, fill),
             };
             loops.Add(volume.Name, loop);
             snapshots.Add(loop);

@@ -44,6 +44,9 @@ public sealed class VolumeLoop
     /// <summary>Looks up spec.source.snapshot.</summary>
     public Func<ReplicatedVolume, CancellationToken, Task<SourceSnapshot>>? FindSnapshot { get; init; }
 
+    /// <summary>Returns <see cref="VolumeInput.RevertAwaits"/> for this round of the fill.</summary>
+    public Func<VolumeFill, string?>? AwaitedByRevert { get; init; }
+
     /// <inheritdoc cref="VolumeInput.Vm"/>
     public string? Vm { get; init; }
 
@@ -135,7 +138,10 @@ public sealed class VolumeLoop
         VolumeIntent intent = volume.Intent;
         ReconcileRequest request = new(Describe(Latest.Status!), intent)
         {
-            GuestSocket = layout.GuestSocket(Name), SourceVolume = Source, Vm = Vm, Holders = volume.Holders ?? [],
+            GuestSocket = layout.GuestSocket(Name),
+            SourceVolume = Source,
+            Vm = Vm,
+            Holders = volume.Holders ?? [],
         };
         VolumeObservation seen = await reconciler.ObserveAsync(request, token);
         ChangeHolders(known => known.Union(seen.Replicas.Where(r => r.Serves || r.Connected).Select(r => r.Node)));
@@ -143,6 +149,11 @@ public sealed class VolumeLoop
         if (request.Volume.Spec.Source.Snapshot is not null && seen.Record is null or { AwaitsFill: true } && FindSnapshot is not null)
         {
             request = request with { SourceSnapshot = await FindSnapshot(request.Volume, token) };
+        }
+
+        if (seen.Record is { AwaitsRevert: true, Fill: { } revert })
+        {
+            request = request with { RevertAwaits = AwaitedByRevert?.Invoke(revert) };
         }
 
         ReconcileDecision decision = await reconciler.PlanAsync(request, seen, token);

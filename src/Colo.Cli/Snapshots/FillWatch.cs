@@ -20,6 +20,12 @@ internal sealed class FillWatch(string volume, Func<CancellationToken, Task<Repl
     /// <summary>Says what follows if the command ends before the fill.</summary>
     public string Afterwards { get; init; } = "It continues in the background";
 
+    /// <summary>The volumes of a group wait for each other, so the failure of any ends the wait.</summary>
+    public static Task UntilAllReadyAsync(IReadOnlyList<FillWatch> watches, TimeSpan timeout, CancellationToken token) =>
+        Parallel.ForEachAsync(
+            watches, new ParallelOptions { MaxDegreeOfParallelism = watches.Count, CancellationToken = token },
+            async (watch, cancel) => await watch.UntilReadyAsync(timeout, cancel));
+
     public async Task<ReplicatedVolumeStatus> UntilReadyAsync(TimeSpan timeout, CancellationToken token)
     {
         for (long start = Stopwatch.GetTimestamp(); ; await Task.Delay(Poll, token))

@@ -27,7 +27,7 @@ internal static class RevertCommand
         await RevertAsync(parsed, client, await client.NamedAsync(parsed.GetValue(SnapshotOptions.Snapshot)!, token), _ => { }, token);
     }
 
-    /// <param name="mayHaveBegun">Gets true once a request may be stored, and false if the operator refuses the first one.</param>
+    /// <param name="mayHaveBegun">Gets true once the request may be stored, and false if the operator refuses it.</param>
     public static async Task RevertAsync(
         ParseResult parsed, SnapshotClient client, IReadOnlyList<SnapshotRow> rows, Action<bool> mayHaveBegun, CancellationToken token)
     {
@@ -37,44 +37,45 @@ internal static class RevertCommand
             throw new CommandException(ExitCode.Failed, "some snapshots of this group were deleted. Revert the others one by one");
         }
 
-        // The operator decides for each volume alone. So check all of a group first.
         ClusterVolume[] before = await Task.WhenAll(rows.Select(row => RequireRevertibleAsync(volumes, row, token)));
+        string request = DateTime.UtcNow.ToString("yyyy-MM-ddTHH:mm:ss.fffZ", CultureInfo.InvariantCulture)
+            + (rows.Count > 1 ? ReplicatedVolumeSnapshot.RevertGroupSuffix : "");
+        try
+        {
+            await client.AnnotateAsync(rows[0], [new(ReplicatedVolumeSnapshot.RevertAnnotation, request)], token);
+        }
+        catch (CommandException e) when (e.InnerException is not ApiException { Kind: ApiErrorKind.Forbidden })
+        {
+            mayHaveBegun(true);
+            throw;
+        }
+
+        mayHaveBegun(true);
+        const string Expiry = "The request expires after a minute";
+        RevertStatus answer =
+            (await client.UntilAsync(rows[0], s => s?.LastRevert?.RequestedAt == request, parsed.TimeoutOfRequest(), Expiry, token))!
+                .LastRevert!;
+        mayHaveBegun(answer.Done);
+        string sources = string.Join(", ", rows.Select(row => row.Source));
+        Console.WriteLine(answer.Done
+            ? Printable.Of($"{sources}: {answer.Message}")
+            : throw new CommandException(ExitCode.Failed, $"{sources} {(rows.Count > 1 ? "are" : "is")} not reverted: {answer.Message}"));
+        foreach (SnapshotRow row in rows.Where(row => row.Claim is not null))
+        {
+            await ShareOriginAsync(client, row, token);
+        }
+
+        await FillWatch.UntilAllReadyAsync([.. rows.Zip(before, Watch)], parsed.TimeoutOfCopy(), token);
         foreach (SnapshotRow row in rows)
         {
-            string time = DateTime.UtcNow.ToString("yyyy-MM-ddTHH:mm:ss.fffZ", CultureInfo.InvariantCulture);
-            try
-            {
-                await client.AnnotateAsync(row, [new(ReplicatedVolumeSnapshot.RevertAnnotation, time)], token);
-            }
-            catch (CommandException e) when (e.InnerException is not ApiException { Kind: ApiErrorKind.Forbidden })
-            {
-                mayHaveBegun(true);
-                throw;
-            }
-
-            mayHaveBegun(true);
-            const string Expiry = "The request expires after a minute";
-            RevertStatus answer =
-                (await client.UntilAsync(row, s => s?.LastRevert?.RequestedAt == time, parsed.TimeoutOfRequest(), Expiry, token))!
-                    .LastRevert!;
-            mayHaveBegun(answer.Done || row != rows[0]);
-            string others = row == rows[0] ? "" : ", unlike the volumes above";
-            Console.WriteLine(answer.Done
-                ? Printable.Of($"{row.Source}: {answer.Message}")
-                : throw new CommandException(ExitCode.Failed, $"{row.Source} is not reverted{others}: {answer.Message}"));
-            await (row.Claim is null ? Task.CompletedTask : ShareOriginAsync(client, row, token));
-        }
-
-        foreach ((SnapshotRow row, ClusterVolume volume) in rows.Zip(before))
-        {
-            FillWatch watch = new(row.Source, async cancel =>
-                await volumes.TryReadStatusAsync(volume.Namespace, volume.Name, cancel) is { RecordFill: { } fill } status
-                && fill.Round > (volume.Status.RecordFill?.Round ?? 0) && (fill.State == FillState.Complete || status.Fill is not null)
-                    ? status
-                    : null);
-            await watch.UntilReadyAsync(parsed.TimeoutOfCopy(), token);
             Console.WriteLine($"{row.Source} is reverted to {row.Name}");
         }
+
+        FillWatch Watch(SnapshotRow row, ClusterVolume volume) => new(row.Source, async cancel =>
+            await volumes.TryReadStatusAsync(volume.Namespace, volume.Name, cancel) is { RecordFill: { } fill } status
+            && fill.Round > (volume.Status.RecordFill?.Round ?? 0) && (fill.State == FillState.Complete || status.Fill is not null)
+                ? status
+                : null);
     }
 
     /// <summary>The operator's snapshot of the former content names no claim. It should be listed and restored like this one.</summary>

@@ -46,6 +46,9 @@ public sealed record ColoNodeStatus
 
     public string Finalizer { get; init; } = "";
 
+    /// <summary>The chart's policy refuses the deletion of the CRDs meanwhile. It cannot read the volumes of all namespaces.</summary>
+    public bool HasVolumes { get; init; }
+
     public IReadOnlyList<NodePool> Pools { get; init; } = [];
 
     public IReadOnlyList<Orphan> Orphans { get; init; } = [];

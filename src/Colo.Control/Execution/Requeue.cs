@@ -29,11 +29,12 @@ internal static class Requeue
 
         // A move that waits for a node with room is not notified of one.
         bool waitsForRoom = plan.Unapplied?.Reason == UnappliedSpec.NoPlacement;
-        bool copies = plan.Fill is not null || input.UnfinishedCopy is not null || input.Record is { NextSecondary.Length: > 0 };
+        bool copies = plan.Fill is not null || input.Use.CloneName is not null || input.Record is { NextSecondary.Length: > 0 };
         bool followsSoon = input.WantsSingleCopy && input.Stalls.ConsumerWithoutCopy < FollowConsumer.Delay;
         delay = (copies || waitsForRoom || followsSoon) && delay > Progress ? Progress : delay;
         delay = plan.Consumers.PodsToWatch.Count > 0 && delay > SilentConsumer ? SilentConsumer : delay;
-        return plan.Consumers.PodsToCheck.Count > 0 && delay > WaitingConsumer ? WaitingConsumer : delay;
+        bool awaitsUser = plan.Consumers.PodsToCheck.Count > 0 || input.Use is { HasGuest: true } or { MayHaveVm: true };
+        return awaitsUser && delay > WaitingConsumer ? WaitingConsumer : delay;
     }
 
     private static TimeSpan ForReplicas(VolumePlan plan, VolumeInput input, IAgents agents, TimeSpan? backoff) =>

@@ -25,11 +25,11 @@ public sealed record ReconcileRequest(ReplicatedVolume Volume, VolumeIntent Inte
     /// <inheritdoc cref="VolumeInput.SourceSnapshot"/>
     public SourceSnapshot? SourceSnapshot { get; init; }
 
-    /// <inheritdoc cref="VolumeInput.UnfinishedCopy"/>
-    public string? UnfinishedCopy { get; init; }
+    /// <summary>Needed only while the volume is to be deleted. The reconciler adds the pods and the guests.</summary>
+    public VolumeUse Use { get; init; } = VolumeUse.None;
 
-    /// <inheritdoc cref="VolumeInput.DeletionAwaits"/>
-    public string? DeletionAwaits { get; init; }
+    /// <inheritdoc cref="VolumeInput.RevertAwaits"/>
+    public string? RevertAwaits { get; init; }
 
     /// <inheritdoc cref="VolumeInput.Group"/>
     public DiskGroup? Group { get; init; }

@@ -36,6 +36,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
 
     private readonly VolumeObserver observer = new(uid, agents, store, time);
     private readonly MoveFailures moveFailures = new(time);
+    private readonly GuestHold guest = new(time);
     private readonly long observedSince = time.GetTimestamp();
     private (string Actions, TimeSpan Wait, long Since)? backoff;
     private string? lastFailure;
@@ -169,8 +170,8 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             SourceVolume = request.SourceVolume,
             SourceSecret = request.SourceSecret,
             SourceSnapshot = request.SourceSnapshot,
-            UnfinishedCopy = request.UnfinishedCopy,
-            DeletionAwaits = request.DeletionAwaits,
+            Use = request.Intent.Delete ? request.Use with { HasGuest = guest.Update(HasGuest(seen)) } : request.Use,
+            RevertAwaits = request.RevertAwaits,
             Group = request.Group,
             Stalls = observer.Stalls,
             FailedTargets = moveFailures.Update(seen.Record, seen.Replicas),
@@ -185,6 +186,11 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             ObservedSince = time.GetUtcNow() - time.GetElapsedTime(observedSince),
         };
     }
+
+    /// <summary>The connections of consumers count as those of guests. A stranger's report must not hold a deletion for ever.</summary>
+    private bool HasGuest(VolumeObservation seen) =>
+        (seen.Record ?? observer.NewestRecord) is { Consumers.Count: 0 } record
+        && seen.Agents.GetValueOrDefault(record.Primary) is { Answers: true, Volume.GuestConnections: > 0 };
 
     private bool NeedsFreshReports(VolumePlan plan)
     {

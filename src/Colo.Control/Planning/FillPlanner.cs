@@ -98,7 +98,7 @@ internal static class FillPlanner
         {
             // A failover to an earlier checkpoint would yield a half-filled disk.
             bool hasCheckpoint = input.Spec.EffectiveCheckpointInterval is not null || secondary?.HoldsCheckpoint == true;
-            return !plan.HasCompleteCopies ? []
+            return !plan.HasCompleteCopies || input.RevertAwaits is not null ? []
                 : hasCheckpoint ? [new VolumeAction.Checkpoint(primary.Node, record.Term, "the volume is filled"), complete, .. notify]
                 : [complete, .. notify];
         }
@@ -126,7 +126,9 @@ internal static class FillPlanner
         fill.State == FillState.Copied && (fill.Revert is not null || fill.Source == source.Id);
 
     private static FillStatus Status(VolumeInput input, VolumeRecord record, ObservedReplica? primary) =>
-        record.Fill is { } fill && (fill.State == FillState.Complete || IsCopied(fill, input.Spec.Source))
+        record.Fill is { State: FillState.Copied } && input.RevertAwaits is { } awaited
+            ? new() { Step = FillStep.Waiting, Message = awaited }
+        : record.Fill is { } fill && (fill.State == FillState.Complete || IsCopied(fill, input.Spec.Source))
             ? new() { Step = FillStep.Replicating }
         : record.Fill?.Revert is null && SourceFault(input) is { } fault ? new() { Step = FillStep.Failed, Message = fault }
         : ReportOf(input, primary) is not { } report ? new() { Step = FillStep.Waiting }

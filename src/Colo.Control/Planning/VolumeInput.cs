@@ -72,11 +72,11 @@ public sealed record VolumeInput(
     /// <summary>Needed only while the volume is restored from a snapshot.</summary>
     public SourceSnapshot? SourceSnapshot { get; init; }
 
-    /// <summary>The name of a volume that is still being filled from this one. A deletion waits for it.</summary>
-    public string? UnfinishedCopy { get; init; }
+    /// <summary>Needed only while the volume is to be deleted. The planner adds the pods.</summary>
+    public VolumeUse Use { get; init; } = VolumeUse.None;
 
-    /// <summary>Set while snapshots need the volume's copies. It completes the sentence "The deletion waits until".</summary>
-    public string? DeletionAwaits { get; init; }
+    /// <summary>Set while a revert must not complete. See <see cref="GroupRevert"/>.</summary>
+    public string? RevertAwaits { get; init; }
 
     /// <summary>The disks of this volume's VM, including this one. Null if it has no others.</summary>
     public DiskGroup? Group { get; init; }

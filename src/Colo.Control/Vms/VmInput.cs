@@ -82,7 +82,7 @@ public sealed record ObservedDisk(string Volume)
     /// <summary>The volume's explanation of a move that has to wait, or null.</summary>
     public string? PendingMove { get; init; }
 
-    public static ObservedDisk Of(string name, ReplicatedVolume? volume, string? otherUser)
+    public static ObservedDisk Of(string name, ReplicatedVolume? volume, string? otherUser, ObjectMetadata? vm = null)
     {
         if (volume is null)
         {
@@ -118,7 +118,7 @@ public sealed record ObservedDisk(string Volume)
                 : !isReady && status.Fill is { } fill
                     ? new(
                         fill.Step == FillStep.Failed ? VmStatusReason.ImportFailed : VmStatusReason.Importing, $"{name}: {status.Message}")
-                : !isReady || volume.Metadata.DeletionTimestamp is not null
+                : !isReady || !VolumeUse.IsKeptFor(volume, vm)
                     ? new(VmStatusReason.VolumeNotReady, $"the volume {name} is {status.Phase}: {status.Message}")
                 : isGrowing ? new(VmStatusReason.VolumeNotReady, $"the volume {name} is growing to {volume.Spec.Size}")
                 : null,

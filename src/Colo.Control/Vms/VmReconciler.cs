@@ -101,9 +101,10 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
     {
         IReadOnlyList<HostedInstance> hosted = host.Instances();
         IEnumerable<ObservedDisk> disks = (record.Primary ?? record.Secondary) is null
-            ? vm.VolumeNames().Select(name => ObservedDisk.Of(name, host.FindVolume(name), host.OtherUserOf(name)))
+            ? vm.VolumeNames().Select(name => ObservedDisk.Of(name, host.FindVolume(name), host.OtherUserOf(name), vm.Metadata))
             : record.Machine!.Disks.Select(disk => ObservedDisk.Of(
-                disk.Volume, host.FindVolume(disk.Volume) is { } found && found.DataUid == disk.Uid ? found : null, otherUser: null));
+                disk.Volume, host.FindVolume(disk.Volume) is { } found && found.DataUid == disk.Uid ? found : null, otherUser: null,
+                vm.Metadata));
         return new(vm.Metadata.Uid!, vm.Spec, record, [.. disks], time.GetUtcNow())
         {
             Primary = Seen(record.Primary),

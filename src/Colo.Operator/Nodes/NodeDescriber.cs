@@ -34,12 +34,19 @@ internal sealed class NodeDescriber(ClusterWatch cluster, CopyLists lists, Orpha
             Network = agent.Answers ? settings.NetworkOf(node) : before.Network,
             Removed = RemovedNodes.IsUnregistered(cluster, node),
             Finalizer = VolumeFinalizers.OfNode(node),
+            HasVolumes = HasVolumes(node),
             Pools = list.Copies is { } copies && agent.Status is { } report
                 ? [.. report.Pools.Select(pool => Describe(pool, facts, copies, before))]
                 : before.Pools,
             Orphans = [.. found.Take(ColoNode.MaxOrphans)],
             Incomplete = found.Length > ColoNode.MaxOrphans ? $"only {ColoNode.MaxOrphans} orphans are listed" : list.Incomplete,
         };
+    }
+
+    public bool HasVolumes(string node)
+    {
+        string finalizer = VolumeFinalizers.OfNode(node);
+        return cluster.Volumes.Any(volume => volume.Metadata.Finalizers?.Contains(finalizer) == true);
     }
 
     private static NodePool Describe(PoolStatus pool, NodeFacts? facts, IReadOnlyList<PoolCopy> copies, ColoNodeStatus before)

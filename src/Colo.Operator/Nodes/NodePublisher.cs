@@ -40,7 +40,8 @@ internal sealed class NodePublisher(
             Workers = Workers,
             Watches =
             [
-                KeySources.Changes(published, change => change.New?.Value.Request is not null),
+                KeySources.Changes(published, change => change.New is null or { Value.Request: not null }),
+                FollowVolumesAsync,
                 KeySources.Every(Interval, time, AllKeys),
             ],
             Synced = published.Synced,
@@ -74,6 +75,36 @@ internal sealed class NodePublisher(
 
         return ReconcileResult.Done;
     }
+
+    /// <summary>The CRDs are protected from the first volume on, and can be deleted right after the last.</summary>
+    private async Task FollowVolumesAsync(WorkQueue queue, CancellationToken token)
+    {
+        cluster.VolumeChanged += OnVolume;
+        try
+        {
+            await Task.Delay(Timeout.Infinite, token);
+        }
+        finally
+        {
+            cluster.VolumeChanged -= OnVolume;
+        }
+
+        void OnVolume(ResourceChange<ReplicatedVolume> change)
+        {
+            IList<string> before = change.Old?.Metadata.Finalizers ?? [], now = change.New?.Metadata.Finalizers ?? [];
+            HashSet<string> changed = new(before, StringComparer.Ordinal);
+            changed.SymmetricExceptWith(now);
+            foreach (Resource<ColoNode> node in changed.Count == 0 ? [] : published.List())
+            {
+                if (changed.Contains(node.Value.Status.Finalizer) && IsOutdated(node))
+                {
+                    queue.Add(node.Key);
+                }
+            }
+        }
+    }
+
+    private bool IsOutdated(Resource<ColoNode> node) => node.Value.Status.HasVolumes != describer.HasVolumes(node.Key.Name);
 
     private IEnumerable<ObjectKey> AllKeys() =>
         cluster.Agents.Nodes.Select(node => new ObjectKey(options.Namespace, node)).Concat(published.List().Select(node => node.Key));

@@ -3,13 +3,15 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
+using Colo.Operator.Volumes;
 using Grpc.Core;
 
 namespace Colo.Operator.Nodes;
 
 /// <summary>Finds the copies without a volume, and deletes them on request. Thread-safe.</summary>
 internal sealed class Orphans(
-    ClusterWatch cluster, CopyLists lists, LiveVolumes live, VolumeEventSender events, TimeProvider time, ILogger<Orphans> log)
+    ClusterWatch cluster, CopyLists lists, LiveVolumes live, VolumeUsers users, VolumeEventSender events, TimeProvider time,
+    ILogger<Orphans> log)
 {
     private const int MaxReasonLength = 300;
     private static readonly TimeSpan DeleteTimeout = TimeSpan.FromSeconds(30);
@@ -129,7 +131,7 @@ internal sealed class Orphans(
         }
     }
 
-    private static string? WhyNeeded(PoolCopy copy, ILookup<ObjectKey, string> persistent, LiveVolumeList list)
+    private string? WhyNeeded(PoolCopy copy, ILookup<ObjectKey, string> persistent, LiveVolumeList list)
     {
         if (list.WhyNoOrphan(copy) is { } reason)
         {
@@ -140,6 +142,16 @@ internal sealed class Orphans(
         if (list.Volumes.Any(v => v.Key == key && !v.HasRecord))
         {
             return $"the volume {key} has no record and may need this copy. If it does not, delete that volume first";
+        }
+
+        VolumeUse use = (list.Volumes.Any(v => v.Key == key) ? VolumeUse.None : users.Of(key)) with
+        {
+            HasGuest = cluster.Agents.Nodes.Select(cluster.Agents.Describe)
+                .Any(agent => agent.Answers && agent.Volumes.Any(v => v.Uid == copy.Uid && v.GuestConnections > 0)),
+        };
+        if (use.AgainstDeletion is { } awaited)
+        {
+            return $"it is in use, and stays until {awaited}";
         }
 
         // A PersistentVolume names no namespace, and a former installation may have used another. A copy without a name fits any.

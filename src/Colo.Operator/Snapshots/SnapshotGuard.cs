@@ -10,10 +10,11 @@ namespace Colo.Operator.Snapshots;
 internal sealed class SnapshotGuard : IVolumeInput, IVolumeCondition
 {
     private readonly SnapshotWatch watch;
+    private readonly ClusterWatch cluster;
 
-    public SnapshotGuard(SnapshotWatch watch, WorkQueue volumes)
+    public SnapshotGuard(SnapshotWatch watch, ClusterWatch cluster, WorkQueue volumes)
     {
-        this.watch = watch;
+        (this.watch, this.cluster) = (watch, cluster);
         watch.Changed += change =>
         {
             if ((change.New ?? change.Old)!.KeyOfVolume() is { } volume && EffectOf(change.Old) != EffectOf(change.New))
@@ -26,7 +27,11 @@ internal sealed class SnapshotGuard : IVolumeInput, IVolumeCondition
     public string Type => ConditionType.SnapshotsProtected;
 
     public ReconcileRequest AddObserved(ReconcileRequest request, VolumeSession session, VolumeObservation seen) =>
-        request with { DeletionAwaits = AwaitedByDeletion(session.Volume, seen) };
+        request with
+        {
+            Use = request.Use with { Snapshots = AwaitedByDeletion(session.Volume, seen) },
+            RevertAwaits = AwaitedByRevert(session.Volume.Key, seen.Record),
+        };
 
     /// <summary>A volume that never had a snapshot gets no condition.</summary>
     public VolumeCondition? Of(ObjectKey volume, VolumeCondition? before, ReplicatedVolumeStatus status)
@@ -68,6 +73,31 @@ internal sealed class SnapshotGuard : IVolumeInput, IVolumeCondition
             : hasLayers && watch.MayLackSnapshotsOf(volume)
             ? "the operator can read all snapshots of its namespace. Shrink or delete those that the operator's log names"
             : null;
+    }
+
+    /// <summary>A volume that is gone, or whose copies are being deleted, holds up no other.</summary>
+    private string? AwaitedByRevert(ObjectKey volume, VolumeRecord? record)
+    {
+        if (record is not { AwaitsRevert: true, Fill: { } fill })
+        {
+            return null;
+        }
+
+        IEnumerable<RevertPlan> plans =
+            from own in watch.OfVolume(volume)
+            where own.RecordedId() == fill.Revert && own.Value.Spec.Group is not null
+            from member in watch.OfGroup(new(volume.Namespace, own.Value.Spec.Group!))
+            let plan = RevertPlan.Of(member)
+            where plan?.Rounds.GetValueOrDefault(volume.Name) >= fill.Round
+            select plan;
+        return !watch.IsInstalled ? "The operator cannot list snapshots."
+            : plans.Select(plan => GroupRevert.Awaited([.. MembersOf(plan)])).FirstOrDefault(awaited => awaited is not null);
+
+        IEnumerable<RevertMember> MembersOf(RevertPlan plan) =>
+            from round in plan.Rounds
+            let found = cluster.Volume(new(volume.Namespace, round.Key))
+            where found is { Value.Status: not { Phase: VolumePhase.Deleting } }
+            select new RevertMember(round.Key, round.Value, round.Key == volume.Name ? fill : found.Value.Status?.RecordFill);
     }
 
     /// <summary>A snapshot needs its volume until it is known to be on none of its nodes, also if it is not taken yet.</summary>

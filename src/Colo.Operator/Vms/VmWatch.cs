@@ -74,6 +74,8 @@ internal sealed class VmWatch : IDisposable
     public IEnumerable<Resource<ProtectedVirtualMachine>> VmsIn(string name) =>
         vms.SelectMany(v => v.List()).Where(vm => vm.Key.Namespace == name);
 
+    public bool KnowsAllIn(string name) => vms.All(v => v.Synced.IsCompleted && !v.Unknown.AnyIn(name));
+
     /// <summary>True if a drain of the node waits for a VM, which only the operator can move or release.</summary>
     public bool IsHeld(string node) =>
         vms.SelectMany(v => v.List()).Any(vm => vm.Value.Status is { HoldsNode: true } status && status.Record.Primary?.Node == node);

@@ -117,6 +117,36 @@ public sealed class LocalSnapshotTests
     }
 
     [Fact, Trait("Run", "rare")]
+    public async Task No_volume_of_a_group_serves_while_another_cannot_be_reverted()
+    {
+        await using LocalInstallation local = new();
+        await local.UpAsync();
+        (await UpAsync(local, "log", "size: 16Mi")).EnsureSuccess();
+        await local.WriteAsync(1, "0", "2M");
+        await SnapshotAsync(local, "create", "disk", "log", "--name", "both");
+        await Task.WhenAll(local.WriteAsync(2, "0", "2M"), LocalInstallation.WriteToAsync(await local.GuestUriAsync("log"), 3, "0", "1M"));
+        string uid = LocalState.LoadRequired(new(local.State)).Volumes.Single(volume => volume.Name == "disk").Uid;
+        foreach (string layer in Directory.GetFiles(local.State, "snapshot-*.layer", SearchOption.AllDirectories)
+            .Where(path => path.Contains(uid, StringComparison.Ordinal)))
+        {
+            using FileStream file = File.Open(layer, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+            file.Position = 3 << 19;
+            file.WriteByte(9);
+        }
+
+        (await local.LocalAsync("snapshot", "revert", "both", "--timeout", "5s")).ExitCode.ShouldNotBe(0);
+
+        await Eventually.TrueAsync(
+            async () => (await local.LocalAsync("status", "log", "-o", "json")).Output
+                .Contains("It is served when disk of its group is reverted too", StringComparison.Ordinal),
+            "log waits for disk");
+        IReadOnlyList<LocalSnapshot> all = SnapshotStore.Load(new(local.State), LocalState.LoadRequired(new(local.State)));
+        await SnapshotAsync(local, "revert", all.First(snapshot => snapshot.Group != "both").Group!);
+        await local.ShouldReadAsync(2, "0", "2M", "disk");
+        await local.ShouldReadAsync(3, "0", "1M", "log");
+    }
+
+    [Fact, Trait("Run", "rare")]
     public async Task A_manifest_restores_a_snapshot_that_fits_and_a_lost_list_loses_no_snapshot()
     {
         await using LocalInstallation local = new();

@@ -116,9 +116,11 @@ internal static class LocalSnapshotCommands
         Console.WriteLine(first.Name == name || first.Group == name
             ? "this replaces the revert that had not ended"
             : $"the snapshot {first.Group ?? first.Name} holds the former content");
-        foreach (LocalVolume volume in LocalState.LoadRequired(layout).Volumes.Where(v => begun.Taken.Any(s => s.VolumeUid == v.Uid)))
+        LocalVolume[] volumes = [.. LocalState.LoadRequired(layout).Volumes.Where(v => begun.Taken.Any(s => s.VolumeUid == v.Uid))];
+        await FillWatch.UntilAllReadyAsync(
+            [.. volumes.Select(volume => new FillWatch(volume.Name, t => RevertStatusAsync(layout, volume, t)))], timeout, token);
+        foreach (LocalVolume volume in volumes)
         {
-            await new FillWatch(volume.Name, t => RevertStatusAsync(layout, volume, t)).UntilReadyAsync(timeout, token);
             Console.WriteLine($"{volume.Name} is reverted to {name}");
         }
     }

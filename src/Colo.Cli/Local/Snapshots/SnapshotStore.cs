@@ -24,6 +24,9 @@ public sealed record LocalSnapshot(string Name, string Uid, string VolumeUid)
     /// <summary>The directory for whose backup it was taken. The next backup into that directory deletes it.</summary>
     public string? BackupDirectory { get; init; }
 
+    /// <summary>The <see cref="RevertMember.Round"/> of its volume in the last revert of its whole group.</summary>
+    public long? RevertRound { get; init; }
+
     /// <summary>Its name is free. The entry stays until every copy has removed its layer.</summary>
     public bool IsDeleted { get; init; }
 

@@ -14,7 +14,7 @@ namespace Colo.Operator.Csi.Volumes;
 /// <summary>Looks up what a claim or a volume names as its source. It only ever looks in the namespace of that claim or volume.</summary>
 internal sealed class DataSources(
     IKubernetes api, ClusterWatch cluster, RestoreSources restores, OperatorOptions options, TimeProvider time,
-    ReleasedSources? released = null) : IVolumeInput
+    ReleasedSources? released = null) : IVolumeInput, IVolumeUser
 {
     /// <summary>The volume's failover waits for a look-up.</summary>
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(3);
@@ -33,8 +33,10 @@ internal sealed class DataSources(
         {
             SourceVolume = await OfVolumeAsync(session.Volume, token),
             SourceSecret = await SecretOfAsync(session.Volume, token),
-            UnfinishedCopy = session.Volume.IsBeingDeleted ? UnfinishedCopyOf(session.Volume) : null,
         };
+
+    public VolumeUse AddTo(VolumeUse use, ObjectKey volume) =>
+        cluster.Volume(volume) is { } source ? use with { CloneName = UnfinishedCopyOf(source) } : use;
 
     /// <summary>Returns the volume that spec.source names, or null if none is needed.</summary>
     public async Task<SourceVolume?> OfVolumeAsync(Resource<ReplicatedVolume> volume, CancellationToken token)

@@ -66,7 +66,8 @@ internal sealed class DiskGroups : IVolumeInput
         (ProtectedVirtualMachine? old, ProtectedVirtualMachine? now) = (change.Old?.Value, change.New?.Value);
         if (old?.Metadata.Generation != now?.Metadata.Generation || NodeOf(old) != NodeOf(now) || NodeHeldBy(old) != NodeHeldBy(now))
         {
-            QueueDisksOf(now ?? old!);
+            // The deletion of a former disk may wait for the VM.
+            Array.ForEach([.. new[] { old, now }.OfType<ProtectedVirtualMachine>()], QueueDisksOf);
         }
     }
 

@@ -67,9 +67,9 @@ internal sealed class ClusterSnapshots(ColoCluster cluster)
     public Task GoneAsync(string name) => Eventually.TrueAsync(
         async () => (await cluster.Server.SendAsync(HttpMethod.Get, $"{Path}/{name}")).Code == HttpStatusCode.NotFound, $"{name} is gone");
 
-    public async Task<string> RequestRevertAsync(string name, TimeSpan age = default)
+    public async Task<string> RequestRevertAsync(string name, TimeSpan age = default, bool ofGroup = false)
     {
-        string request = $"{DateTimeOffset.UtcNow - age:O}";
+        string request = $"{DateTimeOffset.UtcNow - age:O}{(ofGroup ? " group" : "")}";
         await PatchAsync(name, $"{{'metadata': {{'annotations': {{'{ReplicatedVolumeSnapshot.RevertAnnotation}': '{request}'}}}}}}");
         return request;
     }

@@ -56,6 +56,65 @@ public sealed class VmDiskTests(KubeApiServerFixture kube) : ClusterTest(kube)
             $"[{{'name': 'root', 'size': '{size}', 'source': {{'url': '{url}'}}}}, {{'name': 'data', 'size': '5M'}}]";
     }
 
+    /// <summary>This cluster lacks the policy that refuses the deletion.</summary>
+    [Fact]
+    public async Task A_disk_is_neither_reverted_while_its_VM_runs_nor_deleted_while_that_exists()
+    {
+        Snapshots.ClusterSnapshots user = new(Cluster);
+        await StartAsync("a", "b");
+        await CreateAsync("[{'name': 'root', 'size': '8Mi'}]");
+        await VmAsync(s => s.Record.Primary is not null);
+        await user.TakeAsync("monday", "vm-root");
+        await user.GuestAsync("vm-root", "write -P 7 0 1M");
+
+        (await user.RevertAsync("monday")).Message.ShouldContain("in use by the VM vm");
+
+        await user.DeleteAsync("monday");
+        await PatchAsync("{'spec': {'running': false}}");
+        await VmAsync(s => s.Phase == VmPhase.Stopped);
+        DateTimeOffset created = (DateTimeOffset)(await PatchAsync("{}"))["metadata"]!["creationTimestamp"]!;
+        await Eventually.TrueAsync(() => DateTimeOffset.UtcNow > created.AddSeconds(1), "the deletion will get a later timestamp");
+        await user.DeleteVolumeAsync("vm-root");
+        await user.VolumeSaysAsync("vm-root", "The deletion waits until the VM vm is deleted");
+        await Cluster.EventAsync("vm-root", "DeletionWaits");
+        await PatchAsync("{'spec': {'running': true}}");
+        await VmAsync(s => s.Record.Primary is not null);
+        await user.GuestAsync("vm-root", "read -P 7 0 1M");
+
+        await DeleteVmAsync();
+        await Eventually.TrueAsync(async () => !await Cluster.ExistsAsync("vm-root"), "the volume is gone");
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task The_copies_of_a_lost_volume_that_a_VM_names_are_not_deleted_as_orphans()
+    {
+        Snapshots.ClusterSnapshots user = new(Cluster);
+        await HostNodesAsync("a", "b");
+        await using (await HostOperatorAsync())
+        {
+            await ProtectedVolumeAsync();
+        }
+
+        string uid = $"{(await Cluster.VolumeAsync("v"))["metadata"]!["uid"]}";
+        await user.PatchVolumeAsync("v", "{'metadata': {'finalizers': null}}");
+        await user.DeleteVolumeAsync("v");
+        await CreateAsync("[{'name': 'root', 'volume': 'v'}]");
+        await StartAsync();
+        await VmAsync(s => s.Reason == "VolumeMissing");
+        await Eventually.TrueAsync(async () => await NodeAsync("orphans[*].uid") == uid, "the copy is listed");
+
+        await Cluster.Admin.OutputAsync(
+            "patch", "colonode", Cluster.Node("a"), "-n", Cluster.Namespace, "--type=merge",
+            "-p", $"request: {{id: first, leader: '{await NodeAsync("leader")}', deleteOrphans: ['{uid}']}}");
+
+        await Eventually.TrueAsync(async () => await NodeAsync("answer.id") == "first", "the request is answered");
+        (await NodeAsync("answer.refusals[*].reason")).ShouldContain("until the VM vm is deleted");
+        (await NodeAsync("orphans[*].uid")).ShouldBe(uid);
+
+        async Task<string> NodeAsync(string field) => (await Cluster.Admin.RunAsync(
+            "get", "colonode", Cluster.Node("a"), "-n", Cluster.Namespace, "-o", $"jsonpath={{.status.{field}}}")).Output.Trim();
+    }
+
     [Fact, Trait("Run", "rare")]
     public async Task The_disk_of_a_VM_is_restored_from_a_snapshot()
     {
@@ -86,11 +145,10 @@ public sealed class VmDiskTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await VmAsync(s => s.Record.Primary is not null);
         await PatchAsync("{'spec': {'running': false}}");
         await VmAsync(s => s.Phase == VmPhase.Stopped);
-        await DeleteVolumeAsync();
         JsonNode backup = await PatchAsync("{'spec': {'running': true}}");
-        await VmAsync(s => s.Reason == "VolumeMissing");
 
         await DeleteVmAsync();
+        await DeleteVolumeAsync();
         backup["metadata"]!["resourceVersion"] = null;
         (await Cluster.Server.SendAsync(HttpMethod.Post, Vms, backup)).IsSuccess.ShouldBeTrue();
         string advice = (await VmAsync(s => s.Reason == "VolumeMissing")).Message;

@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Microsoft.Extensions.Time.Testing;
 
 namespace Colo.Control.Tests.Planning;
 
@@ -57,6 +58,43 @@ public sealed class DeletionTests
         VolumeInput input = new(Given.Uid, Given.Spec(), null, [Given.Empty("node-a")], Delete) { Holders = ["node-a"] };
 
         VolumePlanner.Plan(input).Actions.ShouldBe([new VolumeAction.DeleteReplica("node-a", 1, null)]);
+    }
+
+    [Fact]
+    public void Each_kind_of_user_holds_the_deletion_and_is_named()
+    {
+        foreach ((VolumeUse use, string awaited) in new (VolumeUse, string)[]
+        {
+            (new() { HasPersistentVolume = true }, "its claim and its PersistentVolume"), (new() { Vm = "erp" }, "the VM erp"),
+            (new() { MayHaveVm = true }, "the operator can read all VMs"), (new() { HasGuest = true }, "its NBD guest"),
+            (new() { CloneName = "copy" }, "it is copied to copy"), (new() { Snapshots = "its snapshots" }, "its snapshots"),
+        })
+        {
+            VolumePlan plan = VolumePlanner.Plan(
+                new VolumeInput(Given.Uid, Given.Spec(), Given.Record(), [Given.Primary(), Given.Secondary()], Delete) { Use = use });
+
+            plan.Deletion.ShouldBeNull();
+            plan.Message.ShouldContain($"The deletion waits until {awaited}");
+        }
+    }
+
+    [Theory]
+    [InlineData(0, 0, false)]
+    [InlineData(20, 19, true)]
+    [InlineData(20, 20, false)]
+    [InlineData(600, 59, true)]
+    [InlineData(600, 60, false)]
+    public void A_guest_may_stay_away_as_long_as_it_has_held_the_deletion_up_to_a_minute(int heldSeconds, int awaySeconds, bool holds)
+    {
+        FakeTimeProvider time = new();
+        GuestHold guest = new(time);
+        guest.Update(isConnected: true);
+        time.Advance(TimeSpan.FromSeconds(heldSeconds));
+        guest.Update(isConnected: true);
+
+        time.Advance(TimeSpan.FromSeconds(awaySeconds));
+
+        guest.Update(isConnected: false).ShouldBe(holds);
     }
 
     private static VolumePlan Plan(TimeSpan? grace, ObservedReplica a, ObservedReplica b) =>
