@@ -42,6 +42,7 @@ main() {
   render vm-policy.yaml admission/vm-policy.yaml
   render deletion-policy.yaml admission/deletion-policy.yaml
   render drain-policy.yaml admission/drain-policy.yaml
+  render lost-nodes.yaml lost-nodes/lost-nodes.yaml
   render tls-certmanager.yaml certmanager/certificates.yaml --set tls.mode=certManager
   render podmonitor.yaml monitoring/podmonitor.yaml --set monitoring.podMonitor.enabled=true
   render prometheusrule.yaml monitoring/prometheusrule.yaml --set monitoring.prometheusRule.enabled=true

@@ -132,9 +132,9 @@ agent:
 # The CSI driver csi.colo.dev, which gives volumes to pods through PersistentVolumeClaims.
 csi:
   enabled: true                   # installs the driver and the keepers, which need privileged pods
-  # true: the operator deletes the pods of a dead node that use our claims, so that they start elsewhere within seconds.
-  # It also replaces pods whose mount has failed for good. It then may delete any pod, and taint nodes.
-  freePodsOfLostNodes: false
+  # The operator taints a dead node and deletes its pods that use our claims, so that they start elsewhere within seconds.
+  # It also replaces pods whose mount has failed for good. false: you delete such pods yourself.
+  freePodsOfLostNodes: true
   # builtin: the operator provisions and grows volumes. sidecars: the stock external-provisioner and external-resizer do, in its pod.
   # With sidecars, claims cannot use an ImageSource. The tests do not run these images.
   controllers: builtin            # builtin | sidecars

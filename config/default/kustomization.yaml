@@ -3,6 +3,7 @@ resources:
   - ../base
   - ../crd
   - ../admission
+  - ../lost-nodes
 # To use another registry:
 # images:
 #   - {name: ghcr.io/colo-operator/colo-operator, newName: registry.example/colo-operator, newTag: 0.1.0}

@@ -1,5 +1,6 @@
 {{- if and .Values.csi.enabled .Values.csi.freePodsOfLostNodes }}
 {{- $name := printf "%s-lost-nodes" (include "colo-operator.fullname" .) }}
+{{- $pods := printf "%s-freed-pods" (include "colo-operator.fullname" .) }}
 {{- if .Values.rbac.create }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -7,10 +8,10 @@ metadata:
   name: {{ $name }}
   {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
 rules:
+  # The policies below limit these two rights.
   - apiGroups: [""]
     resources: [pods]
     verbs: [delete]
-  # The policy below limits this right to one taint.
   - apiGroups: [""]
     resources: [nodes]
     verbs: [patch]
@@ -98,6 +99,46 @@ metadata:
   {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
 spec:
   policyName: {{ $name }}
+  validationActions: [Deny]
+---
+# A pod does not show the driver of its claims. With claims as its parameters, this policy would run once for each claim of the namespace
+# whenever any user deletes a pod.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $pods }}
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    # The operator also deletes the chart's own pods.
+    namespaceSelector:
+      matchExpressions:
+        - {key: kubernetes.io/metadata.name, operator: NotIn, values: [{{ quote .Release.Namespace }}]}
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        operations: [DELETE]
+        resources: [pods]
+  matchConditions:
+    - name: written-by-the-operator
+      expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:{{ include "colo-operator.operatorServiceAccount" . }}'
+  validations:
+    # The hotplugged claims of a KubeVirt VM are in another pod than the VM.
+    - expression: >-
+        oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false)
+        && (owner.kind == 'VirtualMachineInstance'
+        || oldObject.spec.?volumes.orValue([]).exists(volume, has(volume.persistentVolumeClaim) || has(volume.ephemeral))))
+      reason: Forbidden
+      message: the operator deletes only pods that have a claim and a controller
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $pods }}
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  policyName: {{ $pods }}
   validationActions: [Deny]
 {{- end }}
 {{- end }}

@@ -108,7 +108,7 @@ public sealed class AgentCluster : IAsyncLifetime
         if (isOn != freesPods)
         {
             freesPods = isOn;
-            await Cluster.InstallAsync(["lost-nodes.yaml"], "--set", "csi.freePodsOfLostNodes=true");
+            await Cluster.InstallAsync(["lost-nodes.yaml"]);
             await @operator!.DisposeAsync();
             @operator = Cluster.StartOperator(["--csi", $"--free-pods-of-lost-nodes={(isOn ? "true" : "false")}", .. OperatorArguments]);
         }

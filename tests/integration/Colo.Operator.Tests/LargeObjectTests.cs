@@ -171,7 +171,7 @@ public sealed class LargeObjectTests(KubeApiServerFixture kube) : ClusterTest(ku
         await Cluster.Admin.ApplyAsync(string.Join("\n---\n", standard), "--server-side", "--validate=false");
         await Cluster.Admin.OutputAsync("wait", "--for=condition=Established", "crd", "--all", "--timeout=60s");
         await Cluster.InstallAsync(
-            ["rbac-vm.yaml", "vm-services.yaml", "lost-nodes.yaml"], "--set", "vm.enabled=true", "--set", "csi.freePodsOfLostNodes=true");
+            ["rbac-vm.yaml", "vm-services.yaml", "lost-nodes.yaml"], "--set", "vm.enabled=true");
     }
 
     /// <summary>Leaves a sound volume, one with deep managedFields, one that not even a reduced list can read, and orphans.</summary>

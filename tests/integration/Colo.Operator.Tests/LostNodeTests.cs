@@ -21,7 +21,7 @@ public sealed class LostNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
     public override async ValueTask InitializeAsync()
     {
         await base.InitializeAsync();
-        await Cluster.InstallAsync(["lost-nodes.yaml"], "--set", "csi.freePodsOfLostNodes=true");
+        await Cluster.InstallAsync(["lost-nodes.yaml"]);
     }
 
     [Fact]

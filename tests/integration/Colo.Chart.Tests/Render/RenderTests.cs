@@ -19,7 +19,7 @@ public sealed class RenderTests
     [InlineData("v1.30.1+k3s1")]
     [InlineData("v1.31.14-gke.2700")]
     public async Task Every_supported_cluster_gets_the_admission_policies(string version) =>
-        (await ColoChart.TemplateAsync(version)).Count(m => m.Kind == "ValidatingAdmissionPolicy").ShouldBe(19);
+        (await ColoChart.TemplateAsync(version)).Count(m => m.Kind == "ValidatingAdmissionPolicy").ShouldBe(21);
 
     [Fact]
     public async Task An_unsupported_cluster_is_refused() =>
@@ -36,7 +36,8 @@ public sealed class RenderTests
             ((string?)labels["team"]).ShouldBe("storage", manifest.Id);
             bool isClusterWide = manifest.Kind is "ClusterRole" or "ClusterRoleBinding" or "CSIDriver" or "StorageClass" or "APIService"
                 || manifest.Kind.StartsWith("ValidatingAdmissionPolicy", StringComparison.Ordinal);
-            ((string?)manifest.Content["metadata"]!["namespace"]).ShouldBe(isClusterWide ? null : ColoChart.Namespace, manifest.Id);
+            string expected = manifest.Name == "colo-operator-lost-nodes" ? "kube-node-lease" : ColoChart.Namespace;
+            ((string?)manifest.Content["metadata"]!["namespace"]).ShouldBe(isClusterWide ? null : expected, manifest.Id);
         }
     }
 
@@ -85,7 +86,7 @@ public sealed class RenderTests
     public async Task The_agent_and_the_keeper_can_return_to_a_node_that_is_tainted_as_lost()
     {
         IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync(
-            ColoChart.Newest, "--set", "csi.freePodsOfLostNodes=true,agent.tolerations[0].key=own,agent.tolerations[0].operator=Exists");
+            ColoChart.Newest, "--set", "agent.tolerations[0].key=own,agent.tolerations[0].operator=Exists");
 
         manifests.Where(m => m.Kind == "DaemonSet")
             .Select(m => string.Join(' ', m.Spec["template"]!["spec"]!["tolerations"]!.AsArray().Select(t => (string?)t!["key"])))
@@ -142,7 +143,7 @@ public sealed class RenderTests
         Manifest daemonSet = (await ColoChart.TemplateAsync(ColoChart.Newest)).Single(m => m.IsAgent);
         ((long)daemonSet.Spec["updateStrategy"]!["rollingUpdate"]!["maxUnavailable"]!).ShouldBe(1);
         JsonNode pod = daemonSet.Spec["template"]!["spec"]!;
-        JsonNode toleration = pod["tolerations"]!.AsArray().ShouldHaveSingleItem()!;
+        JsonNode toleration = pod["tolerations"]!.AsArray()[0]!;
         toleration.ToJsonString().ShouldBe("""{"operator":"Exists"}""");
         ((string?)pod["priorityClassName"]).ShouldBe("system-node-critical");
     }
