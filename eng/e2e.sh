@@ -13,8 +13,8 @@
 #   eng/e2e.sh again      runs them on the cluster that KEEP=1 left, and leaves it again
 #
 #   SCENARIO='*Drain*'    only these (patterns, separated by spaces; a leading - excludes)
-#   FROM=COMMIT           starts with the images of that commit, so that an upgrade scenario changes between two builds
-#   RELEASE=FOLDER        uses the chart, images and kubectl-colo of `make release`. With FROM, it starts with that commit's chart too
+#   FROM=COMMIT           starts with the images and the chart of that commit, so that an upgrade scenario changes between two builds
+#   RELEASE=FOLDER        uses the chart, images and kubectl-colo of `make release`
 #   INSTALL=manifest      with RELEASE, applies install.yaml instead. Scenarios that need Helm or other values then fail
 #   COLO_STACKED=1        each node runs an etcd member and an API server, so only one node may be down at a time
 #   COLO_MACHINE=node3    that node is an emulated machine, and only MachineTests run
@@ -143,11 +143,14 @@ install_chart() {
     --set "agent.extraArgs={$(printf -- "--%s-timeout=$((4 * COLO_PATIENCE))s," peer probe kubernetes)--csi-device-reuse-delay=30s}"
     --set "operator.leaderLease=$((6 * COLO_PATIENCE))s")
   [[ -z ${COLO_MACHINE:-} ]] || slow+=(--set vm.accelerator=auto,operator.nodeSelector.speed=native)
-  [[ -z ${RELEASE:-} || -z ${FROM:-} ]] || chart=artifacts/upgrade/$FROM/charts/colo-operator
+  if [[ -n ${FROM:-} ]]; then
+    chart=artifacts/upgrade/$FROM/charts/colo-operator
+    ! grep -q 'freePodsOfLostNodes: false' "$chart/values.yaml" || slow+=(--set csi.freePodsOfLostNodes=true)
+  fi
   in_cluster "$COLO_PROGRAMS/helm" install "$release" "$chart" --kubeconfig "$COLO_STATE/admin.kubeconfig" \
     --namespace "$namespace" --create-namespace --wait --timeout "$timeout" \
     --set image.repository=localhost/colo,image.tag=e2e,image.pullPolicy=Never --set operator.deletionGrace=20s \
-    --set csi.freePodsOfLostNodes=true --set "vm.enabled=$with_vms,vm.accelerator=tcg,vm.allowedBridges={br-vm}" \
+    --set "vm.enabled=$with_vms,vm.accelerator=tcg,vm.allowedBridges={br-vm}" \
     --set 'vm.serviceSubnets={10.77.0.0/28}' --set 'agent.source.allow={10.88.0.1/32}' \
     --set "agent.extraArgs={--csi-device-reuse-delay=30s}" "${slow[@]}" >"$results/helm.log" 2>&1 ||
     { cat "$results/helm.log" >&2; kubectl -n "$namespace" get pods -o wide >&2; return 1; }
