@@ -86,9 +86,14 @@ annotations:
 {{- end -}}
 {{- end -}}
 
-{{- /* True if the release owns the CA's key. The operator then signs a certificate for each node. */ -}}
+{{- /* True if the operator keeps the CA. `helm upgrade --reuse-values` brings selfSigned, the default of older charts. */ -}}
+{{- define "colo-operator.managesAuthority" -}}
+{{- if has .Values.tls.mode (list "managed" "selfSigned") }}true{{ end -}}
+{{- end -}}
+
+{{- /* True if each agent requests the certificate of its node from the operator. */ -}}
 {{- define "colo-operator.signsAgents" -}}
-{{- if and (has .Values.tls.mode (list "selfSigned" "managed")) (not .Values.tls.agentHostPath) }}true{{ end -}}
+{{- if and (include "colo-operator.managesAuthority" .) (not .Values.tls.agentHostPath) }}true{{ end -}}
 {{- end -}}
 
 {{- /* True if every agent has a certificate for its node. Certificates without a node name are then rejected. */ -}}
