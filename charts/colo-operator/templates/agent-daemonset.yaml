@@ -276,13 +276,10 @@ spec:
               - serviceAccountToken: {path: token, expirationSeconds: 3607}
               - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt, mode: 292}]}    # 0444
               - downwardAPI: {items: [{path: namespace, mode: 292, fieldRef: {fieldPath: metadata.namespace}}]}
-        {{- if eq .Values.tls.mode "managed" }}
+        {{- if include "colo-operator.signsAgents" . }}
         # The kubelet starts the pod only after the operator has added this item.
         - name: authority
           secret: {secretName: {{ include "colo-operator.fullname" . }}-trust, items: [{key: ca.crt, path: ca.crt}]}
-        {{- else if include "colo-operator.signsAgents" . }}
-        - name: authority
-          secret: {secretName: {{ include "colo-operator.fullname" . }}-authority}
         {{- else if include "colo-operator.hasTls" . }}
         - name: tls
           {{- if .Values.tls.agentHostPath }}

@@ -1,4 +1,4 @@
-{{- $isManaged := eq .Values.tls.mode "managed" -}}
+{{- $isManaged := include "colo-operator.managesAuthority" . -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -112,7 +112,7 @@ spec:
             {{- if include "colo-operator.nodeNamesRequired" . }}
             - --tls-node-names-required=true
             {{- end }}
-            {{- if include "colo-operator.signsAgents" . }}
+            {{- if $isManaged }}
             - --signing-certificate-file=/etc/colo/authority/tls.crt
             - --signing-key-file=/etc/colo/authority/tls.key
             - --agent-service-account={{ include "colo-operator.agentServiceAccount" . }}
@@ -183,8 +183,8 @@ spec:
             # Mount the whole directory, because Kubernetes never updates a subPath mount.
             - {name: tls, mountPath: /etc/colo/tls, readOnly: {{ not $isManaged }}}
             {{- end }}
-            {{- if include "colo-operator.signsAgents" . }}
-            - {name: authority, mountPath: /etc/colo/authority, readOnly: {{ not $isManaged }}}
+            {{- if $isManaged }}
+            - {name: authority, mountPath: /etc/colo/authority}
             {{- end }}
         {{- if include "colo-operator.hasSidecars" . }}
             - {name: csi, mountPath: /csi}
@@ -248,12 +248,6 @@ spec:
           secret:
             secretName: {{ include "colo-operator.fullname" . }}-operator-tls
             defaultMode: 288    # 0440: readable by the pod's group
-        {{- end }}
-        {{- if and (include "colo-operator.signsAgents" .) (not $isManaged) }}
-        - name: authority
-          secret:
-            secretName: {{ include "colo-operator.fullname" . }}-ca
-            defaultMode: 288
         {{- end }}
       {{- with .Values.operator.nodeSelector }}
       nodeSelector:

@@ -52,7 +52,7 @@ rules:
   - apiGroups: [""]
     resources: [events]
     verbs: [create, patch]
-  {{- if include "colo-operator.signsAgents" . }}
+  {{- if include "colo-operator.managesAuthority" . }}
   - apiGroups: [certificates.k8s.io]
     resources: [certificatesigningrequests]
     verbs: [get, list]
@@ -102,13 +102,13 @@ rules:
   - apiGroups: [colo.dev]
     resources: [colonodes]
     verbs: [get, list, watch, create, update, delete]
-  {{- if include "colo-operator.signsAgents" . }}
+  {{- if include "colo-operator.managesAuthority" . }}
   # The operator looks up the node of the pod that requests a certificate.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get]
   {{- end }}
-  {{- if eq .Values.tls.mode "managed" }}
+  {{- if include "colo-operator.managesAuthority" . }}
   - apiGroups: [""]
     resources: [secrets]
     resourceNames: [{{ include "colo-operator.fullname" . }}-managed-ca, {{ include "colo-operator.fullname" . }}-trust]
@@ -124,7 +124,7 @@ rules:
     resources: [endpointslices]
     verbs: [list]
   {{- end }}
-  {{- if and (eq .Values.tls.mode "managed") (include "colo-operator.issuesBackupTls" .) }}
+  {{- if and (include "colo-operator.managesAuthority" .) (include "colo-operator.issuesBackupTls" .) }}
   - apiGroups: [""]
     resources: [secrets]
     resourceNames: [{{ include "colo-operator.backupTlsSecret" . }}]
