@@ -214,12 +214,11 @@ cluster:
 
 tls:
   # Mutual TLS between the operator and the agents, and between the agents. They reload rotated certificates without a restart.
-  #   selfSigned:  Helm creates a CA and keeps it across upgrades. The operator signs a certificate for each node.
-  #                Do not use this with `helm template`, which creates a new CA each time.
-  #   managed:     The operator creates the CA, signs a certificate for each node, and renews all. Every render is the same.
+  #   managed:     The operator creates the CA, signs a certificate for each node, and renews all.
   #   certManager: cert-manager issues the certificates, and all agents share one. Without issuerRef, the chart creates a CA.
   #   none:        No encryption and no authentication. Use this only in an isolated network.
-  mode: selfSigned
+  #   selfSigned:  Deprecated. It means managed.
+  mode: managed
   # A directory on each node in which you provide tls.crt, tls.key and ca.crt for the DNS name NODE.colo-agent. Agent certificates without
   # a node name are then rejected. If this is empty, tls.mode provides the agents' certificates.
   agentHostPath: ""
@@ -229,10 +228,6 @@ tls:
   issuerRef: {}
   duration: 2160h                 # certManager: how long a certificate is valid
   renewBefore: 720h               # certManager: how long before its end a certificate is renewed
-  selfSigned:
-    caDays: 3650                  # how long the CA is valid
-    certificateDays: 825          # how long the certificates that Helm creates are valid
-    renewAfterDays: 365           # `helm upgrade` renews certificates that are older than this
 
 monitoring:
   podMonitor:                     # needs the CRDs of Prometheus Operator

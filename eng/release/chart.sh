@@ -25,11 +25,10 @@ set_default repository "$repository"
 [[ -z ${DOCS_URL:-} ]] || set_default docsUrl "${DOCS_URL%/}"
 "$helm" package "$chart" --version "$version" --app-version "$version" --destination "$out" >/dev/null
 
-# In the mode managed, the operator creates the CA in the cluster. The default mode would give every user the same key.
 {
   echo "# ColoOperator $version. Push its images to $repository-operator and -agent, then run: kubectl apply -f install.yaml"
   cat config/base/namespace.yaml
-  "$helm" template colo-operator "$out/colo-operator-$version.tgz" --namespace colo-system --kube-version 1.30 --set tls.mode=managed |
+  "$helm" template colo-operator "$out/colo-operator-$version.tgz" --namespace colo-system --kube-version 1.30 |
     sed -E '/^ *helm\.sh\/chart: /d; /^# Source: /d; s/^( *app\.kubernetes\.io\/managed-by: )Helm$/\1kubectl/'
 } >"$staged/install.yaml"
 # The second pattern is the start of a PEM file in base64.

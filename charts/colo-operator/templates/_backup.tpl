@@ -16,6 +16,6 @@
 
 {{- /* The Secret of tls.mode managed has another type, and a type cannot change. So it has another name. */ -}}
 {{- define "colo-operator.backupTlsSecret" -}}
-{{- $kind := ternary "managed-backup" "backup" (eq .Values.tls.mode "managed") -}}
+{{- $kind := ternary "managed-backup" "backup" (not (empty (include "colo-operator.managesAuthority" .))) -}}
 {{- default (printf "%s-%s-tls" (include "colo-operator.fullname" .) $kind) .Values.backup.tlsSecret -}}
 {{- end -}}

@@ -120,7 +120,7 @@ groups:
             {{- range printf "bottomk(1, colo_certificate_expiry_timestamp_seconds{job=%q, node!=''})" $labels.job | query }}
             on {{ .Labels.node }}{{ end }} expires within three weeks
           description: After that, new connections are rejected. Without the operator's certificate, no volume fails over.
-          runbook: Renew the certificate, which `helm upgrade` does for the operator with tls.mode selfSigned.
+          runbook: Find out why the certificate was not renewed, in the log of its pod or of cert-manager.
           runbook_url: http://localhost:4173/runbooks/ColoCertificateExpiresSoon.html
       # A failing object is retried at least once a minute, while a few conflicts are normal. A hanging one fails only every five
       # minutes, but keeps a worker busy.

@@ -97,25 +97,28 @@ public sealed class AlertNodeTests(KubeCluster cluster) : Scenario(cluster)
     [Fact]
     public async Task Alert_for_an_expiring_certificate()
     {
+        Pod pod = (await Cluster.PodsAsync("operator"))[0];
         try
         {
-            await Cluster.SetValueAsync("tls.selfSigned.renewAfterDays=0,tls.selfSigned.certificateDays=10");
-
-            // With the default values and no date of issue, this is like an installation that was not upgraded for two years.
-            await Cluster.SetValueAsync("tls.selfSigned.renewAfterDays=365,tls.selfSigned.certificateDays=825");
-            await KubeCluster.RunAsync("kubectl", "annotate", $"secret/{ClusterSettings.Release}-operator-tls", "colo.dev/issued-at-");
+            await ShortenCertificateAsync(pod);
             await using OnCall onCall = await OnCall.StartAsync();
-            (await onCall.CheckAsync("ColoCertificateExpiresSoon", "colo-operator on node")).ShouldContain("mode: selfSigned");
-            await onCall.RemedyAsync($"CHART={ClusterSettings.Chart}");
-        }
-        catch
-        {
-            await Cluster.SetValueAsync("tls.selfSigned.renewAfterDays=0,tls.selfSigned.certificateDays=825");
-            throw;
+            (await onCall.CheckAsync("ColoCertificateExpiresSoon", $"colo-operator on {pod.Node}")).ShouldContain("mode: managed");
+            await onCall.RemedyAsync($"POD={pod.Name}");
         }
         finally
         {
-            await Cluster.SetValueAsync("tls.selfSigned.renewAfterDays=365");
+            await KubeCluster.RunAsync("kubectl", "delete", "pod", pod.Name, "--ignore-not-found");
         }
+    }
+
+    /// <summary>Gives an operator a certificate for ten days, as if its renewal had failed for a long time.</summary>
+    private static async Task ShortenCertificateAsync(Pod pod)
+    {
+        string uid = await KubeCluster.RunAsync("kubectl", "get", "pod", pod.Name, "-o=jsonpath={.metadata.uid}");
+        await ClusterSettings.ScriptAsync(
+            "node.sh", "sh", pod.Node, "sh", "-c",
+            $"cd /var/lib/kubelet/pods/{uid}/volumes/kubernetes.io~empty-dir && openssl req -x509 -key tls/tls.key -days 10 "
+            + "-CA authority/tls.crt -CAkey authority/tls.key -subj /CN=colo-operator -addext subjectAltName=DNS:colo-operator "
+            + "-addext basicConstraints=CA:FALSE -addext extendedKeyUsage=serverAuth,clientAuth -out tls/tls.crt");
     }
 }

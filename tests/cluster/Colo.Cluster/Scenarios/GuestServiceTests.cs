@@ -76,7 +76,8 @@ public sealed class GuestServiceTests(KubeCluster cluster) : Scenario(cluster)
         foreach ((string key, string file) in new[] { ("crt", "ca-cert.pem"), ("key", "ca-key.pem") })
         {
             string text = await Cluster.Kubectl.OutputAsync(
-                "-n", ClusterSettings.Namespace, "get", "secret", $"{ClusterSettings.Release}-ca", "-o", $"jsonpath={{.data.tls\\.{key}}}");
+                "-n", ClusterSettings.Namespace, "get", "secret", $"{ClusterSettings.Release}-managed-ca",
+                "-o", $"jsonpath={{.data.tls\\.{key}}}");
             await File.WriteAllBytesAsync(node.PathOf($"/tmp/{file}"), Convert.FromBase64String(text));
         }
 

@@ -22,23 +22,37 @@ public sealed class HelmTests(KubeCluster cluster) : Scenario(cluster)
         await Cluster.HealthyAsync();
     });
 
+    /// <summary>With FROM, the release starts with the certificates that an older chart has created.</summary>
     [Fact]
-    public Task Claim_whose_certificates_become_managed() => WithoutErrorsAsync(async (claim, _) =>
+    public Task Claim_whose_upgraded_release_keeps_its_authority() => WithoutErrorsAsync(async (claim, _) =>
     {
-        try
-        {
-            await UpgradeAndWaitAsync("tls.mode=managed");
-            string certificate = (await claim.NodeAsync()).PathOf("/run/colo/tls/tls.crt");
-            File.Move(certificate, certificate + ".former", overwrite: true);
-            await Poll.UntilAsync("the agent has a new certificate", () => Task.FromResult(File.Exists(certificate) ? null : "none"));
-            File.Delete(certificate + ".former");
-            await claim.WaitProtectedAsync();
-        }
-        finally
-        {
-            await UpgradeAndWaitAsync("tls.mode=selfSigned");
-        }
+        string before = await AuthorityAsync("ca", "managed-ca");
+        await KubeCluster.RunAsync(
+            "helm", "upgrade", ClusterSettings.Release, ClusterSettings.Chart, "--reset-then-reuse-values",
+            "--set", $"image.tag={await Cluster.OtherTagAsync()}", "--wait", "--timeout=220s");
+        (await AuthorityAsync("managed-ca")).ShouldBe(before);
+
+        string certificate = (await claim.NodeAsync()).PathOf("/run/colo/tls/tls.crt");
+        File.Move(certificate, certificate + ".former", overwrite: true);
+        await Poll.UntilAsync("the agent has a new certificate", () => Task.FromResult(File.Exists(certificate) ? null : "none"));
+        File.Delete(certificate + ".former");
     });
+
+    /// <summary>The certificate in the first of these Secrets that exists.</summary>
+    private static async Task<string> AuthorityAsync(params string[] suffixes)
+    {
+        foreach (string suffix in suffixes)
+        {
+            string found = await KubeCluster.RunAsync(
+                "kubectl", "get", "secret", $"{ClusterSettings.Release}-{suffix}", "--ignore-not-found", @"-o=jsonpath={.data.tls\.crt}");
+            if (found.Length > 0)
+            {
+                return found;
+            }
+        }
+
+        throw new InvalidOperationException("the release has no CA");
+    }
 
     private static Task<string> UpgradeAndWaitAsync(string assignment) => KubeCluster.RunAsync(
         "helm", "upgrade", ClusterSettings.Release, ClusterSettings.Chart, "--reuse-values", "--set", assignment,

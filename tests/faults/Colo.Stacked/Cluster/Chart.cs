@@ -27,7 +27,10 @@ internal sealed record Chart(PodTemplate Operator, PodTemplate Agent)
         {
             ToolResult rendered = await Tool.RunAsync(
                 await KubePrograms.PathOfAsync("helm"),
-                ["template", Release, Path.Combine(checkout, "charts", Release), "--namespace", Namespace, .. selection]);
+                [
+                    "template", Release, Path.Combine(checkout, "charts", Release), "--namespace", Namespace,
+                    "--set=tls.mode=managed", .. selection, // the charts of older checkouts have another default
+                ]);
             (await kubectl.RunWithInputAsync(rendered.EnsureSuccess(), verb, "--validate=false", "-f", "-")).EnsureSuccess();
         }
 

@@ -28,6 +28,8 @@ internal sealed class Pod(Node node, string kind, RunLog log)
     public async Task CreateAsync(PodTemplate from, Credentials credentials, params IReadOnlyList<string> wrapper) =>
         (template, command) = (from, [.. wrapper, .. await from.PrepareAsync(node, this, credentials)]);
 
+    public Task MountSecretsAsync() => template!.MountSecretsAsync(node.Api, Root);
+
     public void Start()
     {
         failedProbes = 0;

@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Colo.Testing;
 
 namespace Colo.Stacked.Cluster;
 
@@ -23,7 +24,6 @@ internal sealed class PodTemplate(JsonNode spec, BuiltProgram program)
         string root = pod.Root, kubeconfig = Path.Combine(root, "kubeconfig");
         Directory.CreateDirectory(root);
         await credentials.WritePodKubeconfigAsync(kubeconfig, await CreateWithTokenAsync(node, pod.Name));
-        await WriteSecretsAsync(node.Api, root);
 
         Dictionary<string, string> variables = Items(Container["env"]).ToDictionary(
             variable => (string)variable["name"]!,
@@ -49,6 +49,24 @@ internal sealed class PodTemplate(JsonNode spec, BuiltProgram program)
             .Select(setting => setting.Replace("=/", $"={root}/"));
     }
 
+    /// <summary>Like a kubelet, it waits until each Secret has the listed items.</summary>
+    public async Task MountSecretsAsync(ApiServer api, string root)
+    {
+        foreach (JsonNode volume in Items(spec["volumes"]).Where(volume => volume["secret"] is not null))
+        {
+            JsonNode mount = Items(Container["volumeMounts"]).Single(mount => (string?)mount["name"] == (string?)volume["name"]);
+            string folder = Directory.CreateDirectory(root + (string)mount["mountPath"]!).FullName;
+            string path = $"/api/v1/namespaces/{Chart.Namespace}/secrets/{volume["secret"]!["secretName"]}";
+            foreach (string key in Items(volume["secret"]!["items"]).Select(item => (string)item["key"]!))
+            {
+                string? content = null;
+                await Eventually.TrueAsync(
+                    async () => (content = (string?)(await api.GetAsync(path))["data"]![key]) is not null, $"{path} has {key}");
+                await File.WriteAllBytesAsync(Path.Combine(folder, key), Convert.FromBase64String(content!));
+            }
+        }
+    }
+
     /// <summary>The token is bound to the pod, because the admission policies and the signer need its node.</summary>
     private async Task<string> CreateWithTokenAsync(Node node, string pod)
     {
@@ -61,20 +79,6 @@ internal sealed class PodTemplate(JsonNode spec, BuiltProgram program)
             {"spec": {"expirationSeconds": 86400, "boundObjectRef": {"apiVersion": "v1", "kind": "Pod", "name": "{{pod}}"} } }
             """);
         return (string)issued["status"]!["token"]!;
-    }
-
-    private async Task WriteSecretsAsync(ApiServer api, string root)
-    {
-        foreach (JsonNode volume in Items(spec["volumes"]).Where(volume => volume["secret"] is not null))
-        {
-            JsonNode mount = Items(Container["volumeMounts"]).Single(mount => (string?)mount["name"] == (string?)volume["name"]);
-            string folder = Directory.CreateDirectory(root + (string)mount["mountPath"]!).FullName;
-            JsonNode secret = await api.GetAsync($"/api/v1/namespaces/{Chart.Namespace}/secrets/{volume["secret"]!["secretName"]}");
-            foreach ((string name, JsonNode? content) in secret["data"]!.AsObject())
-            {
-                await File.WriteAllBytesAsync(Path.Combine(folder, name), Convert.FromBase64String((string)content!));
-            }
-        }
     }
 
     private static IEnumerable<JsonNode> Items(JsonNode? array) => array!.AsArray().OfType<JsonNode>();

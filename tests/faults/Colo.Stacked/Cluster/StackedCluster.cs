@@ -86,6 +86,10 @@ internal sealed class StackedCluster(IReadOnlyList<Node> nodes, IPAddress host, 
     {
         await OperatorLease.ReserveAsync(Api, leader);
         operators = [leader, standby];
+
+        // An operator publishes the CA that the agents mount.
+        leader.Kubelet.Operator.Start();
+        await Task.WhenAll(nodes.Select(node => node.Kubelet.Agent.MountSecretsAsync()));
         await EnsurePodsAsync();
     }
 

@@ -31,7 +31,10 @@ public sealed class AcceptedTests(InstalledChart cluster)
     [Fact]
     public async Task Config_for_kubectl_is_accepted()
     {
-        await DryRunAsync((await Kustomize.BuildAsync("base")).EnsureSuccess());
+        // In the chart's namespace, these workloads would be merged with those of Helm, which mount other certificates.
+        await DryRunAsync(
+            (await Kustomize.BuildAsync("base")).EnsureSuccess().Replace(ColoChart.Namespace, "default", StringComparison.Ordinal));
+        await DryRunAsync((await Kustomize.BuildAsync("lost-nodes")).EnsureSuccess());
         await DryRunAsync((await Kustomize.BuildAsync("admission")).EnsureSuccess());
         await DryRunAsync((await Kustomize.BuildAsync("certmanager")).EnsureSuccess());
         await DryRunAsync((await Kustomize.BuildAsync("monitoring")).EnsureSuccess());

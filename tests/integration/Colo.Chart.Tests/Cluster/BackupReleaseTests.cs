@@ -9,28 +9,21 @@ namespace Colo.Chart.Tests.Cluster;
 public sealed class BackupReleaseTests
 {
     [Fact]
-    public async Task A_target_that_an_upgrade_adds_gets_a_certificate_from_Helm_and_then_from_the_operator()
+    public async Task A_target_that_an_upgrade_adds_gets_a_certificate_from_the_operator()
     {
         await using InstalledChart cluster = new();
         await cluster.InitializeAsync();
-        string authority = (await SecretAsync(cluster, "operator"))!.AuthorityPem;
 
         (await cluster.InstallAsync("upgrade", "--reuse-values", "--set", BackupTargetTests.Offsite)).EnsureSuccess();
-
-        TlsSecret fromHelm = (await SecretAsync(cluster, "backup"))!;
-        fromHelm.ShouldBeUsableAs("colo-backup");
-        fromHelm.AuthorityPem.ShouldBe(authority);
-
-        (await cluster.InstallAsync("upgrade", "--reuse-values", "--set", "tls.mode=managed")).EnsureSuccess();
         using TempDirectory root = new();
         await using ShippedProgram running =
-            await ShippedProgram.StartOperatorAsync(cluster, root.Path, "managed", "operator-0", "--set", BackupTargetTests.Offsite);
+            await ShippedProgram.StartOperatorAsync(cluster, root.Path, more: ["--set", BackupTargetTests.Offsite]);
 
         TlsSecret? managed = null;
         await Eventually.TrueAsync(async () => (managed = await SecretAsync(cluster, "managed-backup")) is not null, "it is issued");
         managed!.ShouldBeUsableAs("colo-backup");
         managed.DnsNames.ShouldBe(["colo-backup"]);
-        managed.AuthorityPem.ShouldBe(authority);
+        managed.AuthorityPem.ShouldBe(await cluster.SecretAsync("colo-operator-managed-ca", "tls.crt"));
 
         // No pod runs here, so the Service has no endpoint.
         string request = BackupCatalog.Request("offsite", after: null).ToJsonString();

@@ -1,3 +1,4 @@
+using System.Text;
 using Colo.Chart.Tests.Render;
 using Colo.Testing;
 using Colo.Testing.Kube;
@@ -13,7 +14,8 @@ public sealed class InstalledChart : IAsyncLifetime
 
     public Kubectl Admin => Server.Admin;
 
-    internal string TlsMode { get; init; } = "selfSigned";
+    /// <summary>The folder of the chart that is installed first.</summary>
+    internal string FirstChart { get; init; } = ColoChart.Folder;
 
     public async ValueTask InitializeAsync()
     {
@@ -24,7 +26,7 @@ public sealed class InstalledChart : IAsyncLifetime
 
         server = await KubeApiServer.StartAsync();
         await Admin.ApplyAsync(StandInCrds.Yaml);
-        (await InstallAsync("install", "--create-namespace", "--set", $"tls.mode={TlsMode}")).EnsureSuccess();
+        (await HelmAsync("install", ColoChart.Release, FirstChart, "--create-namespace")).EnsureSuccess();
     }
 
     /// <param name="verb">install or upgrade.</param>
@@ -34,6 +36,13 @@ public sealed class InstalledChart : IAsyncLifetime
     /// <summary>helm as admin in the chart's namespace.</summary>
     public Task<ToolResult> HelmAsync(params IReadOnlyList<string> arguments) =>
         ColoChart.HelmAsync([.. arguments, "--namespace", ColoChart.Namespace, "--kubeconfig", Server.AdminKubeconfig]);
+
+    /// <summary>An entry of a Secret in the chart's namespace. Empty if either is missing.</summary>
+    public async Task<string> SecretAsync(string name, string key)
+    {
+        KubeAnswer secret = await Server.SendAsync(HttpMethod.Get, $"/api/v1/namespaces/{ColoChart.Namespace}/secrets/{name}");
+        return Encoding.ASCII.GetString(Convert.FromBase64String((string?)secret.Body["data"]?[key] ?? ""));
+    }
 
     public async ValueTask DisposeAsync()
     {

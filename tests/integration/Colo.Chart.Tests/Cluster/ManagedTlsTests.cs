@@ -6,22 +6,21 @@ using Colo.Testing;
 
 namespace Colo.Chart.Tests.Cluster;
 
-/// <summary>The real programs run with the arguments and roles of tls.mode managed.</summary>
+/// <summary>The real programs run with the arguments and roles of the default tls.mode.</summary>
 [Trait("Run", "rare")]
 public sealed class ManagedTlsTests
 {
-    private const string Mode = "managed";
     private const string AuthoritySecret = "colo-operator-managed-ca";
     private const string TrustSecret = "colo-operator-trust";
 
     [Fact]
     public async Task Two_operators_share_one_authority_and_agents_keep_working_after_its_renewal()
     {
-        await using InstalledChart cluster = new() { TlsMode = Mode };
+        await using InstalledChart cluster = new();
         await cluster.InitializeAsync();
         using TempDirectory a = new(), b = new(), c = new(), d = new();
-        Task<ShippedProgram> starting = ShippedProgram.StartOperatorAsync(cluster, c.Path, Mode, "operator-1");
-        await using ShippedProgram first = await ShippedProgram.StartOperatorAsync(cluster, d.Path, Mode), second = await starting;
+        Task<ShippedProgram> starting = ShippedProgram.StartOperatorAsync(cluster, c.Path, name: "operator-1");
+        await using ShippedProgram first = await ShippedProgram.StartOperatorAsync(cluster, d.Path), second = await starting;
         string authority = await PublishedAsync(cluster, other: "");
         await UseAsync(authority, c, d);
         await using ShippedProgram agentA = await StartAgentAsync(cluster, "node-a", a);
@@ -40,46 +39,64 @@ public sealed class ManagedTlsTests
         waited.ExitCode.ShouldBe(0, first.Log + second.Log + agentA.Log + agentB.Log);
         FilesOf(a, renewed).ShouldBeUsableAs("node-a.colo-agent");
 
-        await cluster.Admin.ApplyAsync((await ColoChart.TryTemplateAsync(
-            ColoChart.Newest, "--set", "tls.mode=managed", "--show-only", "templates/tls-managed.yaml")).EnsureSuccess());
-        (await cluster.InstallAsync("upgrade", "--set", "tls.mode=selfSigned")).EnsureSuccess();
-        (await TextAsync(cluster, "colo-operator-ca", "tls.crt")).ShouldBe(renewed);
+        await cluster.Admin.ApplyAsync(
+            (await ColoChart.TryTemplateAsync(ColoChart.Newest, "--show-only", "templates/tls-managed.yaml")).EnsureSuccess());
+        (await cluster.InstallAsync("upgrade")).EnsureSuccess();
+        (await cluster.SecretAsync(AuthoritySecret, "tls.crt")).ShouldBe(renewed);
     }
 
     [Fact]
-    public async Task The_authority_of_selfSigned_is_adopted_and_survives_an_emptied_Secret_and_the_next_upgrade()
+    public async Task The_authority_survives_an_emptied_Secret_and_an_upgrade_that_replaces_all_objects()
     {
         await using InstalledChart cluster = new();
         await cluster.InitializeAsync();
-        string authority = await TextAsync(cluster, "colo-operator-ca", "tls.crt");
-        (await cluster.InstallAsync("upgrade", "--set", "tls.mode=managed")).EnsureSuccess();
-        using TempDirectory root = new();
-        await using (await ShippedProgram.StartOperatorAsync(cluster, root.Path, Mode))
+        using TempDirectory first = new(), second = new();
+        string authority;
+        await using (await ShippedProgram.StartOperatorAsync(cluster, first.Path))
         {
-            (await PublishedAsync(cluster, other: "")).ShouldBe(authority);
-            await UseAsync(authority, root);
+            authority = await PublishedAsync(cluster, other: "");
 
             await cluster.Admin.OutputAsync("patch", "secret", AuthoritySecret, "-n", ColoChart.Namespace, "-p", """{"data": null}""");
-            await Eventually.TrueAsync(async () => await TextAsync(cluster, AuthoritySecret, "tls.crt") != "", "the Secret is refilled");
+            await Eventually.TrueAsync(async () => await cluster.SecretAsync(AuthoritySecret, "tls.crt") != "", "the Secret is refilled");
         }
 
         (await cluster.InstallAsync("upgrade", "--reuse-values")).EnsureSuccess();
-        (await TextAsync(cluster, AuthoritySecret, "tls.crt")).ShouldBe(authority);
-        (await TextAsync(cluster, TrustSecret, "ca.crt")).ShouldBe(authority);
+        (await cluster.SecretAsync(AuthoritySecret, "tls.crt")).ShouldBe(authority);
+        (await cluster.InstallAsync("upgrade", "--force-replace", "--server-side=false")).EnsureSuccess();
+        (await cluster.SecretAsync(TrustSecret, "ca.crt")).ShouldBe(authority);
+        await using ShippedProgram restarted = await ShippedProgram.StartOperatorAsync(cluster, second.Path);
+        await UseAsync(authority, second);
+    }
+
+    [Fact]
+    public async Task With_the_users_certificates_on_the_nodes_the_operator_still_issues_its_own()
+    {
+        await using InstalledChart cluster = new();
+        await cluster.InitializeAsync();
+        string[] values = ["--set", "tls.agentHostPath=/etc/pki/colo"];
+        (await cluster.InstallAsync("upgrade", values)).EnsureSuccess();
+        using TempDirectory root = new();
+
+        await using ShippedProgram running = await ShippedProgram.StartOperatorAsync(cluster, root.Path, more: values);
+
+        await UseAsync(await PublishedAsync(cluster, other: ""), root);
+        (await cluster.Admin.RunAsync(
+            "auth", "can-i", "create", "csr", $"--as=system:serviceaccount:{ColoChart.Namespace}:colo-operator-agent"))
+            .Output.Trim().ShouldBe("no");
     }
 
     private static async Task<ShippedProgram> StartAgentAsync(InstalledChart cluster, string node, TempDirectory root)
     {
         await cluster.Admin.ApplyAsync(
             $"apiVersion: v1\nkind: Node\nmetadata: {{name: {node}, labels: {{kubernetes.io/hostname: {node}}}}}");
-        return await ShippedProgram.StartAgentAsync(cluster, node, root.Path, Mode);
+        return await ShippedProgram.StartAgentAsync(cluster, node, root.Path);
     }
 
     /// <summary>Gives the CA dates at which most of its life is over.</summary>
     private static async Task AgeAsync(InstalledChart cluster)
     {
-        string certificate = await TextAsync(cluster, AuthoritySecret, "tls.crt");
-        string key = await TextAsync(cluster, AuthoritySecret, "tls.key");
+        string certificate = await cluster.SecretAsync(AuthoritySecret, "tls.crt");
+        string key = await cluster.SecretAsync(AuthoritySecret, "tls.key");
         using X509Certificate2 present = X509Certificate2.CreateFromPem(certificate, key);
         CertificateRequest request = new(present.SubjectName, present.GetECDsaPrivateKey()!, HashAlgorithmName.SHA256);
         present.Extensions.ToList().ForEach(request.CertificateExtensions.Add);
@@ -92,7 +109,7 @@ public sealed class ManagedTlsTests
     private static async Task<string> PublishedAsync(InstalledChart cluster, string other)
     {
         string found = "";
-        await Eventually.TrueAsync(async () => (found = await TextAsync(cluster, TrustSecret, "ca.crt")) != other, "a CA is published");
+        await Eventually.TrueAsync(async () => (found = await cluster.SecretAsync(TrustSecret, "ca.crt")) != other, "a CA is published");
         return found;
     }
 
@@ -121,8 +138,4 @@ public sealed class ManagedTlsTests
 
     private static TlsSecret FilesOf(TempDirectory root, string authority) =>
         new(File.ReadAllText(root.File("tls/tls.crt")), File.ReadAllText(root.File("tls/tls.key")), authority);
-
-    private static async Task<string> TextAsync(InstalledChart cluster, string secret, string key) => Encoding.ASCII.GetString(
-        Convert.FromBase64String(
-            (string?)(await cluster.Admin.JsonAsync("get", "secret", secret, "-n", ColoChart.Namespace))["data"]?[key] ?? ""));
 }

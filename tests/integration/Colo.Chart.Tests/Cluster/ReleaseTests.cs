@@ -1,4 +1,3 @@
-using System.Text.Json.Nodes;
 using Colo.Chart.Tests.Render;
 using Colo.Testing;
 
@@ -8,23 +7,11 @@ namespace Colo.Chart.Tests.Cluster;
 public sealed class ReleaseTests
 {
     [Fact]
-    public async Task An_upgrade_keeps_the_authority_renews_old_certificates_and_uninstalling_keeps_the_volumes()
+    public async Task An_upgrade_that_would_stop_workloads_is_refused_and_uninstalling_keeps_the_volumes()
     {
         InstalledChart cluster = new();
         await using InstalledChart owned = cluster;
         await cluster.InitializeAsync();
-        string authority = await DataAsync(cluster, "colo-operator-ca");
-        string issued = await DataAsync(cluster, "colo-operator-operator-tls");
-        await ShouldBeUsableAsync(cluster);
-
-        (await cluster.InstallAsync("upgrade", "--set", "operator.replicas=3")).EnsureSuccess();
-        (await DataAsync(cluster, "colo-operator-ca")).ShouldBe(authority);
-        (await DataAsync(cluster, "colo-operator-operator-tls")).ShouldBe(issued);
-
-        (await cluster.InstallAsync("upgrade", "--set", "tls.selfSigned.renewAfterDays=0")).EnsureSuccess();
-        (await DataAsync(cluster, "colo-operator-ca")).ShouldBe(authority);
-        (await DataAsync(cluster, "colo-operator-operator-tls")).ShouldNotBe(issued);
-        await ShouldBeUsableAsync(cluster);
 
         ToolResult moved = await cluster.InstallAsync("upgrade", "--set", "agent.runDirectory=/run/elsewhere");
         moved.Error.ShouldContain("a change of agent.runDirectory ends the I/O of all pods");
@@ -60,16 +47,5 @@ public sealed class ReleaseTests
         notes.ShouldContain("WARNING: agent.guestTcp is enabled");
         notes.ShouldContain("WARNING: admissionPolicy.enabled is false");
         notes.ShouldContain("with one replica of the operator");
-    }
-
-    private static async Task<string> DataAsync(InstalledChart cluster, string secret) =>
-        (await SecretAsync(cluster, secret))["data"]!.ToJsonString();
-
-    private static Task<JsonNode> SecretAsync(InstalledChart cluster, string secret) =>
-        cluster.Admin.JsonAsync("get", "secret", secret, "-n", ColoChart.Namespace);
-
-    private static async Task ShouldBeUsableAsync(InstalledChart cluster)
-    {
-        TlsSecret.Of(await SecretAsync(cluster, "colo-operator-operator-tls")).ShouldBeUsableAs("colo-operator");
     }
 }

@@ -1,7 +1,6 @@
 using System.Text.Json.Nodes;
 using Colo.Chart.Tests.Render;
 using Colo.Testing;
-using Colo.Testing.Kube;
 using Colo.Testing.Local;
 
 namespace Colo.Chart.Tests.Cluster;
@@ -27,30 +26,28 @@ internal sealed class ShippedProgram : IAsyncDisposable
     public bool HasExited => process.Process.HasExited;
 
     /// <summary>Starts an agent on free ports. <paramref name="root"/> must be short, because it holds unix sockets.</summary>
-    public static async Task<ShippedProgram> StartAgentAsync(
-        InstalledChart cluster, string node, string root, string tlsMode = "selfSigned")
+    /// <param name="chart">The folder of another chart than this repository's.</param>
+    public static async Task<ShippedProgram> StartAgentAsync(InstalledChart cluster, string node, string root, string? chart = null)
     {
         int metrics = LoopbackPort.FindFree();
-        Manifest daemonSet = (await ColoChart.TemplateAsync(
-            ColoChart.Newest, "--set", $"tls.mode={tlsMode}",
+        Manifest daemonSet = await RenderAsync(
+            chart, "agent-daemonset.yaml",
             "--set", "agent.listenAddress=127.0.0.1", "--set", $"agent.ports.metrics={metrics}",
             "--set", $"agent.ports.grpc={LoopbackPort.FindFree()}",
             "--set", $"agent.ports.replication={LoopbackPort.FindFree()}", "--set", $"agent.runDirectory={root}",
             "--set", $"csi.kubeletDirectory={root}/kubelet",
-            "--set", $"agent.pools[0].name=default,agent.pools[0].path={root}/pool", "--set", $"agent.memoryBuffer.path={root}/memory"))
-            .Single(m => m.IsAgent);
+            "--set", $"agent.pools[0].name=default,agent.pools[0].path={root}/pool", "--set", $"agent.memoryBuffer.path={root}/memory");
         return await StartAsync(cluster, "agent", daemonSet, node, root, $"127.0.0.1:{metrics}");
     }
 
     public static async Task<ShippedProgram> StartOperatorAsync(
-        InstalledChart cluster, string root, string tlsMode = "selfSigned", string name = "operator-0", params IReadOnlyList<string> more)
+        InstalledChart cluster, string root, string? chart = null, string name = "operator-0", params IReadOnlyList<string> more)
     {
         int metrics = LoopbackPort.FindFree();
 
         // On a busy machine the leader may miss a renewal, and no kubelet would restart it here.
-        Manifest deployment = (await ColoChart.TemplateAsync(
-            ColoChart.Newest, ["--set", $"operator.port={metrics},operator.leaderLease=60s,tls.mode={tlsMode}", .. more]))
-            .Single(m => m.Id == "Deployment/colo-operator");
+        Manifest deployment =
+            await RenderAsync(chart, "operator-deployment.yaml", ["--set", $"operator.port={metrics},operator.leaderLease=60s", .. more]);
         return await StartAsync(cluster, "operator", deployment, name, root, $"127.0.0.1:{metrics}");
     }
 
@@ -59,23 +56,33 @@ internal sealed class ShippedProgram : IAsyncDisposable
 
     public ValueTask DisposeAsync() => process.DisposeAsync();
 
+    private static async Task<Manifest> RenderAsync(string? chart, string template, params IReadOnlyList<string> values) =>
+        Manifest.Parse((await ColoChart.HelmAsync(
+        [
+            "template", ColoChart.Release, chart ?? ColoChart.Folder, "--namespace", ColoChart.Namespace,
+            "--kube-version", ColoChart.Newest, $"--show-only=templates/{template}", .. values,
+        ])).EnsureSuccess()).Single();
+
     private static async Task<ShippedProgram> StartAsync(
         InstalledChart cluster, string role, Manifest workload, string name, string root, string metrics)
     {
         JsonNode pod = workload.Spec["template"]!["spec"]!;
         foreach (string volume in new[] { "tls", "authority" })
         {
-            await MountAsync(cluster.Admin, pod, volume, Directory.CreateDirectory(Path.Combine(root, volume)).FullName);
+            await MountAsync(cluster, pod, volume, Directory.CreateDirectory(Path.Combine(root, volume)).FullName);
         }
 
         string account = (string)pod["serviceAccountName"]!;
+        JsonArray secrets = [.. pod["volumes"]!.AsArray().Where(v => v!["secret"] is not null).Select(v => v!.DeepClone())];
+        await cluster.Server.SendAsync(
+            HttpMethod.Delete, $"/api/v1/namespaces/{ColoChart.Namespace}/pods/{role}-{name}?gracePeriodSeconds=0");
         await cluster.Admin.ApplyAsync(
             $$"""
             apiVersion: v1
             kind: Pod
             metadata: {name: {{role}}-{{name}}, namespace: {{ColoChart.Namespace}}}
             spec: {nodeName: {{name}}, serviceAccountName: {{account}}, automountServiceAccountToken: false,
-              containers: [{name: {{role}}, image: none}]}
+              containers: [{name: {{role}}, image: none}], volumes: {{secrets.ToJsonString()}} }
             """);
         string kubeconfig = await cluster.Server.KubeconfigForServiceAccountAsync(ColoChart.Namespace, account, $"{role}-{name}");
         string[] arguments =
@@ -97,13 +104,19 @@ internal sealed class ShippedProgram : IAsyncDisposable
         return new(RunningTool.Start(program, [.. arguments, "--kubeconfig", kubeconfig], variables), metrics);
     }
 
-    /// <summary>Mounts the Secret of that volume, if the pod has one.</summary>
-    private static async Task MountAsync(Kubectl admin, JsonNode pod, string volume, string directory)
+    /// <summary>Mounts the Secret of that volume, if the pod has one. Like a kubelet, it waits for the listed items.</summary>
+    private static async Task MountAsync(InstalledChart cluster, JsonNode pod, string volume, string directory)
     {
         JsonNode? source = pod["volumes"]!.AsArray().FirstOrDefault(v => (string)v!["name"]! == volume);
         if (source?["secret"] is { } secret)
         {
-            JsonNode data = (await admin.JsonAsync("get", "secret", (string)secret["secretName"]!, "-n", ColoChart.Namespace))["data"]!;
+            string name = (string)secret["secretName"]!;
+            foreach (string key in (secret["items"]?.AsArray() ?? []).Select(item => (string)item!["key"]!))
+            {
+                await Eventually.TrueAsync(async () => await cluster.SecretAsync(name, key) != "", $"{name} has {key}");
+            }
+
+            JsonNode data = (await cluster.Admin.JsonAsync("get", "secret", name, "-n", ColoChart.Namespace))["data"]!;
             foreach ((string key, JsonNode? value) in data.AsObject())
             {
                 await File.WriteAllBytesAsync(Path.Combine(directory, key), Convert.FromBase64String((string)value!));

@@ -26,9 +26,9 @@ public sealed class ShippedProgramsTests(InstalledChart cluster)
                 """);
         }
 
+        await using ShippedProgram leader = await ShippedProgram.StartOperatorAsync(cluster, c.Path);
         await using ShippedProgram agentA = await ShippedProgram.StartAgentAsync(cluster, "node-a", a.Path);
         await using ShippedProgram agentB = await ShippedProgram.StartAgentAsync(cluster, "node-b", b.Path);
-        await using ShippedProgram leader = await ShippedProgram.StartOperatorAsync(cluster, c.Path);
         ShippedProgram[] all = [agentA, agentB, leader];
         foreach (ShippedProgram program in all)
         {

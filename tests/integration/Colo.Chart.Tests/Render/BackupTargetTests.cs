@@ -1,7 +1,7 @@
 using System.Text.Json.Nodes;
-using Colo.Chart.Tests.Cluster;
 using Colo.Testing;
 using Colo.Testing.Local;
+using Colo.Testing.Tls;
 
 namespace Colo.Chart.Tests.Render;
 
@@ -22,10 +22,8 @@ public sealed class BackupTargetTests
             .ShouldBe("""{"allowPrivilegeEscalation":false,"readOnlyRootFilesystem":true,"capabilities":{"drop":["ALL"]}}""");
         all.ShouldContain(m => m.Id == $"Service/{backup.Name}");
         all.Single(m => m.Id == "Deployment/colo-operator").Arguments.ShouldContain($"--backup-target=offsite=service/{backup.Name}");
-        TlsSecret certificate = TlsSecret.Of(all, "backup");
-        certificate.ShouldBeUsableAs("colo-backup");
-        certificate.DnsNames.ShouldBe(["colo-backup"]);
-        certificate.AuthorityPem.ShouldBe(TlsSecret.Of(all, "operator").AuthorityPem);
+        all.Single(m => m.Id == "Deployment/colo-operator").Arguments.ShouldContain("--backup-tls-secret=colo-operator-managed-backup-tls");
+        backup.Spec.ToJsonString().ShouldContain("\"secretName\":\"colo-operator-managed-backup-tls\"");
     }
 
     [Fact]
@@ -36,12 +34,12 @@ public sealed class BackupTargetTests
             + $"{Key}.prefix=a/b,{Key}.region=eu,{Key}.sessionToken=true,{Key}.proxy=http://user@127.0.0.1:{LoopbackPort.FindFree()},"
             + $"{Key}.stsEndpoint=https://127.0.0.1:{LoopbackPort.FindFree()}";
         IReadOnlyList<Manifest> all = await ColoChart.TemplateAsync(ColoChart.Newest, "--set", $"{Offsite},{values}");
-        TlsSecret tls = TlsSecret.Of(all, "backup");
         using TempDirectory root = new();
+        using TestAuthority authority = new("ca");
+        await authority.MountAsync(root.File("tls"), "colo-backup");
         foreach ((string path, string text) in new[]
         {
-            ("tls/tls.crt", tls.CertificatePem), ("tls/tls.key", tls.KeyPem), ("tls/ca.crt", tls.AuthorityPem),
-            ("s3-ca/ca.crt", tls.AuthorityPem), ("target/password", "p"), ("target/accessKeyId", "a"), ("target/secretAccessKey", "s"),
+            ("s3-ca/ca.crt", authority.Pem), ("target/password", "p"), ("target/accessKeyId", "a"), ("target/secretAccessKey", "s"),
         })
         {
             Directory.CreateDirectory(Path.GetDirectoryName(root.File(path))!);

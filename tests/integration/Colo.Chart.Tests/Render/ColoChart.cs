@@ -14,7 +14,7 @@ internal static class ColoChart
     /// <summary>Helm's default Kubernetes version.</summary>
     public const string Newest = "1.35";
 
-    /// <summary>Many tests render the same values, and each run of helm generates RSA keys.</summary>
+    /// <summary>Many tests render the same values.</summary>
     private static readonly ConcurrentDictionary<string, Lazy<Task<ToolResult>>> Renderings = new(StringComparer.Ordinal);
 
     public static string Folder { get; } = Path.Combine(Built.Repository, "charts", "colo-operator");

@@ -35,12 +35,12 @@ public sealed class DistributionTests
     }
 
     [Fact]
-    public async Task With_managed_certificates_every_render_is_the_same()
+    public async Task By_default_every_render_is_the_same()
     {
         // The same arguments would get the cached result.
         (await RenderAsync("--set")).ShouldBe(await RenderAsync("--set-string"));
 
         static async Task<string> RenderAsync(string flag) =>
-            (await ColoChart.TryTemplateAsync(ColoChart.Newest, flag, "tls.mode=managed")).EnsureSuccess();
+            (await ColoChart.TryTemplateAsync(ColoChart.Newest, flag, "image.tag=same")).EnsureSuccess();
     }
 }

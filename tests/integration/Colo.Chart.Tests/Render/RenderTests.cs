@@ -188,7 +188,8 @@ public sealed class RenderTests
 
     [Theory]
     [InlineData("none", 0, 0)]
-    [InlineData("selfSigned", 3, 0)]
+    [InlineData("managed", 2, 0)]
+    [InlineData("selfSigned", 2, 0)]
     [InlineData("certManager", 0, 3)]
     public async Task The_TLS_mode_selects_the_source_of_certificates(string mode, int secrets, int certificates)
     {
@@ -263,7 +264,7 @@ public sealed class RenderTests
         deployment.Arguments.ShouldContain("--signing-key-file=/etc/colo/authority/tls.key");
         deployment.Arguments.ShouldContain("--tls-node-names-required=true");
         manifests.Where(m => m.Kind == "Secret").Select(m => m.Id).Order(StringComparer.Ordinal)
-            .ShouldBe(["Secret/colo-operator-authority", "Secret/colo-operator-ca", "Secret/colo-operator-operator-tls"]);
+            .ShouldBe(["Secret/colo-operator-managed-ca", "Secret/colo-operator-trust"]);
     }
 
     /// <summary>A user who can replace the CA controls every agent. Users who may edit Secrets already have its key.</summary>
@@ -272,10 +273,8 @@ public sealed class RenderTests
     {
         IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync(ColoChart.Newest);
         manifests.ShouldNotContain(m => m.Kind == "ConfigMap");
-        manifests.Single(m => m.Id == "Secret/colo-operator-authority").Content["data"]!.AsObject().Select(d => d.Key).ShouldBe(["ca.crt"]);
         JsonArray volumes = manifests.Single(m => m.IsAgent).Spec["template"]!["spec"]!["volumes"]!.AsArray();
-        volumes.Where(v => v!["secret"] is not null).Select(v => (string)v!["secret"]!["secretName"]!)
-            .ShouldBe(["colo-operator-authority"]);
+        volumes.Where(v => v!["secret"] is not null).Select(v => (string)v!["secret"]!["secretName"]!).ShouldBe(["colo-operator-trust"]);
     }
 
     [Fact]

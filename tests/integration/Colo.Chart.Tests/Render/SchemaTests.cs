@@ -26,7 +26,6 @@ public sealed class SchemaTests
     [InlineData("agent.updateStrategy.maxUnavailable", "2")]
     [InlineData("agent.terminationGracePeriodSeconds", "5")]
     [InlineData("tls.mode", "off")]
-    [InlineData("tls.selfSigned.caDays", "0")]
     [InlineData("monitoring.podMonitor.enabled", "maybe")]
     [InlineData("monitoring.podMonitor.interval", "often")]
     [InlineData("crds.install", "1")]
@@ -67,8 +66,12 @@ public sealed class SchemaTests
         List<string> differences = [];
         Compare((JsonObject)Manifest.ToJson(values.Documents[0].RootNode)!, schema, schema, "", differences);
 
-        // The last two are deprecated.
-        differences.ShouldBe(["/global: no default", "/agent/memoryBuffer/type: no default", "/agent/memoryBuffer/sizeLimit: no default"]);
+        // All but the first are deprecated.
+        differences.ShouldBe(
+        [
+            "/global: no default", "/agent/memoryBuffer/type: no default", "/agent/memoryBuffer/sizeLimit: no default",
+            "/tls/selfSigned: no default",
+        ]);
     }
 
     private static void Compare(JsonObject values, JsonObject schema, JsonObject root, string path, List<string> differences)
