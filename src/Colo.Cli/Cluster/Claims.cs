@@ -2,6 +2,7 @@ using System.Text.Json;
 using Colo.Cli.Nodes;
 using Colo.Cli.Status;
 using Colo.Kubernetes;
+using k8s.Models;
 
 namespace Colo.Cli.Cluster;
 
@@ -16,6 +17,7 @@ internal sealed class Claims
     public const string Driver = "csi.colo.dev";
 
     private const string Provisioner = "volume.kubernetes.io/storage-provisioner";
+    private const string Unfinished = "status.phase!=Succeeded,status.phase!=Failed";
 
     private static readonly ResourceType<Persistent> PersistentVolumes = new("", "v1", "persistentvolumes", JsonSerializerOptions.Web);
     private static readonly ResourceType<Claim> VolumeClaims = new("", "v1", "persistentvolumeclaims", JsonSerializerOptions.Web);
@@ -74,7 +76,7 @@ internal sealed class Claims
         IEnumerable<ClusterVolume> claimed = volumes.Where(v => Of(v) is not null);
         foreach (IGrouping<string, ClusterVolume> group in claimed.GroupBy(NamespaceOf, StringComparer.Ordinal))
         {
-            ListOptions unfinished = new() { Namespace = group.Key, FieldSelector = "status.phase!=Succeeded,status.phase!=Failed" };
+            ListOptions unfinished = new() { Namespace = group.Key, FieldSelector = Unfinished };
             IReadOnlyList<Resource<Pod>>? pods = await cluster.TryListAsync(Pods, unfinished, token);
             foreach (ClusterVolume volume in group)
             {
@@ -82,6 +84,14 @@ internal sealed class Claims
                 byVolume[volume.Name] = claim with { Pods = pods?.Where(pod => Uses(pod, claim)).Select(pod => pod.Key.Name).ToList() };
             }
         }
+    }
+
+    /// <summary>The unfinished pods of a node that use one of these claims. Null if the user may not list pods.</summary>
+    public async Task<V1ObjectMeta[]?> UsersOnAsync(ClusterConnection cluster, string node, CancellationToken token)
+    {
+        ILookup<string, VolumeClaim> claims = byVolume.Values.ToLookup(claim => claim.Namespace, StringComparer.Ordinal);
+        return (await cluster.TryListAsync(Pods, new() { FieldSelector = $"spec.nodeName={node},{Unfinished}" }, token))
+            ?.Where(pod => claims[pod.Key.Namespace].Any(claim => Uses(pod, claim))).Select(pod => pod.Metadata).ToArray();
     }
 
     /// <summary>Kubernetes names the claim of an ephemeral volume after the pod and the volume.</summary>

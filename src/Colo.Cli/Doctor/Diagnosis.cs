@@ -42,6 +42,7 @@ internal sealed record Diagnosis(string? Namespace, CheckResult Result, IReadOnl
             .. Run("csi-driver", checks.CsiDriver),
             .. OnNodes("nodes", node => node.Ready()),
             .. Run("nodes", checks.EnoughNodes),
+            .. Run("pods", () => StrandedPodsCheck.Of(installation)),
             .. Run("control-plane", () => ControlPlaneCheck.Of(installation)),
             .. OnNodes("kernel", node => node.Kernel()),
             .. OnNodes(AgentChecks.Modules, node => node.OfAgent(AgentChecks.Modules)),

@@ -7,7 +7,7 @@ using k8s.Models;
 
 namespace Colo.Cli.Doctor;
 
-/// <summary>The objects of one installation. The number of requests does not grow with the number of nodes.</summary>
+/// <summary>The objects of one installation. The number of requests does not grow with the number of Ready nodes.</summary>
 internal sealed class Installation
 {
     public const string Storage = "storage.k8s.io";
@@ -38,6 +38,8 @@ internal sealed class Installation
     public required Reading<V1Namespace> NamespaceObject { get; init; }
 
     public required Reading<V1Node[]> Nodes { get; init; }
+
+    public required Reading<StrandedPod[]> StrandedPods { get; init; }
 
     /// <summary>The static pods of etcd, as kubeadm labels them.</summary>
     public static ListOptions StaticEtcdPods => new() { Namespace = "kube-system", LabelSelector = "component=etcd,tier=control-plane" };
@@ -79,6 +81,7 @@ internal sealed class Installation
             ? found.FirstOrDefault()
             : throw new CommandException(ExitCode.Usage, $"there are installations in {string.Join(", ", found)}. Choose one with -n");
         ResourceClient<V1Namespace> namespaces = new(cluster.Client, new("", "v1", "namespaces")) { RequestTimeout = cluster.Timeout };
+        Reading<V1Node[]> nodes = await All(ResourceTypes.Nodes, new());
         return new()
         {
             KubernetesVersion = (string?)JsonNode.Parse(version)?["gitVersion"] ?? "",
@@ -92,7 +95,8 @@ internal sealed class Installation
             Leases = await Inside(ResourceTypes.Leases),
             ColoNodes = await Inside(NodeClient.Type),
             NamespaceObject = await Reading.OfAsync(async () => (await namespaces.GetAsync(new("", Space()), token)).Value, token),
-            Nodes = await All(ResourceTypes.Nodes, new()),
+            Nodes = nodes,
+            StrandedPods = await Reading.OfAsync(() => StrandedPodsCheck.ReadAsync(cluster, nodes.Value, token), token),
             EtcdPods = await All(ResourceTypes.Pods, StaticEtcdPods),
             Drivers = await All<V1CSIDriver>(new(Storage, "v1", "csidrivers"), new()),
             CsiNodes = await All<V1CSINode>(new(Storage, "v1", "csinodes"), new()),

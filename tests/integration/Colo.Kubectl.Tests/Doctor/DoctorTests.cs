@@ -124,6 +124,46 @@ public sealed class DoctorTests(KubeApiServerFixture kube) : IClassFixture<KubeA
     }
 
     [Fact]
+    public async Task A_pod_that_stays_on_a_dead_node_is_named_with_a_command_that_frees_it()
+    {
+        await using ChartInstallation chart = await ChartInstallation.StartAsync(kube);
+        await chart.AddNodeAsync("dead", "agent");
+        string space = chart.Admin.Namespace;
+        await kube.Admin.ApplyAsync(
+            $$"""
+            apiVersion: v1
+            kind: PersistentVolume
+            metadata: {name: pvc-{{space}} }
+            spec: {capacity: {storage: 1Gi}, accessModes: [ReadWriteOnce], csi: {driver: csi.colo.dev, volumeHandle: pvc-{{space}} },
+              claimRef: {namespace: {{space}}, name: data} }
+            """);
+        await AddPodAsync("postgres-0", "data");
+        await AddPodAsync("unrelated-0", "foreign");
+        Has(await chart.DiagnoseAsync(), Ok, "pods", null, "none waits");
+
+        await chart.NodeStatusAsync("dead", "'conditions': [{'type': 'Ready', 'status': 'Unknown'}]");
+        Has(await chart.DiagnoseAsync(), Problem, "pods", "dead", "KeptOnLostNode");
+
+        await chart.Cluster.InstallAsync(["operator-deployment.yaml"], "--set=tls.mode=none,csi.freePodsOfLostNodes=false");
+        Finding stranded = (await chart.DiagnoseAsync()).Findings.Where(f => f.Check == "pods").ShouldHaveSingleItem();
+        stranded.Message.ShouldContain($"{space}/postgres-0");
+        stranded.Remedy.ShouldNotBeNull().ShouldContain("csi.freePodsOfLostNodes=true");
+
+        await kube.Admin.OutputAsync(stranded.Command!.Split(' ')[1..]);
+        Has(await chart.DiagnoseAsync(), Warning, "pods", null, "csi.freePodsOfLostNodes=true");
+
+        Task AddPodAsync(string name, string claim) => kube.Admin.ApplyAsync(
+            $$"""
+            apiVersion: v1
+            kind: Pod
+            metadata: {name: {{name}}, namespace: {{space}},
+              ownerReferences: [{apiVersion: apps/v1, kind: StatefulSet, name: db, uid: u, controller: true}]}
+            spec: {nodeName: {{chart.Cluster.Node("dead")}}, serviceAccountName: colo-agent, containers: [{name: db, image: none}],
+              volumes: [{name: data, persistentVolumeClaim: {claimName: {{claim}} } }]}
+            """);
+    }
+
+    [Fact]
     public async Task Operators_on_one_node_are_a_warning_until_one_runs_elsewhere()
     {
         await using ChartInstallation chart = await ChartInstallation.StartAsync(kube);
