@@ -72,7 +72,7 @@ internal sealed class StrandedPods(IKubernetes api, ClusterWatch cluster, Operat
                     ? null
                     : $"the volume of its claim {claim} has not failed over";
             }
-            else if (obstacle is null && !await IsUnattachedAsync(volume, token))
+            else if (obstacle is null && !await IsShareableAsync(volume, token))
             {
                 obstacle = $"its claim {claim} has a volume of another driver, which may be attached to the node";
             }
@@ -96,8 +96,13 @@ internal sealed class StrandedPods(IKubernetes api, ClusterWatch cluster, Operat
         }
     }
 
-    /// <summary>A driver without a CSIDriver object needs attaching.</summary>
-    private async Task<bool> IsUnattachedAsync(V1PersistentVolumeSpec? volume, CancellationToken token) =>
+    /// <summary>
+    /// A pod on an isolated node keeps running, and nothing fences a volume of another driver. So that volume must be a filesystem
+    /// for several nodes. A driver without a CSIDriver object needs attaching.
+    /// </summary>
+    private async Task<bool> IsShareableAsync(V1PersistentVolumeSpec? volume, CancellationToken token) =>
         volume?.Nfs is not null
-        || (volume?.Csi is { } csi && (await drivers.FindAsync(new("", csi.Driver), token))?.Value.Spec.AttachRequired == false);
+        || (volume is { Csi: { } csi, VolumeMode: not "Block", AccessModes: { } modes }
+            && modes.Any(mode => mode is "ReadWriteMany" or "ReadOnlyMany")
+            && (await drivers.FindAsync(new("", csi.Driver), token))?.Value.Spec.AttachRequired == false);
 }

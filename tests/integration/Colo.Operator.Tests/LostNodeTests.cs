@@ -52,7 +52,10 @@ public sealed class LostNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
             await Eventually.TrueAsync(async () => await CountAgentLeasesAsync() == 4, "all agents run");
             await Cluster.CreateClaimAsync("data", volume);
             await Cluster.CreateClaimAsync("foreign", $"foreign-{Cluster.Namespace}", driver: "disks.example.com");
+            await CreateUnattachedClaimsAsync();
             await Cluster.CreatePodAsync("db", dead, "data");
+            await Cluster.CreatePodAsync("with-lun", dead, "data", "lun");
+            await Cluster.CreatePodAsync("with-share", dead, "data", "share");
             await Cluster.CreatePodAsync("attached", dead, "data", "foreign");
             await Cluster.CreatePodAsync("unrelated", dead);
             await Cluster.CreatePodAsync("running", crashed, "data");
@@ -81,6 +84,8 @@ public sealed class LostNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
             await Cluster.EventAsync("db", "DeletedFromLostNode");
             await Cluster.EventAsync("unmounting", "DeletedFromLostNode");
             await Cluster.EventAsync("attached", "KeptOnLostNode");
+            await Cluster.EventAsync("with-lun", "KeptOnLostNode");
+            await Cluster.EventAsync("with-share", "DeletedFromLostNode");
             await Cluster.EventAsync("virt-launcher-foreign-root-a", "KeptOnLostNode");
             await Cluster.EventAsync("virt-launcher-foreign-plug-a", "KeptOnLostNode");
             await Cluster.EventAsync("virt-launcher-returned-a", "DeletedFromLostNode");
@@ -133,6 +138,19 @@ public sealed class LostNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     private string[] DeletedPodsOf(string vm) => [.. deleted.Where(pod => pod.Contains(vm, StringComparison.Ordinal))];
+
+    /// <summary>Their driver needs no attaching, so Kubernetes would mount either on a second node.</summary>
+    private async Task CreateUnattachedClaimsAsync()
+    {
+        string driver = $"{Cluster.Namespace}.example.com", share = $"share-{Cluster.Namespace}";
+        await Cluster.CreateAsync(
+            "/apis/storage.k8s.io/v1/csidrivers", $$"""{"metadata": {"name": "{{driver}}"}, "spec": {"attachRequired": false} }""");
+        await Cluster.CreateClaimAsync("lun", $"lun-{Cluster.Namespace}", driver);
+        await Cluster.CreateClaimAsync("share", share, driver);
+        await Cluster.Server.SendAsync(
+            HttpMethod.Patch, $"/api/v1/persistentvolumes/{share}", JsonNode.Parse("""{"spec": {"accessModes": ["ReadWriteMany"]}}"""),
+            MergePatch);
+    }
 
     private Task CreateKubeletLeaseAsync(string node, int seconds) =>
         Cluster.CreateAsync(Leases, $$"""{"metadata": {"name": "{{node}}"}, "spec": {"leaseDurationSeconds": {{seconds}} } }""");
