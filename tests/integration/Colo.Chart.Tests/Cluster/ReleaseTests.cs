@@ -1,5 +1,6 @@
 using Colo.Chart.Tests.Render;
 using Colo.Testing;
+using Colo.Testing.Local;
 
 namespace Colo.Chart.Tests.Cluster;
 
@@ -30,6 +31,23 @@ public sealed class ReleaseTests
 
         // The CRD that is left does not hinder a new release.
         (await cluster.InstallAsync("install")).EnsureSuccess();
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task An_upgrade_that_forgets_vm_enabled_is_refused_while_a_VM_exists()
+    {
+        await using InstalledChart cluster = new();
+        await cluster.InitializeAsync();
+        (await cluster.InstallAsync("upgrade", "--set", "vm.enabled=true,vm.accessApi=false")).EnsureSuccess();
+        string sample = Path.Combine(Built.Repository, "config", "samples", "vm-cloud-image.yaml");
+        await Eventually.TrueAsync(
+            async () => (await cluster.Admin.RunAsync("apply", "-n", "default", "-f", sample)).ExitCode == 0, "the policy admits VMs");
+
+        (await cluster.InstallAsync("upgrade", "--set", "operator.replicas=3")).Error.ShouldContain("needs vm.enabled");
+        (await cluster.InstallAsync("upgrade", "--set", "operator.replicas=3", "--reset-then-reuse-values")).EnsureSuccess();
+
+        await cluster.Admin.OutputAsync("delete", "pvm", "--all", "-n", "default");
+        (await cluster.InstallAsync("upgrade", "--set", "operator.replicas=3")).EnsureSuccess();
     }
 
     [Fact]
