@@ -89,9 +89,9 @@ agent:
     # It verifies the server name colo-agent (QEMU: tls-hostname).
     # none: NBD has no authentication, so any client that reaches the port can read and write the disks.
     tls: auto                     # auto | required | none
-  # Permissions of the guests' unix sockets. QEMU runs as group 107 in KubeVirt and in the libvirt of many distributions.
+  # Permissions of the unix sockets for your own NBD guests. Claims and ProtectedVirtualMachines need none of these.
   guestSocket:
-    group: 107                    # group ID; null: root
+    group: null                   # a group ID, whose members on a node can open the disks there. null: only root
     mode: "0660"                  # permission bits, in octal
     # false: a guest can open a disk on the nodes of its two replicas.
     # true: on any node. Every agent, and the sockets' group on every node, can then read and write each volume that no pod uses.

@@ -24,6 +24,10 @@ public sealed class ReleaseTests
             metadata: {name: precious, namespace: default}
             spec: {size: 1Gi}
             """);
+        (await cluster.InstallAsync("upgrade", "--set", "agent.guestSocket.group=107")).EnsureSuccess();
+        (await cluster.InstallAsync("upgrade", "--reset-values")).Error.ShouldContain("default/precious may need the group 107");
+        (await cluster.InstallAsync("upgrade", "--set", "agent.guestSocket.group=0")).EnsureSuccess();
+
         (await cluster.HelmAsync("uninstall", "colo-operator")).EnsureSuccess();
         (await cluster.Admin.OutputAsync("get", "replicatedvolumes", "-n", "default", "-o", "name")).Trim()
             .ShouldBe("replicatedvolume.colo.dev/precious");

@@ -241,15 +241,15 @@ public sealed class RenderTests
     }
 
     [Fact]
-    public async Task A_guests_socket_belongs_to_the_group_of_KubeVirts_QEMU_without_a_capability()
+    public async Task A_guests_socket_belongs_to_root_unless_a_group_is_chosen()
     {
-        Manifest daemonSet = (await ColoChart.TemplateAsync(ColoChart.Newest)).Single(m => m.IsAgent);
+        Manifest daemonSet = (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "agent.guestSocket.group=107"))
+            .Single(m => m.IsAgent);
         daemonSet.Arguments.ShouldContain("--guest-socket-group=107");
         daemonSet.Arguments.ShouldContain("--guest-socket-mode=0660");
         daemonSet.Spec["template"]!["spec"]!["securityContext"]!["supplementalGroups"]!.ToJsonString().ShouldBe("[107]");
 
-        Manifest rootOnly = (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "agent.guestSocket.group=null"))
-            .Single(m => m.IsAgent);
+        Manifest rootOnly = (await ColoChart.TemplateAsync(ColoChart.Newest)).Single(m => m.IsAgent);
         rootOnly.Arguments.ShouldNotContain(a => a.StartsWith("--guest-socket-group", StringComparison.Ordinal));
         rootOnly.Spec["template"]!["spec"]!["securityContext"]!["supplementalGroups"].ShouldBeNull();
     }
