@@ -35,6 +35,7 @@ mountOptions:
 {{- end }}
 {{- end }}
 {{- end }}
+{{- /* If a CRD appears later, the operator creates its class, and the next upgrade adopts that. */}}
 {{- with .Values.csi.snapshotClass }}
 {{- $apis := $.Capabilities.APIVersions }}
 {{- $kinds := dict }}

@@ -208,6 +208,37 @@ spec:
   policyName: {{ include "colo-operator.fullname" . }}-snapshot-contents
   validationActions: [Deny]
 ---
+# Without this policy, the operator's token could give another driver a default class.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-snapshot-classes
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [snapshot.storage.k8s.io, groupsnapshot.storage.k8s.io]
+        apiVersions: ["*"]
+        operations: [CREATE]
+        resources: [volumesnapshotclasses, volumegroupsnapshotclasses]
+  matchConditions:
+    - name: written-by-the-operator
+      expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:{{ include "colo-operator.operatorServiceAccount" . }}'
+  validations:
+    - expression: dyn(object).driver == 'csi.colo.dev'
+      reason: Forbidden
+      message: the operator creates only snapshot classes of the driver csi.colo.dev
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-snapshot-classes
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  policyName: {{ include "colo-operator.fullname" . }}-snapshot-classes
+  validationActions: [Deny]
+---
 # The operator may create and delete only the snapshots of schedules. It cannot label an existing one.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -77,6 +77,19 @@ spec:
             - --free-pods-of-lost-nodes=true
             {{- end }}
             {{- end }}
+            {{- if and .Values.csi.enabled .Values.csi.snapshotClass.create }}
+            {{- with .Values.csi.snapshotClass }}
+            - --snapshot-class-name={{ .name }}
+            - --snapshot-class-default={{ .default }}
+            - --snapshot-class-retain={{ eq .deletionPolicy "Retain" }}
+            - --snapshot-class-release={{ $.Release.Name }}
+            {{- range $name, $value := .parameters }}
+            {{- if toString $value }}
+            - {{ printf "--snapshot-class-parameter=%s=%v" $name $value | quote }}
+            {{- end }}
+            {{- end }}
+            {{- end }}
+            {{- end }}
             {{- if include "colo-operator.hasSidecars" . }}
             - --csi-socket=/csi/csi.sock
             {{- end }}

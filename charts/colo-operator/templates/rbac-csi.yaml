@@ -28,7 +28,7 @@ rules:
   - apiGroups: [colo.dev]
     resources: [snapshotschedules/status]
     verbs: [patch]
-  # The admission policies limit these writes to the driver's contents and to the snapshots of schedules.
+  # The admission policies limit these writes to the driver's contents and classes, and to the snapshots of schedules.
   - apiGroups: [snapshot.storage.k8s.io]
     resources: [volumesnapshots]
     verbs: [get, list, create, delete]
@@ -38,7 +38,7 @@ rules:
   {{- range $group, $kind := dict "snapshot" "volumesnapshot" "groupsnapshot" "volumegroupsnapshot" }}
   - apiGroups: [{{ $group }}.storage.k8s.io]
     resources: [{{ $kind }}classes]
-    verbs: [get]
+    verbs: [get{{ if $.Values.csi.snapshotClass.create }}, list, create{{ end }}]
   - apiGroups: [{{ $group }}.storage.k8s.io]
     resources: [{{ $kind }}contents]
     verbs: [get, list, watch, patch]

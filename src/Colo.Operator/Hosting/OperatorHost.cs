@@ -249,6 +249,7 @@ public static class OperatorHost
             services.AddSingleton<SnapshotCalls>().AddSingleton<GroupControllerService>();
             services.AddSingleton<CloneSnapshots>().AddSingleton<IControllerSource>(s => s.GetRequiredService<CloneSnapshots>());
             services.AddSingleton<IControllerSource, ScheduleController>();
+            services.AddSingleton<IControllerSource, SnapshotClasses>();
             services.AddSingleton<IControllerSource, Snapshotter>();
         }
     }

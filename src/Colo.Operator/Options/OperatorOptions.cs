@@ -89,6 +89,9 @@ public sealed class OperatorOptions : IProgramOptions
         Name = "backup-target")]
     public Dictionary<string, string> BackupTargets { get; init; } = new(StringComparer.Ordinal);
 
+    [OptionGroup("snapshot-class-")]
+    public SnapshotClassOptions SnapshotClass { get; init; } = new();
+
     [OptionGroup("vm-")]
     public VmOptions Vm { get; init; } = new();
 

@@ -49,7 +49,7 @@ internal sealed record StandardSnapshotStatus(
 
 internal sealed record StandardError(string? Message);
 
-internal sealed record SnapshotClass(IReadOnlyDictionary<string, string>? Parameters);
+internal sealed record SnapshotClass(IReadOnlyDictionary<string, string>? Parameters, string? Driver = null);
 
 /// <summary>A VolumeSnapshotContent or a VolumeGroupSnapshotContent.</summary>
 internal sealed record Content(ContentSpec Spec, JsonElement? Status)

@@ -58,9 +58,8 @@ public sealed class KubeVirtTests(KubeCluster cluster) : Scenario(cluster), IAsy
     [Fact(Skip = Reason + " with COLO_SNAPSHOTTER", SkipUnless = nameof(HasSnapshots))]
     public async Task KubeVirt_restores_a_snapshot_taken_under_writes()
     {
-        // The chart creates its VolumeSnapshotClass only if the CRDs exist.
+        // The operator creates the VolumeSnapshotClass while the VM boots.
         await snapshotController.InstallAsync();
-        await Cluster.SetValueAsync("csi.snapshotClass.create=true");
         await vm.StartAsync();
 
         KubeVirtWriter early = vm.Writer;
