@@ -171,10 +171,12 @@ public abstract class BackupClusterTest(KubeApiServerFixture kube) : ClusterTest
     protected string PathOf(string name, string? inNamespace = null) =>
         $"/apis/colo.dev/v1alpha1/namespaces/{inNamespace ?? Cluster.Namespace}/replicatedvolumesnapshots/{name}";
 
-    protected async Task<CatalogPage> ListAsync(string target)
+    protected Task<CatalogPage> ListAsync(string target) => AskAsync(BackupCatalog.Request(target, after: null));
+
+    protected async Task<CatalogPage> AskAsync(JsonObject map)
     {
         string maps = $"/api/v1/namespaces/{Cluster.Namespace}/configmaps";
-        JsonNode request = (await Cluster.Server.SendAsync(HttpMethod.Post, maps, BackupCatalog.Request(target, after: null))).Body;
+        JsonNode request = (await Cluster.Server.SendAsync(HttpMethod.Post, maps, map)).Body;
         string path = $"{maps}/{request["metadata"]!["name"]}";
         JsonNode? page = null;
         await Eventually.TrueAsync(
