@@ -21,6 +21,9 @@ internal static partial class BackupLog
     [LoggerMessage(7005, LogLevel.Warning, "rejected {Peer}: {Reason}")]
     public static partial void Rejected(this ILogger log, string peer, string reason);
 
+    [LoggerMessage(7010, LogLevel.Information, "marked backup {Reference} as deleted")]
+    public static partial void MarkedDeleted(this ILogger log, string reference);
+
     [LoggerMessage(7020, LogLevel.Warning, "repository {Repository}: {Defect}")]
     public static partial void FoundDefect(this ILogger log, string repository, string defect);
 

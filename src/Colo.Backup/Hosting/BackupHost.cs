@@ -45,6 +45,7 @@ public static class BackupHost
             .AddSingleton<AgentConnections>().AddSingleton<Uploader>().AddSingleton<RestoreExports>().AddSingleton<Jobs>()
             .AddSingleton<RestoreListener>().AddHostedService(services => services.GetRequiredService<RestoreListener>())
             .AddSingleton<Pruner>().AddHostedService(services => services.GetRequiredService<Pruner>())
+            .AddSingleton<DeletionMarks>().AddHostedService<Purger>()
             .AddSingleton<Checker>().AddHostedService<Housekeeping>();
 
         WebApplication app = builder.Build();

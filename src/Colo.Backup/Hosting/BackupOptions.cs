@@ -49,6 +49,13 @@ public sealed class BackupOptions : IProgramOptions
 
     [Option(
         "DURATION",
+        "time for which a deleted backup can be restored. With 0s, it stays until an administrator purges it",
+        Least = "0s",
+        Most = "8760h")]
+    public TimeSpan PurgeAfter { get; init; } = TimeSpan.FromDays(7);
+
+    [Option(
+        "DURATION",
         "time from the removal of a backup to the prune that frees its space. With 0s, the removal waits for the prune",
         Least = "0s",
         Most = "720h")]

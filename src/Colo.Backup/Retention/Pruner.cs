@@ -22,9 +22,9 @@ internal sealed class Pruner(
     TimeProvider time,
     ILogger<Pruner> log) : BackgroundService
 {
-    private const string Forgotten = "forgotten";
+    public static readonly TimeSpan FirstSweep = TimeSpan.FromMinutes(1), SweepInterval = TimeSpan.FromHours(1);
 
-    private static readonly TimeSpan FirstSweep = TimeSpan.FromMinutes(1), SweepInterval = TimeSpan.FromHours(1);
+    private const string Forgotten = "forgotten";
 
     private readonly ResticProgram restic = new(options, store);
     private readonly SemaphoreSlim pruning = new(1, 1);
@@ -43,6 +43,12 @@ internal sealed class Pruner(
         }
     }
 
+    public void ReportFailure(string operation, Exception e)
+    {
+        failures.Inc();
+        log.Report(operation, e);
+    }
+
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         for (TimeSpan pause = FirstSweep; ; pause = SweepInterval)
@@ -57,8 +63,7 @@ internal sealed class Pruner(
             }
             catch (BackupException e)
             {
-                failures.Inc();
-                log.Report("searching for repositories to prune", e);
+                ReportFailure("searching for repositories to prune", e);
             }
         }
     }
@@ -88,8 +93,7 @@ internal sealed class Pruner(
         }
         catch (Exception e) when (e is not OperationCanceledException)
         {
-            failures.Inc();
-            log.Report($"pruning {path}", e);
+            ReportFailure($"pruning {path}", e);
         }
     }
 

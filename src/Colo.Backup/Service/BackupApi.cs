@@ -17,6 +17,7 @@ internal sealed class BackupApi(
     BackupFiles files,
     Uploader uploader,
     Pruner pruner,
+    DeletionMarks marks,
     Checker checker,
     RestoreExports exports,
     RestoreListener listener) : BackupService.BackupServiceBase
@@ -72,32 +73,15 @@ internal sealed class BackupApi(
         return new();
     }
 
-    public override async Task<ForgetBackupReply> Forget(ForgetBackupRequest request, ServerCallContext context)
-    {
-        BackupReference? reference = request.Reference.Length > 0 ? Parse(request.Reference) : null;
-        string? upload = reference is null || request.SnapshotId.Length > 0 ? UploadName(request.Repository, request.SnapshotId) : null;
-        string job = JobName($"forgetting {reference?.ToString() ?? $"the {upload}"}", request.Namespace);
-        (Job polled, bool isDone) = await jobs.PollAsync(job, request, async (_, token) =>
+    public override Task<ForgetBackupReply> Forget(ForgetBackupRequest request, ServerCallContext context) =>
+        ReleaseAsync("forgetting", request, async (repository, name, token) =>
         {
-            await (upload is null ? Task.CompletedTask : jobs.CancelAsync(upload));
-            if (await repositories.TryOpenAsync(reference?.Repository ?? request.Repository, token) is not { } repository)
-            {
-                return;
-            }
-
-            IEnumerable<string> named =
-                reference is not null && await MayForgetAsync(repository, reference.Name, request.Namespace, token) ? [reference.Name] : [];
-            IEnumerable<string> ofSnapshot = (upload is null ? [] : await files.ListAsync(repository, damaged: null, token))
-                .Where(backup => backup.Stored.Snapshot.Id == request.SnapshotId && backup.Stored.BelongsTo(request.Namespace))
-                .Select(backup => backup.Name);
-            foreach (string name in named.Union(ofSnapshot, StringComparer.Ordinal))
-            {
-                await pruner.ForgetAsync(repository, name, token);
-                checker.Find(repository.Path)?.Forget(name);
-            }
+            await pruner.ForgetAsync(repository, name, token);
+            checker.Find(repository.Path)?.Forget(name);
         });
-        return new() { Done = isDone, Failure = polled.Failure };
-    }
+
+    public override Task<ForgetBackupReply> MarkDeleted(ForgetBackupRequest request, ServerCallContext context) =>
+        ReleaseAsync("deleting", request, (repository, name, token) => marks.AddAsync(repository.Path, name, token));
 
     public override async Task<ListBackupsReply> List(ListBackupsRequest request, ServerCallContext context)
     {
@@ -108,7 +92,7 @@ internal sealed class BackupApi(
             "page_token: not from a former reply");
         try
         {
-            return await new Catalog(repositories, files, request.Namespace, request.Describes)
+            return await new Catalog(repositories, files, marks, request.Namespace, request.Describes)
                 .ListAsync(prefix, request.PageToken, context.CancellationToken);
         }
         catch (BackupException e)
@@ -155,9 +139,53 @@ internal sealed class BackupApi(
         RequireRepository(request.Repository);
         Require(request.Backup.Length == 0 || BlobId.IsName(request.Backup), "backup: 64 hexadecimal digits");
         Require(request.Demand.Length <= BackupCheck.MaxRequestLength, $"demand: at most {BackupCheck.MaxRequestLength} characters");
+        BackupFailure? notKept = request.Keeps ? await KeepAsync(request, context.CancellationToken) : null;
         CheckBackupReply reply = await checker.PollAsync(request);
+        reply.Failure ??= notKept;
         await (request.Demand.Length > 0 && !reply.IsRunning ? exports.CloseDamagedAsync(request.Repository) : Task.CompletedTask);
         return reply;
+    }
+
+    /// <summary>Ends the upload that the request names, and releases each of its backups.</summary>
+    private async Task<ForgetBackupReply> ReleaseAsync(
+        string operation, ForgetBackupRequest request, Func<Repository, string, CancellationToken, Task> release)
+    {
+        BackupReference? reference = request.Reference.Length > 0 ? Parse(request.Reference) : null;
+        string? upload = reference is null || request.SnapshotId.Length > 0 ? UploadName(request.Repository, request.SnapshotId) : null;
+        string job = JobName($"{operation} {reference?.ToString() ?? $"the {upload}"}", request.Namespace);
+        (Job polled, bool isDone) = await jobs.PollAsync(job, request, async (_, token) =>
+        {
+            await (upload is null ? Task.CompletedTask : jobs.CancelAsync(upload));
+            if (await repositories.TryOpenAsync(reference?.Repository ?? request.Repository, token) is not { } repository)
+            {
+                return;
+            }
+
+            IEnumerable<string> named =
+                reference is not null && await MayForgetAsync(repository, reference.Name, request.Namespace, token) ? [reference.Name] : [];
+            IEnumerable<string> ofSnapshot = (upload is null ? [] : await files.ListAsync(repository, damaged: null, token))
+                .Where(backup => backup.Stored.Snapshot.Id == request.SnapshotId && backup.Stored.BelongsTo(request.Namespace))
+                .Select(backup => backup.Name);
+            foreach (string name in named.Union(ofSnapshot, StringComparer.Ordinal))
+            {
+                await release(repository, name, token);
+            }
+        });
+        return new() { Done = isDone, Failure = polled.Failure };
+    }
+
+    /// <returns>The failure, because a target that may only be read must still be checked.</returns>
+    private async Task<BackupFailure?> KeepAsync(CheckBackupRequest request, CancellationToken token)
+    {
+        try
+        {
+            await marks.RemoveAsync(request.Repository, request.Backup, token);
+            return null;
+        }
+        catch (BackupException e)
+        {
+            return BackupException.Describe(e);
+        }
     }
 
     /// <summary>A damaged file has no tags and no use. The namespace of its path may remove it, so that a deletion can end.</summary>

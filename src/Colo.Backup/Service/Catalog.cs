@@ -1,4 +1,5 @@
 using Colo.Backup.Restic;
+using Colo.Backup.Retention;
 using Colo.Contracts;
 
 namespace Colo.Backup.Service;
@@ -6,7 +7,7 @@ namespace Colo.Backup.Service;
 /// <summary>Lists the backups of the target in pages. A page token is REPOSITORY:POSITION, and the page begins after it.</summary>
 /// <param name="asker">Only the backups of this namespace are listed, unless it is empty.</param>
 /// <param name="described">The reference of the backup that gets the definition of its VM, or empty.</param>
-internal sealed class Catalog(Repositories repositories, BackupFiles files, string asker, string described)
+internal sealed class Catalog(Repositories repositories, BackupFiles files, DeletionMarks marks, string asker, string described)
 {
     /// <summary>Each repository may need a key derivation of half a second.</summary>
     private const int MaxRepositories = 16;
@@ -54,6 +55,10 @@ internal sealed class Catalog(Repositories repositories, BackupFiles files, stri
                 backups[at] = await BackupFiles.WithDefinitionAsync(repository!, backups[at], token);
             }
 
+            IReadOnlyDictionary<string, DateTimeOffset> deleted = await marks.ListAsync(path, token);
+            backups = backups.ConvertAll(backup => deleted.TryGetValue(backup.Name, out DateTimeOffset since)
+                ? backup with { Stored = marks.Describe(backup.Stored, since) }
+                : backup);
             return (path, backups, foreign > 0 ? BackupException.OtherNamespace($"a backup in {path}", asker) : damage);
         }
         catch (Exception e) when (e is not (BackupException { Reason: FailureReason.StoreUnavailable } or OperationCanceledException))

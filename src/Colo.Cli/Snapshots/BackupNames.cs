@@ -20,6 +20,9 @@ internal static class BackupNames
     {
         CatalogEntry[] found = backups.FirstOrDefault(backup => backup.HasId(name)) is { } identified ? [identified]
             : [.. backups.Where(backup => backup.SnapshotName() == name || backup.GroupName() == name)];
+
+        // A name may have been used again.
+        found = found.Any(backup => backup.DeletedAt is null) ? [.. found.Where(backup => IsLive(backup, found))] : found;
         return found.DistinctBy(backup => (backup.Group ?? backup.Reference, backup.Time)).Count() switch
         {
             0 => null,
@@ -28,4 +31,9 @@ internal static class BackupNames
                 ExitCode.Usage, $"'{name}' can mean the backups {string.Join(", ", found.Select(b => b.ShortId()))}. Give an ID"),
         };
     }
+
+    /// <summary>A group stays whole if only some of its members were deleted.</summary>
+    private static bool IsLive(CatalogEntry backup, CatalogEntry[] all) =>
+        all.Any(other => other.DeletedAt is null
+            && (other.Group ?? other.Reference, other.Time) == (backup.Group ?? backup.Reference, backup.Time));
 }

@@ -44,6 +44,7 @@ internal static class BackupTable
             new("TIME (UTC)", backup => backup.Time.UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture)),
             new("SIZE", backup => new ByteQuantity(backup.SizeBytes).ToString()),
             new("SNAPSHOT", backup => backup.SnapshotName() ?? ""),
+            .. backups.Any(backup => backup.DeletedAt is not null) ? [new("DELETED", Deletion)] : Array.Empty<TextColumn<CatalogEntry>>(),
         ];
         return TextTable.Of(
             backups,
@@ -51,4 +52,11 @@ internal static class BackupTable
                 ? [.. columns, new("GROUP", backup => backup.GroupName() ?? ""), new("REFERENCE", backup => backup.Reference)]
                 : TextTable.Fitting(backups, columns, ["SNAPSHOT", "SIZE"]));
     }
+
+    private static string Deletion(CatalogEntry backup) => backup switch
+    {
+        { PurgeAt: { } end } => string.Create(CultureInfo.InvariantCulture, $"kept until {end.UtcDateTime:yyyy-MM-dd HH:mm}"),
+        { DeletedAt: not null } => "yes",
+        _ => "",
+    };
 }

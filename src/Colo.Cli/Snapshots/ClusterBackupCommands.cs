@@ -14,6 +14,9 @@ internal static class ClusterBackupCommands
     /// <summary>The operator reads every repository of a page before it answers.</summary>
     private static readonly TimeSpan PageTimeout = TimeSpan.FromMinutes(5), Poll = TimeSpan.FromMilliseconds(250);
 
+    /// <summary>The operator must purge them within the time of a page.</summary>
+    private const int PurgesPerRequest = 50;
+
     private static readonly Option<string> Target = new("--target")
     {
         Description = "Name of a backup target of the chart",
@@ -21,9 +24,9 @@ internal static class ClusterBackupCommands
         Required = true,
     };
 
-    public static Command Create() => new("backup", "Find, check and repair backups, also those of a former cluster")
+    public static Command Create() => new("backup", "Find, check, repair and purge backups, also those of a former cluster")
     {
-        List(), Import(), ClusterCheckCommands.Check(), ClusterCheckCommands.Repair(),
+        List(), Import(), Purge(), ClusterCheckCommands.Check(), ClusterCheckCommands.Repair(),
     };
 
     /// <summary>The backups in the current namespace, oldest first.</summary>
@@ -75,6 +78,59 @@ internal static class ClusterBackupCommands
             CommandException Missing(string what) => new(ExitCode.Usage, $"{what} in the target {parsed.GetValue(Target)}");
         });
         return command.OnCluster();
+    }
+
+    private static Command Purge()
+    {
+        Argument<string[]> ids =
+            new("backup") { Description = "ID of a deleted backup, or the name of its snapshot", Arity = ArgumentArity.ZeroOrMore };
+        Option<bool> all = new("--all") { Description = "Purge the deleted backups of all namespaces, or of the one that -n names" };
+        Command command = new("purge", "Delete for good the backups whose snapshots were deleted")
+        {
+            ids, Target, all, NodeClient.OperatorNamespace,
+        };
+        command.SetAction(async (parsed, token) =>
+        {
+            (string[] wanted, string target) = (parsed.GetValue(ids) ?? [], parsed.GetValue(Target)!);
+            if (wanted.Length > 0 == parsed.GetValue(all))
+            {
+                throw new CommandException(ExitCode.Usage, "give either backups or --all");
+            }
+
+            using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
+            string home = await HomeAsync(parsed, cluster, token);
+            CatalogEntry[] found = await ReadAsync(parsed, cluster, target, home, token);
+            CatalogEntry[] deleted = [.. found.Where(backup => backup.DeletedAt is not null)];
+            CatalogEntry[] chosen = wanted.Length == 0 ? deleted : [.. wanted.SelectMany(id => deleted.Named(id) ?? throw Refusal(id))];
+            await PurgeAsync(parsed, cluster, home, [.. chosen.Distinct()], token);
+
+            CommandException Refusal(string id) => new(
+                ExitCode.Usage,
+                found.Named(id) is null ? $"no backup '{id}' in the target {target}"
+                : $"the backup '{id}' is not deleted. Delete the snapshot that made it, or use `restic forget` if that is gone");
+        });
+        return command.OnCluster();
+    }
+
+    private static async Task PurgeAsync(
+        ParseResult parsed, ClusterConnection cluster, string home, CatalogEntry[] backups, CancellationToken token)
+    {
+        int left = backups.Length;
+        foreach (CatalogEntry[] some in backups.Chunk(PurgesPerRequest))
+        {
+            JsonObject request = BackupCatalog.PurgeRequest(parsed.GetValue(Target)!, some.Select(backup => backup.Reference));
+            foreach (CatalogEntry purged in (await PageAsync(parsed, cluster, home, request, token)).Entries)
+            {
+                Console.WriteLine(Printable.Of($"backup {purged.ShortId()} of {purged.Claim ?? purged.Volume} is purged"));
+                left--;
+            }
+        }
+
+        await (backups.Length == 0 ? Console.Error.WriteLineAsync("no deleted backups") : Task.CompletedTask);
+        if (left > 0)
+        {
+            throw new CommandException(ExitCode.Failed, $"{left} of {backups.Length} backups were imported or removed meanwhile");
+        }
     }
 
     /// <summary>Continues after a backup that fails, such as one whose namespace does not exist yet.</summary>
@@ -130,6 +186,11 @@ internal static class ClusterBackupCommands
     public static async Task<SnapshotRow> EnsureAsync(
         SnapshotClient client, CatalogEntry backup, string target, string home, CancellationToken token)
     {
+        if (backup.DeletedAt is { } deleted)
+        {
+            await Console.Error.WriteLineAsync($"the backup {backup.ShortId()} was deleted at {deleted:u}. The import takes that back");
+        }
+
         VolumeClaim? claim = SnapshotClient.ParseClaim(backup.Claim);
         string dated = SnapshotNames.Dated(claim?.Name ?? backup.Volume ?? "backup", backup.Time);
         foreach (string name in (string[])[dated, $"{dated}-{backup.ShortId()}"])
@@ -165,13 +226,12 @@ internal static class ClusterBackupCommands
         ParseResult parsed, ClusterConnection cluster, string target, string home, CancellationToken token)
     {
         string? scope = parsed.GetValue(ClusterOptions.Namespace);
-        TimeSpan timeout = parsed.GetValue(ClusterOptions.Timeout)?.Value ?? PageTimeout;
         List<CatalogEntry> backups = [];
         string? after = null;
         do
         {
-            CatalogPage page = await RequestAsync(cluster, home, BackupCatalog.Request(target, after), timeout, token);
-            backups.AddRange(page.Error is null ? page.Entries : throw new CommandException(ExitCode.Failed, page.Error));
+            CatalogPage page = await PageAsync(parsed, cluster, home, BackupCatalog.Request(target, after), token);
+            backups.AddRange(page.Entries);
             page.Warnings.ToList().ForEach(warning => Console.Error.WriteLine(Printable.Of(warning)));
             after = page.Next;
         }
@@ -180,9 +240,10 @@ internal static class ClusterBackupCommands
         return [.. backups.Where(backup => scope is null || NamespaceOf(backup) == scope).OrderBy(backup => backup.Time)];
     }
 
-    private static async Task<CatalogPage> RequestAsync(
-        ClusterConnection cluster, string home, JsonObject request, TimeSpan timeout, CancellationToken token)
+    private static async Task<CatalogPage> PageAsync(
+        ParseResult parsed, ClusterConnection cluster, string home, JsonObject request, CancellationToken token)
     {
+        TimeSpan timeout = parsed.GetValue(ClusterOptions.Timeout)?.Value ?? PageTimeout;
         ClusterObjects maps = new(cluster, "", "configmaps", "ConfigMap");
         OperatorLease lease = await OperatorLease.LookAsync(cluster, token);
         Resource<JsonObject> created = await maps.EnsureAsync(new(home, ""), request, token);
@@ -197,7 +258,8 @@ internal static class ClusterBackupCommands
             await maps.DeleteAsync(created, token);
             if (answer is not null)
             {
-                return BackupCatalog.Decode(Convert.FromBase64String(answer));
+                CatalogPage page = BackupCatalog.Decode(Convert.FromBase64String(answer));
+                return page.Error is null ? page : throw new CommandException(ExitCode.Failed, page.Error);
             }
 
             (bool? runs, string sentence) = await lease.EvaluateAsync(token);

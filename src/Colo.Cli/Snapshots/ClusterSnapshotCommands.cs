@@ -52,7 +52,7 @@ internal static class ClusterSnapshotCommands
 
     private static Command Delete()
     {
-        Command command = new("delete", "Delete a snapshot and its backup. The backup of an imported one stays")
+        Command command = new("delete", "Delete a snapshot. Its backup can be imported for 7 more days, and that of an imported one stays")
         {
             SnapshotOptions.Snapshot, ClusterOptions.Wait,
         };

@@ -42,6 +42,12 @@ public sealed record CatalogEntry(string Reference, DateTimeOffset Time, long Si
     public string? Group { get; init; }
 
     public int? GroupSize { get; init; }
+
+    /// <summary>When its snapshot was deleted. An import takes that back.</summary>
+    public DateTimeOffset? DeletedAt { get; init; }
+
+    /// <summary>When the deleted backup will be removed. Null if only an administrator removes it.</summary>
+    public DateTimeOffset? PurgeAt { get; init; }
 }
 
 /// <summary>The operator's answer to one request.</summary>
@@ -67,6 +73,9 @@ public static class BackupCatalog
     public const string TargetKey = "target";
     public const string AfterKey = "after";
 
+    /// <summary>References, one on each line. The operator removes those that are deleted, and answers with them.</summary>
+    public const string PurgeKey = "purge";
+
     /// <summary>The key in binaryData to which the operator writes the page.</summary>
     public const string AnswerKey = "page.json.gz";
 
@@ -79,6 +88,13 @@ public static class BackupCatalog
         ["metadata"] = new JsonObject { ["generateName"] = "backup-catalog-", ["labels"] = new JsonObject { [RequestLabel] = "true" } },
         ["data"] = new JsonObject { [TargetKey] = target, [AfterKey] = after ?? "" },
     };
+
+    public static JsonObject PurgeRequest(string target, IEnumerable<string> references)
+    {
+        JsonObject request = Request(target, after: null);
+        request["data"]![PurgeKey] = string.Join('\n', references);
+        return request;
+    }
 
     public static byte[] Encode(CatalogPage page)
     {

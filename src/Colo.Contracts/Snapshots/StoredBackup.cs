@@ -5,6 +5,10 @@ public sealed partial class StoredBackup
     /// <summary>The first part of the repositories of `coloctl local`, whose backups have no namespace in their tags.</summary>
     public const string LocalNamespace = "local";
 
+    public DateTimeOffset? DeletedAt => TimeOrNull(DeletedUnixMilliseconds);
+
+    public DateTimeOffset? PurgeAt => TimeOrNull(PurgeUnixMilliseconds);
+
     /// <summary>The namespace that owns a backup. Its tags are authenticated, but any writer of the bucket can choose its path.</summary>
     public static string OwnerOf(BackupTags? tags) => tags is { Namespace.Length: > 0 } ? tags.Namespace : LocalNamespace;
 
@@ -15,4 +19,7 @@ public sealed partial class StoredBackup
 
     /// <param name="asker">A namespace. Empty stands for the holder of the password, who may use every backup.</param>
     public bool BelongsTo(string asker) => asker.Length == 0 || OwnerOf(Tags) == asker;
+
+    private static DateTimeOffset? TimeOrNull(long unixMilliseconds) =>
+        unixMilliseconds > 0 ? DateTimeOffset.FromUnixTimeSeconds(unixMilliseconds / 1000) : null;
 }

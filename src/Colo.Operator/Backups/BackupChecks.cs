@@ -15,6 +15,9 @@ internal sealed class BackupChecks(BackupConnection connection, TimeProvider tim
         string? request = snapshot.RequestedCheck();
         string reference = status.Reference!, key = $"{snapshot.Uid} {reference} {request}";
         CheckBackupRequest call = BackupCheck.Call(StoredBackup.RepositoryIn(reference), reference.Split('/')[^1], request ?? "");
+
+        // An import, or an object that was restored, may name a backup that was deleted.
+        call.Keeps = !snapshot.IsBeingDeleted;
         CheckBackupReply? reply = await calls.PollAsync(key, () => connection.CheckAsync(call), token);
 
         // Each reply is used once, because a repair outdates it.

@@ -62,6 +62,9 @@ internal sealed class BackupConnection : IDisposable
     public Task<ForgetBackupReply> ForgetAsync(ForgetBackupRequest request) =>
         CallAsync(options => client.ForgetAsync(request, options), failure => new() { Failure = failure }, CancellationToken.None);
 
+    public Task<ForgetBackupReply> MarkDeletedAsync(ForgetBackupRequest request) =>
+        CallAsync(options => client.MarkDeletedAsync(request, options), failure => new() { Failure = failure }, CancellationToken.None);
+
     public Task<CheckBackupReply> CheckAsync(CheckBackupRequest request) =>
         CallAsync(options => client.CheckAsync(request, options), failure => new() { Failure = failure }, CancellationToken.None);
 

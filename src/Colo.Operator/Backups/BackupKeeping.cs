@@ -6,7 +6,7 @@ using k8s;
 
 namespace Colo.Operator.Backups;
 
-/// <summary>A backup must outlive a wrong delete of a namespace or a CRD. It goes only if its own snapshot was deleted.</summary>
+/// <summary>A backup must outlive a wrong delete of a namespace or a CRD. Only its own snapshot deletes it.</summary>
 internal sealed class BackupKeeping(IKubernetes api, ClusterWatch cluster, TimeProvider time)
 {
     /// <summary>Annotation on a snapshot. If you set it to <c>true</c>, deleting the snapshot leaves its backup in the target.</summary>

@@ -12,7 +12,7 @@ internal sealed class CatalogController : IControllerSource, IReconciler
 {
     private static readonly ResourceType<V1ConfigMap> Type = new("", "v1", "configmaps");
 
-    private static readonly TimeSpan ListTimeout = TimeSpan.FromMinutes(4);
+    private static readonly TimeSpan ListTimeout = TimeSpan.FromMinutes(4), ForgetPoll = TimeSpan.FromSeconds(1);
 
     /// <summary>The client deletes its request, unless it is killed.</summary>
     private static readonly TimeSpan Lifetime = TimeSpan.FromMinutes(10);
@@ -50,15 +50,15 @@ internal sealed class CatalogController : IControllerSource, IReconciler
 
         if (request.Value.BinaryData?.ContainsKey(BackupCatalog.AnswerKey) != true)
         {
-            byte[] page = await ListAsync(ValueOf(request, BackupCatalog.TargetKey), ValueOf(request, BackupCatalog.AfterKey), token);
-            await AnswerAsync(request, page, token);
+            await AnswerAsync(request, await PageForAsync(request, token), token);
         }
 
         return ReconcileResult.After(left);
     }
 
-    private async Task<byte[]> ListAsync(string name, string after, CancellationToken token)
+    private async Task<byte[]> PageForAsync(Resource<V1ConfigMap> request, CancellationToken token)
     {
+        string name = ValueOf(request, BackupCatalog.TargetKey);
         if (targets.All.FirstOrDefault(known => known.Target == name) is not { } target)
         {
             return CatalogPages.Failed(targets.Unknown(name));
@@ -68,16 +68,51 @@ internal sealed class CatalogController : IControllerSource, IReconciler
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, token);
         try
         {
-            return CatalogPages.Encode(await target.ListAsync("", describes: "", either.Token), after);
+            ListBackupsReply listed = ValueOf(request, BackupCatalog.PurgeKey) is [_, ..] references
+                ? await PurgeAsync(target, references.Split('\n'), either.Token)
+                : await target.ListAsync("", describes: "", either.Token);
+            return CatalogPages.Encode(listed, ValueOf(request, BackupCatalog.AfterKey));
         }
         catch (OperationCanceledException) when (!token.IsCancellationRequested)
         {
             return CatalogPages.Failed(new()
             {
                 Reason = BackupReason.TargetUnavailable,
-                Message = $"the target {name} was not listed within {new Duration(ListTimeout)}. Try again",
+                Message = $"the target {name} has not answered within {new Duration(ListTimeout)}. Try again",
             });
         }
+    }
+
+    /// <summary>Forgets only deleted backups, so that no single request removes one. It stops at the first failure.</summary>
+    private async Task<ListBackupsReply> PurgeAsync(BackupConnection target, string[] references, CancellationToken token)
+    {
+        ListBackupsReply purged = new();
+        foreach (IGrouping<string, string> wanted in references.GroupBy(StoredBackup.RepositoryIn, StringComparer.Ordinal))
+        {
+            ListBackupsReply listed = await target.ListAsync(wanted.Key, describes: "", token);
+            if (listed.Failure is not null)
+            {
+                return listed;
+            }
+
+            foreach (StoredBackup backup in listed.Backups.Where(b => b.DeletedAt is not null && wanted.Contains(b.Reference)))
+            {
+                ForgetBackupReply reply;
+                while ((reply = await target.ForgetAsync(new() { Reference = backup.Reference })) is { Done: false, Failure: null })
+                {
+                    await Task.Delay(ForgetPoll, time, token);
+                }
+
+                if (!reply.Done)
+                {
+                    return new() { Failure = reply.Failure };
+                }
+
+                purged.Backups.Add(backup);
+            }
+        }
+
+        return purged;
     }
 
     private async Task AnswerAsync(Resource<V1ConfigMap> request, byte[] page, CancellationToken token)

@@ -82,6 +82,8 @@ internal static class CatalogPages
             Vm = TextOrNull(tags.Vm),
             Group = TextOrNull(tags.Group),
             GroupSize = int.TryParse(tags.GroupSize, CultureInfo.InvariantCulture, out int size) ? size : null,
+            DeletedAt = backup.DeletedAt,
+            PurgeAt = backup.PurgeAt,
         };
     }
 

@@ -12,6 +12,7 @@ internal sealed class SnapshotBackups(
     BackupTargets targets,
     BackupTagger tagger,
     BackupKeeping keeping,
+    ScheduledExpiries expiries,
     ClusterWatch cluster,
     EventRecorder events,
     OperatorOptions options,
@@ -57,7 +58,10 @@ internal sealed class SnapshotBackups(
             return false;
         }
 
-        ForgetBackupReply? reply = await target.Forgets.PollAsync(snapshot.Uid, () => target.Connection.ForgetAsync(request), token);
+        ForgetBackupReply? reply = await target.Forgets.PollAsync(
+            snapshot.Uid,
+            () => expiries.Includes(snapshot) ? target.Connection.ForgetAsync(request) : target.Connection.MarkDeletedAsync(request),
+            token);
         if (reply is { Done: false, Failure: { } failure })
         {
             ReportHeld(snapshot, failure);

@@ -178,7 +178,7 @@ public static class OperatorHost
 
     private static void AddBackups(this IServiceCollection services, OperatorOptions options)
     {
-        services.AddSingleton<BackupTargets>();
+        services.AddSingleton<BackupTargets>().AddSingleton<ScheduledExpiries>();
         services.AddSingleton<IControllerSource, BackupMetrics>();
         services.AddSingleton<IControllerSource, CatalogController>();
         if (options.BackupTargets.Count > 0)

@@ -25,6 +25,16 @@ public sealed class NewestBackupsTests
         warnings.ShouldHaveSingleItem().ShouldContain("shop/db gets 2 snapshots");
     }
 
+    [Fact]
+    public void A_name_that_was_used_again_means_the_backup_that_is_not_deleted()
+    {
+        CatalogEntry deleted = Backup("db", "db", 1) with { GivenName = "latest", DeletedAt = DateTimeOffset.UnixEpoch };
+        CatalogEntry live = Backup("db", "db", 2) with { GivenName = "latest" };
+
+        BackupNames.Named([deleted, live], "latest").ShouldBe([live]);
+        BackupNames.Named([deleted], "latest").ShouldBe([deleted]);
+    }
+
     private static CatalogEntry InGroup(string claim, int day) => Backup(claim, claim, day) with { Group = $"day-{day}", GroupSize = 2 };
 
     private static CatalogEntry Backup(string volume, string claim, int day) =>

@@ -38,6 +38,9 @@ internal sealed class BackupProcess : IAsyncDisposable
             "--password-file", $"/proc/{Environment.ProcessId}/fd/{password.SafeFileHandle.DangerousGetHandle()}",
             "--grpc-listen", "unix:" + ApiSocket,
             "--nbd-listen", "unix:" + NbdSocket,
+
+            // The directory may be a copy of a bucket, from which the user rescues a deleted backup.
+            "--purge-after", "0s",
         ];
         ProcessStartInfo info = new("/bin/sh", arguments)
         {

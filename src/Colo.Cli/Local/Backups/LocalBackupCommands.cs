@@ -271,6 +271,7 @@ internal static class LocalBackupCommands
             Vm = backup.Tags?.Vm is [_, ..] vm ? vm : null,
             Group = backup.Tags is { Vm: [_, ..], Group: var group } ? group : null,
             GroupSize = int.TryParse(backup.Tags?.GroupSize, CultureInfo.InvariantCulture, out int size) ? size : null,
+            DeletedAt = backup.DeletedAt,
         };
 
     /// <summary>Does not create it, because a missing directory may be a disk that is not mounted.</summary>

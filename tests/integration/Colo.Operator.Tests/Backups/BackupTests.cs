@@ -33,7 +33,7 @@ public sealed class BackupTests(KubeApiServerFixture kube) : BackupClusterTest(k
         await DeleteAsync("second");
         await Cluster.Admin.OutputAsync("delete", "rvol", "v", "-n", Cluster.Namespace);
 
-        CatalogEntry entry = (await ListAsync(Target)).Entries.ShouldHaveSingleItem();
+        CatalogEntry entry = (await ListAsync(Target)).Entries.Where(backup => backup.DeletedAt is null).ShouldHaveSingleItem();
         (entry.Reference, entry.Snapshot, entry.Claim, entry.SizeBytes)
             .ShouldBe((incremental.Reference!, "second", $"{Tenant}/db", 16L << 20));
         (SnapshotOrigin.Of(entry), entry.GivenName).ShouldBe((origin, "nightly"));
@@ -45,7 +45,30 @@ public sealed class BackupTests(KubeApiServerFixture kube) : BackupClusterTest(k
         (await Tool.RunAsync("qemu-img", "compare", "-f", "raw", "-F", "raw", Expected, uri)).EnsureSuccess();
 
         await DeleteAsync("imported");
-        (await ListAsync(Target)).Entries.ShouldBe([entry]);
+        (await ListAsync(Target)).Entries.ShouldContain(entry);
+    }
+
+    [Fact]
+    public async Task Deleting_all_snapshots_and_volumes_leaves_the_backups_until_they_are_purged_and_an_import_keeps_one()
+    {
+        string[] target = [$"--target={Target}", $"--operator-namespace={Cluster.Namespace}"];
+        await BackUpAsync("first");
+        await WriteAsync("write -P 7 2M 64k");
+        string second = (await BackUpAsync("second")).Reference!;
+        (await ColoAsync(["backup", "purge", "first", .. target])).Error.ShouldContain("is not deleted");
+        (await AskAsync(BackupCatalog.PurgeRequest(Target, [second]))).Entries.ShouldBeEmpty();
+
+        await Cluster.Admin.OutputAsync("delete", "replicatedvolumesnapshots,rvol", "--all", "-n", Cluster.Namespace);
+
+        (await ColoAsync(["backup", "list", .. target])).EnsureSuccess().ShouldMatch("(?s)DELETED.*kept until.*kept until");
+        string imported = (await ColoAsync(["backup", "import", .. target])).EnsureSuccess().Trim().Split('/')[^1];
+        (await ColoAsync("snapshot", "restore", imported, "restored")).EnsureSuccess();
+        string uri = (await Cluster.StatusAsync("restored", "endpoint.uri"))!;
+        (await Tool.RunAsync("qemu-img", "compare", "-f", "raw", "-F", "raw", Expected, uri)).EnsureSuccess();
+
+        (await ColoAsync(["backup", "purge", "--all", .. target])).EnsureSuccess().ShouldContain("of v is purged");
+        CatalogEntry left = (await ListAsync(Target)).Entries.ShouldHaveSingleItem();
+        (left.Reference, left.DeletedAt).ShouldBe((second, null));
     }
 
     [Fact, Trait("Run", "rare")]
