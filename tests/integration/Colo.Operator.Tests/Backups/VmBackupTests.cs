@@ -41,7 +41,6 @@ public sealed class VmBackupTests(KubeApiServerFixture kube) : BackupClusterTest
         (await VmAsync("copy")).MacSeed.ShouldNotBe(seed);
         await HasDataAsync("copy-root", "copy-data");
 
-        await Task.WhenAll(LeaveBackupAsync("monday-root"), LeaveBackupAsync("monday-data"));
         await KubectlAsync("delete", "pvm,replicatedvolumesnapshots,rvol", "--all");
         (await ColoAsync("vm", "restore", "shop", $"--target={Target}", $"--operator-namespace={Cluster.Namespace}")).EnsureSuccess();
         (await VmAsync("shop")).MacSeed.ShouldBe(seed);
