@@ -44,7 +44,10 @@ spec:
         has(variables.spec.vm) && has(variables.spec.volume) && ['vm', 'freeze'].exists(field, variables.spec[?field] != variables.old[?field])
     - name: changesSchedule
       expression: variables.kind == 'SnapshotSchedule' && variables.spec != variables.old && !variables.spec.?suspend.orValue(false)
-    - {name: schedules, expression: "variables.changesSchedule && !has(variables.spec.vms)"}
+    # A schedule of claims that has its own settings creates no VolumeSnapshots.
+    - name: schedulesDirectly
+      expression: variables.changesSchedule && !has(variables.spec.vms) && (has(variables.spec.backupTarget) || has(variables.spec.freeze))
+    - {name: schedules, expression: "variables.changesSchedule && !has(variables.spec.vms) && !variables.schedulesDirectly"}
     - {name: schedulesVms, expression: "variables.changesSchedule && has(variables.spec.vms)"}
   validations:
     {{- $volumes := "replicatedvolumes.colo.dev" }}
@@ -73,6 +76,11 @@ spec:
       (list "run a schedule of VMs" "variables.schedulesVms" "get" $volumes $any)
       (list "run a schedule of VMs" "variables.schedulesVms" "create" $snapshots $any)
       (list "run a schedule of VMs" "variables.schedulesVms" "delete" $snapshots $any)
+      (list "run a schedule" "variables.schedulesDirectly" "get" "persistentvolumeclaims" $any)
+      (list "run a schedule" "variables.schedulesDirectly" "create" $snapshots $any)
+      (list "run a schedule" "variables.schedulesDirectly" "delete" $snapshots $any)
+      (list "freeze a filesystem" "variables.schedulesDirectly && variables.spec.?freeze.orValue('Never') != 'Never'"
+        "patch" "persistentvolumeclaims" $any)
       (list "add or change a disk" "size(variables.newDisks) > 0" "patch" $volumes $any)
       (list "add or change a disk that has a size" "variables.newDisks.exists(disk, has(disk.size))" "create" $volumes $any)
       (list "give a VM a Secret"

@@ -106,6 +106,8 @@ public sealed class TenantPolicyTests(AdmissionPolicies policies) : IAsyncLifeti
         "create volumegroupsnapshots.groupsnapshot.storage.k8s.io", "delete volumegroupsnapshots.groupsnapshot.storage.k8s.io")]
     [InlineData(Schedule, "{'spec': {'vms': {}}}", "get protectedvirtualmachines.colo.dev", "patch protectedvirtualmachines.colo.dev",
         "get replicatedvolumes.colo.dev", "create replicatedvolumesnapshots.colo.dev", "delete replicatedvolumesnapshots.colo.dev")]
+    [InlineData(Schedule, "{'spec': {'backupTarget': 's3', 'freeze': 'Required'}}", "get persistentvolumeclaims",
+        "create replicatedvolumesnapshots.colo.dev", "delete replicatedvolumesnapshots.colo.dev", "patch persistentvolumeclaims")]
     [InlineData(Schedule, "{'spec': {'suspend': true}}")]
     [InlineData(Vm, "{'spec': {'running': false}}")]
     [InlineData(Vm, "{'spec': {'cloudInit': {'secretName': 's'}}}", "get secrets")]
