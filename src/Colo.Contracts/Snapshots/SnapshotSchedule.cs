@@ -29,13 +29,13 @@ public sealed record ScheduleSpec
     /// <summary>Selects VMs instead of claims, and all if it is empty. It excludes selector, className and group.</summary>
     public ClaimSelector? Vms { get; init; }
 
-    /// <summary>Only with vms. Name of a backup target of the chart, to which each snapshot is uploaded.</summary>
+    /// <summary>Name of a backup target of the chart, to which each snapshot is uploaded. It needs no snapshot-controller.</summary>
     public string? BackupTarget { get; init; }
 
     /// <summary>Only with backupTarget. If false, the nodes keep only the newest snapshot, and the target keeps the others.</summary>
     public bool? KeepLocal { get; init; }
 
-    /// <summary>Only with vms. Policy for freezing the filesystems of the guest. The default is IfPossible.</summary>
+    /// <summary>Policy for freezing the filesystems. The default is IfPossible for a VM, and Never for a claim.</summary>
     public FreezePolicy? Freeze { get; init; }
 
     /// <summary>Minute, hour, day of the month, month and day of the week, such as `30 2 * * *`, or a macro such as `@hourly`.</summary>
@@ -47,7 +47,7 @@ public sealed record ScheduleSpec
     /// <summary>Name of the VolumeSnapshotClass, or of the VolumeGroupSnapshotClass for a group. Without it, the default is used.</summary>
     public string? ClassName { get; init; }
 
-    /// <summary>If true, each run creates one VolumeGroupSnapshot of all selected claims, which has one point in time.</summary>
+    /// <summary>If true, each run takes one group of all selected claims, which has one point in time.</summary>
     public bool Group { get; init; }
 
     /// <summary>If true, the schedule neither creates nor deletes snapshots.</summary>
@@ -117,6 +117,9 @@ public sealed record ScheduleStatus
 
     /// <summary>Newest due time of the snapshots taken while a clock was ahead. Runs up to this time get names that end in `-2`.</summary>
     public DateTimeOffset? MisdatedUntil { get; init; }
+
+    /// <summary>Time of the last change of the spec. The backups of earlier runs can be restored for some days after they expire.</summary>
+    public DateTimeOffset? SpecChangeTime { get; init; }
 
     /// <summary>The condition Ready. It is False if the schedule is suspended or invalid, or if a run fails.</summary>
     public IReadOnlyList<VolumeCondition> Conditions { get; init; } = [];

@@ -248,7 +248,7 @@ public static class OperatorHost
             services.AddSingleton<PendingRestores>().AddSingleton<IPendingRestores>(s => s.GetRequiredService<PendingRestores>());
             services.AddSingleton<SnapshotCalls>().AddSingleton<GroupControllerService>();
             services.AddSingleton<CloneSnapshots>().AddSingleton<IControllerSource>(s => s.GetRequiredService<CloneSnapshots>());
-            services.AddSingleton<IControllerSource, ScheduleController>();
+            services.AddSingleton<ClaimSchedules>().AddSingleton<IControllerSource, ScheduleController>();
             services.AddSingleton<IControllerSource, SnapshotClasses>();
             services.AddSingleton<IControllerSource, Snapshotter>();
         }

@@ -1,3 +1,4 @@
+using Colo.Contracts;
 using Colo.Kubernetes;
 
 namespace Colo.Operator.Schedules;
@@ -13,6 +14,9 @@ internal interface IScheduledSnapshots
 
     /// <summary>The snapshot gets no owner, so that it outlives its schedule.</summary>
     Task CreateAsync(ScheduledSnapshot snapshot, CancellationToken token);
+
+    /// <summary>The objects that go if this snapshot is deleted.</summary>
+    IReadOnlyList<Resource<ReplicatedVolumeSnapshot>> ObjectsOf(ScheduledSnapshot snapshot);
 
     Task DeleteAsync(ScheduledSnapshot snapshot, CancellationToken token);
 }

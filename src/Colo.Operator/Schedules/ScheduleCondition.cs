@@ -35,9 +35,10 @@ internal static class ScheduleCondition
     {
         if (exceeded is var (claim, maxCount))
         {
-            (string kind, string remedy) = input.Spec.Vms is null
-                ? ("claim", "spec.className to a class with keepLocal: \"false\"")
-                : ("VM", "spec.backupTarget, and spec.keepLocal to false");
+            string kind = input.Spec.Vms is null ? "claim" : "VM";
+            string remedy = input.Spec.ClassName is null
+                ? "spec.backupTarget, and spec.keepLocal to false"
+                : "spec.className to a class with keepLocal: \"false\"";
             yield return $"spec.keep keeps too many snapshots. The volume of the {kind} {claim} holds at most {maxCount}, including the "
                 + $"next run's. Keep fewer, or set {remedy}";
         }

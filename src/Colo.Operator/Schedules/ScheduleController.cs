@@ -2,10 +2,11 @@ using System.Collections.Concurrent;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
+using Colo.Operator.Backups;
 using Colo.Operator.Cluster;
 using Colo.Operator.Csi.Snapshots;
-using Colo.Operator.Csi.Volumes;
 using Colo.Operator.Vms;
+using Grpc.Core;
 using k8s;
 
 namespace Colo.Operator.Schedules;
@@ -15,8 +16,8 @@ namespace Colo.Operator.Schedules;
 /// So a killed operator neither skips nor doubles a run.
 /// </summary>
 internal sealed class ScheduleController(
-    IKubernetes api, ServedTypes served, StorageWatch storage, DriverVolumes driver, ScheduleMetrics metrics, TimeProvider time,
-    SnapshotWatch watch, ILogger<ScheduleController> log, VmWatch? vms = null) : IControllerSource, IReconciler
+    IKubernetes api, ServedTypes served, ClaimSchedules claims, BackupTargets targets, ScheduledExpiries expiries, ScheduleMetrics metrics,
+    TimeProvider time, SnapshotWatch watch, ILogger<ScheduleController> log, VmWatch? vms = null) : IControllerSource, IReconciler
 {
     // Snapshots and claims are not watched. A run is polled, less often the longer it takes.
     private static readonly TimeSpan ShortestPoll = TimeSpan.FromSeconds(1);
@@ -33,8 +34,6 @@ internal sealed class ScheduleController(
 
     private readonly Informer<SnapshotSchedule> schedules = new(api, Type, new InformerOptions(), time, log);
     private readonly StatusWriter<SnapshotSchedule> statuses = new(api, Type, new StatusWriterOptions(), time);
-    private readonly ResourceClient<Claim> claims =
-        new(api, StorageResources.Claims with { Omitted = [.. ResourceTypes.UserMetadata.Where(m => m != "metadata.labels")] }, time);
 
     /// <summary>When each schedule last created snapshots. For a missed run, that is long after it was due.</summary>
     private readonly ConcurrentDictionary<ObjectKey, DateTimeOffset> started = [];
@@ -46,7 +45,7 @@ internal sealed class ScheduleController(
         new("snapshotschedule", this)
         {
             Watches = [WatchAsync],
-            Synced = Task.WhenAll(storage.Synced, watch.Synced),
+            Synced = Task.WhenAll(claims.Synced, watch.Synced),
             Retries = new() { MaxDelay = LongestPoll },
         },
     ];
@@ -104,6 +103,9 @@ internal sealed class ScheduleController(
             NextScheduleTime = null,
             LastScheduleTime = StoredTime.UnlessAhead(schedule.Value.Status?.LastScheduleTime, now),
             LastSuccessTime = StoredTime.UnlessAhead(schedule.Value.Status?.LastSuccessTime, now),
+            SpecChangeTime = schedule.Metadata.Generation == (schedule.Value.Status?.ObservedGeneration ?? 1)
+                ? schedule.Value.Status?.SpecChangeTime
+                : now,
         };
         DateTimeOffset handled = SchedulePlanner.HandledUntil(schedule.Value, now);
         if (spec.Suspend)
@@ -149,43 +151,45 @@ internal sealed class ScheduleController(
             return await RunAsync(ofVms, ofVms.Select(), _ => Task.FromResult(ofVms.ExceededLimit(input.Timetable)));
         }
 
-        ResourceType<StandardSnapshot>[] versions =
-            spec.Group ? [.. SnapshotResources.GroupVersions.Select(SnapshotResources.GroupSnapshots)] : [SnapshotResources.Snapshots];
-        if (await served.FindAsync(versions, token) is not { } type)
+        ResourceType<StandardSnapshot>? type = await claims.FindApiAsync(spec, token);
+        if (claims.Open(schedule, type, now) is not { } ofClaims)
         {
-            string advice = $"The cluster has no {versions[0].Kind} API. Install the snapshot-controller and its CRDs.";
+            string advice = $"Its snapshot class needs the {(spec.Group ? "VolumeGroupSnapshot" : "VolumeSnapshot")} API. "
+                + "Install the snapshot-controller and its CRDs, or set spec.backupTarget instead of a class.";
             return (With(status, ScheduleReason.SnapshotApiMissing, advice), SchedulePlanner.Overdue(input, now));
         }
 
-        SortedDictionary<string, string> selected = await SelectAsync(schedule, token);
-        return await RunAsync(
-            new ScheduledSnapshots(new(api, type, time), schedule, watch, driver.Namespace), selected,
-            run => ExceededLimitAsync(run, selected, type.Version, token));
+        SortedDictionary<string, string> selected = await claims.SelectAsync(schedule, token);
+        return await RunAsync(ofClaims, selected, run => claims.ExceededLimitAsync(run, selected, type, token));
 
         async Task<(ScheduleStatus, TimeSpan)> RunAsync(
             IScheduledSnapshots snapshots, SortedDictionary<string, string> volumes, Func<ScheduleInput, Task<(string, int)?>> limit)
         {
-            (input, status, string? refusal) = await CreateAndDeleteAsync(schedule.Key, status, input, snapshots, volumes, now, token);
-            return (status with { Conditions = [ScheduleCondition.Of(input, refusal, await limit(input), now)] },
-                SchedulePlanner.Overdue(input, now));
+            (input, status, string? refusal) = await CreateAndDeleteAsync(schedule, status, input, snapshots, volumes, now, token);
+            VolumeCondition ready = spec.BackupTarget is { } target && !targets.All.Any(known => known.Target == target)
+                ? ScheduleCondition.NotReady(ScheduleReason.UnknownTarget, $"spec.backupTarget: {targets.Unknown(target).Message}.")
+                : ScheduleCondition.Of(input, refusal, await limit(input), now);
+            return (status with { Conditions = [ready] }, SchedulePlanner.Overdue(input, now));
         }
     }
 
     /// <param name="volumes">The selected claims or VMs, each with its volumes.</param>
     private async Task<(ScheduleInput Input, ScheduleStatus Status, string? Refusal)> CreateAndDeleteAsync(
-        ObjectKey schedule, ScheduleStatus status, ScheduleInput input, IScheduledSnapshots snapshots,
+        Resource<SnapshotSchedule> schedule, ScheduleStatus status, ScheduleInput input, IScheduledSnapshots snapshots,
         SortedDictionary<string, string> volumes, DateTimeOffset now, CancellationToken token)
     {
         ScheduleSpec spec = input.Spec;
         input = input with { Claims = [.. volumes.Keys], Snapshots = await snapshots.ListAsync(token) };
         input = SchedulePlanner.SetAsideMisdated(input, status.MisdatedUntil, now);
+        IReadOnlySet<ScheduledSnapshot> outlived = SchedulePlanner.Outlived(
+            schedule.Key.Name, input, status.SpecChangeTime ?? schedule.Value.Metadata.CreationTimestamp ?? now);
 
         // Deletions come first, so that they make room in a quota. An unknown snapshot could make another one look expired.
         string? refusal = snapshots.Unknown is { } unknown
             ? $"No snapshot is deleted, because the operator cannot read {unknown.Key.Name}: {unknown.Reason}"
             : !watch.IsInstalled ? $"No snapshot is deleted, because the operator cannot list {ReplicatedVolumeSnapshot.Plural}."
-            : await ForEachAsync(SchedulePlanner.Expired(input), snapshots.DeleteAsync, token);
-        if (SchedulePlanner.DueRun(schedule.Name, input, now) is [{ Due: var due }, ..] run)
+            : await ForEachAsync(SchedulePlanner.Expired(input), DeleteAsync, token);
+        if (SchedulePlanner.DueRun(schedule.Key.Name, input, now) is [{ Due: var due }, ..] run)
         {
             ScheduledSnapshot[] missing =
             [
@@ -200,7 +204,7 @@ internal sealed class ScheduleController(
             {
                 input = input with { HandledUntil = due, Snapshots = [.. input.Snapshots, .. missing] };
                 status = status with { LastScheduleTime = due };
-                started[schedule] = now;
+                started[schedule.Key] = now;
             }
         }
 
@@ -210,51 +214,26 @@ internal sealed class ScheduleController(
             MisdatedUntil = input.MisdatedUntil,
         };
         return (input, status, refusal);
+
+        Task DeleteAsync(ScheduledSnapshot snapshot, CancellationToken cancel)
+        {
+            expiries.Add(outlived.Contains(snapshot) ? snapshots.ObjectsOf(snapshot) : []);
+            return snapshots.DeleteAsync(snapshot, cancel);
+        }
     }
 
+    /// <summary>The CRD rejects most of these, but not in a schedule that is older than its rules.</summary>
     private string? FaultOf(ScheduleSpec spec) => spec switch
     {
         _ when spec.Keep == new Retention() => "spec.keep would keep no snapshot. Set last, daily, weekly or monthly.",
-        { Vms: null } and not { BackupTarget: null, KeepLocal: null, Freeze: null } =>
-            "spec.backupTarget, keepLocal and freeze need spec.vms. For claims, the class in spec.className has these settings.",
+        { ClassName: not null } and not { BackupTarget: null, KeepLocal: null, Freeze: null } =>
+            "spec.className excludes spec.backupTarget, keepLocal and freeze, because the class has these settings.",
+        { KeepLocal: false, BackupTarget: null } => "spec.keepLocal needs spec.backupTarget.",
         { Vms: null } => null,
         not { Group: false, ClassName: null, Selector: { MatchLabels: null or { Count: 0 }, MatchExpressions: null or [] } } =>
             "spec.vms excludes spec.selector, className and group. Create another schedule for claims.",
-        { KeepLocal: false, BackupTarget: null } => "spec.keepLocal needs spec.backupTarget.",
         _ => vms is null ? "spec.vms needs the chart's value vm.enabled." : null,
     };
-
-    /// <summary>Returns the claim with the lowest limit of snapshots, if the schedule will leave no room there for a run.</summary>
-    private async Task<(string Claim, int MaxCount)?> ExceededLimitAsync(
-        ScheduleInput input, SortedDictionary<string, string> volumes, string version, CancellationToken token)
-    {
-        if (input.Claims.MinBy(LimitOf) is not { } claim || !RetentionForecast.Reaches(LimitOf(claim), input.Spec.Keep, input.Timetable))
-        {
-            return null;
-        }
-
-        // The operator may not list classes, so it does not know the default one.
-        ResourceClient<SnapshotClass> classes =
-            new(api, input.Spec.Group ? SnapshotResources.GroupClasses(version) : SnapshotResources.Classes, time);
-        Resource<SnapshotClass>? named = input.Spec.ClassName is { } className ? await classes.FindAsync(new("", className), token) : null;
-        return bool.TryParse(named?.Value.Parameters?.GetValueOrDefault("keepLocal"), out bool keepsLocal) && !keepsLocal
-            ? null
-            : (claim, LimitOf(claim));
-
-        int LimitOf(string name) =>
-            (driver.Cached(storage.PersistentVolume(volumes[name])?.Value.VolumeName() ?? "")?.Value.Spec.Snapshots ?? new()).MaxCount;
-    }
-
-    /// <summary>Returns the names of the selected claims, each with its PersistentVolume.</summary>
-    private async Task<SortedDictionary<string, string>> SelectAsync(Resource<SnapshotSchedule> schedule, CancellationToken token) => new(
-        (await claims.SelectAsync(
-            new() { Namespace = schedule.Key.Namespace },
-            claim => claim is { IsBeingDeleted: false, Value.Status.Phase: "Bound" }
-                && storage.PersistentVolume(claim.Value.Spec.VolumeName)?.Value.VolumeName() is not null
-                && SchedulePlanner.Selects(schedule.Value.Spec.Selector, claim.Metadata.Labels),
-            token)).Items
-            .ToDictionary(claim => claim.Key.Name, claim => claim.Value.Spec.VolumeName, StringComparer.Ordinal),
-        StringComparer.Ordinal);
 
     /// <summary>Returns the first refusal. One claim's refusal does not stop the others.</summary>
     private static async Task<string?> ForEachAsync(
@@ -267,9 +246,10 @@ internal sealed class ScheduleController(
             {
                 await write(snapshot, token);
             }
-            catch (ApiException e)
+            catch (Exception e) when (e is ApiException or RpcException)
             {
-                refusal ??= $"The snapshot {snapshot.Name} cannot be written, which is retried: {e.Message}";
+                string cause = (e as RpcException)?.Status.Detail ?? e.Message;
+                refusal ??= $"The snapshot {snapshot.Name} cannot be written, which is retried: {cause}";
             }
         }
 

@@ -4,7 +4,7 @@ using Colo.Control;
 
 namespace Colo.Operator.Schedules;
 
-/// <summary>A VolumeSnapshot, a VolumeGroupSnapshot or the snapshot of a VM, which is not being deleted.</summary>
+/// <summary>The snapshot of a claim, a group or a VM, which is not being deleted.</summary>
 /// <param name="Series">The name of its claim or VM, or <see cref="SchedulePlanner.GroupSeries"/>. Retention applies to each.</param>
 internal sealed record ScheduledSnapshot(string Name, string Series, DateTimeOffset Due, bool IsReady = false, string? Error = null)
 {
@@ -14,8 +14,11 @@ internal sealed record ScheduledSnapshot(string Name, string Series, DateTimeOff
     /// <summary>Its backup, or that of a member, has lost data. Kubernetes still shows it as ready.</summary>
     public bool IsDamaged { get; init; }
 
-    /// <summary>It lacks the object of a VM's disk.</summary>
+    /// <summary>It lacks the object of a member.</summary>
     public bool IsPartial { get; init; }
+
+    /// <summary>It is a VolumeSnapshot or a VolumeGroupSnapshot.</summary>
+    public bool IsStandard { get; init; }
 }
 
 /// <param name="HandledUntil">The runs up to this time need no more snapshots.</param>
@@ -97,6 +100,24 @@ internal static class SchedulePlanner
 
         IEnumerable<ScheduledSnapshot> KeptOf(IEnumerable<ScheduledSnapshot> snapshots) =>
             snapshots.OrderByDescending(s => s.Due).GroupBy(s => s.Series).SelectMany(series => KeptOfSeries([.. series], input));
+    }
+
+    /// <summary>
+    /// The snapshots that the passing of time alone has expired. Only their backups go at once. A tenant can write a schedule, labels and
+    /// annotations, but no name. So only ready runs count that have their own name, and that were due under the present spec.
+    /// </summary>
+    public static IReadOnlySet<ScheduledSnapshot> Outlived(string schedule, ScheduleInput input, DateTimeOffset specChangeTime)
+    {
+        ScheduledSnapshot[] runs =
+        [
+            .. input.Snapshots
+                .Where(s => s.IsReady && s.Due >= specChangeTime && s.Name == NameOf(schedule, s.Series, s.Due, misdatedUntil: null)
+                    && input.Timetable.Next(s.Due.AddTicks(-1)) == s.Due)
+                .DistinctBy(s => s.Name, StringComparer.Ordinal),
+        ];
+        HashSet<string> expired =
+            [.. Expired(input with { Snapshots = [.. runs.Select(s => s with { Volumes = null })] }).Select(s => s.Name)];
+        return runs.Where(s => expired.Contains(s.Name)).ToHashSet();
     }
 
     /// <summary>The snapshots of selected claims that no ready one has superseded, oldest first.</summary>

@@ -15,7 +15,10 @@ internal static class ScheduleReason
     /// <summary>A field is invalid.</summary>
     public const string InvalidSpec = "InvalidSpec";
 
-    /// <summary>The cluster lacks the CRDs of the snapshot-controller.</summary>
+    /// <summary>spec.backupTarget names no target of the chart.</summary>
+    public const string UnknownTarget = "UnknownTarget";
+
+    /// <summary>The schedule needs a snapshot class, and the cluster lacks the CRDs of the snapshot-controller.</summary>
     public const string SnapshotApiMissing = "SnapshotApiMissing";
 
     /// <summary>The selector matches no bound claim.</summary>

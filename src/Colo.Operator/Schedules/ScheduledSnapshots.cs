@@ -9,9 +9,10 @@ using Colo.Operator.Csi.Snapshots;
 namespace Colo.Operator.Schedules;
 
 /// <summary>Reads and writes the VolumeSnapshots or VolumeGroupSnapshots of one schedule during one reconcile.</summary>
+/// <param name="former">The snapshots that the schedule took while the cluster lacked this API. They expire by the same rules.</param>
 internal sealed class ScheduledSnapshots(
-    ResourceClient<StandardSnapshot> client, Resource<SnapshotSchedule> schedule, SnapshotWatch watch, string driverNamespace)
-    : IScheduledSnapshots
+    ResourceClient<StandardSnapshot> client, Resource<SnapshotSchedule> schedule, SnapshotWatch watch, ScheduledClaims former,
+    DateTimeOffset now) : IScheduledSnapshots
 {
     /// <summary>Label on a snapshot. The name of the schedule that deletes it. Remove the label to keep the snapshot.</summary>
     public const string ScheduleLabel = "colo.dev/schedule";
@@ -22,6 +23,11 @@ internal sealed class ScheduledSnapshots(
     /// <summary>Annotation on a VolumeSnapshot. Its PersistentVolumes. Retention applies to each set of them.</summary>
     public const string VolumesAnnotation = "colo.dev/scheduled-volumes";
 
+    private const string Unanswered = "No snapshot-controller has answered. Start it, or set spec.backupTarget, which needs none";
+
+    /// <summary>The snapshot-controller writes a status within seconds.</summary>
+    private static readonly TimeSpan AnswerTime = TimeSpan.FromMinutes(2);
+
     private readonly Dictionary<string, string> uids = new(StringComparer.Ordinal);
 
     public UnreadableObject? Unknown { get; private set; }
@@ -30,10 +36,10 @@ internal sealed class ScheduledSnapshots(
 
     public async Task<List<ScheduledSnapshot>> ListAsync(CancellationToken token)
     {
-        List<ScheduledSnapshot> found = [];
+        List<ScheduledSnapshot> found = await former.ListAsync(token);
         ListOptions own = new() { Namespace = schedule.Key.Namespace, LabelSelector = $"{ScheduleLabel}={schedule.Key.Name}" };
         ResourceList<StandardSnapshot> list = await client.SelectAsync(own, snapshot => !snapshot.IsBeingDeleted, token);
-        Unknown = list.Unreadable is [var first, ..] ? first : null;
+        Unknown = list.Unreadable is [var first, ..] ? first : former.Unknown;
         foreach (Resource<StandardSnapshot> snapshot in list.Items)
         {
             // A copy that a backup program has restored has the label too, but a content as its source.
@@ -43,8 +49,10 @@ internal sealed class ScheduledSnapshots(
                 && DateTimeOffset.TryParse(dueText, CultureInfo.InvariantCulture, out DateTimeOffset due))
             {
                 uids[snapshot.Key.Name] = snapshot.Uid;
-                found.Add(new(snapshot.Key.Name, series, due, status?.ReadyToUse == true, status?.Error?.Message)
+                bool isIgnored = status is null && now.UtcDateTime - snapshot.Metadata.CreationTimestamp?.ToUniversalTime() > AnswerTime;
+                found.Add(new(snapshot.Key.Name, series, due, status?.ReadyToUse == true, isIgnored ? Unanswered : status?.Error?.Message)
                 {
+                    IsStandard = true,
                     Volumes = snapshot.Metadata.Annotation(VolumesAnnotation),
                     IsDamaged = TakenFor(snapshot.Uid).Any(taken => taken.Value.Status?.Backup?.Damage is not null),
                 });
@@ -90,11 +98,15 @@ internal sealed class ScheduledSnapshots(
         }
     }
 
-    public Task DeleteAsync(ScheduledSnapshot snapshot, CancellationToken token) =>
-        client.DeleteAsync(new(schedule.Key.Namespace, snapshot.Name), uids.GetValueOrDefault(snapshot.Name), token);
+    public IReadOnlyList<Resource<ReplicatedVolumeSnapshot>> ObjectsOf(ScheduledSnapshot snapshot) =>
+        snapshot.IsStandard ? TakenFor(uids[snapshot.Name]) : former.ObjectsOf(snapshot);
+
+    public Task DeleteAsync(ScheduledSnapshot snapshot, CancellationToken token) => snapshot.IsStandard
+        ? client.DeleteAsync(new(schedule.Key.Namespace, snapshot.Name), uids[snapshot.Name], token)
+        : former.DeleteAsync(snapshot, token);
 
     private IReadOnlyList<Resource<ReplicatedVolumeSnapshot>> TakenFor(string uid) =>
-        Spec.Group ? watch.OfGroup(new(driverNamespace, GroupContents.HandleFor(uid)))
-        : watch.Get(new(driverNamespace, SingleContents.HandleFor(uid))) is { } single ? [single]
+        Spec.Group ? watch.OfGroup(new(former.Namespace, GroupContents.HandleFor(uid)))
+        : watch.Get(new(former.Namespace, SingleContents.HandleFor(uid))) is { } single ? [single]
         : [];
 }

@@ -19,6 +19,8 @@ internal sealed class DriverSnapshots(IKubernetes api, SnapshotWatch watch, Driv
     private readonly ResourceClient<V1PersistentVolume> persistentVolumes = new(api, StorageResources.PersistentVolumes, time);
     private readonly ResourceClient<Claim> claims = new(api, StorageResources.Claims with { Omitted = ["metadata.annotations"] }, time);
 
+    public string Namespace => volumes.Namespace;
+
     /// <summary>A handle can be any text, and it becomes part of a URL.</summary>
     public static bool IsName(string handle) => VolumeRules.Broken(new() { Snapshot = handle }) is null;
 
@@ -109,8 +111,9 @@ internal sealed class DriverSnapshots(IKubernetes api, SnapshotWatch watch, Driv
             metadata["labels"]![key] = value;
         }
 
+        SnapshotOrigin? origin = persistent?.Origin(await FindClaimAsync(claim, token));
         JsonNode annotations = metadata["annotations"] ??= new JsonObject();
-        foreach ((string key, string value) in persistent?.Origin(await FindClaimAsync(claim, token)).ToAnnotations() ?? [])
+        foreach ((string key, string value) in order.Annotations.Concat(origin?.ToAnnotations() ?? []))
         {
             annotations[key] = value;
         }

@@ -22,6 +22,8 @@ internal sealed record SnapshotRequest(string Name, SnapshotSpec Spec)
     /// <summary>The name of the VolumeSnapshot or VolumeGroupSnapshot, if it is known.</summary>
     public string? GivenName { get; init; }
 
+    public IReadOnlyList<KeyValuePair<string, string>> Annotations { get; init; } = [];
+
     /// <exception cref="RpcException">The driver can never fulfil the request.</exception>
     public static SnapshotRequest Parse(string name, string volume, IEnumerable<KeyValuePair<string, string>> parameters) =>
         name.Length == 0 ? throw CsiError.Invalid("The name of the snapshot is missing.")

@@ -23,7 +23,7 @@ internal sealed class DriverVolumes(
     NamespaceLimit limit, TimeProvider time)
 {
     /// <summary>Label on a volume. The namespace of its claim.</summary>
-    private const string ClaimNamespaceLabel = "colo.dev/claim-namespace";
+    public const string ClaimNamespaceLabel = "colo.dev/claim-namespace";
 
     /// <summary>Label on a volume. The name of its claim, unless that is too long for a label.</summary>
     private const string ClaimNameLabel = "colo.dev/claim-name";

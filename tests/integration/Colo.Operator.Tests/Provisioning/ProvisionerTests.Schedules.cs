@@ -25,6 +25,7 @@ public sealed partial class ProvisionerTests
 
         JsonNode status = (await ScheduleSucceedsAsync())["status"]!;
         ((DateTimeOffset)status["nextScheduleTime"]!).Year.ShouldBe(Year + 1);
+        ((DateTimeOffset?)status["specChangeTime"]).ShouldNotBeNull("resuming it has changed the spec");
         (await OverdueSecondsAsync()).ShouldBe(0);
         await cluster.GoneAsync($"{VolumeSnapshots}/{name}-{Year - 4}");
         await cluster.DeleteAsync(Schedule);
@@ -124,7 +125,6 @@ public sealed partial class ProvisionerTests
 
     [Theory, Trait("Run", "rare")]
     [InlineData(""" "cron": "61 * * * *" """, "InvalidSpec")]
-    [InlineData(""" "keep": {} """, "InvalidSpec")]
     [InlineData(""" "selector": {"matchExpressions": [{"key": "typo", "operator": "Exists"}]} """, "NoClaims")]
     [InlineData("", "SnapshotFailed")]
     public async Task A_schedule_that_fails_says_why_and_is_overdue(string fields, string reason)
@@ -137,6 +137,18 @@ public sealed partial class ProvisionerTests
         await UntilAsync(Schedule, s => (string?)s["status"]?["conditions"]?[0]?["reason"] == reason, reason);
         (await OverdueSecondsAsync()).ShouldNotBeNull().ShouldBeGreaterThan(0);
         await cluster.DeleteAsync(Schedule);
+    }
+
+    [Theory]
+    [InlineData(""" "keep": {"last": 0} """, "would keep no snapshot")]
+    [InlineData(""" "backupTarget": "offsite" """, "className excludes backupTarget")]
+    [InlineData(""" "className": null, "keepLocal": false """, "only with backupTarget")]
+    [InlineData(""" "className": null, "vms": {} """, "vms excludes selector")]
+    public async Task A_schedule_that_can_never_run_is_refused(string fields, string cause)
+    {
+        await using SnapshotController controller = await SnapshotController.StartAsync(cluster);
+
+        (await Should.ThrowAsync<InvalidOperationException>(() => ResumeScheduleAsync(fields))).Message.ShouldContain(cause);
     }
 
     private async Task CreatePastRunsAsync(params int[] years)

@@ -245,6 +245,26 @@ public sealed class SchedulePlannerTests
             .Message.Contains($"'{value}'", StringComparison.Ordinal).ShouldBe(isNamed);
     }
 
+    [Fact]
+    public void Only_a_run_that_later_runs_of_the_same_spec_have_displaced_is_outlived()
+    {
+        ScheduledSnapshot old = RunAt(Hour(5)), newer = RunAt(Hour(2));
+        Outlived(Hour(5), old, newer).ShouldBe([old]);
+
+        Outlived(Hour(4), old, newer).ShouldBeEmpty("the spec has changed since");
+        Outlived(Hour(5), old with { Name = "relabelled" }, newer).ShouldBeEmpty("it is no run of this schedule");
+        Outlived(Hour(5), old with { IsReady = false, IsPartial = true }, newer).ShouldBeEmpty("a member was added or deleted");
+        Outlived(Hour(5), old, newer with { Name = "forged" }).ShouldBeEmpty("no run displaces it");
+        Outlived(Hour(5), old, RunAt(Hour(5).AddMinutes(1))).ShouldBeEmpty("no run was due then");
+        Outlived(Hour(5), old, old with { IsStandard = true }).ShouldBeEmpty("a name counts once");
+
+        static ScheduledSnapshot RunAt(DateTimeOffset due) =>
+            new($"s.a.{due.ToString("yyyyMMdd-HHmm", CultureInfo.InvariantCulture)}", "a", due, IsReady: true);
+
+        static IEnumerable<ScheduledSnapshot> Outlived(DateTimeOffset changed, params ScheduledSnapshot[] snapshots) =>
+            SchedulePlanner.Outlived("s", Input(new() { Last = 1 }, snapshots), changed);
+    }
+
     private static ScheduleInput Input(Retention keep, params ScheduledSnapshot[] snapshots) =>
         new(new() { Cron = "@hourly", Keep = keep }, Timetable.Parse("@hourly", "UTC"), Hour(0), ["a"], snapshots);
 
