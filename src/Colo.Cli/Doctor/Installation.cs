@@ -52,6 +52,8 @@ internal sealed class Installation
 
     public required Reading<V1StorageClass[]> Classes { get; init; }
 
+    public required Reading<SnapshotSchedule[]> Schedules { get; init; }
+
     public bool IsAbsent => Deployments.OrNull?.Any(d => d.Is(Workloads.Operator)) == false
         && DaemonSets.OrNull?.Any(d => d.Is(Workloads.Agent)) == false;
 
@@ -101,6 +103,7 @@ internal sealed class Installation
             Drivers = await All<V1CSIDriver>(new(Storage, "v1", "csidrivers"), new()),
             CsiNodes = await All<V1CSINode>(new(Storage, "v1", "csinodes"), new()),
             Classes = await All<V1StorageClass>(new(Storage, "v1", "storageclasses"), new()),
+            Schedules = await All(ScheduleCheck.Type, new()),
         };
 
         string Space() => space ?? throw new NotCheckedException("The operator's namespace is unknown.", "Name it with -n.");

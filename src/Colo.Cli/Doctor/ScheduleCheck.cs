@@ -1,0 +1,41 @@
+using Colo.Contracts;
+using Colo.Kubernetes;
+
+namespace Colo.Cli.Doctor;
+
+/// <summary>Names each schedule that takes no snapshots. It is silent in a cluster without schedules.</summary>
+internal static class ScheduleCheck
+{
+    /// <summary>An operator writes the first status within seconds.</summary>
+    private static readonly TimeSpan AnswerTime = TimeSpan.FromMinutes(1);
+
+    public static ResourceType<SnapshotSchedule> Type =>
+        new(ReplicatedVolume.Group, ReplicatedVolume.Version, SnapshotSchedule.Plural, VolumeDocument.JsonOptions);
+
+    public static IEnumerable<Finding> Of(Installation installation)
+    {
+        SnapshotSchedule[] active = installation.Served.OrNull?.Contains(SnapshotSchedule.Plural, StringComparer.Ordinal) == true
+            ? [.. installation.Schedules.Value.Where(schedule => !schedule.Spec.Suspend)]
+            : [];
+        return active.Length == 0 ? [] : active.Select(FaultOf).OfType<Finding>().DefaultIfEmpty(Finding.Ok($"{active.Length} running"));
+    }
+
+    private static Finding? FaultOf(SnapshotSchedule schedule)
+    {
+        (string space, string name) = (schedule.Metadata.Namespace, schedule.Metadata.Name);
+        return schedule.Status?.Conditions.FirstOrDefault(condition => condition.Type == ConditionType.Ready) switch
+        {
+            null when DateTimeOffset.UtcNow - schedule.Metadata.CreationTimestamp > AnswerTime => Finding.Problem(
+                $"No operator runs the schedule {space}/{name}.", "Start the operator, and set the chart's value csi.enabled."),
+            { Reason: "InvalidSpec" or "SnapshotApiMissing" or "UnknownTarget" } never => Finding.Problem(
+                $"The schedule {space}/{name} cannot run. {never.Message}",
+                "Remove that cause, or suspend the schedule.",
+                $"kubectl -n {space} edit snapshotschedule {name}"),
+            ({ Status: "False" } or { Reason: "KeepsTooMany" }) and var fault => Finding.Warning(
+                $"The schedule {space}/{name} reports {fault.Reason}. {fault.Message}",
+                "Remove that cause.",
+                $"kubectl -n {space} describe snapshotschedule {name}"),
+            _ => null,
+        };
+    }
+}
