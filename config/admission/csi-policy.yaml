@@ -188,6 +188,33 @@ spec:
       reason: Forbidden
       message: the operator does not change the spec of a snapshot content
 ---
+# Without this policy, the operator's token could give another driver a default class.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: colo-operator-snapshot-classes
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/component: operator
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [snapshot.storage.k8s.io, groupsnapshot.storage.k8s.io]
+        apiVersions: ["*"]
+        operations: [CREATE]
+        resources: [volumesnapshotclasses, volumegroupsnapshotclasses]
+  matchConditions:
+    - name: written-by-the-operator
+      expression: request.userInfo.username == 'system:serviceaccount:colo-system:colo-operator'
+  validations:
+    - expression: dyn(object).driver == 'csi.colo.dev'
+      reason: Forbidden
+      message: the operator creates only snapshot classes of the driver csi.colo.dev
+---
 # The operator may create and delete only the snapshots of schedules. It cannot label an existing one.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -288,6 +315,20 @@ metadata:
     app.kubernetes.io/component: operator
 spec:
   policyName: colo-operator-snapshot-contents
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: colo-operator-snapshot-classes
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/component: operator
+spec:
+  policyName: colo-operator-snapshot-classes
   validationActions: [Deny]
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -68,6 +68,116 @@ spec:
         + '. To reinstall, keep the namespace and the CRDs. To delete the data, first delete the claims and PersistentVolumes of the driver'
         + ' csi.colo.dev and then all ReplicatedVolumes, while the operator runs'
 ---
+# A policy cannot read the volumes of all namespaces. So this one is evaluated for each node, and asks whether that has a copy of any.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: colo-operator-installation
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/component: deletion-guard
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/version: 0.1.0
+spec:
+  failurePolicy: Ignore
+  paramKind: {apiVersion: colo.dev/v1alpha1, kind: ColoNode}
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        operations: [DELETE]
+        resources: [namespaces]
+        resourceNames: ["colo-system"]
+      - apiGroups: [apiextensions.k8s.io]
+        apiVersions: [v1]
+        operations: [DELETE]
+        resources: [customresourcedefinitions]
+  matchConditions:
+    - name: ours
+      expression: request.resource.resource == 'namespaces' || oldObject.metadata.name.matches('^[^.]+[.]colo[.]dev$')
+  validations:
+    - expression: "!params.?status.?hasVolumes.orValue(false)"
+      reason: Forbidden
+      messageExpression: >-
+        'ReplicatedVolumes exist, and have copies on ' + params.metadata.name + '. To reinstall, keep the namespace and the CRDs.'
+        + ' To delete the data, first delete the VMs, the claims and PersistentVolumes of the driver csi.colo.dev, the snapshots and all'
+        + ' ReplicatedVolumes, while the operator runs'
+---
+# This is evaluated for each VM of the volume's namespace, so it needs no operator. If the VM is being deleted, the operator waits for it.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: colo-operator-vm-disks
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/component: deletion-guard
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/version: 0.1.0
+spec:
+  failurePolicy: Ignore
+  paramKind: {apiVersion: colo.dev/v1alpha1, kind: ProtectedVirtualMachine}
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [colo.dev]
+        apiVersions: ["*"]
+        operations: [DELETE]
+        resources: [replicatedvolumes]
+  variables:
+    - name: isNamed
+      expression: >-
+        params.spec.?disks.orValue([]).exists(disk, has(disk.volume) ? disk.volume == oldObject.metadata.name
+        : oldObject.metadata.?annotations[?'colo.dev/vm-disk'].orValue('') == params.metadata.name + '/' + disk.name)
+    # A VM keeps a disk that was removed from its spec until it stops.
+    - name: isAttached
+      expression: >-
+        (params.?status.?record.?primary.hasValue() || params.?status.?record.?secondary.hasValue())
+        && params.?status.?record.?machine.?disks.orValue([]).exists(disk, disk.volume == oldObject.metadata.name)
+  validations:
+    - expression: >-
+        has(oldObject.metadata.deletionTimestamp) || has(params.metadata.deletionTimestamp) || !(variables.isNamed || variables.isAttached)
+      reason: Forbidden
+      messageExpression: >-
+        'this volume is a disk of the VM ' + params.metadata.name + '. To delete the data, first delete that VM, or remove the disk from'
+        + ' its spec and stop it'
+---
+# kubectl prints this warning before it waits. The driver deletes the volumes of claims, and reads no warning.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: colo-operator-snapshot-volumes
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/component: deletion-guard
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/version: 0.1.0
+spec:
+  failurePolicy: Ignore
+  paramKind: {apiVersion: colo.dev/v1alpha1, kind: ReplicatedVolumeSnapshot}
+  matchConstraints:
+    objectSelector:
+      matchExpressions: [{key: colo.dev/provisioned-by, operator: DoesNotExist}]
+    resourceRules:
+      - apiGroups: [colo.dev]
+        apiVersions: ["*"]
+        operations: [DELETE]
+        resources: [replicatedvolumes]
+  validations:
+    - expression: >-
+        params.spec.?volume.orValue('') != oldObject.metadata.name || has(params.metadata.deletionTimestamp)
+        || size(params.?status.?nodes.orValue([])) == 0
+      messageExpression: >-
+        'the volume ' + oldObject.metadata.name + ' stays until its snapshots have left the nodes. See kubectl colo snapshot list -n '
+        + oldObject.metadata.namespace + ' ' + oldObject.metadata.name
+---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
@@ -103,3 +213,61 @@ spec:
     selector: {}
     parameterNotFoundAction: Allow
   validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: colo-operator-installation
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/component: deletion-guard
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/version: 0.1.0
+spec:
+  policyName: colo-operator-installation
+  paramRef:
+    namespace: "colo-system"
+    selector: {}
+    parameterNotFoundAction: Allow
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: colo-operator-vm-disks
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/component: deletion-guard
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/version: 0.1.0
+spec:
+  policyName: colo-operator-vm-disks
+  paramRef:
+    selector: {}
+    parameterNotFoundAction: Allow
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: colo-operator-snapshot-volumes
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/component: deletion-guard
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/version: 0.1.0
+spec:
+  policyName: colo-operator-snapshot-volumes
+  paramRef:
+    selector: {}
+    parameterNotFoundAction: Allow
+  validationActions: [Warn]

@@ -51,7 +51,10 @@ spec:
         has(variables.spec.vm) && has(variables.spec.volume) && ['vm', 'freeze'].exists(field, variables.spec[?field] != variables.old[?field])
     - name: changesSchedule
       expression: variables.kind == 'SnapshotSchedule' && variables.spec != variables.old && !variables.spec.?suspend.orValue(false)
-    - {name: schedules, expression: "variables.changesSchedule && !has(variables.spec.vms)"}
+    # A schedule of claims that has its own settings creates no VolumeSnapshots.
+    - name: schedulesDirectly
+      expression: variables.changesSchedule && !has(variables.spec.vms) && (has(variables.spec.backupTarget) || has(variables.spec.freeze))
+    - {name: schedules, expression: "variables.changesSchedule && !has(variables.spec.vms) && !variables.schedulesDirectly"}
     - {name: schedulesVms, expression: "variables.changesSchedule && has(variables.spec.vms)"}
   validations:
     - expression: >-
@@ -60,6 +63,12 @@ spec:
         .name(variables.spec.?volume.orValue('')).check('patch').allowed()
       reason: Forbidden
       message: to revert a volume, you need the right to patch replicatedvolumes.colo.dev in this namespace
+    - expression: >-
+        !(variables.reverts && object.metadata.annotations['colo.dev/revert'].endsWith(' group'))
+        || authorizer.group('colo.dev').resource('replicatedvolumes').namespace(request.namespace)
+        .name('').check('patch').allowed()
+      reason: Forbidden
+      message: to revert a group, you need the right to patch replicatedvolumes.colo.dev in this namespace
     - expression: >-
         !(variables.reverts)
         || authorizer.group('colo.dev').resource('replicatedvolumesnapshots').namespace(request.namespace)
@@ -138,6 +147,30 @@ spec:
         .name('').check('delete').allowed()
       reason: Forbidden
       message: to run a schedule of VMs, you need the right to delete replicatedvolumesnapshots.colo.dev in this namespace
+    - expression: >-
+        !(variables.schedulesDirectly)
+        || authorizer.group('').resource('persistentvolumeclaims').namespace(request.namespace)
+        .name('').check('get').allowed()
+      reason: Forbidden
+      message: to run a schedule, you need the right to get persistentvolumeclaims in this namespace
+    - expression: >-
+        !(variables.schedulesDirectly)
+        || authorizer.group('colo.dev').resource('replicatedvolumesnapshots').namespace(request.namespace)
+        .name('').check('create').allowed()
+      reason: Forbidden
+      message: to run a schedule, you need the right to create replicatedvolumesnapshots.colo.dev in this namespace
+    - expression: >-
+        !(variables.schedulesDirectly)
+        || authorizer.group('colo.dev').resource('replicatedvolumesnapshots').namespace(request.namespace)
+        .name('').check('delete').allowed()
+      reason: Forbidden
+      message: to run a schedule, you need the right to delete replicatedvolumesnapshots.colo.dev in this namespace
+    - expression: >-
+        !(variables.schedulesDirectly && variables.spec.?freeze.orValue('Never') != 'Never')
+        || authorizer.group('').resource('persistentvolumeclaims').namespace(request.namespace)
+        .name('').check('patch').allowed()
+      reason: Forbidden
+      message: to freeze a filesystem, you need the right to patch persistentvolumeclaims in this namespace
     - expression: >-
         !(size(variables.newDisks) > 0)
         || authorizer.group('colo.dev').resource('replicatedvolumes').namespace(request.namespace)

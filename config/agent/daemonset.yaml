@@ -40,8 +40,6 @@ spec:
       terminationGracePeriodSeconds: 40
       securityContext:
         seccompProfile: {type: RuntimeDefault}
-        # A member of the group can assign a socket to it without any capability.
-        supplementalGroups: [107]
       containers:
         - name: agent
           image: ghcr.io/colo-operator/colo-agent:0.1.0
@@ -53,7 +51,6 @@ spec:
             - --pool=default=/var/lib/colo/default
             - --advertise-ip=$(POD_IP)
             - --socket-directory=/run/colo/sockets
-            - --guest-socket-group=107
             - --guest-socket-mode=0660
             - --memory-buffer-directory=/dev/shm/colo
             - --grpc-listen=0.0.0.0:9540
@@ -164,3 +161,5 @@ spec:
         kubernetes.io/os: linux
       tolerations:
         - operator: Exists
+        - key: colo.dev/node-lost
+          operator: Exists

@@ -89,3 +89,5 @@ spec:
         kubernetes.io/os: linux
       tolerations:
         - operator: Exists
+        - key: colo.dev/node-lost
+          operator: Exists

@@ -53,6 +53,11 @@ spec:
             - --deletion-grace=5m
             - --workers=32
             - --csi=true
+            - --free-pods-of-lost-nodes=true
+            - --snapshot-class-name=colo
+            - --snapshot-class-default=true
+            - --snapshot-class-retain=false
+            - --snapshot-class-release=colo-operator
             - --log-format=json
             - --tls-certificate-file=/etc/colo/tls/tls.crt
             - --tls-key-file=/etc/colo/tls/tls.key

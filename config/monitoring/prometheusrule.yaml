@@ -122,8 +122,8 @@ spec:
           annotations:
             description: After that, new connections are rejected. Without the operator's
               certificate, no volume fails over.
-            runbook: Renew the certificate, which `helm upgrade` does for the operator with
-              tls.mode selfSigned.
+            runbook: Find out why the certificate was not renewed, in the log of its pod or
+              of cert-manager.
             runbook_url: http://localhost:4173/runbooks/ColoCertificateExpiresSoon.html
             summary: The certificate of {{ $labels.job }} {{- range printf "bottomk(1, colo_certificate_expiry_timestamp_seconds{job=%q,
               node!=''})" $labels.job | query }} on {{ .Labels.node }}{{ end }} expires within

@@ -32,7 +32,7 @@ rules:
   - apiGroups: [colo.dev]
     resources: [snapshotschedules/status]
     verbs: [patch]
-  # The admission policies limit these writes to the driver's contents and to the snapshots of schedules.
+  # The admission policies limit these writes to the driver's contents and classes, and to the snapshots of schedules.
   - apiGroups: [snapshot.storage.k8s.io]
     resources: [volumesnapshots]
     verbs: [get, list, create, delete]
@@ -41,7 +41,7 @@ rules:
     verbs: [list, create, delete]
   - apiGroups: [groupsnapshot.storage.k8s.io]
     resources: [volumegroupsnapshotclasses]
-    verbs: [get]
+    verbs: [get, list, create]
   - apiGroups: [groupsnapshot.storage.k8s.io]
     resources: [volumegroupsnapshotcontents]
     verbs: [get, list, watch, patch]
@@ -50,7 +50,7 @@ rules:
     verbs: [patch]
   - apiGroups: [snapshot.storage.k8s.io]
     resources: [volumesnapshotclasses]
-    verbs: [get]
+    verbs: [get, list, create]
   - apiGroups: [snapshot.storage.k8s.io]
     resources: [volumesnapshotcontents]
     verbs: [get, list, watch, patch]

@@ -40,6 +40,10 @@ rules:
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list, watch]
+  # Agents fill no volume from the address of a Service.
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [list, watch]
   # An orphan is not deleted while a PersistentVolume may need it, even if the driver is turned off.
   - apiGroups: [""]
     resources: [persistentvolumes]

@@ -42,7 +42,7 @@ spec:
                 type: string
                 maxLength: 2048
               checksum:
-                description: sha256:HEX or sha512:HEX of the file at the URL, or of the whole NBD export.
+                description: sha256:HEX or sha512:HEX of the file at the URL, or of the whole NBD export. A fill over http:// or nbd:// waits for it.
                 type: string
                 maxLength: 135
               format:

@@ -187,7 +187,7 @@ spec:
                           maxLength: 2048
                           pattern: "^nbd://[!->@-~]+$"
                         checksum:
-                          description: "Checksum of the file at the URL, or of the whole NBD export. This field must be sha256:HEX or sha512:HEX."
+                          description: "Checksum of the file at the URL, or of the whole NBD export. A fill over http:// or nbd:// waits for it. This field must be sha256:HEX or sha512:HEX."
                           type: string
                           maxLength: 135
                           pattern: "^(sha256:[0-9a-fA-F]{64}|sha512:[0-9a-fA-F]{128})$"

@@ -40,6 +40,16 @@ spec:
             description: Desired state of the schedule.
             type: object
             required: [cron, keep]
+            x-kubernetes-validations:
+            - rule: >-
+                !has(self.vms) || !(has(self.className) || self.group
+                || (has(self.selector) && has(self.selector.matchLabels) && size(self.selector.matchLabels) > 0)
+                || (has(self.selector) && has(self.selector.matchExpressions) && size(self.selector.matchExpressions) > 0))
+              message: vms excludes selector, className and group. Create another schedule for claims
+            - rule: '!has(self.className) || !(has(self.backupTarget) || has(self.keepLocal) || has(self.freeze))'
+              message: className excludes backupTarget, keepLocal and freeze, because the class has these settings
+            - rule: '!has(self.keepLocal) || self.keepLocal || has(self.backupTarget)'
+              message: keepLocal can be false only with backupTarget
             properties:
               selector:
                 description: Selects claims by their labels. If it is empty, all bound claims of this driver in the namespace are selected.
@@ -110,7 +120,7 @@ spec:
                           maxItems: 32
                           items: {type: string, maxLength: 63}
               backupTarget:
-                description: Only with vms. Name of a backup target of the chart, to which each snapshot is uploaded.
+                description: Name of a backup target of the chart, to which each snapshot is uploaded. It needs no snapshot-controller.
                 type: string
                 maxLength: 63
                 pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'
@@ -118,7 +128,7 @@ spec:
                 description: Only with backupTarget. If false, the nodes keep only the newest snapshot, and the target keeps the others.
                 type: boolean
               freeze:
-                description: Only with vms. Policy for freezing the filesystems of the guest. The default is IfPossible.
+                description: Policy for freezing the filesystems. The default is IfPossible for a VM, and Never for a claim.
                 type: string
                 enum: [IfPossible, Required, Never]
               cron:
@@ -137,7 +147,7 @@ spec:
                 maxLength: 253
                 pattern: '^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'
               group:
-                description: If true, each run creates one VolumeGroupSnapshot of all selected claims, which has one point in time.
+                description: If true, each run takes one group of all selected claims, which has one point in time.
                 type: boolean
                 default: false
               suspend:
@@ -147,6 +157,11 @@ spec:
               keep:
                 description: The ready snapshots to keep for each claim or VM. One stays if any rule keeps it. At least one rule must be set.
                 type: object
+                x-kubernetes-validations:
+                - rule: >-
+                    (has(self.last) && self.last > 0) || (has(self.daily) && self.daily > 0)
+                    || (has(self.weekly) && self.weekly > 0) || (has(self.monthly) && self.monthly > 0)
+                  message: would keep no snapshot. Set last, daily, weekly or monthly
                 properties:
                   last:
                     description: Keeps this many of the newest snapshots.
@@ -190,6 +205,10 @@ spec:
                 format: date-time
               misdatedUntil:
                 description: Newest due time of the snapshots taken while a clock was ahead. Runs up to this time get names that end in `-2`.
+                type: string
+                format: date-time
+              specChangeTime:
+                description: Time of the last change of the spec. The backups of earlier runs can be restored for some days after they expire.
                 type: string
                 format: date-time
               conditions:
