@@ -53,11 +53,11 @@ clean_up() {
   printf '\n'
   printf '  %s\n' "${table[@]}"
   if ((status == 0)); then
-    local_ down >/dev/null && rm -rf "$work" && echo "The demo passed."
+    local_ down --delete-data >/dev/null && rm -rf "$work" && echo "The demo passed."
   else
     tail -n 15 "$work/state/control.log" 2>/dev/null | cut -c1-220 || true
     save_logs_of_qemu || true
-    local_ down --keep-data >/dev/null 2>&1 || true
+    local_ down >/dev/null 2>&1 || true
     printf '\nIts files are in %s.\nThe demo FAILED: %s\n' "$work" "$current" >&2
     exit 1
   fi

@@ -87,13 +87,13 @@ clean_up() {
   if ((status != 0)); then
     [[ -f $state/control.log ]] && { say "End of the control loop's log ($state)"; tail -n 12 "$state/control.log" | cut -c1-220; }
     printf '\nIts files are in %s.\nThe demo FAILED: %s\n' "$work" "${failure:-$current: a command ended with status $status}" >&2
-    local_ down --keep-data >/dev/null 2>&1 || true
+    local_ down >/dev/null 2>&1 || true
     exit 1
   fi
   if [[ ${KEEP:-} == 1 ]]; then
-    printf '\nThe volume is still running. To remove it:\n  %s local down --dir %s\n  rm -r %s\n' "$coloctl" "$state" "$work"
+    printf '\nThe volume is still running. To remove it:\n  %s local down --delete-data --dir %s\n  rm -r %s\n' "$coloctl" "$state" "$work"
   else
-    local_ down >/dev/null || status=1
+    local_ down --delete-data >/dev/null || status=1
     rm -rf "$work"
   fi
   exit "$status"

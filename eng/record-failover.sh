@@ -36,7 +36,7 @@ record() {
   work=$(mktemp -d /tmp/colo.XXX)
   cd "$work"
   export XDG_STATE_HOME=$work
-  trap 'coloctl local down; rm -r "$work"' EXIT
+  trap 'coloctl local down --delete-data; rm -r "$work"' EXIT
   coloctl local up -f "$repo/config/samples/volume.yaml"
   termtosvg record failover.cast --screen-geometry 80x14 --command "'$repo/eng/record-failover.sh' play"
   [[ -e played ]] || { cat failover.cast; echo "a command failed" >&2; exit 1; }

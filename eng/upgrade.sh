@@ -92,7 +92,7 @@ adopt_volume() {
     local_ switchover
     expect expected
   fi
-  local_ down
+  local_ down --delete-data
 }
 
 # The primary's disk is gone, so the checkpoint can only come from the buffers that the old secondary has left.
@@ -109,7 +109,7 @@ adopt_checkpoint() {
   done
   local_ wait --serving --primary node-b
   expect checkpoint
-  local_ down
+  local_ down --delete-data
 }
 
 # A snapshot copies nothing. Agents without snapshots would overwrite what it needs, so they must not serve the volume.
@@ -140,7 +140,7 @@ adopt_for_snapshot() {
   local_ verify
   local_ snapshot revert before
   expect before
-  local_ down
+  local_ down --delete-data
 }
 
 # During an upgrade node-b runs this version beside the release. Each of them is killed as the primary, and must catch up.
@@ -168,7 +168,7 @@ EOF
     cmp "$directory"/state/node-?/pools/*/*/disk.raw
   done
   if grep 'term [23]: .*resync Full' "$directory"/state/node-?/agent.log; then return 1; fi
-  local_ down
+  coloctl=$new local_ down --delete-data
   unset COLO_AGENT
 }
 
@@ -213,7 +213,7 @@ migrate_vm_of_release() {
   eventually counts
   vm_holds '.status.record | .term == 2 and .primaryFailure == null'
   [[ $(console) != *[BX]* ]]
-  local_ down
+  local_ down --delete-data
 }
 
 clean_up() {

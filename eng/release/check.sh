@@ -20,7 +20,7 @@ fail_over() (
   command=("$@")
   colo() { "${command[@]}" local "$@" --dir "$PWD/state"; }
   status() { colo status -o json | jq -er ".status.$1"; }
-  trap 'colo down --keep-data' EXIT
+  trap 'colo down' EXIT
   jq -n --arg timeout "${heartbeat_timeout:-3s}" '{apiVersion: "colo.dev/v1alpha1", kind: "ReplicatedVolume", metadata: {name: "check"},
     spec: {size: "16Mi", buffer: {medium: "Disk"}, failover: {heartbeatTimeout: $timeout}}}' >volume.json
   head -c 16M /dev/urandom >written
@@ -32,7 +32,7 @@ fail_over() (
   colo wait --serving --primary "$survivor" --timeout 3m
   nbdcopy "$(status endpoint.uri)" - | cmp - written
   trap - EXIT
-  colo down
+  colo down --delete-data
 )
 
 unpack() { tar -xf "$out/colo-$version-linux-$1.tar.gz" && echo "$PWD/colo-$version-linux-$1"; }

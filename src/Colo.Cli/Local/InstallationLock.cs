@@ -32,7 +32,7 @@ internal static class InstallationLock
         }
     }
 
-    /// <summary>`down` removes the file while it holds the lock. Then another command can lock a new file of that name.</summary>
+    /// <summary>`down` may remove the file while it holds the lock. Then another command can lock a new file of that name.</summary>
     private static bool IsRemoved(FileStream file) =>
         new FileInfo($"/proc/self/fd/{file.SafeFileHandle.DangerousGetHandle()}")
             .LinkTarget?.EndsWith(" (deleted)", StringComparison.Ordinal) == true;

@@ -96,7 +96,7 @@ public sealed record LocalState(IReadOnlyList<LocalAgent> Agents, IReadOnlyList<
         && Volumes.All(volume => volume is { Manifest: { Metadata: not null, Spec: not null } })
         && Vms.All(vm => vm is { Manifest: { Metadata: not null, Spec: not null } });
 
-    /// <summary>These names become parts of paths, some of which `down` deletes recursively.</summary>
+    /// <summary>These names become parts of paths, some of which `down --delete-data` deletes recursively.</summary>
     private string? InvalidName() => Nodes.Concat(Pools).Concat(Volumes.SelectMany(v => new[] { v.Name, v.Uid }))
         .Concat(Vms.Select(vm => vm.Uid))
         .Select(name => name ?? "")

@@ -51,7 +51,7 @@ export class Site {
     async stop(): Promise<void> {
         await this.browser?.close();
         this.server?.kill();
-        await this.local("down");
+        await this.local("down", "--delete-data");
         await rm(this.folder, { recursive: true });
     }
 

@@ -21,7 +21,7 @@ public sealed class LocalExportTests
         (await local.LocalAsync("snapshot", "export", "monday", "--socket-directory=/nowhere")).Error.ShouldContain("does not exist");
 
         await ReadsAsync("monday", ["snapshot", "export", "monday"]);
-        (await local.LocalAsync("down")).EnsureSuccess();
+        (await local.LocalAsync("down", "--delete-data")).EnsureSuccess();
         await ReadsAsync("disk", ["backup", "export", "disk", "--from", .. store]);
 
         async Task ReadsAsync(string name, string[] arguments)

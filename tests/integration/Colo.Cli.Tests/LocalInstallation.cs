@@ -80,7 +80,7 @@ internal sealed class LocalInstallation : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        (await LocalAsync("down")).EnsureSuccess();
+        (await LocalAsync("down", "--delete-data")).EnsureSuccess();
         temporary.Dispose();
     }
 }

@@ -48,7 +48,7 @@ public sealed class FormerCommandTests
         }
         finally
         {
-            await LocalAsync("down");
+            await LocalAsync("down", "--delete-data");
         }
 
         Task<ToolResult> LocalAsync(params string[] arguments) =>

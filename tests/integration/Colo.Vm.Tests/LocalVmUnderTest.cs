@@ -186,7 +186,7 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        await RunAsync("down");
+        await RunAsync("down", "--delete-data");
         directory.Dispose();
     }
 

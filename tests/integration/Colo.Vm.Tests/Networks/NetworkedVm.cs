@@ -118,7 +118,7 @@ internal sealed class NetworkedVm(bool inPods) : IAsyncDisposable
         if (server is not null)
         {
             await server.DisposeAsync();
-            await RunAsync("down");
+            await RunAsync("down", "--delete-data");
         }
 
         await Tool.RunAsync(Script, "down", prefix);

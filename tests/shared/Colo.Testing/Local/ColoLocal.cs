@@ -116,7 +116,7 @@ public sealed class ColoLocal : IAsyncDisposable
     {
         if (Directory.Exists(directory))
         {
-            await CtlAsync("down");
+            await CtlAsync("down", "--delete-data");
         }
     }
 }
