@@ -340,7 +340,7 @@ finish() {
     trap 'rm -f "$work/pid"' INT TERM
     while [[ -e $work/pid ]]; do sleep 1; done
   fi
-  if ((status == 0)); then local_ down >/dev/null && rm -rf "$work" && echo "The run passed."; fi
+  if ((status == 0)); then local_ down --delete-data >/dev/null && rm -rf "$work" && echo "The run passed."; fi
   exit $status
 }
 

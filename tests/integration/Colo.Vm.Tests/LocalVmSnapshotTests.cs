@@ -42,7 +42,7 @@ public sealed class LocalVmSnapshotTests
         }
         finally
         {
-            await Task.WhenAll(TryAsync(first, "down"), TryAsync(second, "down"));
+            await Task.WhenAll(TryAsync(first, "down", "--delete-data"), TryAsync(second, "down", "--delete-data"));
         }
 
         async Task ApplyAsync(string directory, string memory)
