@@ -7,7 +7,7 @@ namespace Colo.Agent.Pools;
 
 /// <summary>
 /// Keeps damaged or replaced replicas for <see cref="Retention"/>, so that a user can recover data. They are deleted earlier
-/// only if the pool is nearly full and its replicas may need the space.
+/// only if the pool is nearly full and its replicas may need the space. A copy that may have writes of its own is never deleted here.
 /// </summary>
 public sealed class SetAsideReplicas(AgentOptions options, IReplicaRegistry replicas, TimeProvider time, ILogger<SetAsideReplicas> log)
     : BackgroundService

@@ -16,7 +16,13 @@ internal static class SecondaryPlanner
             VolumeState.Replacing => Act(state, $"{diagnosis.ReplacementReason}. The secondary moves to {diagnosis.ReplacementNode}",
                 Replacement.Step(input, record, primary, diagnosis.ReplacementNode!, diagnosis.ReplacementReason!)),
             VolumeState.Rebuilding => Act(state, diagnosis.Rebuild!.Reason + Refusal(primary),
-                Rebuild.Actions(diagnosis.Rebuild, record, primary, secondary!, isRequested: input.Intent.Resync is not null)),
+                Rebuild.Actions(diagnosis.Rebuild, record, primary, secondary!)),
+            // No guest may come to end the deferral, and a resync or a revert needs its end.
+            _ when primary.DefersStale && (record.AwaitsFill || secondary is { Answers: true, IsStopping: false, Connected: false }) =>
+                Act(state, $"{record.Secondary} was stopped, and needs a resync",
+                    new VolumeAction.DetachSecondary(primary.Node, record.Term)),
+            _ when primary.DefersStale =>
+                Wait(state, $"{record.Secondary} was stopped. Its copy stays in sync until the volume is used", IdleRecheck),
             VolumeState.SecondaryLost when IsFailingInSync(input.Spec, record, primary, secondary) => Act(state,
                 $"{SecondaryLostReason(record, primary, secondary)}. It may have lost writes, so it is no longer in sync",
                 new VolumeAction.DetachSecondary(primary.Node, record.Term)),

@@ -37,7 +37,7 @@ public sealed partial class Replica
             if (!isReadable && !request.VolumeDeleted)
             {
                 // The term and the record are unknown. The call may be outdated, and this may be the only good copy.
-                await SetAsideAsync("its state cannot be read, and the volume is not deleted");
+                await SetAsideAsync("its state cannot be read, and the volume is not deleted", isForGood: true);
                 return;
             }
 
@@ -73,8 +73,7 @@ public sealed partial class Replica
                         reason += ". Its disk is inconsistent, because a resync was interrupted";
                     }
 
-                    // A copy that the record names is rebuilt because it is damaged, or at a user's request.
-                    await SetAsideAsync(reason, isForGood: request.SetAside || (hasOwnWrites && record!.Secondary != environment.NodeName));
+                    await SetAsideAsync(reason, isForGood: hasOwnWrites);
                     return;
                 }
             }
@@ -199,7 +198,7 @@ public sealed partial class Replica
     private async Task SetAsideAsync(string reason, bool isForGood = false)
     {
         await CloseLockedAsync("set aside", TimeSpan.Zero);
-        string kept = files.SetAside(isForGood);
+        string kept = files.SetAside(isForGood || (files.HasDisk && await files.TryReadLineageAsync() is not { ServedAlone: false }));
         metadata.Forget();
         ClearFault();
         log.SetAside(uid, reason, kept);

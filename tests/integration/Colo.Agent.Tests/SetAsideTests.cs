@@ -69,6 +69,28 @@ public sealed class SetAsideTests
         File.Exists(disk).ShouldBeFalse();
         string kept = Directory.GetDirectories(Path.Combine(pair.B.PoolDirectory, ".set-aside")).ShouldHaveSingleItem();
         await Guest.ExpectDiskAsync(Path.Combine(kept, "disk.raw"), 0x11, "0", "64k");
+        SetAsideReplicas.Clean(pair.B.PoolDirectory, DateTimeOffset.UtcNow, () => true).ShouldBe([kept], "it has no writes of its own");
+    }
+
+    [Theory]
+    [InlineData("replica.state")]
+    [InlineData("lineage.state")]
+    public async Task A_damaged_copy_with_writes_of_its_own_never_expires(string damaged)
+    {
+        await using AgentPair pair = await AgentPair.StartAsync();
+        string uid = await pair.CreateAsync("own");
+        await pair.B.KillAsync();
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
+        await pair.A.KillAsync();
+        long term = pair.RecordTakeover(uid);
+        await File.WriteAllTextAsync(Path.Combine(pair.A.PoolDirectory, uid, damaged), "damaged", TestContext.Current.CancellationToken);
+        await pair.A.StartAsync();
+
+        await pair.A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, term), RecordRevision = pair.Record(uid).Revision });
+
+        SetAsideReplicas.Clean(pair.A.PoolDirectory, DateTimeOffset.UtcNow + SetAsideReplicas.Retention, () => true).ShouldBeEmpty();
+        string kept = Directory.GetDirectories(Path.Combine(pair.A.PoolDirectory, ".set-aside")).ShouldHaveSingleItem();
+        await Guest.ExpectDiskAsync(Path.Combine(kept, "disk.raw"), 0x11, "0", "64k");
     }
 
     [Theory]

@@ -259,6 +259,8 @@ public sealed class ReplicaFiles : IReplicaFiles
             Directory, sizeBytes, new() { FlushNote = new(MapNotePath) }, uid, isMapLost, FileIdentity.Of(Disk).Name,
             Buffer(BufferMedium.Memory));
 
+    public Task<LineageRecord?> TryReadLineageAsync() => FileThread.RunAsync(() => LineageStore.TryReadRecord(Directory, Disk));
+
     public string SetAside(bool isForGood)
     {
         // The directory is gone if the pool got a new disk.

@@ -55,6 +55,18 @@ public sealed class LineageStore : IReplicaLineageFiles
     public static bool HasLostMap(string directory) =>
         Paths.Exists(Path.Combine(directory, RecordName)) && !Paths.Exists(Path.Combine(directory, MapName));
 
+    public static LineageRecord? TryReadRecord(string directory, string disk)
+    {
+        try
+        {
+            return RecordFileIn(directory).Read() is { } content ? LineageJson.Read(content.Bytes.Span, new FileInfo(disk).Length) : null;
+        }
+        catch (Exception e) when (e is StateFileException or JsonException or IOException or UnauthorizedAccessException)
+        {
+            return null;
+        }
+    }
+
     public static void DeleteMap(string directory) => Directories.DeleteFile(Path.Combine(directory, MapName));
 
     public static IEnumerable<string> FilesIn(string directory) =>
@@ -69,9 +81,7 @@ public sealed class LineageStore : IReplicaLineageFiles
         string diskIdentity = "", string? memoryDirectory = null)
     {
         string path = Path.Combine(directory, MapName);
-
-        // A primary that loses its secondary must write its record before it acknowledges another write, also if the pool is full.
-        AtomicFile state = new(Path.Combine(directory, RecordName), "lineage", slotBytes: SlotBytes);
+        AtomicFile state = RecordFileIn(directory);
         LineageRollbackGuard guard = await LineageRollbackGuard.OpenAsync(Path.Combine(directory, GuardName));
         LineageMapFile? map = null;
         try
@@ -286,4 +296,7 @@ public sealed class LineageStore : IReplicaLineageFiles
             guard.Update(new(writes, map.Sequence));
         }
     }
+
+    /// <summary>It has slots, because a primary that loses its secondary must write it even if the pool is full.</summary>
+    private static AtomicFile RecordFileIn(string directory) => new(Path.Combine(directory, RecordName), "lineage", slotBytes: SlotBytes);
 }

@@ -87,6 +87,9 @@ public interface IReplicaFiles
     /// <summary>Fails if the map is missing, unless <paramref name="isMapLost"/> says that the caller knows it.</summary>
     Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes, bool isMapLost);
 
+    /// <summary>Reads the record of a closed replica, and changes no file. Null if it is missing or damaged.</summary>
+    Task<LineageRecord?> TryReadLineageAsync();
+
     /// <summary>Moves the files of a closed replica away, so that a new one can be created. They are kept for a while.</summary>
     /// <returns>Their new directory.</returns>
     /// <param name="isForGood">Only a user deletes it.</param>

@@ -147,6 +147,8 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         Task.FromResult<IReplicaLineageFiles>(
             new OpenedLineage(parts.Mutant.Wrap(new SimLineageStore(parts, Machine.Lineage!), parts), parts));
 
+    public Task<LineageRecord?> TryReadLineageAsync() => Task.FromResult(Machine.Lineage?.Record);
+
     /// <summary>The simulation never uses these files again, so it drops them.</summary>
     public string SetAside(bool isForGood)
     {

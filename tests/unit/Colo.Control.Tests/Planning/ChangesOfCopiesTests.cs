@@ -203,8 +203,8 @@ public sealed class ChangesOfCopiesTests
             Given.Record(SecondaryState.Stale), primary, secondary, intent: VolumeIntent.None with { Resync = "node-b" });
 
         plan.Rebuild!.Step.ShouldBe(step);
-        plan.Actions.Contains(new VolumeAction.DeleteReplica("node-b", 7, Given.Record(SecondaryState.Stale)))
-            .ShouldBe(step == RebuildStep.SetAside);
+        VolumeAction.DeleteReplica setAside = new("node-b", 7, Given.Record(SecondaryState.Stale));
+        plan.Actions.Contains(setAside with { MayHaveOwnWrites = content == "other" }).ShouldBe(step == RebuildStep.SetAside);
     }
 
     [Theory]
