@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using Colo.Agent.Volumes;
 using Colo.Blocks;
 using Colo.Replication;
@@ -43,6 +45,31 @@ public sealed class JournalFileTests : IDisposable
     {
         byte[] garbage = [.. Enumerable.Repeat(byte.MaxValue, garbageBytes)];
         await File.AppendAllBytesAsync(directory.File("lineage.journal"), garbage, TestContext.Current.CancellationToken);
+
+        journal.Read(Owner).ShouldBeNull();
+    }
+
+    [Fact]
+    public async Task A_journal_that_has_lost_any_part_counts_as_missing()
+    {
+        string path = directory.File("lineage.journal");
+        byte[] whole = await File.ReadAllBytesAsync(path, TestContext.Current.CancellationToken);
+        byte[] withZeroedRange = [.. whole];
+        withZeroedRange.AsSpan(^32..^16).Clear();
+
+        foreach (byte[] content in Enumerable.Range(0, whole.Length).Select(length => whole[..length]).Append(withZeroedRange))
+        {
+            await File.WriteAllBytesAsync(path, content, TestContext.Current.CancellationToken);
+            journal.Read(Owner).ShouldBeNull($"{content.Length} bytes");
+        }
+    }
+
+    [Fact]
+    public async Task A_journal_of_format_1_counts_as_missing()
+    {
+        byte[] header = SHA256.HashData(Encoding.UTF8.GetBytes($"lineage.journal 1 {Owner.Generation} {Owner.Life}"));
+        byte[] content = [.. header, .. BitConverter.GetBytes(0L), .. BitConverter.GetBytes(4096L)];
+        await File.WriteAllBytesAsync(directory.File("lineage.journal"), content, TestContext.Current.CancellationToken);
 
         journal.Read(Owner).ShouldBeNull();
     }

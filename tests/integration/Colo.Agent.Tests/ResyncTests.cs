@@ -142,6 +142,24 @@ public class ResyncTests
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
+    [Fact]
+    public async Task A_journal_that_has_lost_its_last_entries_is_not_trusted()
+    {
+        await using AgentPair pair = await AgentPair.StartAsync("--peer-timeout", "20s");
+        string uid = await CreateAsync(pair, "cut");
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x51, "0", "4k");
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x51, "2M", "4k");
+
+        // The last write has reached only the primary's disk. The journal keeps its header and the first write.
+        await pair.A.KillAsync();
+        await WriteBehindAsync(pair.A.DiskPath(uid), 2 << 20, 0x99);
+        (await Tool.RunAsync("truncate", "--size=48", JournalOf(pair.A, uid))).EnsureSuccess();
+        await pair.A.StartAsync();
+
+        (await ResyncOutcomeAsync(pair.A, since: 0, "Recopy")).CopiedBytes.ShouldBeGreaterThan(0);
+        await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

@@ -1,7 +1,4 @@
 using System.Buffers;
-using System.Buffers.Binary;
-using System.Security.Cryptography;
-using System.Text;
 using Colo.Blocks;
 using Colo.Linux;
 using Colo.Replication;
@@ -9,33 +6,23 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Agent.Volumes;
 
-/// <summary>
-/// A primary's journal, in tmpfs. The file begins with the SHA-256 of its format and its owner. Each range follows as its offset and its
-/// length, in 8 little-endian bytes each.
-/// </summary>
-/// <remarks>No range crosses a page, so a kill cannot tear one.</remarks>
+/// <summary>A primary's journal, in tmpfs. One that is not whole counts as missing, also if a kill has torn its last write.</summary>
 internal sealed class JournalFile(string directory) : IJournalStore, IDisposable
 {
     private const string Name = "lineage.journal";
-    private const int Version = 1;
-    private const int HeaderBytes = SHA256.HashSizeInBytes;
-    private const int RangeBytes = 16;
 
     private readonly string path = Path.Combine(directory, Name);
     private readonly string nextPath = Path.Combine(directory, Name + ".next");
+    private readonly JournalFormat format = new();
     private SafeFileHandle? file;
-    private long lengthBytes;
 
     public IReadOnlyList<BlockRange>? Read(JournalOwner owner)
     {
         try
         {
-            byte[] content = Paths.Exists(path) ? File.ReadAllBytes(path) : [];
-            return content.AsSpan().StartsWith(HeaderOf(owner)) && content.Length % RangeBytes == 0
-                ? [.. content.Skip(HeaderBytes).Chunk(RangeBytes).Select(Parse)]
-                : null;
+            return Paths.Exists(path) ? JournalFormat.Parse(owner, File.ReadAllBytes(path)) : null;
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or ArgumentOutOfRangeException)
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             return null;
         }
@@ -43,21 +30,16 @@ internal sealed class JournalFile(string directory) : IJournalStore, IDisposable
 
     public void Replace(JournalOwner owner, ReadOnlySpan<BlockRange> ranges)
     {
-        using IMemoryOwner<byte> buffer = MemoryPool<byte>.Shared.Rent(HeaderBytes + (ranges.Length * RangeBytes));
-        Span<byte> content = buffer.Memory.Span[..(HeaderBytes + (ranges.Length * RangeBytes))];
-        HeaderOf(owner).CopyTo(content);
-        for (int i = 0; i < ranges.Length; i++)
-        {
-            Format(ranges[i], content[(HeaderBytes + (i * RangeBytes))..]);
-        }
-
+        int lengthBytes = JournalFormat.LengthOf(ranges.Length);
+        using IMemoryOwner<byte> buffer = MemoryPool<byte>.Shared.Rent(lengthBytes);
+        Span<byte> content = buffer.Memory.Span[..lengthBytes];
+        format.Begin(owner, ranges, content);
         try
         {
             Dispose();
             file = File.OpenHandle(nextPath, FileMode.Create, FileAccess.Write, FileShare.ReadWrite);
             RandomAccess.Write(file, content, 0);
             File.Move(nextPath, path, overwrite: true);
-            lengthBytes = content.Length;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
@@ -72,12 +54,11 @@ internal sealed class JournalFile(string directory) : IJournalStore, IDisposable
             return;
         }
 
-        Span<byte> content = stackalloc byte[RangeBytes];
-        Format(range, content);
+        Span<byte> content = stackalloc byte[JournalFormat.AppendBytes];
+        long offsetBytes = format.Append(range, content);
         try
         {
-            RandomAccess.Write(file, content, lengthBytes);
-            lengthBytes += RangeBytes;
+            RandomAccess.Write(file, content, offsetBytes);
         }
         catch (IOException)
         {
@@ -99,17 +80,5 @@ internal sealed class JournalFile(string directory) : IJournalStore, IDisposable
     {
         file?.Dispose();
         file = null;
-    }
-
-    private static byte[] HeaderOf(JournalOwner owner) =>
-        SHA256.HashData(Encoding.UTF8.GetBytes($"{Name} {Version} {owner.Generation} {owner.Life}"));
-
-    private static BlockRange Parse(byte[] content) =>
-        new(BinaryPrimitives.ReadInt64LittleEndian(content), BinaryPrimitives.ReadInt64LittleEndian(content.AsSpan(sizeof(long))));
-
-    private static void Format(BlockRange range, Span<byte> destination)
-    {
-        BinaryPrimitives.WriteInt64LittleEndian(destination, range.Offset);
-        BinaryPrimitives.WriteInt64LittleEndian(destination[sizeof(long)..], range.Length);
     }
 }

@@ -1,4 +1,3 @@
-using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Replication;
 using Colo.Simulation.Agents;
@@ -26,7 +25,7 @@ internal sealed class Machine(string node)
     public LineageFiles? Lineage { get; set; }
 
     /// <summary>In tmpfs, so it stays if the pool is replaced.</summary>
-    public (JournalOwner Owner, List<BlockRange> Ranges)? Journal { get; set; }
+    public List<byte>? Journal { get; set; }
 
     /// <summary>The agent's state file. Writes are atomic and durable.</summary>
     public StoredReplica? State { get; set; }
