@@ -18,6 +18,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>The agent announced its shutdown, so it is probably restarting.</summary>
     public bool StoppedGracefully { get; init; }
 
+    /// <summary>The agent has announced its shutdown, and still answers.</summary>
+    public bool IsStopping { get; init; }
+
     public Role Role { get; init; }
 
     public ReplicaState State { get; init; }
@@ -135,6 +138,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     /// <summary>Primary: it holds all I/O until its first attach, and has not given up its secondary.</summary>
     public bool AwaitsSecondary { get; init; }
+
+    /// <summary>Primary: the other copy was stopped in order, and stays InSync until a request comes.</summary>
+    public bool DefersStale { get; init; }
 
     /// <summary>Secondary: a resync is running, and a forced failover can still promote the previous content.</summary>
     public bool HoldsOlder { get; init; }
@@ -310,6 +316,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         CannotRepair = status.CannotRepair,
         RejectsSecondary = status.RejectsSecondary,
         AwaitsSecondary = status.AwaitsSecondary,
+        DefersStale = status.DefersStale,
         HoldsOlder = status.HoldsOlder,
         Content = status.Content,
         AnnouncedContent = status.AnnouncedContent.Length > 0 ? status.AnnouncedContent : null,
