@@ -16,6 +16,9 @@ public interface IReplicationLink : IBlockDevice
     /// <summary>Completes with the reason. If a link cannot detect its loss, the next forward fails or times out instead.</summary>
     Task<string> Lost => NeverLost.Instance;
 
+    /// <summary>The secondary has announced that its agent stops in order. Set before the link is lost.</summary>
+    bool HasPeerStopped => false;
+
     /// <summary>The secondary's error message for the last failed checkpoint. Null if it sent only a status.</summary>
     string? CheckpointFailure => null;
 

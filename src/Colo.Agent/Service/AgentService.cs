@@ -53,7 +53,8 @@ public sealed partial class AgentService(
             new(
                 PrepareParser.Or(request.RecoveryPoint, RecoveryPoint.Unspecified, "recovery_point"),
                 request.MaxUncheckpointedSeconds,
-                request.ExpectsEveryWrite),
+                request.ExpectsEveryWrite,
+                request.DefersStale),
             request.WaitForSecondary,
             context.CancellationToken));
 

@@ -137,7 +137,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             ? ActionOutcome.Failure("the API server drops status.nextSecondary: install the CustomResourceDefinition of this version")
             : change.Done
             ? ActionOutcome.Success(
-                $"record: term {replace.Next.Term}, primary {replace.Next.Primary} ({replace.Reason})") with { Written = change.Current }
+                $"record: term {replace.Next.Term}, primary {replace.Next.Primary} ({replace.Reason})") with
+            { Written = change.Current }
             : ActionOutcome.Failure("the record has changed. Retrying");
     }
 
@@ -331,6 +332,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             WaitForSecondary = action.WaitForSecondary,
             ExpectsEveryWrite = seen.StatusOf(action.Node) is { MayMissWrites: false },
             MaxUncheckpointedSeconds = MaxUncheckpointedSeconds(seen.StatusOf(action.Node)),
+            DefersStale = seen.Replicas.Any(other => other.StoppedGracefully && seen.Record?.Names(other.Node) == true),
         };
         await Client(action.Node).StopAsync(request, Options(token));
         return ActionOutcome.Success($"{action.Node} serves as primary of term {action.Term} ({action.RecoveryPoint})");

@@ -43,7 +43,8 @@ internal sealed record Growth(UnappliedSpec Progress, params VolumeAction[] Acti
         }
 
         // A secondary in sync that the control plane cannot call would become Stale. So could one that is still repairing the primary.
-        bool risksSync = record.SecondaryState == SecondaryState.InSync && (copies.Length < 2 || primary.ResyncRatio < 1);
+        bool risksSync = record.SecondaryState == SecondaryState.InSync && !primary.DefersStale
+            && (copies.Length < 2 || primary.ResyncRatio < 1);
         if (!mayAct || primary.Suspended || primary.CannotRepair || risksSync)
         {
             return Waits(wanted);

@@ -93,7 +93,9 @@ public static class Replacement
     /// <remarks>A volume without a second copy also takes a node that has no room for its snapshots.</remarks>
     internal static string? Target(VolumeInput input, VolumeRecord record, string preferred, out string refusal) =>
         Target(input, record, input.SpecWithSnapshots(record), preferred, out refusal)
-        ?? (record.SecondaryState == SecondaryState.InSync ? null : Target(input, record, input.SpecWithDiskSize, preferred, out refusal));
+        ?? (record.SecondaryState == SecondaryState.InSync && input.Replica(record.Primary) is not { DefersStale: true }
+            ? null
+            : Target(input, record, input.SpecWithDiskSize, preferred, out refusal));
 
     private static string? Target(VolumeInput input, VolumeRecord record, ReplicatedVolumeSpec sized, string preferred, out string refusal)
     {

@@ -23,6 +23,9 @@ public enum NbdClientErrorKind
     Closed,
 
     InternalFault,
+
+    /// <summary>See <see cref="ColoCookie.Stop"/>.</summary>
+    ServerStopped,
 }
 
 public sealed class NbdClientException : Exception

@@ -97,6 +97,11 @@ internal sealed class ReplyReceiver(
             return false;
         }
 
+        if (header.Cookie == ColoCookie.Stop)
+        {
+            throw new NbdClientException(NbdClientErrorKind.ServerStopped, $"{options.Endpoint}: the server was stopped");
+        }
+
         PendingRequest request = pipeline.Find(header.Cookie) ?? throw new NbdClientException(
             NbdClientErrorKind.UnknownCookie, $"{options.Endpoint}: reply with unknown cookie {header.Cookie:x16}");
         if (header.IsSimple)

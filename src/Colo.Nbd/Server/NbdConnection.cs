@@ -166,6 +166,8 @@ internal sealed class NbdConnection : INbdClientConnection
         }
     }
 
+    public void AnnounceStop() => Volatile.Read(ref session)?.AnnounceStop();
+
     /// <summary>Stops reading requests, replies to the pending ones, and closes.</summary>
     public void BeginDrain()
     {

@@ -123,6 +123,19 @@ public sealed class NbdExport
         return Task.WhenAll(ends);
     }
 
+    /// <summary>Sends <see cref="ColoCookie.Stop"/> to the clients. Completes when they have disconnected, which may be never.</summary>
+    public Task AnnounceStopAsync()
+    {
+        NbdConnection[] current;
+        lock (connections)
+        {
+            current = [.. connections.Values];
+        }
+
+        Array.ForEach(current, connection => connection.AnnounceStop());
+        return Task.WhenAll(current.Select(connection => connection.Finished));
+    }
+
     /// <summary>Like <see cref="DisconnectAllAsync"/>, but also rejects new connections and handshakes with ERR_SHUTDOWN.</summary>
     public Task CloseAsync()
     {

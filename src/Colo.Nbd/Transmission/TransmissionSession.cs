@@ -200,6 +200,20 @@ internal sealed partial class TransmissionSession
 
     public bool HasPending => Volatile.Read(ref pending) > 0;
 
+    /// <summary>Sends <see cref="ColoCookie.Stop"/>. Thread-safe. It counts as a request, so that the queue stays open for it.</summary>
+    public void AnnounceStop()
+    {
+        Interlocked.Increment(ref pending);
+        if (!closed)
+        {
+            replies.Append(default(RequestHeader) with { Cookie = ColoCookie.Stop }, BlockStatus.Shutdown);
+            replies.FlushBatch();
+        }
+
+        Interlocked.Decrement(ref pending);
+        Signal();
+    }
+
     /// <summary>Stops starting requests. Thread-safe.</summary>
     public void Close()
     {

@@ -100,6 +100,14 @@ public enum NbdReplyType : ushort
     ErrorOffset = 0x8002,
 }
 
+public static class ColoCookie
+{
+    /// <summary>
+    /// An ESHUTDOWN reply with this cookie answers no request. It says that the server stops in order. It is not in the NBD specification.
+    /// </summary>
+    public const ulong Stop = ulong.MaxValue;
+}
+
 public static class ColoMetaContext
 {
     public const string BaseAllocation = "base:allocation";

@@ -48,6 +48,7 @@ internal sealed class GuestConnection(PrimaryReplica replica, PrimaryState serve
     /// <summary>Waits for <paramref name="happens"/> or the end of the connection. False if the connection has ended.</summary>
     public async ValueTask<bool> WaitAsync(Task happens)
     {
+        serve.Demand();
         await Task.WhenAny(happens, ended.Task);
         return !HasEnded;
     }

@@ -106,7 +106,8 @@ public sealed partial class PrimaryReplica
 
         PeerReplica added = new(link, decision, local.LengthBytes, lineage, time)
         {
-            Guests = announcement?.Guests ?? default, SyncPoint = announcement?.SyncPoint ?? 0,
+            Guests = announcement?.Guests ?? default,
+            SyncPoint = announcement?.SyncPoint ?? 0,
         };
         if (decision.Plan == AttachPlan.Rejoin && added.KnowsContent)
         {
@@ -179,6 +180,7 @@ public sealed partial class PrimaryReplica
                     throw new ReplicationException(ReplicationFault.Superseded, serve.Reason);
             }
 
+            serve.Demand();
             await Losses.WaitUnlessReopeningAsync(changed, token);
         }
     }

@@ -35,7 +35,11 @@ public sealed partial class PrimaryReplica
     /// <summary>The agent is stopping, and the secondary can take over. If it became Stale now, no copy would be left to serve.</summary>
     private bool IsHandingOver => Volatile.Read(ref shutdownPeerTimeoutTicks) > 0 && IsRecordedInSync;
 
-    internal void BeginShutdown(TimeSpan peerTimeout) => Volatile.Write(ref shutdownPeerTimeoutTicks, peerTimeout.Ticks);
+    internal void BeginShutdown(TimeSpan peerTimeout)
+    {
+        Volatile.Write(ref shutdownPeerTimeoutTicks, peerTimeout.Ticks);
+        shutdownBegun.TrySetResult();
+    }
 
     PeerReplica? IPeerOwner.Secondary => Attached;
 
@@ -75,19 +79,21 @@ public sealed partial class PrimaryReplica
             failedResync.Note(secondary, status, reason);
         }
 
-        Degrade(reason, status, ServeState.Replicating, mayHaveLostWrites: hasFailedFlush);
+        Degrade(reason, status, ServeState.Replicating, mayHaveLostWrites: hasFailedFlush, defers: IsOrderlyLoss(secondary));
     }
 
     /// <param name="status">Ok for a requested detach. Any other status is latched as <see cref="ReplicationError.Forward"/>.</param>
     /// <param name="from">The call does nothing in any other state.</param>
     /// <param name="mayHaveLostWrites">The next resync copies everything that the secondary had not flushed.</param>
-    private void Degrade(string reason, BlockStatus status, ServeState from, bool mayHaveLostWrites = false)
+    /// <param name="defers">See <see cref="DeferStaleAsync"/>.</param>
+    private void Degrade(string reason, BlockStatus status, ServeState from, bool mayHaveLostWrites = false, bool defers = false)
     {
         if (!serve.TryChange([from], ServeState.Suspended, reason))
         {
             return;
         }
 
+        isDeferring = defers;
         if (status != BlockStatus.Ok)
         {
             errors.Report(ReplicationError.Forward, status, reason);
@@ -127,6 +133,7 @@ public sealed partial class PrimaryReplica
         while (true)
         {
             Task changed = serve.Changed;
+            serve.Demand();
             switch (serve.State)
             {
                 case ServeState.Degraded:
@@ -152,6 +159,11 @@ public sealed partial class PrimaryReplica
         }
 
         peers.CloseAll();
+        if (isDeferring && !await DeferStaleAsync())
+        {
+            return;
+        }
+
         Task<RecordOutcome> recording = RecordStaleAsync(mayRecover: from == ServeState.Replicating);
         if (await Task.WhenAny(recording, Task.Delay(HoldReadsAfter, time)) != recording)
         {

@@ -40,6 +40,7 @@ public sealed partial class PrimaryReplica
             {
                 Volatile.Write(ref storingGuestsSince, time.GetTimestamp());
                 storeGuestsAttempts = 0;
+                GuestHistory before = own.Record.Guests;
                 await StoreUntilDoneAsync(() =>
                 {
                     storeGuestsAttempts++;
@@ -52,6 +53,12 @@ public sealed partial class PrimaryReplica
                     {
                         PeerFailed(peer, "the secondary has not answered a request to store the newest guest", BlockStatus.IoError);
                     }
+                }
+
+                // A secondary that lacks the change must not stay InSync.
+                if (own.Record.Guests != before)
+                {
+                    serve.Demand();
                 }
 
                 return true;

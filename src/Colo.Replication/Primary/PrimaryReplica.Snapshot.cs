@@ -70,7 +70,7 @@ public sealed partial class PrimaryReplica
 
     private void RequireCuttable()
     {
-        if (serve.State is not (ServeState.Replicating or ServeState.Degraded) || IsDiskBehind)
+        if ((serve.State is not (ServeState.Replicating or ServeState.Degraded) && !DefersStale) || IsDiskBehind)
         {
             throw Refused(IsDiskBehind ? "the primary is recovering writes from the secondary" : $"the primary holds I/O: {serve.Reason}");
         }

@@ -76,6 +76,13 @@ public sealed partial class PrimaryReplica
 
         if (outcome == RecordOutcome.Recorded && !options.WaitForSecondary)
         {
+            if (options.DefersStale && MayDeferStale)
+            {
+                Degrade($"{records.Current!.Secondary} was stopped", BlockStatus.Ok, ServeState.Confirming, defers: true);
+                confirmed.TrySetResult();
+                return false;
+            }
+
             outcome = await RecordStaleAsync(mayRecover: false);
         }
 

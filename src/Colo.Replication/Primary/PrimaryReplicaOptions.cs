@@ -48,6 +48,9 @@ public sealed record PrimaryReplicaOptions
     /// <summary>False if the secondary is known to be unreachable. A promoted primary then records Stale and serves at once.</summary>
     public bool WaitForSecondary { get; init; } = true;
 
+    /// <summary>The former primary was stopped in order. Instead of recording Stale at once, this one waits for a request.</summary>
+    public bool DefersStale { get; init; }
+
     /// <summary>The first pause between attempts to reach the arbiter. It doubles up to <see cref="ArbiterRetryLast"/>.</summary>
     public TimeSpan ArbiterRetryFirst { get; init; } = TimeSpan.FromMilliseconds(100);
 

@@ -18,7 +18,7 @@ public enum ServeState
 
     /// <summary>
     /// A forward failed. Acknowledgements are held until Stale is recorded. After a moment reads are held too, because the other copy may
-    /// have been promoted.
+    /// have been promoted. See also <see cref="PrimaryReplica.DefersStale"/>.
     /// </summary>
     Suspended,
 
@@ -38,6 +38,7 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
     private readonly List<QuorumRequest> held = [];
     private readonly List<BlockRange> unrecorded = [];
     private TaskCompletionSource changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private TaskCompletionSource demanded = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int state = (int)ServeState.Confirming;
     private volatile bool holdsReads;
 
@@ -57,6 +58,17 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
     /// <summary>Completes at the next change. Read it before <see cref="State"/> to miss none.</summary>
     public Task Changed => Volatile.Read(ref changed).Task;
 
+    /// <summary>Completes when a request or a call needs the primary to serve alone. Each attach resets it.</summary>
+    public Task Demanded => Volatile.Read(ref demanded).Task;
+
+    public void Demand()
+    {
+        if (State != ServeState.Replicating)
+        {
+            Volatile.Read(ref demanded).TrySetResult();
+        }
+    }
+
     public bool TryChange(ReadOnlySpan<ServeState> from, ServeState to, string reason)
     {
         TaskCompletionSource ended;
@@ -69,7 +81,12 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
             }
 
             // The copies may still differ in what was in flight at the crash.
-            holdsReads = State == ServeState.Waiting;
+            holdsReads = State is ServeState.Confirming or ServeState.Waiting;
+            if (to == ServeState.Replicating)
+            {
+                Volatile.Write(ref demanded, new(TaskCreationOptions.RunContinuationsAsynchronously));
+            }
+
             Reason = reason;
             Volatile.Write(ref state, (int)to);
             released = to == ServeState.Suspended ? [] : [.. held];
@@ -165,6 +182,7 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
                 return false;
             }
 
+            Demand();
             if (request.Kind != RequestKind.Flush)
             {
                 unrecorded.Add(request.Range);

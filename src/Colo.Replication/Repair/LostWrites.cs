@@ -183,7 +183,7 @@ internal sealed class LostWrites(PrimaryContext context, OwnDisk disk, ArbiterCl
         }
 
         tasks.Assert(serve.State != ServeState.Replicating, "a primary stops acknowledging before its last flush in sync");
-        await PollRecordUntilAsync(disk.Watched.WaitAsync((options.Disk ?? disk.Device).FlushAsync()).AsTask());
+        await FlushAsync();
         if (HasFailedFlush || mayRecover)
         {
             await WaitForTakeoverAsync(serve.State);
@@ -194,6 +194,9 @@ internal sealed class LostWrites(PrimaryContext context, OwnDisk disk, ArbiterCl
             await ReopenIfWritesAreMissingAsync();
         }
     }
+
+    /// <summary>Flushes the local disk. A failure shows in <see cref="HasFailedFlush"/>.</summary>
+    public Task FlushAsync() => PollRecordUntilAsync(disk.Watched.WaitAsync((options.Disk ?? disk.Device).FlushAsync()).AsTask());
 
     /// <summary>Does not return if it requests a reopen.</summary>
     public async Task ReopenIfWritesAreMissingAsync()

@@ -87,10 +87,11 @@ public sealed partial class Replica
 
     public async Task CloseAsync(string why, TimeSpan drain)
     {
-        await SerialAsync(() =>
+        await SerialAsync(async () =>
         {
             primary?.Replica.BeginShutdown(drain * PeerShareOfDrain);
-            return CloseLockedAsync(why, drain, takesCheckpoint: Spec is { Settings.AllowsExtraCheckpoint: true });
+            await (secondary?.AnnounceStopAsync() ?? Task.CompletedTask);
+            await CloseLockedAsync(why, drain, takesCheckpoint: Spec is { Settings.AllowsExtraCheckpoint: true });
         });
         await background;
     }
@@ -195,6 +196,7 @@ public sealed partial class Replica
         }
     }
 
+    /// <summary>The copy expires only if its lineage shows that it has no writes of its own.</summary>
     private async Task SetAsideAsync(string reason, bool isForGood = false)
     {
         await CloseLockedAsync("set aside", TimeSpan.Zero);

@@ -151,14 +151,20 @@ public sealed partial class Replica
 
             await metadata.UpdateAsync(s => s with
             {
-                Spec = spec, HighestTerm = term, Promoting = true, Started = false, Stopped = false, FollowerToken = follower?.Token ?? 0,
+                Spec = spec,
+                HighestTerm = term,
+                Promoting = true,
+                Started = false,
+                Stopped = false,
+                FollowerToken = follower?.Token ?? 0,
 
                 // A loss needs no report if a resync has repaired it.
                 HasUnreportedLoss = s.HasUnreportedLoss && lineage!.Record.MayMissWrites,
             });
             PrimaryStorage storage = await secondary!.PromoteAsync(new(term), spec.RecoveryPoint);
             (secondary, selfCheckFailure) = (null, null);
-            primary = await OpenPrimaryAsync(storage, lineage!, new(MayHaveInFlight: true, waitForSecondary));
+            bool defersStale = requested.DefersStale && spec.RecoveryPoint != RecoveryPoint.LastCheckpoint;
+            primary = await OpenPrimaryAsync(storage, lineage!, new(MayHaveInFlight: true, waitForSecondary, DefersStale: defersStale));
         }
         catch (Exception e) when (FaultMapping.IsExpected(e))
         {

@@ -68,7 +68,10 @@ public class OlderCopyTests
 
         CheckPromotionRequest check = new()
         {
-            Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LastCheckpoint, Pool = "default", AcceptDataLoss = true,
+            Volume = Ref(uid, 2),
+            RecoveryPoint = RecoveryPoint.LastCheckpoint,
+            Pool = "default",
+            AcceptDataLoss = true,
         };
         (await Should.ThrowAsync<RpcException>(async () => await pair.B.Client.CheckPromotionAsync(check))).Status.Detail
             .ShouldContain("checkpoint");
@@ -94,7 +97,7 @@ public class OlderCopyTests
         await pair.B.TerminateAsync();
         Directory.Move(replica, unmounted);
         await pair.B.StartAsync();
-        await Eventually.TrueAsync(() => pair.Record(uid).SecondaryState == SecondaryState.Stale, "a is alone");
+        await pair.A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
         await pair.B.Client.PrepareAsync(Request(uid, 1, Role.Secondary));
         await pair.B.Client.StartAsync(new StartRequest { Volume = Ref(uid, 1) });
         await pair.A.Client.AttachSecondaryAsync(new AttachSecondaryRequest { Volume = Ref(uid, 1), Peer = pair.PeerB, Wait = true });

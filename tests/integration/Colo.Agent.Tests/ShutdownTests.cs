@@ -4,7 +4,7 @@ using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>The primary's agent is stopped in order. The secondary must be able to take over.</summary>
+/// <summary>Agents are stopped in order. The secondary must be able to take over.</summary>
 public class ShutdownTests
 {
     private const byte AtCheckpoint = 0x11;
@@ -57,6 +57,44 @@ public class ShutdownTests
 
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
     }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task An_orderly_stop_of_both_leaves_the_secondary_in_sync(bool atOnce)
+    {
+        await using AgentPair pair = await HostAsync();
+        string uid = await pair.CreateAsync("v");
+        await Guest.WriteAsync(pair.A.GuestUri(uid), Latest, "0", "64k");
+
+        Task secondary = pair.B.TerminateAsync();
+        await (atOnce ? Task.CompletedTask : UntilDeferredAsync(pair, uid));
+        await Task.WhenAll(secondary, pair.A.TerminateAsync());
+
+        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
+        await pair.B.StartAsync();
+        await pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, pair.RecordTakeover(uid)), Failover = true });
+        await Guest.ExpectAsync(pair.B.GuestUri(uid), Latest, "0", "64k");
+    }
+
+    [Theory]
+    [InlineData("write 0 4k")]
+    [InlineData("read 0 4k")]
+    public async Task A_stopped_secondary_is_recorded_as_stale_before_the_next_request_is_answered(string request)
+    {
+        await using AgentPair pair = await HostAsync();
+        string uid = await pair.CreateAsync("v");
+        await pair.B.TerminateAsync();
+        await UntilDeferredAsync(pair, uid);
+
+        (await Guest.IoAsync(pair.A.GuestUri(uid), request)).EnsureSuccess();
+
+        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);
+    }
+
+    private static Task UntilDeferredAsync(AgentPair pair, string uid) => Eventually.TrueAsync(
+        async () => await pair.A.StatusAsync(uid) is { DefersStale: true, Connected: false, Suspended: false },
+        "the primary knows that its secondary was stopped");
 
     private static async Task StopAndFailOverAsync(string settings, byte expected)
     {

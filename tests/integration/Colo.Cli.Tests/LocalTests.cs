@@ -212,15 +212,18 @@ public sealed class LocalTests
     }
 
     [Fact]
-    public async Task After_down_with_kept_data_up_brings_the_same_disk_back()
+    public async Task Down_keeps_the_data_and_both_copies_in_sync_unless_it_is_told_to_delete()
     {
         await using LocalInstallation local = new();
         await local.UpAsync();
         await local.WriteAsync(0x66, "3M", "2M");
         string uid = (await local.VolumeAsync())["metadata"]!["uid"]!.ToString();
 
+        (await local.LocalAsync("down", "--keep-data", "--delete-data")).Error.ShouldContain("exclude each other");
+        (await local.LocalAsync("down")).EnsureSuccess();
         (await local.LocalAsync("down", "--keep-data")).EnsureSuccess();
         (await local.LocalAsync("status")).ExitCode.ShouldBe(4);
+        new VolumeRecordFile(new LocalLayout(local.State).Records, uid).Read()!.SecondaryState.ShouldBe(SecondaryState.InSync);
         (await local.LocalAsync("up")).EnsureSuccess();
 
         (await local.VolumeAsync())["metadata"]!["uid"]!.ToString().ShouldBe(uid);
@@ -282,7 +285,7 @@ public sealed class LocalTests
     }
 
     [Fact]
-    public async Task Two_volumes_of_one_file_live_side_by_side_and_down_leaves_nothing()
+    public async Task Two_volumes_of_one_file_live_side_by_side_and_deleting_the_data_leaves_nothing()
     {
         LocalInstallation local = new();
         await using (local)

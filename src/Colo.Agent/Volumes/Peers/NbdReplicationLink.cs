@@ -58,6 +58,8 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
 
     public Task<string> Lost => lost.Task;
 
+    public bool HasPeerStopped => device.LastError is { Kind: NbdClientErrorKind.ServerStopped };
+
     public string? CheckpointFailure => checkpointFailure;
 
     public IReadOnlyList<long> Latencies => device.ChangeLatencies;

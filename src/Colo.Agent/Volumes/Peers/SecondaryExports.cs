@@ -77,6 +77,8 @@ public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExp
 
     public Task DisconnectAsync() => Task.WhenAll(All.Select(export => export.DisconnectAllAsync()));
 
+    public Task AnnounceStopAsync() => Target.AnnounceStopAsync();
+
     public async Task CloseAsync()
     {
         foreach (NbdExport export in All)

@@ -45,6 +45,9 @@ public interface ISecondaryExports
     /// <summary>Ends the connections. The primary may connect again.</summary>
     Task DisconnectAsync();
 
+    /// <summary>Sets <see cref="IReplicationLink.HasPeerStopped"/> on the primary. Completes when that has disconnected.</summary>
+    Task AnnounceStopAsync();
+
     /// <summary>Ends the connections and rejects new ones. Returns when the last request has ended.</summary>
     Task CloseAsync();
 }

@@ -94,6 +94,7 @@ public sealed partial class PrimaryRole
                 AttachTimeout = limits.PeerTimeout,
                 TakeoverTimeout = limits.TakeoverTimeout,
                 WaitForSecondary = start.WaitForSecondary,
+                DefersStale = start.DefersStale,
                 AcceptsOlderCopy = record => metadata.Current.IsAcceptedFor(record),
                 Disk = storage.File,
                 HasUnreportedLoss = metadata.Current.HasUnreportedLoss,
@@ -235,7 +236,8 @@ public sealed partial class PrimaryRole
         status.Connected = link.IsUp && serving == ServeState.Replicating;
         status.RecordRevision = replica.Record?.Revision ?? 0;
         status.AttachFailure = status.Connected ? "" : link.Failure;
-        status.Suspended = serving is ServeState.Confirming or ServeState.Waiting or ServeState.Suspended;
+        status.DefersStale = replica.DefersStale;
+        status.Suspended = serving is ServeState.Confirming or ServeState.Waiting or ServeState.Suspended && !status.DefersStale;
         status.AwaitsSecondary = serving == ServeState.Waiting;
         status.SuspendedReason = status.Suspended ? replica.ServeReason : "";
         if (serving == ServeState.Fenced)
@@ -541,4 +543,4 @@ public sealed partial class PrimaryRole
 
 /// <param name="MayHaveInFlight">After a crash, the last writes may be on one copy only.</param>
 /// <param name="Reopens">See <see cref="PrimaryReplicaOptions.Reopens"/>.</param>
-public sealed record PrimaryStart(bool MayHaveInFlight, bool WaitForSecondary, int Reopens = 0);
+public sealed record PrimaryStart(bool MayHaveInFlight, bool WaitForSecondary, int Reopens = 0, bool DefersStale = false);

@@ -18,6 +18,9 @@ public sealed class SecondaryRole
     /// <summary>Well below the peer timeout, so that a frozen client of the VM's view cannot make this copy Stale.</summary>
     private static readonly TimeSpan VmDiskDrain = TimeSpan.FromMilliseconds(500);
 
+    /// <summary>A primary disconnects within milliseconds of the notice, unless it is frozen or cut off.</summary>
+    private static readonly TimeSpan StopNoticeTimeout = TimeSpan.FromSeconds(1);
+
     private readonly IReplicaEnvironment environment;
     private readonly ReplicaMetadata metadata;
     private readonly IReplicaFiles files;
@@ -317,6 +320,10 @@ public sealed class SecondaryRole
         status.Endpoints.ReplicationExport = exports?.Name ?? "";
         status.Io = secondaryVmDisk.Counters();
     }
+
+    /// <summary>Notifies the primary that the agent stops, so that it need not record Stale while it is idle.</summary>
+    public Task AnnounceStopAsync() =>
+        exports is { } open ? Task.WhenAny(open.AnnounceStopAsync(), Task.Delay(StopNoticeTimeout, environment.Time)) : Task.CompletedTask;
 
     /// <summary>Waits for all running requests. Returns true if the disk was flushed.</summary>
     public async Task<bool> CloseAsync(TimeSpan drain)

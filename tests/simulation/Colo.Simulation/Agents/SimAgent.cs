@@ -180,7 +180,7 @@ internal sealed class SimAgent
                 return Volume.Status();
             case StopRequest stop:
                 parts.Mutant.BeforeStop(Volume);
-                RecoveryTarget recovery = new(stop.RecoveryPoint, stop.MaxUncheckpointedSeconds, stop.ExpectsEveryWrite);
+                RecoveryTarget recovery = new(stop.RecoveryPoint, stop.MaxUncheckpointedSeconds, stop.ExpectsEveryWrite, stop.DefersStale);
                 await Volume.StopAsync(stop.Volume.Term, stop.Failover, recovery, stop.WaitForSecondary, token);
                 return Volume.Status();
             case AttachSecondaryRequest attach:

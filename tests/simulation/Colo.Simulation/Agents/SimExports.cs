@@ -28,6 +28,8 @@ internal sealed class SimExports(AgentParts parts) : IReplicationExports
 
         public Task DisconnectAsync() => exports.DisconnectAsync();
 
+        public Task AnnounceStopAsync() => exports.AnnounceStopAsync();
+
         public async Task CloseAsync()
         {
             foreach (NbdExport export in exports.All)

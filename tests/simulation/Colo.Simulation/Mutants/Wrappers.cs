@@ -46,6 +46,8 @@ internal abstract class WrappedLink(IReplicationLink inner) : WrappedDevice(inne
 
     public Task<string> Lost => inner.Lost;
 
+    public bool HasPeerStopped => inner.HasPeerStopped;
+
     public string? CheckpointFailure => inner.CheckpointFailure;
 
     public virtual ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token) => inner.ReadLineageAsync(token);

@@ -1,0 +1,46 @@
+namespace Colo.Replication;
+
+// An orderly stop of both nodes leaves the record InSync. See RECOVERY.md, "Both nodes stop".
+public sealed partial class PrimaryReplica
+{
+    private readonly TaskCompletionSource shutdownBegun = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile bool isDeferring;
+
+    /// <summary>The other copy was stopped in order, and stays InSync because no request has come since. The next one is served.</summary>
+    public bool DefersStale => isDeferring && serve.State == ServeState.Suspended && !serve.Demanded.IsCompleted;
+
+    private bool MayDeferStale => IsRecordedInSync && !IsDiskBehind && !Losses.Condition.MayBeIncomplete;
+
+    /// <summary>The link has ended, and one of its two agents is stopping. The end of a move needs the record to change at once.</summary>
+    private bool IsOrderlyLoss(PeerReplica? secondary) =>
+        secondary is { IsReadable: true, Link: var link } && (link.HasPeerStopped || (IsHandingOver && link.Lost.IsCompleted))
+        && peers.Next is null && MayDeferStale;
+
+    /// <summary>
+    /// Waits until something needs this primary to serve alone. It acknowledges and reads nothing meanwhile, so the wait is as safe as a
+    /// slow arbiter. A primary whose own agent stops never records Stale. Its guests repeat their requests after the restart.
+    /// </summary>
+    /// <returns>False if the primary has ended instead.</returns>
+    private async Task<bool> DeferStaleAsync()
+    {
+        serve.HoldReads();
+        await Losses.FlushAsync();
+        while (!serve.IsOver && MayDeferStale && !serve.Demanded.IsCompleted && !shutdownBegun.Task.IsCompleted)
+        {
+            Task due = Task.Delay(ReplicatingPollInterval, time, tasks.Closing);
+            if (await Task.WhenAny(due, serve.Demanded, shutdownBegun.Task) == due)
+            {
+                await due;
+                await PollRecordAsync();
+            }
+        }
+
+        isDeferring = false;
+        if (IsHandingOver && MayDeferStale)
+        {
+            serve.TryChange([ServeState.Suspended], ServeState.Closed, "both agents are stopped");
+        }
+
+        return !serve.IsOver;
+    }
+}
