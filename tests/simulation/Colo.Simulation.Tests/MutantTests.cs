@@ -17,6 +17,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["buffers-closed-unflushed"] = 40_046,
         ["commit-without-fua"] = 30_008,
         ["consumers-former-connection-not-cut"] = 802,
+        ["cut-journal-trusted"] = 151,
         ["dead-guests-late-writes-taken"] = 46,
         ["deferred-writes-forgotten"] = 80_008,
         ["deleted-without-consent"] = 3,

@@ -54,7 +54,7 @@ internal sealed class SimAgent
 
     public Replica Volume { get; private set; }
 
-    public bool IsStopping { get; private set; }
+    public bool IsStopping { get; set; }
 
     public static SimAgent Start(SimWorld world, Machine machine)
     {

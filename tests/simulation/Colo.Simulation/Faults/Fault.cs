@@ -307,6 +307,12 @@ internal enum FaultKind
 
     /// <summary>The user moves a volume with one copy, by a request or by excluding its node.</summary>
     SingleCopyMoved,
+
+    /// <summary>The primary's agent is killed while a write is on one disk only, and its journal loses its last ranges.</summary>
+    JournalCutShort,
+
+    /// <summary>The guests pause, and both agents stop in order. Either one is first, by up to a minute.</summary>
+    BothShutDown,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

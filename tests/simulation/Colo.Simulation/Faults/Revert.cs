@@ -84,6 +84,8 @@ internal sealed partial class Revert(SimWorld world, Fault fault)
             FaultKind.LineageHangs => HangLineageAsync(),
             FaultKind.RecordLostInFailover => LoseRecordInFailoverAsync(),
             FaultKind.PrimaryShutDown => ShutDownPrimaryAsync(),
+            FaultKind.JournalCutShort => CutJournalAsync(),
+            FaultKind.BothShutDown => ShutDownBothAsync(),
             FaultKind.ResyncToSlowDisk => ResyncToSlowDiskAsync(),
             FaultKind.BothFlushesSlow => SlowBothFlushesAsync(),
             FaultKind.WriteBurst => WriteBurstAsync(),

@@ -33,7 +33,7 @@ internal static class Schedule
         FaultKind.KilledInFlushBesideCutOffPrimary, FaultKind.CandidateDiesBesideWorseCopy, FaultKind.LineageHangs,
         FaultKind.RecordLostInFailover, FaultKind.PrimaryShutDown, FaultKind.ResyncToSlowDisk, FaultKind.BothFlushesSlow,
         FaultKind.WriteBurst, FaultKind.SlowFlushBesidePowerLoss, FaultKind.PrimaryStalls, FaultKind.LongQueue, FaultKind.PoolStaysFull,
-        FaultKind.WriteDuringClearing,
+        FaultKind.WriteDuringClearing, FaultKind.JournalCutShort, FaultKind.BothShutDown,
     ];
 
     /// <summary>These have their own dice, so that adding one changes no other fault of any seed.</summary>
@@ -175,6 +175,9 @@ internal static class Schedule
         Add("long queues", lostCaches / 2, FaultKind.LongQueue, length, (15, 20));
         Add("pools that stay full", lostCaches / 2, FaultKind.PoolStaysFull, length, (30, 30));
         Add("writes during a clearing", lostCaches, FaultKind.WriteDuringClearing, length, (0.2, 0.8));
+        double endings = seed % 1000 is (>= 150 and < 200) or (>= 260 and < 300) && Profile.Of(seed).KeepsLineage ? 1 : 0;
+        Add("journals cut short", endings, FaultKind.JournalCutShort, length, (0, 0.2));
+        Add("shutdowns of both", endings, FaultKind.BothShutDown, length, (0, 60), onAnyNode: true);
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

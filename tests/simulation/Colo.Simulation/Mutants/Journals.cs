@@ -1,3 +1,4 @@
+using Colo.Agent.Volumes;
 using Colo.Blocks;
 using Colo.Replication;
 using Colo.Simulation.Agents;
@@ -36,6 +37,15 @@ internal static class Journals
     public sealed class AlwaysSettled(IReplicationLink inner) : WrappedLink(inner)
     {
         public override ValueTask<BlockStatus> StoreSyncPointAsync(long number, bool settles) => base.StoreSyncPointAsync(number, true);
+    }
+
+    /// <summary>A journal that has lost all its entries counts as empty.</summary>
+    public sealed class CutIsEmpty(AgentParts parts) : SimJournal(parts)
+    {
+        private readonly Machine machine = parts.Machine;
+
+        public override IReadOnlyList<BlockRange>? Read(JournalOwner owner) =>
+            machine.Journal?.Count < JournalFormat.LengthOf(0) ? [] : base.Read(owner);
     }
 
     /// <summary>A journal that a power loss has erased counts as empty.</summary>

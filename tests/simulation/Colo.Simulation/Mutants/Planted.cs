@@ -102,6 +102,7 @@ internal static class Planted
         ["write-not-journaled"] = () => OnJournal(parts => new Journals.NotAppended(parts)),
         ["journal-emptied"] = () => OnJournal(parts => new Journals.Emptied(parts)),
         ["missing-journal-trusted"] = () => OnJournal(parts => new Journals.MissingIsEmpty(parts)),
+        ["cut-journal-trusted"] = () => OnJournal(parts => new Journals.CutIsEmpty(parts)),
         ["intent-not-sent"] = () => new OnLink((link, _) => new Journals.IntentNotSent(link)),
         ["settled-too-early"] = () => new OnLink((link, _) => new Journals.AlwaysSettled(link)),
         ["incomplete-journal-taken"] = () =>
@@ -119,8 +120,16 @@ internal static class Planted
         ["unknown-taken-for-known"] = () => new OnLink((link, parts) => new MisreadLineage(link, report =>
             parts.Machine.Lineage is { Record: var own } && !report.Record.Current.IsNone
                 && LineageComparison.Compare(own, report.Record).Verdict == LineageVerdict.Unrelated
-                ? report with { Record = report.Record with { Current = own.Base.IsNone ? own.Current : own.Base, History = [],
-                    Base = default, Target = default } }
+                ? report with
+                {
+                    Record = report.Record with
+                    {
+                        Current = own.Base.IsNone ? own.Current : own.Base,
+                        History = [],
+                        Base = default,
+                        Target = default
+                    }
+                }
                 : report)),
         ["peers-map-ignored"] = () => new OnLink((link, _) => new MisreadLineage(link, report => report with { Dirty = null })),
         ["sync-point-not-sent"] = () => new OnLink((link, _) => new NoSyncPoints(link)),
