@@ -175,7 +175,7 @@ internal static class Schedule
         Add("long queues", lostCaches / 2, FaultKind.LongQueue, length, (15, 20));
         Add("pools that stay full", lostCaches / 2, FaultKind.PoolStaysFull, length, (30, 30));
         Add("writes during a clearing", lostCaches, FaultKind.WriteDuringClearing, length, (0.2, 0.8));
-        double endings = seed % 1000 is (>= 150 and < 200) or (>= 260 and < 300) && Profile.Of(seed).KeepsLineage ? 1 : 0;
+        double endings = seed % 1000 is (>= 145 and < 200) or (>= 260 and < 300) && Profile.Of(seed).KeepsLineage ? 1 : 0;
         Add("journals cut short", endings, FaultKind.JournalCutShort, length, (0, 0.2));
         Add("shutdowns of both", endings, FaultKind.BothShutDown, length, (0, 60), onAnyNode: true);
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
