@@ -11,11 +11,11 @@ internal static class PodFirewall
     /// </summary>
     private const string GuestSourcePorts = "1024-29999";
 
-    /// <summary>Clouds serve the credentials of the node or the pod here. A node's DNS cache may be here too.</summary>
-    private const string LinkLocal = "169.254.0.0/16";
-
     private const string Uplink = PodInterface.Name;
     private const string Guest = PodNetwork.GuestAddress;
+
+    private static readonly string RejectMetadata = string.Join(
+        '\n', MetadataServices.Networks.Select(network => $"{(network.Contains(':') ? "ip6" : "ip")} daddr {network} reject"));
 
     /// <summary>One transaction that replaces earlier rules. Open connections stay.</summary>
     public static string RulesOf(VmNetworkSpec network, string tap) => $"{Translation(network, tap)}\n{Filter(tap)}";
@@ -42,7 +42,10 @@ internal static class PodFirewall
     private static string Forward(VmPortSpec port, int podPort) =>
         $"iifname \"{Uplink}\" {port.LowerCaseProtocol} dport {podPort} dnat to {Guest}:{port.Port}";
 
-    /// <summary>The pattern colo* also covers the bridges for Multus. The reset ends the guest's connections of an earlier pod.</summary>
+    /// <summary>
+    /// The pattern colo* also covers the bridges for Multus. The reset ends the guest's connections of an earlier pod. A DNS server may
+    /// have the address of a metadata service. The chain output applies to QEMU itself.
+    /// </summary>
     private static string Filter(string tap) =>
         $$"""
         add table inet colo
@@ -57,10 +60,15 @@ internal static class PodFirewall
             udp dport {{DhcpServer.Port}} drop
             tcp sport {{GuestSourcePorts}} drop
           }
+          chain output {
+            type filter hook output priority 0;
+            ct state established,related accept
+            {{RejectMetadata}}
+          }
           chain outgoing {
             ct state established,related accept
             meta l4proto { tcp, udp } th dport 53 ct state new accept
-            ip daddr {{LinkLocal}} reject
+            {{RejectMetadata}}
             ct state new tcp flags & syn == 0 reject with tcp reset
             ct state new accept
           }
