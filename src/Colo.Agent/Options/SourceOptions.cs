@@ -1,4 +1,5 @@
 using System.Net;
+using Colo.Contracts;
 using Colo.Hosting;
 
 namespace Colo.Agent.Options;
@@ -6,12 +7,9 @@ namespace Colo.Agent.Options;
 /// <summary>The servers from which the agent may fill a volume.</summary>
 public sealed class SourceOptions
 {
-    /// <summary>This node, link-local and multicast addresses, and the metadata services of clouds that are not link-local.</summary>
+    /// <summary>This node, link-local and multicast addresses, and the metadata services of clouds.</summary>
     private static readonly string[] NodeNetworks =
-    [
-        "0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3", "100.100.100.200/32", "168.63.129.16/32",
-        "::/96", "fe80::/10", "ff00::/8", "fd00:ec2::/32", "fd20:ce::/32",
-    ];
+        ["0.0.0.0/8", "127.0.0.0/8", "224.0.0.0/3", "::/96", "fe80::/10", "ff00::/8", .. MetadataServices.Networks];
 
     [Option(
         "NETWORKS",
