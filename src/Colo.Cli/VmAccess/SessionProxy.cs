@@ -37,7 +37,7 @@ internal static class SessionProxy
             }
         });
 
-    /// <summary>Gives each client a session of its own, until the token is cancelled.</summary>
+    /// <summary>Gives each client a session of its own, until the token is cancelled. A unix socket must have mode 0600.</summary>
     public static async Task AcceptAsync(Socket listener, Func<Task<Stream>> connect, CancellationToken token)
     {
         try
@@ -58,6 +58,12 @@ internal static class SessionProxy
         await using NetworkStream client = new(accepted, ownsSocket: true);
         if (accepted.ProtocolType == ProtocolType.Tcp)
         {
+            if (!LocalClient.IsTrusted(accepted))
+            {
+                await Console.Error.WriteLineAsync($"{CalledAs.Command}: refused a connection that does not belong to your user");
+                return;
+            }
+
             accepted.NoDelay = true;
         }
 

@@ -34,7 +34,7 @@ public sealed class LocalAccessTests
     }
 
     [Fact]
-    public async Task The_screen_and_the_console_lead_to_QEMU()
+    public async Task The_screen_and_the_console_lead_to_QEMU_for_their_own_user_only()
     {
         await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync(Protection, networks: Fields);
         await vm.UntilGuestCountsAsync(vm.Primary);
@@ -47,6 +47,14 @@ public sealed class LocalAccessTests
         await viewer.ConnectAsync(IPAddress.Loopback, port, TestContext.Current.CancellationToken);
         using StreamReader screen = new(viewer.GetStream());
         (await screen.ReadLineAsync(TestContext.Current.CancellationToken)).ShouldBe("RFB 003.008");
+
+        if (Environment.IsPrivilegedProcess)
+        {
+            string[] otherUser =
+                ["--reuid=65534", "--regid=65534", "--clear-groups", "socat", "-u", $"TCP:127.0.0.1:{port},readbytes=3", "-"];
+            (await Tool.RunAsync("setpriv", otherUser)).EnsureSuccess().ShouldBeEmpty();
+            await Eventually.TrueAsync(() => proxy.Error.Contains("refused a connection", StringComparison.Ordinal), "the proxy says why");
+        }
 
         await using RunningTool console = vm.Start("vm", "console");
         await console.Process.StandardInput.WriteAsync('\x1d');
