@@ -12,12 +12,21 @@ namespace Colo.VmKeeper;
 internal sealed class MemoryChannel(VmDirectory directory) : IDisposable
 {
     private const string Name = "memory";
+
+    /// <summary>The oldest connection without a proof makes room for a new one, so that a stranger cannot occupy the port.</summary>
+    private const int MaxCallers = 64;
+
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>The agent connects with its next order, and gives the other agent 3 s.</summary>
     private static readonly TimeSpan RelayTimeout = TimeSpan.FromSeconds(5);
 
+    private readonly byte[] hello = new byte[TlsHello.MaxRecordBytes];
+
+    /// <summary>The connections that have not proved the key yet, oldest first.</summary>
+    private readonly List<Socket> callers = [];
     private Socket[] listeners = [];
+    private byte[] key = [];
 
     /// <summary>On the primary. Begins to copy the memory.</summary>
     /// <param name="relay">This instance's directory, if its agent offers a relay.</param>
@@ -33,6 +42,7 @@ internal sealed class MemoryChannel(VmDirectory directory) : IDisposable
     public void Listen(VmEndpoint endpoint)
     {
         Dispose();
+        key = Convert.FromHexString(endpoint.Key);
         IPAddress address = IPAddress.Parse(endpoint.Address);
         Socket direct = new(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         listeners = [direct, Keeper.Listen(directory.MemorySocket)];
@@ -41,22 +51,57 @@ internal sealed class MemoryChannel(VmDirectory directory) : IDisposable
         (endpoint.MigrationPort, endpoint.AcceptsRelay) = (((IPEndPoint)direct.LocalEndPoint!).Port, true);
     }
 
-    /// <summary>Does nothing until the primary has connected. QEMU authenticates it.</summary>
+    /// <summary>Does nothing until a connection proves the key. QEMU takes only one, and fails if that is a stranger's.</summary>
     public async Task TryReceiveAsync(QmpClient monitor, CancellationToken token)
     {
-        if (Array.Find(listeners, one => one.Poll(TimeSpan.Zero, SelectMode.SelectRead)) is { } listener)
+        foreach (Socket listener in listeners)
         {
-            using Socket socket = await AcceptAsync(listener, token);
+            for (int accepted = 0; accepted < MaxCallers && listener.Poll(TimeSpan.Zero, SelectMode.SelectRead); accepted++)
+            {
+                callers.Add(await AcceptAsync(listener, token));
+            }
+        }
+
+        using Socket? primary = TakePrimary();
+        if (primary is not null)
+        {
             Dispose();
-            await PassAsync(monitor, socket, "migrate-incoming", token);
+            await PassAsync(monitor, primary, "migrate-incoming", token);
         }
     }
 
     public void Dispose()
     {
-        Array.ForEach(listeners, listener => listener.Dispose());
+        Array.ForEach([.. listeners, .. callers], socket => socket.Dispose());
         listeners = [];
+        callers.Clear();
     }
+
+    /// <summary>The oldest proof wins, so a copy of the primary's comes too late.</summary>
+    private Socket? TakePrimary()
+    {
+        foreach (Socket caller in callers.ToArray())
+        {
+            bool? isProved = Proves(caller);
+            if (isProved is not null || callers.Count > MaxCallers)
+            {
+                callers.Remove(caller);
+                if (isProved == true)
+                {
+                    return caller;
+                }
+
+                caller.Dispose();
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Null if more bytes must arrive. They stay in the socket for QEMU.</summary>
+    private bool? Proves(Socket caller) => !caller.Poll(TimeSpan.Zero, SelectMode.SelectRead) ? null
+        : caller.Receive(hello, SocketFlags.Peek, out _) is > 0 and var length ? TlsHello.Proves(hello.AsSpan(0, length), key)
+        : false;
 
     private static async Task<Socket?> TryRelayAsync(string path, CancellationToken token)
     {
