@@ -10,14 +10,18 @@ namespace Colo.Agent.Network;
 
 /// <summary>
 /// Carries the memory of VMs between two agents, because their pods cannot reach the replication network. The stream stays encrypted
-/// with the key of the two QEMUs. See <see cref="VmDirectory.MemorySocket"/> for the keepers' side.
+/// with the key of the two QEMUs. See <see cref="VmDirectory.MemorySocket"/> for the keepers' side. The sender names the receiver by a
+/// ticket, gets a random challenge, and answers it with the key. An agent that does not know the ticket closes the connection.
 /// </summary>
 public sealed class MemoryRelay(ILogger<MemoryRelay> log) : IDisposable
 {
-    /// <summary>The oldest connection without a ticket makes room for a new one, so that a stranger cannot occupy the port.</summary>
+    /// <summary>The oldest connection without a proof makes room for a new one, so that a stranger cannot occupy the port.</summary>
     private const int MaxUnidentified = 64;
 
     private const int BufferBytes = 256 << 10;
+
+    /// <summary>The size of a ticket, of a challenge and of its answer.</summary>
+    private const int MessageBytes = HMACSHA256.HashSizeInBytes;
 
     /// <summary>The sending keeper waits longer than this, and then connects by itself.</summary>
     private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(3);
@@ -28,7 +32,7 @@ public sealed class MemoryRelay(ILogger<MemoryRelay> log) : IDisposable
     private const int TicketMilliseconds = 10_000;
 
     /// <summary>By ticket, the keepers of this node that wait for memory.</summary>
-    private readonly ConcurrentDictionary<string, (string Socket, long SeenAt)> receivers = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, Receiver> receivers = new(StringComparer.Ordinal);
     private readonly CancellationTokenSource stop = new();
     private volatile Listening? listening;
 
@@ -63,7 +67,7 @@ public sealed class MemoryRelay(ILogger<MemoryRelay> log) : IDisposable
             if (listening is { } own && IPEndPoint.TryParse(endpoint.RelayAddress, out IPEndPoint? peer)
                 && peer.Port == own.Local.Port && own.IsPeer(peer.Address))
             {
-                _ = SendAsync(directory, peer, TicketOf(endpoint));
+                _ = SendAsync(directory, peer, endpoint.Key);
             }
             else
             {
@@ -82,13 +86,13 @@ public sealed class MemoryRelay(ILogger<MemoryRelay> log) : IDisposable
 
         long now = Environment.TickCount64;
         foreach ((string ticket, _) in receivers.Where(one => now - one.Value.SeenAt > TicketMilliseconds
-            || (one.Value.Socket == directory.MemorySocket && one.Key != TicketOf(endpoint))))
+            || (one.Value.Socket == directory.MemorySocket && one.Value.Key != endpoint.Key)))
         {
             receivers.TryRemove(ticket, out _);
         }
 
         endpoint.RelayAddress = endpoint.AcceptsRelay ? listening?.Local.ToString() ?? "" : "";
-        receivers[TicketOf(endpoint)] = (directory.MemorySocket, now);
+        receivers[Convert.ToHexString(TicketOf(endpoint.Key))] = new(directory.MemorySocket, endpoint.Key, now);
     }
 
     public void Dispose()
@@ -97,10 +101,19 @@ public sealed class MemoryRelay(ILogger<MemoryRelay> log) : IDisposable
         stop.Cancel();
     }
 
-    /// <summary>The ticket proves knowledge of the key, and does not reveal it.</summary>
-    private static string TicketOf(VmEndpoint endpoint) => Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes(endpoint.Key)));
+    private static byte[] TicketOf(string key) => Sign(key, "ticket"u8);
 
-    private async Task SendAsync(VmDirectory directory, IPEndPoint peer, string ticket)
+    private static byte[] Sign(string key, ReadOnlySpan<byte> message) => HMACSHA256.HashData(Encoding.UTF8.GetBytes(key), message);
+
+    private static async Task<byte[]> ReadMessageAsync(Socket agent, CancellationToken token)
+    {
+        byte[] message = new byte[MessageBytes];
+        await using NetworkStream stream = new(agent);
+        await stream.ReadExactlyAsync(message, token);
+        return message;
+    }
+
+    private async Task SendAsync(VmDirectory directory, IPEndPoint peer, string key)
     {
         using Socket keeper = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         using Socket agent = new(peer.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
@@ -114,11 +127,12 @@ public sealed class MemoryRelay(ILogger<MemoryRelay> log) : IDisposable
             if (isWanted = await keeper.ReceiveAsync(new byte[1], limit.Token) > 0)
             {
                 await agent.ConnectAsync(peer, limit.Token);
-                await agent.SendAsync(Convert.FromHexString(ticket), limit.Token);
+                await agent.SendAsync(TicketOf(key), limit.Token);
+                await agent.SendAsync(Sign(key, await ReadMessageAsync(agent, limit.Token)), limit.Token);
                 await RelayAsync(keeper, agent);
             }
         }
-        catch (Exception e) when (e is SocketException or OperationCanceledException)
+        catch (Exception e) when (e is SocketException or IOException or OperationCanceledException)
         {
             if (isWanted)
             {
@@ -160,10 +174,15 @@ public sealed class MemoryRelay(ILogger<MemoryRelay> log) : IDisposable
         using Socket agent = accepted;
         try
         {
-            byte[] ticket = new byte[SHA256.HashSizeInBytes];
-            await using NetworkStream stream = new(agent);
-            await stream.ReadExactlyAsync(ticket, handshake);
-            if (receivers.TryGetValue(Convert.ToHexString(ticket), out (string Socket, long SeenAt) receiver))
+            if (!receivers.TryGetValue(Convert.ToHexString(await ReadMessageAsync(agent, handshake)), out Receiver? receiver))
+            {
+                return;
+            }
+
+            byte[] challenge = RandomNumberGenerator.GetBytes(MessageBytes);
+            await agent.SendAsync(challenge, handshake);
+            byte[] answer = await ReadMessageAsync(agent, handshake);
+            if (CryptographicOperations.FixedTimeEquals(answer, Sign(receiver.Key, challenge)))
             {
                 using Socket keeper = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
                 await PrivateFile.ConnectAsync(keeper, receiver.Socket, handshake);
@@ -193,6 +212,8 @@ public sealed class MemoryRelay(ILogger<MemoryRelay> log) : IDisposable
         await using NetworkStream from = new(source), to = new(destination);
         await from.CopyToAsync(to, BufferBytes, token);
     }
+
+    private sealed record Receiver(string Socket, string Key, long SeenAt);
 
     private sealed record Listening(TcpListener Listener, IPEndPoint Local, Func<IPAddress, bool> IsPeer);
 }
