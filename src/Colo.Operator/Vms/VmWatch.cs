@@ -67,6 +67,8 @@ internal sealed class VmWatch : IDisposable
 
     public WorkQueue Queue { get; }
 
+    public IEnumerable<Resource<ProtectedVirtualMachine>> Vms => vms.SelectMany(v => v.List());
+
     public Task Synced => Task.WhenAll([.. vms.Select(v => v.Synced), pods.Synced]);
 
     public Resource<ProtectedVirtualMachine>? Vm(ObjectKey key) => vms.Select(v => v.Get(key)).FirstOrDefault(v => v is not null);
