@@ -22,12 +22,12 @@ internal sealed record ServiceEndpoint(string Address, string? Node, IEnumerable
             ? new(address, primary.Node, PodNetwork.PortsOf(machine.Networks))
             : null;
 
-    /// <summary>A tenant chooses the addresses. Outside the subnets, its Service could lead to a foreign pod or a node.</summary>
-    /// <returns>Null if no address is in the subnets.</returns>
-    public static ServiceEndpoint? OfGuest(VmNetworkSpec network, IEnumerable<string> addresses, IEnumerable<string> subnets) => addresses
-        .Where(text => IPAddress.TryParse(text, out IPAddress? ip) && ip.AddressFamily == AddressFamily.InterNetwork
-            && subnets.Any(subnet => IPNetwork.Parse(subnet).Contains(ip)))
-        .Select(address => new ServiceEndpoint(address, Node: null, PortsOf([network]))).FirstOrDefault();
+    /// <summary>A tenant chooses the addresses. Outside the subnets, its Service could lead to a foreign pod or any other host.</summary>
+    public static IEnumerable<IPAddress> InSubnets(IEnumerable<string> addresses, IEnumerable<string> subnets) =>
+        ForeignAddresses.Parse(addresses).Where(address => subnets.Any(subnet => IPNetwork.Parse(subnet).Contains(address))
+            && address.AddressFamily == AddressFamily.InterNetwork);
+
+    public static ServiceEndpoint OfGuest(VmNetworkSpec network, IPAddress address) => new($"{address}", Node: null, PortsOf([network]));
 
     /// <summary>A pod that has ended still shows its address, although another pod may have it by now.</summary>
     private static string? AddressOf(VmPod? pod) => pod?.Status is { Phase: not ("Failed" or "Succeeded"), PodIPs: { } addresses }

@@ -1,3 +1,4 @@
+using System.Net;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
@@ -16,7 +17,7 @@ internal sealed class VmServiceController : IControllerSource, IReconciler, IDis
     /// <summary>A tenant can put the label on objects of any size.</summary>
     private const int MaxObjectBytes = 64 << 10;
 
-    /// <summary>The operator watches neither foreign Services nor quotas.</summary>
+    /// <summary>The operator watches neither foreign Services nor quotas, and no change of a Node queues a VM.</summary>
     private static readonly TimeSpan ObstacleRecheck = TimeSpan.FromSeconds(15);
 
     private readonly VmWatch watch;
@@ -34,6 +35,7 @@ internal sealed class VmServiceController : IControllerSource, IReconciler, IDis
         services = new(api, TypeOf("", "services", "Service"), options.WatchNamespaces, time, log);
         slices = new(api, TypeOf("discovery.k8s.io", "endpointslices", "EndpointSlice"), options.WatchNamespaces, time, log);
         watch.Changed += queue.Add;
+        watch.VmChanged += QueueRivals;
     }
 
     public IEnumerable<ControllerDefinition> DefineControllers() =>
@@ -70,12 +72,14 @@ internal sealed class VmServiceController : IControllerSource, IReconciler, IDis
             await DeleteSliceAsync(key, token);
         }
 
-        return isDone ? ReconcileResult.Done : ReconcileResult.After(ObstacleRecheck);
+        bool dependsOnNodes = ServiceEndpoint.NetworkOutsidePods(vm.Value.Spec.Networks) is not null;
+        return isDone && !dependsOnNodes ? ReconcileResult.Done : ReconcileResult.After(ObstacleRecheck);
     }
 
     public void Dispose()
     {
         watch.Changed -= queue.Add;
+        watch.VmChanged -= QueueRivals;
         queue.Dispose();
     }
 
@@ -92,16 +96,38 @@ internal sealed class VmServiceController : IControllerSource, IReconciler, IDis
         }
 
         IReadOnlyList<string> addresses = network.Address is { } named ? [named] : status.Addresses ?? [];
-        ServiceEndpoint? endpoint = ServiceEndpoint.OfGuest(network, addresses, subnets);
-        if (endpoint is null && (addresses.Count > 0 || subnets.Count == 0))
+        IPAddress[] allowed = [.. ServiceEndpoint.InSubnets(addresses, subnets)];
+        HashSet<IPAddress> foreign = ForeignAddresses.For(vm.Key.Namespace, watch.Cluster.Nodes.Select(node => node.Value), watch.Vms);
+        if (allowed.Except(foreign).FirstOrDefault() is { } address)
         {
-            events.Record(
-                VmWatch.Type.ReferenceTo(vm), EventType.Warning, VmEventReason.ServiceFailed,
-                $"the Service {vm.Key.Name} has no endpoint, because no address of the guest is in the chart's vm.serviceSubnets. "
-                + "An administrator can add the subnet there");
+            return ServiceEndpoint.OfGuest(network, address);
         }
 
-        return endpoint;
+        if (addresses.Count > 0 || subnets.Count == 0)
+        {
+            string cause = allowed.Length > 0
+                ? $"a Node or a VM of another namespace also has the address {allowed[0]}. Give the guest another one"
+                : "no address of the guest is in the chart's vm.serviceSubnets. An administrator can add the subnet there";
+            events.Record(
+                VmWatch.Type.ReferenceTo(vm), EventType.Warning, VmEventReason.ServiceFailed,
+                $"the Service {vm.Key.Name} has no endpoint, because {cause}");
+        }
+
+        return null;
+    }
+
+    /// <summary>Queues the VMs that claim an address which this one has taken or given up.</summary>
+    private void QueueRivals(ResourceChange<ProtectedVirtualMachine> change)
+    {
+        HashSet<IPAddress> changed = [.. ForeignAddresses.ClaimsOf(change.Old)];
+        changed.SymmetricExceptWith(ForeignAddresses.ClaimsOf(change.New));
+        foreach (Resource<ProtectedVirtualMachine> vm in changed.Count == 0 ? [] : watch.Vms)
+        {
+            if (changed.Overlaps(ForeignAddresses.ClaimsOf(vm)))
+            {
+                queue.Add(vm.Key);
+            }
+        }
     }
 
     private Task DeleteSliceAsync(ObjectKey vm, CancellationToken token) =>

@@ -54,6 +54,14 @@ public sealed class VmServiceTests(VmCluster vms) : IClassFixture<VmCluster>, ID
         JsonNode slice = await vms.PodAsync($"{Slices}/lan-colo-vm", _ => true, "exists");
         ((string?)slice["endpoints"]![0]!["addresses"]![0], PortsOf(slice)).ShouldBe(("192.0.2.7", "22-tcp 22/TCP"));
 
+        await vms.SendAsync(
+            HttpMethod.Patch, $"/api/v1/nodes/{vms.Cluster.Node("a")}/status",
+            "{'status': {'addresses': [{'type': 'InternalIP', 'address': '192.0.2.1'}]}}");
+        await SetAddressAsync("192.0.2.1");
+        await Eventually.TrueAsync(async () => !await vms.ExistsAsync($"{Slices}/lan-colo-vm"), "a Node is no endpoint");
+        await SetAddressAsync("192.0.2.7");
+        await vms.PodAsync($"{Slices}/lan-colo-vm", _ => true, "is back");
+
         await SetAddressAsync("10.244.1.5");
         await vms.Cluster.EventAsync("lan", "ServiceFailed");
         await Eventually.TrueAsync(async () => !await vms.ExistsAsync($"{Slices}/lan-colo-vm"), "the endpoint is gone");
