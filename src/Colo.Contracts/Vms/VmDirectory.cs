@@ -1,4 +1,5 @@
 using System.Globalization;
+using Colo.Linux;
 
 namespace Colo.Contracts;
 
@@ -10,11 +11,11 @@ public sealed class VmDirectory(string socketDirectory, string vmUid, long token
 {
     /// <summary>
     /// The shell script that runs QEMU, in the container "qemu" or as a local process. Its argument is <see cref="Qemu"/>. It waits until
-    /// the keeper has written the command line, and runs it once.
+    /// the keeper has written the command line, and runs it once. QEMU may have left a link under the name of the exit code.
     /// </summary>
     public const string QemuScript =
         """umask 077; cd "$1" && until [ -e command ]; do sleep 0.05; done && mv command started """
-        + "&& { sh started 2>errors; echo $? >exit-code; }";
+        + "&& { sh started 2>errors; code=$?; rm -rf exit-code; echo $code >exit-code; }";
 
     /// <summary>The agent connects to it before it fails a request of the VM. The keeper closes the connection when that is safe.</summary>
     public const string DiskErrorSocketName = "errors.sock";
@@ -49,6 +50,16 @@ public sealed class VmDirectory(string socketDirectory, string vmUid, long token
 
     /// <summary>The agent links the socket of each disk into <see cref="Root"/> and <see cref="Qemu"/>.</summary>
     public static string DiskSocketName(int index) => $"disk{index}.sock";
+
+    /// <summary>Lets QEMU open the file, if it has its own user. The keeper names that user in the ACL of QEMU's directory.</summary>
+    /// <exception cref="IOException">The filesystem has no ACLs.</exception>
+    public static void ShareWithQemu(string qemuDirectory, string path)
+    {
+        if (FileAccessList.UserOf(qemuDirectory) is { } user && Paths.Exists(path))
+        {
+            FileAccessList.Grant(path, user);
+        }
+    }
 
     public static string NameOf(string vmUid, long token) =>
         string.Create(CultureInfo.InvariantCulture, $"{vmUid[..Math.Min(8, vmUid.Length)]}-{token}");
