@@ -1,6 +1,7 @@
 using System.Net.Sockets;
 using Colo.Agent.Volumes;
 using Colo.Contracts;
+using Colo.Linux;
 using Colo.Testing;
 using Microsoft.Extensions.Time.Testing;
 
@@ -34,6 +35,21 @@ public sealed class VmDirectoriesTests : IDisposable
 
         (await File.ReadAllTextAsync(Path.Combine(instance.Root, VmDirectory.DiskSocketName(0)))).ShouldBe("new socket");
         (await File.ReadAllTextAsync(Path.Combine(instance.Qemu, VmDirectory.DiskSocketName(0)))).ShouldBe("new socket");
+    }
+
+    [Fact(NeedsRoot = true)]
+    public async Task Only_the_user_of_the_vm_gets_access_to_its_disk()
+    {
+        PrivateFile.Replace(run.File("s/own.sock"), "socket");
+        FileAccessList.Grant(instance.Qemu, user: 60001);
+
+        using VmDirectories agent = NewAgent();
+        agent.Prepare(instance, ["own"]);
+
+        (await ReadAsync(user: 60001), await ReadAsync(user: 60002)).ShouldBe(("socket", ""));
+
+        async Task<string> ReadAsync(int user) => (await Tool.BashAsync(
+            $"cd '{instance.Qemu}' && setpriv --reuid={user} --regid=0 --clear-groups cat {VmDirectory.DiskSocketName(0)}")).Output.Trim();
     }
 
     [Fact]

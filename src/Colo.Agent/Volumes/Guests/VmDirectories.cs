@@ -132,6 +132,7 @@ public sealed class VmDirectories(AgentOptions options, TimeProvider time, ILogg
                 PrivateFile.TryLink(socket, Path.Combine(root, name));
 
                 // The keeper may be down, or wait for a QEMU that waits for this socket.
+                VmDirectory.ShareWithQemu(Path.Combine(root, VmDirectory.QemuName), socket);
                 PrivateFile.TryLinkInto(socket, Path.Combine(root, VmDirectory.QemuName), name);
             }
         }
