@@ -84,7 +84,7 @@ EXPOSE 9540 9541 9542 9543
 ENTRYPOINT ["dotnet", "/app/colo-agent.dll"]
 
 # A guest is an x86 PC on every node, so QEMU emulates it on arm64.
-# Both containers of a VM's pod use it: QEMU and its keeper. They run as root, because they create a tap device and connect it to a bridge.
+# Both containers of a VM's pod use it: QEMU and its keeper. They start as root, to set up a tap device. QEMU then changes its user.
 FROM ${VM_BASE} AS vm
 LABEL org.opencontainers.image.title="colo-vm" \
       org.opencontainers.image.description="Runs one instance of a ProtectedVirtualMachine" \

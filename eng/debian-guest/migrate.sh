@@ -72,7 +72,7 @@ part_migrate() {
   directory=/proc/$(pgrep -f -- '-accel ')/cwd
   mkdir "$work/bare"
   cp "$directory/seed.iso" "$work/bare"
-  sed "s/file.driver=nbd[^']*/file.driver=file,file.filename=..\/disk.raw,file.locking=off/" "$directory/started" >"$work/bare/started"
+  sed "s/file.driver=nbd[^']*/file.driver=file,file.filename=..\/disk.raw,file.locking=off/; s/ '-S'//" "$directory/started" >"$work/bare/started"
   sql 'SET client_min_messages = warning; CREATE TABLE IF NOT EXISTS load (n int)'
   gaps_of ColoOperator migrate_by_product
   grep 'is done' "$work/migrations.log"

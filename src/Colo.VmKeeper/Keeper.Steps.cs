@@ -107,7 +107,7 @@ internal sealed partial class Keeper
     {
         try
         {
-            qemu.TrimConsoleLog();
+            qemu.TrimLogs();
             Disks.LinkSockets();
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -187,7 +187,7 @@ internal sealed partial class Keeper
             throw new IOException(status == "internal-error" ? qemu.DescribeInternalError() : $"QEMU reports {status}");
         }
 
-        if (status is "paused" or "postmigrate" or "colo")
+        if (status is "prelaunch" or "paused" or "postmigrate" or "colo")
         {
             await monitor.RunAsync("cont", null, token);
         }

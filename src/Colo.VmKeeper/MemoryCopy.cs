@@ -56,7 +56,9 @@ internal sealed class MemoryCopy(QmpClient monitor, VmDirectory directory)
         // Otherwise each checkpoint appends a description of all devices to a buffer, until the primary runs out of memory.
         await monitor.RunAsync(
             "qom-set", new() { ["path"] = "/machine", ["property"] = "suppress-vmdesc", ["value"] = endpoint.OmitsDescription }, token);
-        PrivateFile.Replace(Path.Combine(directory.Qemu, "keys.psk"), $"qemu:{endpoint.Key}\n");
+        string keyFile = Path.Combine(directory.Qemu, "keys.psk");
+        PrivateFile.Replace(keyFile, $"qemu:{endpoint.Key}\n");
+        VmDirectory.ShareWithQemu(directory.Qemu, keyFile);
         await monitor.TryRunAsync("object-del", new() { ["id"] = Key }, token);
         await monitor.RunAsync(
             "object-add",

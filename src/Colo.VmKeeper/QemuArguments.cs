@@ -42,7 +42,6 @@ internal static class QemuArguments
     public static IEnumerable<string> Of(VmMachine machine, KeeperState own, long token, VmNetworks networks) =>
     [
         "-machine", machine.Type ?? VmRules.NewestMachineType, "-nodefaults", "-no-user-config", "-display", "none",
-        "-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny",
         "-cpu", Processor(machine.Cpu), "-smp", $"{machine.Cpu.Cores}", "-m", $"{machine.Memory.Bytes}B",
         "-qmp", $"unix:{VmDirectory.MonitorSocketName},server=on,wait=off",
         "-chardev", "socket,id=console,path=console.sock,server=on,wait=off,logfile=console.log,logappend=on",
@@ -60,9 +59,10 @@ internal static class QemuArguments
         .. networks.QemuArguments,
         .. machine.HasSeed ? SeedDisk.QemuArguments : [],
         .. own.IsSecondary || own.IsTarget ? ["-incoming", "defer"] : Array.Empty<string>(),
+        .. own.IsSecondary ? CheckpointLog.QemuArguments : [],
 
-        // Otherwise QEMU would resume the guest as soon as it has the memory.
-        .. own.IsTarget ? ["-S"] : Array.Empty<string>(),
+        // Otherwise a guest could boot before QEMU has changed its user, and a target would resume it as soon as it has the memory.
+        .. own.IsSecondary ? Array.Empty<string>() : ["-S"],
     ];
 
     private static string ExportOf(KeeperState own) => own.IsSecondary ? "/secondary" : own.IsTarget ? "/incoming" : "";

@@ -19,11 +19,6 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
 
     private const int MaxConsoleLogBytes = 1 << 20;
 
-    private const string PluginMissing =
-        "lockstep without KVM needs tcg-flush.so. After an upgrade, restart the VM. On one machine, build with a C compiler";
-
-    private static readonly string Plugin = Path.Combine(AppContext.BaseDirectory, "tcg-flush.so");
-
     /// <summary>QEMU's container may start after the keeper's, and may have to pull its image.</summary>
     private static readonly TimeSpan StartTimeout = TimeSpan.FromMinutes(5);
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(20);
@@ -91,13 +86,19 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
             return;
         }
 
-        bool needsPlugin = isSecondary && accelerator == "tcg";
-        string[] plugin = needsPlugin ? ["-plugin", "file=" + Plugin.Replace(",", ",,", StringComparison.Ordinal)] : [];
-        string[] words = [options.Qemu, "-accel", accelerator, .. plugin, .. arguments];
+        uint? user = QemuUser.Of(options.VmUid);
+        if (user is { } id)
+        {
+            QemuUser.Admit(directory, id);
+        }
 
-        // The script looks for the plugin, because QEMU's container keeps the image with which the VM has booted.
-        string check = needsPlugin ? $"[ -e {Quote(Plugin)} ] || {{ echo {Quote(PluginMissing)} >&2; exit 1; }}\n" : "";
-        PrivateFile.Replace(PathOf("command"), $"{check}exec {string.Join(' ', words.Select(Quote))}\n");
+        // QEMU opens an image again when it changes its access to it.
+        foreach (string file in Directory.GetFiles(directory.Qemu, "*.qcow"))
+        {
+            VmDirectory.ShareWithQemu(directory.Qemu, file);
+        }
+
+        PrivateFile.Replace(PathOf("command"), QemuCommand.Of(options.Qemu, accelerator, isSecondary, user, arguments));
     }
 
     /// <exception cref="IOException">QEMU has ended, or does not start.</exception>
@@ -145,8 +146,9 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     public void ForgetLockstep() => (hasLostLockstep, HasDiskError, Checkpoints, LastPause) = (false, false, 0, null);
 
     /// <summary>The logs are in memory, and the guest decides how much is written to them.</summary>
-    public void TrimConsoleLog()
+    public void TrimLogs()
     {
+        new CheckpointLog(directory).Trim();
         foreach (string log in (string[])[directory.ConsoleLog, PathOf("errors")])
         {
             using SafeFileHandle? file = PrivateFile.TryOpenRegular(log);
@@ -168,8 +170,6 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
             ? ""
             : Encoding.UTF8.GetString(end, 0, RandomAccess.Read(file, end, Math.Max(0, RandomAccess.GetLength(file) - maxBytes)));
     }
-
-    private static string Quote(string word) => $"'{word.Replace("'", @"'\''")}'";
 
     private static async Task<string> ReadProcessorAsync(QmpClient client)
     {

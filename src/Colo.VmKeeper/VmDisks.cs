@@ -24,6 +24,7 @@ internal sealed class VmDisks(VmMachine machine, VmDirectory directory, long ins
     {
         foreach (string name in Enumerable.Range(0, machine.Disks.Count).Select(VmDirectory.DiskSocketName))
         {
+            VmDirectory.ShareWithQemu(directory.Qemu, Path.Combine(directory.Root, name));
             PrivateFile.TryLink(Path.Combine(directory.Root, name), Path.Combine(directory.Qemu, name));
         }
     }

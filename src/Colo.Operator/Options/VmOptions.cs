@@ -27,7 +27,7 @@ public sealed class VmOptions
     [Option("CIDRS", "comma-separated IPv4 subnets in which the Service of a VM on a bridge or with Multus may have its endpoint")]
     public IReadOnlyList<string> ServiceSubnets { get; init; } = [];
 
-    [Option("NAME", "resource of a device plugin for /dev/kvm. Without it, pods are privileged unless the accelerator is tcg")]
+    [Option("NAME", "resource of a device plugin for /dev/kvm. Without it, KVM needs a privileged container")]
     public string KvmResource { get; init; } = "";
 
     [Option("NAME", "resource of a device plugin for /dev/net/tun. Without it, pods mount the node's device")]

@@ -44,7 +44,7 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
     /// <summary>The device plugin gives /dev/kvm only to QEMU, so the keeper cannot look for it.</summary>
     private string Accelerator => options is { Accelerator: "auto", KvmResource: not "" } ? "kvm" : options.Accelerator;
 
-    /// <summary>Without a device plugin, only a privileged container may open /dev/kvm.</summary>
+    /// <summary>Without a device plugin, only a privileged container may open /dev/kvm. QEMU then gives up its privileges.</summary>
     private bool IsPrivileged => options is { Accelerator: not "tcg", KvmResource: "" };
 
     private bool MountsTun => machine.Networks.Count > 0 && options.TunResource.Length == 0 && !IsPrivileged;
@@ -121,7 +121,9 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
             .. HasPodNetwork ? ["--pod-network", vm.Namespace] : Array.Empty<string>(),
         ],
         env = new[] { new { name = "POD_IP", valueFrom = new { fieldRef = new { fieldPath = "status.podIP" } } } },
-        securityContext = SecurityContext(),
+
+        // Only the accelerator auto makes the keeper run a test guest.
+        securityContext = SecurityContext(IsPrivileged && Accelerator == "auto"),
         resources = Resources(milliCpus: 10, requestBytes: 64 << 20, limitBytes: 256 << 20, options.TunResource),
         volumeMounts = Mounts("keeper", directory.Root),
     };
@@ -139,19 +141,22 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
             imagePullPolicy = options.ImagePullPolicy,
             command = (string[])["sh", "-c", Script, "sh", directory.Qemu],
             terminationMessagePolicy = "FallbackToLogsOnError",
-            securityContext = SecurityContext(),
+            securityContext = SecurityContext(IsPrivileged, "SETUID", "SETGID"),
             resources = Resources(milliCpus, requestBytes, limitBytes, options.KvmResource, options.TunResource),
             volumeMounts = Mounts("qemu", directory.Qemu),
         };
     }
 
-    private object SecurityContext() => IsPrivileged
+    private object SecurityContext(bool isPrivileged, params string[] added) => isPrivileged
         ? new { privileged = true, readOnlyRootFilesystem = true }
         : new
         {
             allowPrivilegeEscalation = false,
             readOnlyRootFilesystem = true,
-            capabilities = new { drop = (string[])["ALL"], add = (string[])(machine.Networks.Count > 0 ? ["NET_ADMIN"] : []) },
+            capabilities = new { drop = (string[])["ALL"], add = machine.Networks.Count > 0 ? [.. added, "NET_ADMIN"] : added },
+
+            // SELinux must let the keeper use the node's directory, and the sockets of the privileged container.
+            seLinuxOptions = IsPrivileged ? new { type = "spc_t" } : null,
         };
 
     private static object Resources(int milliCpus, long requestBytes, long limitBytes, params string[] devices)

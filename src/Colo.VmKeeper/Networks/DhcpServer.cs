@@ -4,7 +4,7 @@ using System.Net.Sockets;
 namespace Colo.VmKeeper;
 
 /// <summary>Answers the guest's DHCP in a pod. <see cref="PodFirewall"/> lets only the tap reach it.</summary>
-/// <remarks>The keeper's container may be privileged, so the guest's packets are not left to a daemon that is written in C.</remarks>
+/// <remarks>The keeper can change the pod's network, so the guest's packets are not left to a daemon that is written in C.</remarks>
 internal static class DhcpServer
 {
     /// <summary>The firewall maps port 67 to this one, which needs no capability.</summary>

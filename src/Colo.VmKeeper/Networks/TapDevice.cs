@@ -22,7 +22,7 @@ internal sealed class TapDevice(string vmUid, long instanceToken, int index, boo
     [
         "-netdev",
         $"tap,id=net{index},ifname={Name},script=no,downscript=no,"
-            + $"vhost={(offloads && CanOpenVhost() ? "on" : "off")},vnet_hdr={(offloads ? "on" : "off")}",
+            + (offloads ? $"{QemuCommand.VhostIfAvailable},vnet_hdr=on" : "vhost=off,vnet_hdr=off"),
     ];
 
     /// <param name="settings">Arguments of `ip link set`.</param>
@@ -55,20 +55,6 @@ internal sealed class TapDevice(string vmUid, long instanceToken, int index, boo
         if ((await Tool.RunAsync("tc", ["qdisc", "show", "dev", Name], token)).Contains("qdisc ingress", StringComparison.Ordinal))
         {
             await Tool.RunAsync("tc", ["qdisc", "del", "dev", Name, "ingress"], token);
-        }
-    }
-
-    /// <summary>With vhost=on, QEMU exits if it cannot open the device.</summary>
-    private static bool CanOpenVhost()
-    {
-        try
-        {
-            File.OpenHandle("/dev/vhost-net", FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite).Dispose();
-            return true;
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            return false;
         }
     }
 }

@@ -39,7 +39,7 @@ internal sealed class UserNetwork(VmNetworkSpec network, int index, Func<Cancell
 
         if (taken.Count > 0)
         {
-            throw new IOException($"{string.Join(", ", taken)} is in use or needs root. Free it, or set another localPort");
+            throw new IOException($"{string.Join(", ", taken)} is in use or below 1024. Free it, or set another localPort");
         }
     }
 

@@ -21,7 +21,7 @@ public sealed class HardwareTests
         """;
 
     /// <summary>The options that only say where QEMU finds something, or what it may do.</summary>
-    private static readonly string[] OptionsOfTheNode = ["-drive", "-netdev", "-chardev", "-qmp", "-sandbox"];
+    private static readonly string[] OptionsOfTheNode = ["-drive", "-netdev", "-chardev", "-qmp"];
 
     [Theory]
     [InlineData("Restart")]
@@ -34,7 +34,7 @@ public sealed class HardwareTests
             .ShouldBe(
                 "-machine pc -nodefaults -no-user-config -display none -cpu qemu64 -smp 1 -m 1073741824B -serial chardev:console"
                 + " -device virtio-blk-pci,drive=disk-root,serial=root,bootindex=1 -device virtio-blk-pci,drive=disk-data,serial=data"
-                + " -device virtio-net-pci,netdev=net0,mac=52:54:00:00:00:01,romfile=");
+                + " -device virtio-net-pci,netdev=net0,mac=52:54:00:00:00:01,romfile= -S");
         After("-netdev", arguments).ShouldEndWith("vhost=off,vnet_hdr=off");
     }
 

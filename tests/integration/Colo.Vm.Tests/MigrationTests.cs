@@ -103,7 +103,8 @@ public sealed class MigrationTests
     public async Task A_vm_keeps_its_machine_type_in_a_migration_and_a_boot_when_the_alias_of_qemu_changes()
     {
         const string Older = "pc-i440fx-8.2";
-        const string OlderAtFirst = $$"""[[ -e $0.upgraded ]] || set -- "$1" "$2" "$3" {{Older}} "${@:5}"; touch "$0.upgraded" """;
+        const string OlderAtFirst =
+            $$"""[[ -e $0.upgraded || $1 == -help ]] || { set -- "$1" "$2" "$3" {{Older}} "${@:5}"; touch "$0.upgraded"; }""";
         await using LocalVmUnderTest vm = await RunningAsync(new(), changeArguments: OlderAtFirst);
         vm.Status.Record.Machine!.Type.ShouldBe(Older);
 

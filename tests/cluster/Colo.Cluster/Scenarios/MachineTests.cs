@@ -81,7 +81,9 @@ public sealed class MachineTests(KubeCluster cluster) : Scenario(cluster)
         await vm.BootIdAsync();
         await using RecordClient client = new();
         await client.WaitForRecordsAsync();
-        string files = await Machine.ShellAsync($"readlink /proc/{(await Machine.PidsAsync("qemu-system")).Single()}/fd/*");
+        string qemu = $"/proc/{(await Machine.PidsAsync("qemu-system")).Single()}";
+        (await Machine.ShellAsync($"cat {qemu}/status")).ShouldMatch(@"(?s)Uid:\t2\d{9}\t.*CapPrm:\t0{16}.*NoNewPrivs:\t1");
+        string files = await Machine.ShellAsync($"readlink {qemu}/fd/*");
         files.ShouldContain("anon_inode:kvm-vm");
         files.ShouldContain("/dev/vhost-net");
 

@@ -19,6 +19,8 @@ public sealed class VmPodNetworkTests(KubeCluster cluster) : Scenario(cluster)
         await ApplyAsync(vm, suspended: false);
         await vm.WaitProtectedAsync(vm.First, vm.Second);
         (await BootIdAsync(service)).ShouldBe(boot);
+        QemuRights.RequireNone((await vm.First.PidsAsync("qemu-system")).Single());
+        QemuRights.RequireNone((await vm.Second.PidsAsync("qemu-system")).Single());
 
         await vm.First.KillAsync();
         long killed = Stopwatch.GetTimestamp();

@@ -15,6 +15,8 @@ public sealed class VmTests(KubeCluster cluster) : Scenario(cluster)
     public async Task Vm_in_lockstep_whose_node_is_killed()
     {
         Vm vm = await ProtectedAsync(ProtectionMode.Lockstep);
+        QemuRights.RequireNone((await vm.First.PidsAsync("qemu-system")).Single());
+        QemuRights.RequireNone((await vm.Second.PidsAsync("qemu-system")).Single());
         await using RecordClient client = new();
         long killed = 0;
         Measurements.Add("kill: the connection paused for", await client.LongestPauseAsync(async () =>

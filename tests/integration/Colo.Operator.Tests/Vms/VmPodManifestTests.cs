@@ -26,6 +26,20 @@ public sealed class VmPodManifestTests
         }
     }
 
+    [Theory]
+    [InlineData("", null)]
+    [InlineData("example.com/kvm", "SETUID SETGID NET_ADMIN")]
+    public void With_KVM_the_keeper_can_only_change_the_network_and_QEMU_can_change_its_user(string resource, string? ofQemu)
+    {
+        JsonNode spec = Pod(new() { Accelerator = "kvm", KvmResource = resource })["spec"]!;
+
+        (CapabilitiesOf("initContainers"), CapabilitiesOf("containers")).ShouldBe(("NET_ADMIN", ofQemu));
+
+        string? CapabilitiesOf(string list) => spec[list]![0]!["securityContext"]!["capabilities"]?["add"] is JsonArray names
+            ? string.Join(' ', names.Select(name => (string?)name))
+            : null;
+    }
+
     [Fact]
     public void Networks_of_Multus_come_from_the_namespace_of_the_VM_and_need_no_host_network()
     {
@@ -49,9 +63,11 @@ public sealed class VmPodManifestTests
                 .AsArray().Select(a => (string)a!),
         ];
         Directory.CreateDirectory(command[^1]);
-        await File.WriteAllTextAsync(Path.Combine(command[^1], "command"), "kill -TERM $PPID; echo no such CPU >&2; exit 3");
+        await File.WriteAllTextAsync(
+            Path.Combine(command[^1], "command"), "ln -s ../other exit-code; kill -TERM $PPID; echo no such CPU >&2; exit 3");
         ToolResult ended = await Tool.RunAsync(command[0], command[1..]);
         (ended.ExitCode, ended.Error.Trim()).ShouldBe((3, "no such CPU"));
+        File.Exists(Path.Combine(command[^1], "../other")).ShouldBeFalse("root must follow no link that QEMU has left");
     }
 
     private static JsonNode Pod(VmOptions options)

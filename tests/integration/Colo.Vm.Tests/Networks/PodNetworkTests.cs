@@ -27,6 +27,13 @@ public sealed class PodNetworkTests
         (await vm.BashAsync(node, direct)).Output.ShouldBe("echo hello\n");
         (await vm.BashAsync("hub", $"ip route add 10.0.2.15 via {pod} && {direct}")).Error.ShouldContain("timed out");
         await RequireClosedToGuestAsync(vm, vm.Record.Primary);
+
+        // The hub's own server takes the address. These namespaces have no route to any other.
+        const string Metadata = "100.100.100.200";
+        (await vm.BashAsync("hub", $"ip address add {Metadata}/32 dev hub")).EnsureSuccess();
+        (await vm.InGuestAsync($"nc -w 5 {Metadata} 80")).ShouldContain("refused");
+        (await vm.BashAsync(node, $"socat -u TCP:{Metadata}:80 -")).Error.ShouldContain("refused");
+        QemuRights.RequireNone((await vm.BashAsync(node, "pgrep --ns $$ --nslist net -f -- '-acce[l] tcg'")).EnsureSuccess().Trim());
     }
 
     [Theory]

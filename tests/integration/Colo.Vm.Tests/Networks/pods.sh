@@ -4,7 +4,7 @@
 #   pods.sh up PREFIX DIR pods|machine KEEPER    also writes the guest, its volume and the programs DIR/keeper and DIR/qemu
 #   pods.sh down PREFIX
 #
-# With `pods`, these programs run as in a container with NET_ADMIN. With `machine`, they run in the hub without any capability.
+# With `pods`, these programs run as in a container with NET_ADMIN. With `machine`, they run in the hub without it. QEMU may change its user.
 set -euo pipefail
 readonly verb=$1 prefix=$2 eng=${0%/*}/../../../../eng
 
@@ -54,7 +54,13 @@ enter_pod() {
 container() {
   mount --bind "$1/resolv.conf" /etc/resolv.conf
   mount --bind -o ro /proc/sys /proc/sys
-  exec setpriv --inh-caps=-all --bounding-set=-all,+net_admin "${@:2}"
+  limited ,+net_admin "${@:2}"
+}
+
+limited() {
+  local capabilities=-all$1
+  [[ $2 == *keeper ]] || capabilities+=,+setuid,+setgid
+  exec setpriv --inh-caps=-all --bounding-set="$capabilities" "${@:2}"
 }
 
 shift 2
@@ -63,5 +69,5 @@ case $verb in
   down) for name in hub node-a node-b; do ip netns delete "$prefix-$name"; done ;;
   pods) enter_pod "$@" ;;
   container) container "$@" ;;
-  machine) exec setpriv --inh-caps=-all --bounding-set=-all "${@:2}" ;;
+  machine) limited '' "${@:2}" ;;
 esac
