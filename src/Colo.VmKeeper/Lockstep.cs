@@ -182,7 +182,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     /// Can be repeated. QEMU's failover turns the triggers off, but does not keep its COLO thread from loading a checkpoint that has
     /// arrived. The memory would then be newer than the disks. So that thread must end first, which the cut connection causes.
     /// </summary>
-    /// <exception cref="IOException">The thread has ended only after the failover.</exception>
+    /// <exception cref="IOException">The thread has ended only after the failover, or within the load of a checkpoint.</exception>
     public async Task ContinueAsSecondaryAsync(QemuProcess qemu, CancellationToken token)
     {
         await CutConnectionsAsync(token);
@@ -190,6 +190,12 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         while (!qemu.HasLostLockstep && await IsInColoAsync(token) && Stopwatch.GetElapsedTime(start) < ThreadEndTimeout)
         {
             await Task.Delay(Poll, token);
+        }
+
+        // QEMU resumes the guest only after a complete load, or after the failover.
+        if (!(await monitor.RunAsync("query-status", null, token))["running"].IsTrue && !new CheckpointLog(directory).ShowsNoOpenLoad)
+        {
+            throw new IOException("QEMU may have loaded only a part of the last checkpoint, so its memory may not match the disks");
         }
 
         // After a failover, QEMU answers only when the thread has ended and has sent its event.

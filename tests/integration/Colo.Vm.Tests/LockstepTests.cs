@@ -115,6 +115,32 @@ public sealed class LockstepTests
         await RequireTakeoverAsync(vm, secondary);
     }
 
+    /// <summary>QEMU reports the same for a checkpoint that it has failed to load. Only its trace shows the difference.</summary>
+    [Fact, Trait("Run", "rare")]
+    public async Task A_secondary_that_has_stopped_for_a_checkpoint_which_never_arrives_takes_over()
+    {
+        await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync($"{Lockstep}, checkpointInterval: 3s");
+        await vm.UntilProtectedAsync();
+        VmInstance secondary = vm.Secondary;
+        string pid = vm.QemuPidOf(secondary);
+        int before = Trace().Length;
+        await Eventually.TrueAsync(
+            () => Trace() is [.., var load, _] lines && lines.Length > before && load.StartsWith("colo_flush", StringComparison.Ordinal),
+            "a checkpoint has just been loaded");
+
+        await Tool.SignalAsync(pid, "STOP");
+        await Eventually.TrueAsync(
+            async () => (await Tool.BashAsync($"ss -tnpH | awk '$2 > 0 && /pid={pid},/'")).Output.Length > 0, "the next one is requested");
+        await Tool.SignalAsync(vm.QemuPidOf(vm.Primary), "STOP");
+        await Tool.SignalAsync(pid, "CONT");
+        await Eventually.TrueAsync(() => Trace()[^1].EndsWith("=> 'stop'", StringComparison.Ordinal), "the secondary has stopped");
+        vm.KillNode(vm.Primary.Node);
+
+        await RequireTakeoverAsync(vm, secondary);
+
+        string[] Trace() => File.ReadAllLines($"/proc/{pid}/cwd/{VmKeeper.CheckpointLog.FileName}");
+    }
+
     [Theory, Trait("Run", "faults")]
     [InlineData("the network lan is not available", "", "[{name: lan, bridge: missing}]")]
     [InlineData("cannot set up guest memory", """[[ $* != *-incoming* ]] || set -- "${@/16777216B/900T}" -cpu qemu64,phys-bits=52""", "[]")]

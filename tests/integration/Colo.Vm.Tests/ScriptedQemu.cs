@@ -16,14 +16,16 @@ internal static class ScriptedQemu
     /// <summary>Orders the keeper to run its VM, and returns the report of its failure.</summary>
     /// <param name="answer">Gets each command. Returns the members of the reply, and an event that precedes the reply, or null.</param>
     /// <param name="agent">Serves the socket of the VM's disk.</param>
+    /// <param name="checkpoints">The content of QEMU's <see cref="CheckpointLog"/>.</param>
     public static async Task<VmReport> RunUntilFailedAsync(
-        KeeperState state, Func<string, (string Reply, string? Event)> answer, INbdExportProvider? agent = null)
+        KeeperState state, Func<string, (string Reply, string? Event)> answer, INbdExportProvider? agent = null, string checkpoints = "")
     {
         using TempDirectory root = new(onTmpfs: true);
         KeeperOptions options = new() { SocketDirectory = root.File("s"), VmUid = "vm", Token = 1, Machine = Machine };
         VmDirectory directory = new(options.SocketDirectory, options.VmUid, options.Token);
         Directory.CreateDirectory(directory.Qemu);
         await File.WriteAllTextAsync(directory.KeeperState, VolumeDocument.ToJson(state));
+        await File.WriteAllTextAsync(Path.Combine(directory.Qemu, CheckpointLog.FileName), checkpoints);
         await using NbdServer disk = new(
             new() { Listeners = [new NbdListener.Unix(Path.Combine(directory.Root, VmDirectory.DiskSocketName(0)))] },
             agent ?? new NbdExportTable());
