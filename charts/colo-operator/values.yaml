@@ -189,7 +189,7 @@ vm:
   serviceSubnets: []              # the IPv4 subnets of those bridges and of Multus. Only guests in them can be the endpoint of a Service
   accessApi: auto                 # auto | true | false. The API for console, vnc, ssh and snapshot export (docs/vms/access.md). auto: if vm.enabled and rbac.create
   # The resource of a device plugin, such as devices.kubevirt.io/kvm.
-  kvmResource: ""                 # empty: the pods are privileged, unless the accelerator is tcg
+  kvmResource: ""                 # empty: QEMU starts in a privileged container, unless the accelerator is tcg
   # The resource of a device plugin, such as devices.kubevirt.io/tun.
   tunResource: ""                 # empty: the pods mount /dev/net/tun from the node, which the container runtime must allow
   priorityClassName: ""           # priority class of the VMs' pods
