@@ -12,14 +12,15 @@ internal sealed class CheckpointLog(VmDirectory directory)
     public const string FileName = "checkpoints.log";
 
     /// <summary>QEMU has stopped the guest for a checkpoint, or has resumed it afterwards.</summary>
-    private const string StateChange = "colo_vm_state_change";
+    private const string StateChange = "vm_state_change";
 
-    private const string LoadBegins = "colo_flush_ram_cache_begin";
+    private const string LoadBegins = "flush_ram_cache_begin";
 
     /// <summary>More than one line.</summary>
     private const int KeptBytes = 4096;
 
-    public static IReadOnlyList<string> QemuArguments { get; } = ["-D", FileName, "-trace", StateChange, "-trace", LoadBegins];
+    public static IReadOnlyList<string> QemuArguments { get; } =
+        ["-D", FileName, "-trace", $"colo_{StateChange}", "-trace", $"colo_{LoadBegins}"];
 
     /// <summary>False also if the log is missing, or a full filesystem has cut its last line.</summary>
     public bool ShowsNoOpenLoad =>
