@@ -22,6 +22,8 @@ public sealed partial class Replica
     /// <inheritdoc cref="LayeredDisk.GrowingLayer"/>
     public (long UsedBytes, bool IsTemporary) GrowingLayer => Disk?.GrowingLayer ?? default;
 
+    public IDefinitionFiles? Definitions => files.Layers.Definitions;
+
     internal LayeredDisk? Disk => primary?.Disk ?? secondary?.Disk ?? closedDisk;
 
     /// <summary>The result is valid until the replica is closed or reopened. After that its calls and reads fail.</summary>

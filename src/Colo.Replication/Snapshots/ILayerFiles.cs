@@ -20,6 +20,18 @@ public interface ILayerFiles
     Task DeleteAllExceptAsync(IReadOnlyCollection<string> ids);
 
     IWriteLog OpenLog();
+
+    /// <summary>Null if these files keep no definitions of VMs. The deletion of a layer also deletes its definition.</summary>
+    IDefinitionFiles? Definitions => null;
+}
+
+/// <summary>The definitions of the VMs whose snapshots the layers hold, by the layer's ID. A damaged one counts as missing.</summary>
+public interface IDefinitionFiles
+{
+    Task<IReadOnlyDictionary<string, string>> ReadAllAsync();
+
+    /// <summary>Durable when it returns. Does nothing if the layer has a definition already, or does not exist.</summary>
+    Task StoreAsync(string id, string definition);
 }
 
 /// <summary>A file in memory. Like the page cache, it survives a crash of the process, and no reboot.</summary>
