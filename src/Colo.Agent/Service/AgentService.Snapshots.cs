@@ -16,4 +16,10 @@ public sealed partial class AgentService
 
     public override Task<RemoveSnapshotReply> RemoveSnapshot(RemoveSnapshotRequest request, ServerCallContext context) =>
         HandleAsync(context, () => snapshots.RemoveAsync(request, context.CancellationToken));
+
+    public override Task<StoreVmDefinitionReply> StoreVmDefinition(StoreVmDefinitionRequest request, ServerCallContext context) =>
+        HandleAsync(context, () => snapshots.StoreDefinitionAsync(request));
+
+    public override Task<ReadVmDefinitionReply> ReadVmDefinition(ReadVmDefinitionRequest request, ServerCallContext context) =>
+        HandleAsync(context, () => snapshots.ReadDefinitionAsync(request, context.CancellationToken));
 }

@@ -1,15 +1,22 @@
+using System.Buffers.Text;
 using System.IO.Compression;
 using System.Text;
 using System.Text.Json;
 
 namespace Colo.Contracts;
 
-/// <summary>A VM's settings for a restore. They name Secrets, and hold none. Each snapshot of a VM's disk has a copy.</summary>
+/// <summary>
+/// A VM's settings for a restore. Its data for cloud-init can hold passwords, so it is protected like the disks. The nodes and the backup
+/// of each disk's snapshot have a copy.
+/// </summary>
 /// <param name="MacSeed">The text from which the default MAC addresses are derived.</param>
 /// <param name="Volumes">The settings of the volume of each disk, by the volume's name.</param>
 public sealed record VmDefinition(string Name, string MacSeed, VmSpec Spec, IReadOnlyDictionary<string, ReplicatedVolumeSpec> Volumes)
 {
-    /// <summary>Annotation on a snapshot. The definition of its VM, as JSON in gzip and Base64.</summary>
+    /// <summary>
+    /// Annotation on a snapshot. The definition of its VM, as JSON in gzip and Base64, while an agent is too old to keep it. The operator
+    /// moves it to the snapshot's nodes, and then removes the annotation.
+    /// </summary>
     public const string Annotation = "colo.dev/vm-definition";
 
     /// <summary>A snapshot's object has at most 64 KiB.</summary>
@@ -23,6 +30,8 @@ public sealed record VmDefinition(string Name, string MacSeed, VmSpec Spec, IRea
     public int Version { get; init; } = CurrentVersion;
 
     public IReadOnlyDictionary<string, string>? Labels { get; init; }
+
+    public static bool IsEncoded(string? text) => text is { Length: > 0 and <= MaxEncodedLength } && Base64.IsValid(text);
 
     /// <summary>Fixes the hardware that the VM has by default. It omits the sources of the disks, because a URL can hold a token.</summary>
     public static VmDefinition Of(ProtectedVirtualMachine vm, Func<string, ReplicatedVolumeSpec> volume) => new(
@@ -56,7 +65,7 @@ public sealed record VmDefinition(string Name, string MacSeed, VmSpec Spec, IRea
         }
         catch (Exception e) when (e is FormatException or JsonException)
         {
-            throw new InvalidDataException(e.Message, e);
+            throw new InvalidDataException("it is damaged", e);
         }
     }
 

@@ -9,11 +9,15 @@ internal sealed record SnapshotCopy(string Node, string Address, IReadOnlyList<S
     /// <summary>Its agent knows no snapshots, so it holds none and can get none.</summary>
     public bool IsTooOld { get; init; }
 
+    public bool KeepsDefinitions { get; init; }
+
     public IEnumerable<SnapshotReport> Complete => Reports.Where(report => report.Stage == SnapshotStage.Complete);
 
     public SnapshotReport? Find(string id) => Complete.FirstOrDefault(report => report.Snapshot.Id == id);
 
     public bool HoldsUndamaged(string id) => Find(id) is { Damaged: false };
+
+    public bool HasDefinition(string id) => Find(id) is { HasVmDefinition: true };
 
     public SnapshotLocation LocationOf(string id) =>
         new() { Id = id, Node = Node, Address = Address, Export = Find(id)!.Export, CanBind = Find(id)!.CanBind };
@@ -31,6 +35,12 @@ internal sealed record SnapshotInput(VolumeRecord Record, IReadOnlyList<WantedSn
     /// <summary>A reader should spare the primary. A former copy comes last, because it is about to be deleted.</summary>
     public IEnumerable<SnapshotCopy> HoldersOf(string id) => Copies.Where(copy => copy.Find(id) is not null)
         .OrderBy(copy => (!copy.HoldsUndamaged(id), copy.Node != Record.Secondary, copy.Node != Record.Primary));
+
+    public IReadOnlyList<string> DefinitionNodesOf(string id) =>
+        [.. HoldersOf(id).Where(copy => copy.HasDefinition(id)).Select(copy => copy.Node)];
+
+    public string? DefinitionInObjectOf(string id) =>
+        Objects.FirstOrDefault(wanted => wanted.Id == id && wanted.VmDefinition is not null)?.VmDefinition;
 
     /// <summary>A revert keeps its snapshot, even if the object is deleted meanwhile.</summary>
     public bool IsRecorded(string id) =>

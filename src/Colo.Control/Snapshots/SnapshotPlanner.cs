@@ -9,6 +9,9 @@ internal abstract record SnapshotAction
     /// <param name="CommonId">Empty if the two copies have no snapshot in common.</param>
     public sealed record Fetch(string Node, SnapshotIdentity Snapshot, SnapshotCopy Source, string CommonId) : SnapshotAction;
 
+    /// <summary>Gives a copy the definition of the snapshot's VM, from another copy or else from the object.</summary>
+    public sealed record CopyDefinition(string Node, string Id) : SnapshotAction;
+
     /// <summary>A fetch stores its differences from a newer snapshot. If both copies have that one, it reads only those.</summary>
     public sealed record CutTemporary : SnapshotAction;
 }
@@ -27,7 +30,15 @@ internal static class SnapshotPlanner
             where report.Stage != SnapshotStage.Removing
             where report.Snapshot.IsTemporary ? fetches.Length == 0 : IsUnneeded(input, copy, report)
             select new SnapshotAction.Remove(copy.Node, report.Snapshot.Id, report.Stage == SnapshotStage.Cutting);
-        return [.. removals, .. fetches.Length > 0 ? fetches : steps.Take(1)];
+        IEnumerable<SnapshotAction> definitions =
+            from copy in input.Copies
+            where copy.KeepsDefinitions && input.CurrentNodes.Contains(copy.Node, StringComparer.Ordinal)
+            from report in copy.Complete
+            let id = report.Snapshot.Id
+            where !report.HasVmDefinition && input.IsKept(report.Snapshot)
+            where input.DefinitionNodesOf(id).Count > 0 || input.DefinitionInObjectOf(id) is not null
+            select new SnapshotAction.CopyDefinition(copy.Node, id);
+        return [.. removals, .. definitions, .. fetches.Length > 0 ? fetches : steps.Take(1)];
     }
 
     public static VolumeSnapshots Describe(SnapshotInput input)
@@ -77,10 +88,17 @@ internal static class SnapshotPlanner
             {
                 null => $"{node} does not report its snapshots",
                 { IsTooOld: true } => $"the agent of {node} is too old for snapshots. Upgrade it",
-                var copy when copy.Find(snapshot.Id) is { } report => report.Damaged ? $"it is damaged on {node}" : null,
+                var copy when copy.Find(snapshot.Id) is { } report => report.Damaged ? $"it is damaged on {node}"
+                    : LacksDefinition(input, copy, snapshot.Id) ? $"{node} does not have the definition of its VM yet"
+                    : null,
                 _ => $"{node} does not have it yet",
             }).FirstOrDefault(reason => reason is not null),
+            DefinitionNodes = input.DefinitionNodesOf(snapshot.Id),
         };
+
+    /// <summary>The loss of the other copies would lose the definition of the snapshot's VM.</summary>
+    private static bool LacksDefinition(SnapshotInput input, SnapshotCopy copy, string id) =>
+        !copy.HasDefinition(id) && input.DefinitionNodesOf(id).Count > 0 && input.DefinitionInObjectOf(id) is null;
 
     /// <summary>The volume's planner deletes a former copy only when it has no snapshot left.</summary>
     private static bool IsUnneeded(SnapshotInput input, SnapshotCopy copy, SnapshotReport report)
@@ -94,7 +112,8 @@ internal static class SnapshotPlanner
         bool isFormer = copy.Node != input.Record.Primary && !input.Record.ReplicatesTo(copy.Node);
         return isFormer && input.CurrentNodes.Select(input.CopyOn).All(current => current is not null && IsEnough(current));
 
-        bool IsEnough(SnapshotCopy current) => !input.IsKept(report.Snapshot) || current.HoldsUndamaged(report.Snapshot.Id);
+        bool IsEnough(SnapshotCopy current) => !input.IsKept(report.Snapshot)
+            || (current.HoldsUndamaged(report.Snapshot.Id) && !LacksDefinition(input, current, report.Snapshot.Id));
     }
 
     /// <summary>The newest comes first, so that each later fetch has a close neighbour. A repeated call changes nothing.</summary>

@@ -4,7 +4,11 @@ namespace Colo.Control;
 
 /// <summary>One snapshot that is to be taken.</summary>
 /// <param name="Owner">The UID of its object.</param>
-public sealed record SnapshotOrder(SnapshotReconciler Volume, string Owner, SnapshotLimits Limits);
+public sealed record SnapshotOrder(SnapshotReconciler Volume, string Owner, SnapshotLimits Limits)
+{
+    /// <summary>The encoded definition of the VM. Each copy stores it before the cut, unless its agent is too old for that.</summary>
+    public string? VmDefinition { get; init; }
+}
 
 public sealed partial class SnapshotReconciler
 {
@@ -86,7 +90,7 @@ public sealed partial class SnapshotReconciler
         // The snapshot is crash-consistent without this. With it, it also has the files that a pod has only just written.
         await Task.WhenAll(input.Record.Consumers.Select(consumer => TryAsync(
             CallAsync(consumer.Node, (agent, options) => agent.SyncFilesystemAsync(new() { Uid = uid }, options), token))));
-        return new(this, input, order.Owner);
+        return new(this, input, order.Owner, order.VmDefinition);
     }
 
     private static void RequireWithin(SnapshotLimits limits, SnapshotReport[] existing)
@@ -115,7 +119,7 @@ public sealed partial class SnapshotReconciler
     }
 
     /// <summary>One attempt on one volume. It succeeds without the secondary, which then fetches the snapshot.</summary>
-    private sealed class Attempt(SnapshotReconciler volume, SnapshotInput input, string owner)
+    private sealed class Attempt(SnapshotReconciler volume, SnapshotInput input, string owner, string? definition)
     {
         private readonly SnapshotIdentity snapshot = new() { Id = SnapshotIdentity.IdOf(volume.DrawNumber()), Owner = owner };
         private bool withSecondary;
@@ -131,7 +135,7 @@ public sealed partial class SnapshotReconciler
             snapshot.TimeUnixMilliseconds = time;
             bool isWanted = Record.SecondaryState == SecondaryState.InSync && input.CopyOn(Record.Secondary) is { IsTooOld: false };
             Task<bool> secondary = isWanted ? TryPrepareSecondaryAsync(token) : Task.FromResult(false);
-            await Task.WhenAll(secondary, StepAsync(Record.Primary, CutStep.Prepare, token));
+            await Task.WhenAll(secondary, PrepareOnAsync(Record.Primary, token));
             withSecondary = await secondary;
         }
 
@@ -155,12 +159,21 @@ public sealed partial class SnapshotReconciler
         {
             try
             {
-                await StepAsync(Record.Secondary, CutStep.Prepare, token);
+                await PrepareOnAsync(Record.Secondary, token);
                 return true;
             }
             catch (SnapshotException e) when (e.Reason != SnapshotRefusal.NoSpace)
             {
                 return false;
+            }
+        }
+
+        private async Task PrepareOnAsync(string node, CancellationToken token)
+        {
+            await StepAsync(node, CutStep.Prepare, token);
+            if (definition is not null && input.CopyOn(node)!.KeepsDefinitions)
+            {
+                await volume.StoreDefinitionAsync(node, snapshot.Id, definition, token);
             }
         }
 

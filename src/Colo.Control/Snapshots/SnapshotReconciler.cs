@@ -156,7 +156,11 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
             ListSnapshotsReply reply = !node.CanSnapshot ? new()
                 : await agents.Client(agent.Node).ListSnapshotsAsync(new() { Uid = uid }, Options(ListTimeout, token));
             SnapshotReport[] valid = [.. reply.Snapshots.Where(report => IsValid(report.Snapshot))];
-            return new(agent.Node, node.ReplicationAddress, valid) { IsTooOld = !node.CanSnapshot };
+            return new(agent.Node, node.ReplicationAddress, valid)
+            {
+                IsTooOld = !node.CanSnapshot,
+                KeepsDefinitions = reply.KeepsVmDefinitions,
+            };
         }
         catch (Exception e) when (e is RpcException or ObjectDisposedException && !token.IsCancellationRequested)
         {
@@ -170,7 +174,8 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
     {
         SnapshotAction.Remove remove => RemoveAsync(remove, token),
         SnapshotAction.Fetch fetch => FetchAsync(fetch, token),
-        _ => CutAsync([new(this, input, owner: "")], cut => cut(), token),
+        SnapshotAction.CopyDefinition copy => CopyDefinitionAsync(copy, input, token),
+        _ => CutAsync([new(this, input, owner: "", definition: null)], cut => cut(), token),
     };
 
     private Task<FetchSnapshotReply> FetchAsync(SnapshotAction.Fetch fetch, CancellationToken token)

@@ -6,7 +6,11 @@ namespace Colo.Control;
 /// <param name="Owner">The object's UID.</param>
 /// <param name="Id">The recorded ID. Null until it has been taken.</param>
 /// <param name="IsDeleted">Its layers must be removed from all copies.</param>
-public sealed record WantedSnapshot(string Owner, string? Id, bool IsDeleted = false);
+public sealed record WantedSnapshot(string Owner, string? Id, bool IsDeleted = false)
+{
+    /// <summary>The definition of its VM, if the object holds it. The copies get it, unless one of them has a definition.</summary>
+    public string? VmDefinition { get; init; }
+}
 
 /// <summary>A snapshot that at least one reachable copy holds.</summary>
 /// <param name="Locations">One for each such copy, the best one to read from first. A reader gets only the result of For.</param>
@@ -20,6 +24,12 @@ public sealed record ObservedSnapshot(SnapshotIdentity Identity, long UsedBytes,
 
     /// <summary>Why the primary or the recorded secondary lacks an undamaged copy. Null if neither does.</summary>
     public string? Unprotected { get; init; }
+
+    /// <summary>Those of its nodes that hold the definition of its VM.</summary>
+    public IReadOnlyList<string> DefinitionNodes { get; init; } = [];
+
+    /// <summary>That definition, if the caller has read it for an upload.</summary>
+    public string? VmDefinition { get; init; }
 }
 
 /// <summary>The snapshots of one volume, as its agents report them.</summary>
@@ -60,6 +70,9 @@ public sealed record SourceSnapshot(SnapshotLocation? Location, string? Fault = 
 {
     /// <summary>It has no location yet, because its backup's index is being read.</summary>
     public bool IsOpening { get; init; }
+
+    /// <summary>The definition of the VM in an open backup.</summary>
+    public string? VmDefinition { get; init; }
 
     /// <summary>Its version changes with the location, so that a running fill gets the new one.</summary>
     internal SourceSecret? SecretFor(string node) => Location?.For(node) is not { } bound ? null

@@ -9,10 +9,14 @@ namespace Colo.Agent.Volumes;
 /// <param name="memoryDirectory">A directory in tmpfs.</param>
 internal sealed class LayerFiles(string replicaDirectory, string memoryDirectory) : ILayerFiles
 {
-    private const string Prefix = "snapshot-";
+    public const string Prefix = "snapshot-";
     private const string Suffix = ".layer";
 
+    private readonly DefinitionFiles definitions = new(replicaDirectory);
+
     public ILayerRoom? Room { get; init; }
+
+    public IDefinitionFiles Definitions => definitions;
 
     private string LogPath => Path.Combine(memoryDirectory, "deferred.log");
 
@@ -20,6 +24,8 @@ internal sealed class LayerFiles(string replicaDirectory, string memoryDirectory
     public bool HasDeferredWrites => Paths.Exists(LogPath) && new FileInfo(LogPath).Length > 0;
 
     public static long AllocatedBytesIn(string replica) => Directory.GetFiles(replica, $"{Prefix}*{Suffix}").Sum(Paths.AllocatedBytes);
+
+    public static string PathIn(string replica, string id) => Path.Combine(replica, Prefix + id + Suffix);
 
     /// <summary>Call this when another disk takes the place of the one to which they were written.</summary>
     public void DropDeferredWrites() => Directories.DeleteFile(LogPath);
@@ -33,7 +39,11 @@ internal sealed class LayerFiles(string replicaDirectory, string memoryDirectory
     public Task<ILocalDisk?> OpenAsync(string id, bool isReadOnly) =>
         FileThread.RunAsync<ILocalDisk?>(() => Paths.Exists(PathOf(id)) ? RawFile.Open(PathOf(id), new() { ReadOnly = isReadOnly }) : null);
 
-    public Task DeleteAsync(string id) => FileThread.RunAsync(() => Directories.DeleteFile(PathOf(id)));
+    public Task DeleteAsync(string id) => FileThread.RunAsync(() =>
+    {
+        Directories.DeleteFile(PathOf(id));
+        definitions.Delete(id);
+    });
 
     public Task DeleteAllExceptAsync(IReadOnlyCollection<string> ids) => FileThread.RunAsync(() =>
     {
@@ -42,11 +52,16 @@ internal sealed class LayerFiles(string replicaDirectory, string memoryDirectory
         {
             Directories.DeleteFile(path);
         }
+
+        foreach (string id in definitions.Ids().Except(ids, StringComparer.Ordinal))
+        {
+            definitions.Delete(id);
+        }
     });
 
     public IWriteLog OpenLog() => new WriteLog(LogPath);
 
-    private string PathOf(string id) => Path.Combine(replicaDirectory, Prefix + id + Suffix);
+    private string PathOf(string id) => PathIn(replicaDirectory, id);
 
     /// <summary>The file is created by the first write. The caller makes one call at a time.</summary>
     private sealed class WriteLog(string path) : IWriteLog

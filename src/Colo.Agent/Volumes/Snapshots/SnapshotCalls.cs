@@ -1,3 +1,5 @@
+using System.Collections.Concurrent;
+using System.Collections.ObjectModel;
 using Colo.Agent.Service;
 using Colo.Contracts;
 using Colo.Nbd.Client;
@@ -13,13 +15,20 @@ public sealed class SnapshotCalls(
     /// <summary>The failures of all layers must fit into a reply.</summary>
     private const int MaxFailureLength = 300;
 
+    /// <summary>The calls for one volume share a running read, so a pool that hangs blocks one thread.</summary>
+    private readonly ConcurrentDictionary<string, Lazy<Task<IReadOnlyDictionary<string, string>>>> reading = new(StringComparer.Ordinal);
+
     public async Task<ListSnapshotsReply> ListAsync(ListSnapshotsRequest request, CancellationToken token)
     {
         ListSnapshotsReply reply = new() { Snapshots = { (await DiskOfAsync(request.Uid, token)).List() } };
+        reply.KeepsVmDefinitions = replicaOf(request.Uid).Definitions is not null;
+        IReadOnlyDictionary<string, string> definitions =
+            reply.Snapshots.Count > 0 ? await DefinitionsOfAsync(request.Uid, token) : ReadOnlyDictionary<string, string>.Empty;
         foreach (SnapshotReport report in reply.Snapshots)
         {
             report.Export = report.Stage == SnapshotStage.Complete ? exports.NameOf(request.Uid, report.Snapshot.Id) : "";
             report.CanBind = report.Export.Length > 0;
+            report.HasVmDefinition = report.Stage == SnapshotStage.Complete && definitions.ContainsKey(report.Snapshot.Id);
             report.Failure = Printable.Of(report.Failure, MaxFailureLength);
         }
 
@@ -52,6 +61,36 @@ public sealed class SnapshotCalls(
         Require(SnapshotIdentity.IsId(request.Id), "id: expected 16 hexadecimal digits");
         await (await DiskOfAsync(request.Uid, token)).RemoveAsync(request.Id, request.OnlyIfCutting);
         return new();
+    }
+
+    public async Task<StoreVmDefinitionReply> StoreDefinitionAsync(StoreVmDefinitionRequest request)
+    {
+        Require(SnapshotIdentity.IsId(request.Id), "id: expected 16 hexadecimal digits");
+        Require(
+            VmDefinition.IsEncoded(request.VmDefinition),
+            $"vm_definition: expected 1 to {VmDefinition.MaxEncodedLength} characters of Base64");
+        await replicaOf(PrepareParser.ParseUid(request.Uid)).Definitions!.StoreAsync(request.Id, request.VmDefinition);
+        return new();
+    }
+
+    public async Task<ReadVmDefinitionReply> ReadDefinitionAsync(ReadVmDefinitionRequest request, CancellationToken token) =>
+        new() { VmDefinition = (await DefinitionsOfAsync(request.Uid, token)).GetValueOrDefault(request.Id, "") };
+
+    private async Task<IReadOnlyDictionary<string, string>> DefinitionsOfAsync(string uid, CancellationToken token) =>
+        replicaOf(PrepareParser.ParseUid(uid)).Definitions is { } files
+            ? await reading.GetOrAdd(uid, _ => new(() => ReadAllAsync(uid, files))).Value.WaitAsync(token)
+            : ReadOnlyDictionary<string, string>.Empty;
+
+    private async Task<IReadOnlyDictionary<string, string>> ReadAllAsync(string uid, IDefinitionFiles files)
+    {
+        try
+        {
+            return await files.ReadAllAsync();
+        }
+        finally
+        {
+            reading.TryRemove(uid, out _);
+        }
     }
 
     private static void Require(bool isValid, string fault)
