@@ -92,7 +92,7 @@ internal sealed class BackupApi(
             "page_token: not from a former reply");
         try
         {
-            return await new Catalog(repositories, files, marks, request.Namespace, request.Describes)
+            return await new Catalog(repositories, files, marks, request.Namespace)
                 .ListAsync(prefix, request.PageToken, context.CancellationToken);
         }
         catch (BackupException e)

@@ -6,8 +6,7 @@ namespace Colo.Backup.Service;
 
 /// <summary>Lists the backups of the target in pages. A page token is REPOSITORY:POSITION, and the page begins after it.</summary>
 /// <param name="asker">Only the backups of this namespace are listed, unless it is empty.</param>
-/// <param name="described">The reference of the backup that gets the definition of its VM, or empty.</param>
-internal sealed class Catalog(Repositories repositories, BackupFiles files, DeletionMarks marks, string asker, string described)
+internal sealed class Catalog(Repositories repositories, BackupFiles files, DeletionMarks marks, string asker)
 {
     /// <summary>Each repository may need a key derivation of half a second.</summary>
     private const int MaxRepositories = 16;
@@ -50,11 +49,6 @@ internal sealed class Catalog(Repositories repositories, BackupFiles files, Dele
             Repository? repository = await repositories.TryOpenAsync(path, token);
             List<BackupFile> backups = repository is null ? [] : await files.ListAsync(repository, e => damage = e, token);
             int foreign = backups.RemoveAll(backup => !backup.Stored.BelongsTo(asker));
-            if (backups.FindIndex(backup => backup.Stored.Reference == described) is >= 0 and var at)
-            {
-                backups[at] = await BackupFiles.WithDefinitionAsync(repository!, backups[at], token);
-            }
-
             IReadOnlyDictionary<string, DateTimeOffset> deleted = await marks.ListAsync(path, token);
             backups = backups.ConvertAll(backup => deleted.TryGetValue(backup.Name, out DateTimeOffset since)
                 ? backup with { Stored = marks.Describe(backup.Stored, since) }

@@ -72,7 +72,7 @@ internal sealed class BackupConnection : IDisposable
         CallAsync(options => client.OpenAsync(request, options), failure => new() { Failure = failure }, CancellationToken.None);
 
     /// <summary>Joins all pages. Below a prefix, it lists only the backups of the namespace with which the prefix begins.</summary>
-    public async Task<ListBackupsReply> ListAsync(string prefix, string describes, CancellationToken token)
+    public async Task<ListBackupsReply> ListAsync(string prefix, CancellationToken token)
     {
         ListBackupsReply all = new(), page = new();
         do
@@ -82,7 +82,6 @@ internal sealed class BackupConnection : IDisposable
                 Prefix = prefix,
                 Namespace = StoredBackup.NamespaceIn(prefix),
                 PageToken = page.NextPageToken,
-                Describes = describes,
             };
             page = await CallAsync(options => client.ListAsync(request, options), failure => new() { Failure = failure }, token);
             all.MergeFrom(page);

@@ -1,4 +1,3 @@
-using System.Buffers.Text;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
@@ -22,7 +21,7 @@ internal sealed class BackupTagger(OperatorOptions options, StorageWatch? storag
             SnapshotName = snapshot.Key.Name,
             Group = snapshot.Value.Spec.Group ?? "",
             GroupSize = snapshot.Value.Spec.Group is null ? "" : $"{snapshot.Value.Spec.GroupSize}",
-            Vm = DefinitionOf(snapshot).Length > 0 ? Tag(snapshot.Value.Spec.Vm) : "",
+            Vm = Tag(snapshot.Value.Spec.Vm),
             Consistency = Tag(snapshot.Metadata.Annotation(ReplicatedVolumeSnapshot.ConsistencyAnnotation)),
         };
 
@@ -41,11 +40,6 @@ internal sealed class BackupTagger(OperatorOptions options, StorageWatch? storag
 
         return tags;
     }
-
-    public static string DefinitionOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
-        snapshot.Metadata.Annotation(VmDefinition.Annotation) is { Length: <= VmDefinition.MaxEncodedLength } text && Base64.IsValid(text)
-            ? text
-            : "";
 
     /// <summary>A snapshot from a manifest or from an older version lacks annotations.</summary>
     private SnapshotOrigin? PresentOriginOf(string volume, ObjectKey claim) =>

@@ -70,7 +70,7 @@ internal sealed class CatalogController : IControllerSource, IReconciler
         {
             ListBackupsReply listed = ValueOf(request, BackupCatalog.PurgeKey) is [_, ..] references
                 ? await PurgeAsync(target, references.Split('\n'), either.Token)
-                : await target.ListAsync("", describes: "", either.Token);
+                : await target.ListAsync("", either.Token);
             return CatalogPages.Encode(listed, ValueOf(request, BackupCatalog.AfterKey));
         }
         catch (OperationCanceledException) when (!token.IsCancellationRequested)
@@ -89,7 +89,7 @@ internal sealed class CatalogController : IControllerSource, IReconciler
         ListBackupsReply purged = new();
         foreach (IGrouping<string, string> wanted in references.GroupBy(StoredBackup.RepositoryIn, StringComparer.Ordinal))
         {
-            ListBackupsReply listed = await target.ListAsync(wanted.Key, describes: "", token);
+            ListBackupsReply listed = await target.ListAsync(wanted.Key, token);
             if (listed.Failure is not null)
             {
                 return listed;

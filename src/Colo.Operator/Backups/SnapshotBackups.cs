@@ -95,6 +95,9 @@ internal sealed class SnapshotBackups(
             : null;
         return reply?.Location is { } location
             ? new(new() { Id = location.Id, Address = location.Address, Export = location.Export, CanBind = location.CanBind }, fault)
+            {
+                VmDefinition = reply.Backup?.VmDefinition,
+            }
             : new(null, fault ?? $"the backup of {snapshot.Key} is being opened") { IsOpening = fault is null };
     }
 
@@ -149,7 +152,7 @@ internal sealed class SnapshotBackups(
             Sources = { (local?.Locations ?? []).Select(location => location.For(ExportTicket.BackupReader)) },
             Full = snapshot.Value.Spec.FullBackup == true && snapshot.Value.Status?.Backup?.Damage is null,
             Tags = tagger.TagsOf(snapshot, volume),
-            VmDefinition = BackupTagger.DefinitionOf(snapshot),
+            VmDefinition = local?.VmDefinition ?? "",
         };
         UploadBackupReply? reply = await target.Uploads.PollAsync(snapshot.Uid, () => target.Connection.UploadAsync(request), token);
         if (reply?.Reference.Length > 0)
@@ -171,8 +174,7 @@ internal sealed class SnapshotBackups(
         }
 
         string repository = StoredBackup.RepositoryIn(reference);
-        (string call, string described) = snapshot.Value.Spec.Vm is null ? (repository, "") : (reference, reference);
-        if (await target.Lists.PollAsync(call, () => target.Connection.ListAsync(repository, described, CancellationToken.None), token)
+        if (await target.Lists.PollAsync(repository, () => target.Connection.ListAsync(repository, CancellationToken.None), token)
             is not { } listed)
         {
             return new(snapshot.Value.Status?.Backup ?? new());
@@ -193,7 +195,6 @@ internal sealed class SnapshotBackups(
             found.Snapshot.SizeBytes)
         {
             Consistency = found.Tags?.Consistency,
-            VmDefinition = found.VmDefinition is { Length: > 0 and <= VmDefinition.MaxEncodedLength } definition ? definition : null,
         };
     }
 

@@ -163,7 +163,7 @@ public static class OperatorHost
         services.AddSingleton<IVolumeInput>(s => s.GetRequiredService<SnapshotGuard>());
         services.AddSingleton<IVolumeCondition>(s => s.GetRequiredService<SnapshotGuard>());
         services.AddSingleton<SnapshotCutter>().AddSingleton<SnapshotReverts>().AddSingleton<SnapshotPublisher>();
-        services.AddSingleton<SnapshotWorker>().AddSingleton<IControllerSource, SnapshotControllers>();
+        services.AddSingleton<SnapshotDefinitions>().AddSingleton<SnapshotWorker>().AddSingleton<IControllerSource, SnapshotControllers>();
     }
 
     private static void AddDrains(this IServiceCollection services, OperatorOptions options)

@@ -111,20 +111,14 @@ internal sealed class BackupProcess : IAsyncDisposable
         return [.. backups.OrderBy(backup => backup.Snapshot.TimeUnixMilliseconds)];
     }
 
-    /// <summary>The encoded definition of the VM in a backup, or null.</summary>
-    public async Task<string?> DefinitionOfAsync(string reference, CancellationToken token) =>
-        (await ListAllAsync(reference, token)).Backups.FirstOrDefault(backup => backup.VmDefinition.Length > 0)?.VmDefinition;
-
-    public Task<ListBackupsReply> ListAllAsync(CancellationToken token) => ListAllAsync("", token);
-
     /// <summary>Returns an NBD connection whose default export is the only open backup.</summary>
     public ValueTask<Stream> ConnectToBackupAsync(CancellationToken token) => ConnectAsync(NbdSocket, token);
 
     /// <summary>Joins all pages.</summary>
-    private async Task<ListBackupsReply> ListAllAsync(string describes, CancellationToken token)
+    public async Task<ListBackupsReply> ListAllAsync(CancellationToken token)
     {
         ListBackupsReply all = new();
-        ListBackupsRequest request = new() { Describes = describes };
+        ListBackupsRequest request = new();
         do
         {
             ListBackupsReply page = await CallAsync((client, options) => client.ListAsync(request, options), token);
