@@ -7,7 +7,11 @@ using Google.Protobuf.Reflection;
 namespace Colo.Backup.Restic;
 
 /// <summary>A complete backup. restic calls it a snapshot.</summary>
-internal sealed record BackupFile(string Name, BlobId Tree, StoredBackup Stored);
+internal sealed record BackupFile(string Name, BlobId Tree, StoredBackup Stored)
+{
+    /// <summary>A former release has stored the definition of the VM in a tag, instead of in the tree.</summary>
+    public bool HasDefinitionTag { get; init; }
+}
 
 /// <summary>Reads and writes the files in snapshots/. Their tags are NAME=VALUE, and describe the backup. Thread-safe.</summary>
 internal sealed class BackupFiles
@@ -42,7 +46,6 @@ internal sealed class BackupFiles
                 $"{StoredTag}={backup.StoredBytes}", $"{CompletedTag}={backup.CompletedUnixMilliseconds}",
                 .. TagFields.Where(field => field.Accessor.GetValue(backup.Tags) is not "")
                     .Select(field => $"{TagOf(field)}={field.Accessor.GetValue(backup.Tags)}"),
-                .. backup.VmDefinition.Length > 0 ? [$"{DefinitionTag}={backup.VmDefinition}"] : Array.Empty<string>(),
             ],
         };
         BlobId id = await repository.WriteAsync(Repository.Snapshots, repository.SealDocument(ResticJson.Write(file)), token);
@@ -50,13 +53,13 @@ internal sealed class BackupFiles
     }
 
     /// <summary>Reads the file again, because the cache has no room for the definitions of VMs.</summary>
-    public static async Task<BackupFile> WithDefinitionAsync(Repository repository, BackupFile backup, CancellationToken token)
+    public static async Task<string> ReadDefinitionTagAsync(Repository repository, BackupFile backup, CancellationToken token)
     {
         StoredFile file = (await repository.ListAsync(Repository.Snapshots, token)).Find(each => each.Name == backup.Name);
         return file.Name is not null
             && await repository.TryReadDocumentAsync(Repository.Snapshots, file, ResticJson.Read<SnapshotFile>, token) is { } read
-            ? backup with { Stored = new(backup.Stored) { VmDefinition = read.Tag(DefinitionTag) } }
-            : backup;
+            ? read.Tag(DefinitionTag)
+            : "";
     }
 
     /// <summary>Returns the backups, the oldest first.</summary>
@@ -167,7 +170,7 @@ internal sealed class BackupFiles
         }
 
         return backup.Snapshot is { IsValid: true, SizeBytes: > 0 and <= DiskContent.MaxSizeBytes } && BlobId.IsName(file.Tree)
-            ? new(name, BlobId.Parse(file.Tree), backup)
+            ? new(name, BlobId.Parse(file.Tree), backup) { HasDefinitionTag = Text(DefinitionTag).Length > 0 }
             : null;
     }
 

@@ -22,6 +22,7 @@ internal sealed class DiskContent
     private const long LargeBytes = 256L << 30;
     private const int BatchItems = 1024;
     private const int MaxStartBytes = 4096;
+    private const string DefinitionStart = ",\"vm_definition\":\"";
 
     public DiskContent(BlobIndex index, long sizeBytes)
     {
@@ -40,6 +41,9 @@ internal sealed class DiskContent
     public int[] Blobs { get; }
 
     public bool IsComplete => !Blobs.AsSpan().Contains(BlobIndex.Missing);
+
+    /// <summary>In Base64, or empty. It is a field of the file's node, which restic keeps and does not list.</summary>
+    public string VmDefinition { get; set; } = "";
 
     private BlobId TreePack { get; init; }
 
@@ -96,7 +100,7 @@ internal sealed class DiskContent
     public (ArraySegment<byte> Bytes, PackedBlob Tree) ToPack(CipherKey key, DateTimeOffset time)
     {
         int zeroes = Blobs.AsSpan().Count(Index.Find(Zeroes));
-        MemoryStream pack = new(((Blobs.Length - zeroes) * CompressedItemBytes) + (zeroes / 16) + MaxStartBytes);
+        MemoryStream pack = new(((Blobs.Length - zeroes) * CompressedItemBytes) + (zeroes / 16) + MaxStartBytes + VmDefinition.Length);
         pack.Position = CipherKey.NonceBytes;
         (BlobId id, long plainBytes) = Write(pack, time);
         int storedBytes = (int)pack.Length + CipherKey.Overhead - CipherKey.NonceBytes;
@@ -137,6 +141,7 @@ internal sealed class DiskContent
             }
         }
 
+        Append(Encoding.ASCII.GetBytes(VmDefinition.Length > 0 ? $"{DefinitionStart}{VmDefinition}\"" : ""));
         Append("}]}\n"u8);
         return (BlobId.From(hash.GetHashAndReset()), plainBytes);
     }
@@ -168,7 +173,10 @@ internal sealed class DiskContent
                 : throw new FormatException("the number of its blobs does not match the size");
         }
 
-        hash.AppendData(batch, 0, json.ReadAtLeast(batch, batch.Length, throwOnEndOfStream: false));
+        length = json.ReadAtLeast(batch, batch.Length, throwOnEndOfStream: false);
+        hash.AppendData(batch, 0, length);
+        string end = Encoding.ASCII.GetString(batch, 0, length);
+        VmDefinition = end.StartsWith(DefinitionStart, StringComparison.Ordinal) ? end[DefinitionStart.Length..].Split('"')[0] : "";
         return BlobId.From(hash.GetHashAndReset());
     }
 }

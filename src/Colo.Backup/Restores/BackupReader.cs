@@ -26,6 +26,9 @@ internal sealed class BackupReader
 
     public BackupFile Backup { get; }
 
+    /// <summary>Includes the definition of the VM.</summary>
+    public StoredBackup Described { get; private set; } = null!;
+
     public bool SkipsDamaged { get; }
 
     public BackupDamage? Skipped => skipped.IsEmpty ? null : LostBlocks.Describe(layout.Content, skipped.Keys.Order());
@@ -42,6 +45,12 @@ internal sealed class BackupReader
                 ? new(repository, backup, request.SkipDamaged)
                 : throw BackupException.OtherNamespace($"the backup {reference}", request.Namespace);
             await reader.LoadAsync(token);
+            reader.Described = new(backup.Stored)
+            {
+                VmDefinition = backup.HasDefinitionTag
+                    ? await BackupFiles.ReadDefinitionTagAsync(repository, backup, token)
+                    : reader.layout.Content.VmDefinition,
+            };
             return reader;
         }
 

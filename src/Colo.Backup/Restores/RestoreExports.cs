@@ -130,7 +130,7 @@ internal sealed class RestoreExports(BackupOptions options, TimeProvider time, I
     {
         public BackupReader Reader => reader;
 
-        public StoredBackup Backup => reader.Backup.Stored;
+        public StoredBackup Backup => reader.Described;
 
         public Secret Ticket { get; } = new("backup/" + RandomNumberGenerator.GetHexString(2 * ExportTicket.Bytes, lowercase: true));
 

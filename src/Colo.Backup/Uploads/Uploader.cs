@@ -39,7 +39,7 @@ internal sealed class Uploader(
                 await running.WaitAsync(token);
                 try
                 {
-                    await using SnapshotSource source = new(agents, () => latest().Sources, time);
+                    await using SnapshotSource source = new(agents, Sources, time);
                     await source.OpenAsync(request.Snapshot.SizeBytes, token);
                     RequireSize(source.SizeBytes);
                     Repository repository = await repositories.OpenOrCreateAsync(request.Repository, token);
@@ -52,6 +52,14 @@ internal sealed class Uploader(
                 }
             },
             token);
+
+        // A caller that knows no source may not know the definition of the VM either.
+        IReadOnlyList<SnapshotLocation> Sources()
+        {
+            UploadBackupRequest now = latest();
+            request = now.Sources.Count > 0 ? now : request;
+            return now.Sources;
+        }
     }
 
     private static void RequireSize(long sizeBytes)
@@ -101,6 +109,7 @@ internal sealed class Uploader(
 
         // The same snapshot gives the same tree, so storing the lost blobs makes an incomplete backup whole.
         BackupFile? incomplete = Find(backups, request);
+        content.VmDefinition = incomplete is { HasDefinitionTag: true } ? "" : request.VmDefinition;
         if (incomplete is not null && content.Index.FindTree(incomplete.Tree) is not null)
         {
             content = await DiskContent.LoadAsync(repository, content.Index, incomplete, token);
@@ -145,7 +154,6 @@ internal sealed class Uploader(
         {
             Snapshot = new(request.Snapshot) { SizeBytes = content.SizeBytes },
             Tags = request.Tags ?? new(),
-            VmDefinition = request.VmDefinition,
             StoredBytes = progress.StoredBytes,
             CompletedUnixMilliseconds = time.GetUtcNow().ToUnixTimeMilliseconds(),
         };

@@ -45,12 +45,32 @@ public sealed partial class FillRequest : ICustomDiagnosticMessage
     public string ToDiagnosticString() => SecretFields.PrintWithout(this);
 }
 
+public sealed partial class ReadVmDefinitionReply : ICustomDiagnosticMessage
+{
+    public string ToDiagnosticString() => SecretFields.PrintWithout(this);
+}
+
 public sealed partial class SnapshotLocation : ICustomDiagnosticMessage
 {
     public string ToDiagnosticString() => SecretFields.PrintWithout(this);
 }
 
 public sealed partial class SnapshotReport : ICustomDiagnosticMessage
+{
+    public string ToDiagnosticString() => SecretFields.PrintWithout(this);
+}
+
+public sealed partial class StoredBackup : ICustomDiagnosticMessage
+{
+    public string ToDiagnosticString() => SecretFields.PrintWithout(this);
+}
+
+public sealed partial class StoreVmDefinitionRequest : ICustomDiagnosticMessage
+{
+    public string ToDiagnosticString() => SecretFields.PrintWithout(this);
+}
+
+public sealed partial class UploadBackupRequest : ICustomDiagnosticMessage
 {
     public string ToDiagnosticString() => SecretFields.PrintWithout(this);
 }

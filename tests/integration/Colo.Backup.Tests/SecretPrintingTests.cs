@@ -19,7 +19,8 @@ public sealed class SecretPrintingTests
         ];
         FieldDescriptor[] secrets =
             [.. messages.SelectMany(one => one.Descriptor.Fields.InDeclarationOrder()).Where(f => f.GetOptions()?.DebugRedact == true)];
-        secrets.Select(field => field.Name).Distinct().ShouldBe(["authorization", "export", "key", "seed", "url"], ignoreOrder: true);
+        secrets.Select(field => field.Name).Distinct()
+            .ShouldBe(["authorization", "export", "key", "seed", "url", "vm_definition"], ignoreOrder: true);
         foreach (FieldDescriptor field in secrets)
         {
             IMessage message = field.ContainingType.Parser.ParseFrom([]);
