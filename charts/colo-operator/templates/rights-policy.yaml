@@ -29,7 +29,8 @@ spec:
       expression: >-
         variables.newAnnotations.exists(key, key.startsWith('colo.dev/')
         && !(key.substring(9)
-        in ['revert', 'keep-backup', 'check-backup', 'claim', 'volume-mode', 'filesystem', 'storage-class', 'access-modes', 'claim-labels']))
+        in ['revert', 'keep-backup', 'check-backup', 'read-definition', 'claim', 'volume-mode', 'filesystem', 'storage-class',
+        'access-modes', 'claim-labels']))
     - name: newDisks
       expression: variables.spec.?disks.orValue([]).filter(disk, !(disk in variables.old.?disks.orValue([])))
     - name: newSources
@@ -39,6 +40,8 @@ spec:
         : variables.newDisks.filter(disk, has(disk.source)).map(disk, disk.source)
     - name: reverts
       expression: variables.kind == 'ReplicatedVolumeSnapshot' && 'colo.dev/revert' in variables.newAnnotations
+    # A restore applies the definition with the rights of another user. So its author needs all rights that a restore can use.
+    - {name: writesDefinition, expression: "'colo.dev/vm-definition' in variables.newAnnotations"}
     - name: takesVm
       expression: >-
         has(variables.spec.vm) && has(variables.spec.volume) && ['vm', 'freeze'].exists(field, variables.spec[?field] != variables.old[?field])
@@ -66,8 +69,14 @@ spec:
       (list "take a snapshot of a VM" "variables.kind == 'ReplicatedVolumeSnapshot' && variables.takesVm" "get" $vms "variables.spec.?vm.orValue('')")
       (list "freeze a VM" "variables.kind == 'ReplicatedVolumeSnapshot' && variables.takesVm && variables.spec.?freeze.orValue('') != 'Never'"
         "patch" $vms "variables.spec.?vm.orValue('')")
-      (list "write a VM's definition" "'colo.dev/vm-definition' in variables.newAnnotations" "patch" $vms $any)
-      (list "write a VM's definition" "'colo.dev/vm-definition' in variables.newAnnotations" "get" "secrets" $any)
+      (list "read a VM's definition" "'colo.dev/read-definition' in variables.newAnnotations"
+        "create" "replicatedvolumesnapshots.subresources.colo.dev/export" "request.name")
+      (list "write a VM's definition" "variables.writesDefinition" "patch" $vms $any)
+      (list "write a VM's definition" "variables.writesDefinition" "get" "secrets" $any)
+      (list "write a VM's definition" "variables.writesDefinition" "create" $vms $any)
+      (list "write a VM's definition" "variables.writesDefinition" "create" $volumes $any)
+      (list "write a VM's definition" "variables.writesDefinition" "patch" $volumes $any)
+      (list "write a VM's definition" "variables.writesDefinition" "create" "services" $any)
       (list "freeze a filesystem"
         "variables.kind == 'ReplicatedVolumeSnapshot' && !has(variables.spec.vm) && variables.spec.?freeze.orValue('Never') != 'Never' && variables.spec.?freeze != variables.old.?freeze"
         "patch" $volumes "variables.spec.?volume.orValue('')")

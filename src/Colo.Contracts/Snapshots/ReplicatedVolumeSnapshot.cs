@@ -112,8 +112,11 @@ public sealed record SnapshotStatus
     /// <summary>State of the filesystems at that time. Only the snapshot of a VM, or one that was to be frozen, has it.</summary>
     public SnapshotConsistency? Consistency { get; init; }
 
-    /// <summary>For an imported backup of a VM, the value that the annotation colo.dev/vm-definition had.</summary>
+    /// <summary>Not used. The operator removes the value that a former release has stored.</summary>
     public string? VmDefinition { get; init; }
+
+    /// <summary>Answer to the annotation colo.dev/read-definition, while that is set.</summary>
+    public SealedDefinition? SealedDefinition { get; init; }
 
     /// <summary>Nodes that hold the snapshot.</summary>
     public IReadOnlyList<string> Nodes { get; init; } = [];

@@ -9,8 +9,6 @@ namespace Colo.Operator.Snapshots;
 internal sealed record BackupProgress(BackupStatus Status, DateTimeOffset? Time = null, long? SizeBytes = null)
 {
     public string? Consistency { get; init; }
-
-    public string? VmDefinition { get; init; }
 }
 
 /// <summary>
@@ -22,7 +20,7 @@ internal interface ISnapshotBackups
     /// <summary>Starts or continues the upload, or looks up spec.backup. Once there is a reference, it follows its checks.</summary>
     /// <param name="snapshot">It has been taken, or has spec.backup. Its status holds the last result.</param>
     /// <param name="volume">Null if the object names none, or if it is gone.</param>
-    /// <param name="local">Null if no node that answers holds the snapshot.</param>
+    /// <param name="local">Null if no node that answers holds the snapshot. Before an upload, it has the definition of the VM.</param>
     Task<BackupProgress> AdvanceAsync(
         Resource<ReplicatedVolumeSnapshot> snapshot, Resource<ReplicatedVolume>? volume, ObservedSnapshot? local, CancellationToken token);
 

@@ -115,6 +115,15 @@ internal sealed class SnapshotCutter(
     {
         SnapshotSpec spec = members[0].Value.Spec;
         SnapshotOrder[] orders = [.. members.Select(OrderOf)];
+        if (spec.Vm is not null)
+        {
+            string definition = vms?.Describe(new(members[0].Key.Namespace, spec.Vm), members.Select(member => member.Value.Spec.Volume!))
+                ?? throw new SnapshotException(SnapshotReason.VmUnusable, "spec.vm needs the chart's value vm.enabled");
+            orders = [.. orders.Select(order => order with { VmDefinition = definition })];
+            bool[] keeps = await Task.WhenAll(orders.Select(order => order.Volume.KeepsDefinitionsAsync(token)));
+            facts[VmDefinition.Annotation] = keeps.Contains(false) ? definition : null;
+        }
+
         IReadOnlyList<SnapshotIdentity> taken =
             await SnapshotReconciler.TakeAsync(orders, MayFreeze(spec) ? CutFrozenAsync : cut => cut(), token);
         return taken.ToDictionary(snapshot => snapshot.Owner, snapshot => snapshot.Id, StringComparer.Ordinal);
@@ -124,7 +133,7 @@ internal sealed class SnapshotCutter(
             FreezePolicy policy = spec.Freeze ?? FreezePolicy.IfPossible;
             (SnapshotConsistency state, string? fault) = spec.Vm is null
                 ? await SnapshotReconciler.CutFrozenAsync([.. orders.Select(order => order.Volume)], policy, cut, token)
-                : await CutVmAsync(new(members[0].Key.Namespace, spec.Vm), policy, cut);
+                : await vms!.CutAsync(new(members[0].Key.Namespace, spec.Vm), policy, cut, token);
             if (fault is not null && policy == FreezePolicy.Required)
             {
                 throw new SnapshotException(
@@ -137,13 +146,6 @@ internal sealed class SnapshotCutter(
             {
                 Report(members[0], EventType.Warning, EventReason.QuiesceFailed, $"the snapshot is only crash-consistent: {fault}");
             }
-        }
-
-        Task<(SnapshotConsistency, string?)> CutVmAsync(ObjectKey vm, FreezePolicy policy, Func<Task> cut)
-        {
-            facts[VmDefinition.Annotation] = vms?.Describe(vm, members.Select(member => member.Value.Spec.Volume!))
-                ?? throw new SnapshotException(SnapshotReason.VmUnusable, "spec.vm needs the chart's value vm.enabled");
-            return vms.CutAsync(vm, policy, cut, token);
         }
     }
 

@@ -22,6 +22,10 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
     public bool NeedsBackup =>
         Spec.BackupTarget is not null && IsTaken && IsBackupWanted && !Snapshot.HasChangedTarget();
 
+    /// <summary>Each copy holds the definition of the VM, or the snapshot is only in its backup, which holds it too.</summary>
+    public bool IsDefinitionStored =>
+        AllHaveAnswered && (Local is { } local ? local.DefinitionNodes.Count == local.Nodes.Count : Snapshot.HasCompleteBackup());
+
     /// <summary>The reader of a deleted snapshot still needs its backup to be looked up and checked.</summary>
     private bool IsBackupWanted => !Snapshot.IsBeingDeleted || ((Spec.Backup ?? Backup?.Reference) is not null && Reader is not null);
 
@@ -61,7 +65,7 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
             Size = (Local?.Identity.SizeBytes ?? before.Size?.Bytes ?? Progress?.SizeBytes) is { } bytes ? new ByteQuantity(bytes) : null,
             Consistency = before.Consistency ?? ConsistencyIn(
                 Progress?.Consistency ?? (IsTaken ? Snapshot.AnnotatedWith(ReplicatedVolumeSnapshot.ConsistencyAnnotation) : null)),
-            VmDefinition = before.VmDefinition ?? Progress?.VmDefinition,
+            VmDefinition = null,
             Nodes = Local?.Nodes ?? [],
             UsedBytes = Local?.UsedBytes ?? 0,
             Backup = Backup,

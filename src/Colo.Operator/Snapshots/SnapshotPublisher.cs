@@ -44,6 +44,13 @@ internal sealed class SnapshotPublisher(IKubernetes api, EventRecorder events, T
                 : result.Latest;
     }
 
+    /// <summary>`kubectl apply` of a saved object has copied the annotation into its own.</summary>
+    public Task<Resource<ReplicatedVolumeSnapshot>> DropDefinitionAsync(
+        Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token) => AnnotateAsync(
+        snapshot,
+        new JsonObject { [VmDefinition.Annotation] = null, ["kubectl.kubernetes.io/last-applied-configuration"] = null },
+        token);
+
     /// <summary>Sends each Event once for as long as it applies.</summary>
     public void Report(SnapshotSession session, Resource<ReplicatedVolume> volume, VolumeSnapshots seen)
     {
@@ -94,9 +101,13 @@ internal sealed class SnapshotPublisher(IKubernetes api, EventRecorder events, T
     }
 
     private Task<Resource<ReplicatedVolumeSnapshot>> AnnotateAsync(
-        Resource<ReplicatedVolumeSnapshot> snapshot, string key, string? value, CancellationToken token)
+        Resource<ReplicatedVolumeSnapshot> snapshot, string key, string? value, CancellationToken token) =>
+        AnnotateAsync(snapshot, new JsonObject { [key] = value }, token);
+
+    private Task<Resource<ReplicatedVolumeSnapshot>> AnnotateAsync(
+        Resource<ReplicatedVolumeSnapshot> snapshot, JsonObject annotations, CancellationToken token)
     {
-        JsonObject metadata = new() { ["resourceVersion"] = snapshot.ResourceVersion, ["annotations"] = new JsonObject { [key] = value } };
+        JsonObject metadata = new() { ["resourceVersion"] = snapshot.ResourceVersion, ["annotations"] = annotations };
         return objects.MergePatchAsync(snapshot.Key, new JsonObject { ["metadata"] = metadata }, subresource: null, token);
     }
 }

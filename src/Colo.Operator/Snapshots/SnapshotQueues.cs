@@ -115,10 +115,10 @@ internal sealed class SnapshotQueues : IDisposable
         }
     }
 
-    private static (string, long?, bool, int?, string?, string?, string?) Inputs(Resource<ReplicatedVolumeSnapshot> snapshot) => (
+    private static (string, long?, bool, int?, string?, string?, string?, string?) Inputs(Resource<ReplicatedVolumeSnapshot> snapshot) => (
         snapshot.Uid, snapshot.Metadata.Generation, snapshot.IsBeingDeleted, snapshot.Metadata.Finalizers?.Count,
         snapshot.AnnotatedWith(ReplicatedVolumeSnapshot.IdAnnotation), snapshot.AnnotatedWith(ReplicatedVolumeSnapshot.RevertAnnotation),
-        snapshot.AnnotatedWith(BackupCheck.RequestAnnotation));
+        snapshot.AnnotatedWith(BackupCheck.RequestAnnotation), snapshot.AnnotatedWith(SealedDefinition.RequestAnnotation));
 
     private void OnVolume(ResourceChange<ReplicatedVolume> change)
     {

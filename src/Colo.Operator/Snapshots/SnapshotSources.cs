@@ -93,7 +93,7 @@ internal sealed class SnapshotSources : IVolumeInput
         return await LocateBackupAsync(snapshot, isRandom: false, token);
     }
 
-    private async Task<SourceSnapshot> LocateBackupAsync(
+    public async Task<SourceSnapshot> LocateBackupAsync(
         Resource<ReplicatedVolumeSnapshot> snapshot, bool isRandom, CancellationToken token) =>
         !snapshot.HasCompleteBackup() && !snapshot.Value.Spec.IsSalvaged(snapshot.Value.Status?.Backup)
             ? new(null, $"The snapshot {snapshot.Key} cannot be read yet: {Explain(snapshot.Value.Status)}.")

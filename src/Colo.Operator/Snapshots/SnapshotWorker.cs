@@ -12,6 +12,7 @@ internal sealed class SnapshotWorker(
     SnapshotCutter cutter,
     SnapshotReverts reverts,
     SnapshotSources sources,
+    SnapshotDefinitions definitions,
     SnapshotPublisher publisher,
     SnapshotMetrics metrics,
     TimeProvider time,
@@ -86,7 +87,11 @@ internal sealed class SnapshotWorker(
             return new() { RemovedOwners = [.. snapshots.Select(snapshot => snapshot.Uid)] };
         }
 
-        WantedSnapshot[] wanted = [.. snapshots.Select(one => new WantedSnapshot(one.Uid, one.RecordedId(), LeavesNodes(one)))];
+        WantedSnapshot[] wanted =
+        [
+            .. from one in snapshots
+               select new WantedSnapshot(one.Uid, one.RecordedId(), LeavesNodes(one)) { VmDefinition = SnapshotDefinitions.InObject(one) },
+        ];
         return await volume.Reconciler.ReconcileAsync(wanted, volume.Holders, token);
 
         bool LeavesNodes(Resource<ReplicatedVolumeSnapshot> snapshot) => (snapshot.IsBeingRemoved() && !cutter.MayBeCutting(snapshot))
@@ -119,13 +124,19 @@ internal sealed class SnapshotWorker(
             facts = facts with
             {
                 Progress = backups is null ? new(WithoutTarget(snapshot))
-                    : await backups.AdvanceAsync(snapshot, volume?.Volume, facts.Local, token),
+                    : await backups.AdvanceAsync(
+                        snapshot, volume?.Volume, await SnapshotDefinitions.ForUploadAsync(facts, volume, token), token),
             };
         }
 
         SnapshotStatus status = facts.ToStatus();
         status = status with { LastRevert = await reverts.AnswerAsync(snapshot, volume, token) ?? status.LastRevert };
+        status = status with { SealedDefinition = await definitions.AnswerAsync(facts, volume, token) };
         Resource<ReplicatedVolumeSnapshot>? latest = await publisher.PublishAsync(snapshot, status, token);
+        if (latest is not null && definitions.MayLeaveObject(facts))
+        {
+            latest = await publisher.DropDefinitionAsync(latest, token);
+        }
 
         // Both changes allow the removal of layers.
         if (latest is not null
@@ -160,6 +171,7 @@ internal sealed class SnapshotWorker(
 
         TimeSpan DelayOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
             SnapshotReverts.RequestOf(snapshot) is not null ? BusyRecheck
+            : SnapshotDefinitions.OpenRequestOf(snapshot) is not null ? BusyRecheck
             : snapshot.IsBeingRemoved() && seen is { SilentNodes.Count: 0, Failures.Count: 0 } ? BusyRecheck
             : snapshot.IsBeingDeleted && !snapshot.IsBeingRemoved() ? 5 * BusyRecheck
             : backups is null || snapshot.Value.Spec.BackupTarget is null || snapshot.AwaitsCut() ? refresh

@@ -98,7 +98,11 @@ public sealed class TenantPolicyTests(AdmissionPolicies policies) : IAsyncLifeti
     [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/keep-backup': 'true', 'example.com/note': 'a'}}}")]
     [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/check-backup': 'repair-1'}}}")]
     [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/vm-definition': 'x'}}}",
-        "delete replicatedvolumesnapshots.colo.dev", "patch protectedvirtualmachines.colo.dev", "get secrets")]
+        "delete replicatedvolumesnapshots.colo.dev", "patch protectedvirtualmachines.colo.dev", "get secrets",
+        "create protectedvirtualmachines.colo.dev", "create replicatedvolumes.colo.dev", "patch replicatedvolumes.colo.dev",
+        "create services")]
+    [InlineData(Snapshot, "{'metadata': {'annotations': {'colo.dev/read-definition': 'x'}}}",
+        "create replicatedvolumesnapshots.subresources.colo.dev/export")]
     [InlineData(Snapshot, "{'spec': {'freeze': 'Required'}}", "patch replicatedvolumes.colo.dev")]
     [InlineData(Schedule, "{'spec': {'keep': {'last': 1}}}",
         "create volumesnapshots.snapshot.storage.k8s.io", "delete volumesnapshots.snapshot.storage.k8s.io")]
