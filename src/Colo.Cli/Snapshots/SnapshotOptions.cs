@@ -13,7 +13,8 @@ internal static class SnapshotOptions
 
     public static readonly Argument<string> Snapshot = new("snapshot") { Description = "Name of a snapshot, or of a group" };
 
-    public static readonly Option<string?> Vm = new("--vm") { Description = "Take all disks of this VM as a group", HelpName = "VM" };
+    public static readonly Option<string?> Vm =
+        new("--vm") { Description = "Take all disks of this VM as a group, and its definition", HelpName = "VM" };
 
     public static readonly Option<string?> Name = new("--name")
     {

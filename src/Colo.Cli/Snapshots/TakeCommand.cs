@@ -68,6 +68,7 @@ internal static class TakeCommand
             throw new CommandException(ExitCode.Usage, $"--freeze is for claims. `{CalledAs.Command} vm snapshot` freezes a VM");
         }
 
+        backup = vm is null ? backup : backup with { Vm = vm, Freeze = FreezePolicy.Never };
         if (backup is { FullBackup: true, BackupTarget: null })
         {
             throw new CommandException(ExitCode.Usage, "--full needs --backup-target");
@@ -90,7 +91,8 @@ internal static class TakeCommand
         foreach (SnapshotRow row in rows)
         {
             string outcome = parsed.GetValue(ClusterOptions.Wait) ? await WaitAsync(parsed, client, row, token) : "is requested";
-            SnapshotConsistency? state = backup.Freeze is null ? null : (await client.FindAsync(row.Key, token))?.Status?.Consistency;
+            SnapshotConsistency? state =
+                parsed.GetValue(Freeze) is null ? null : (await client.FindAsync(row.Key, token))?.Status?.Consistency;
             Console.WriteLine($"snapshot {row.Namespace}/{row.Name} {outcome}{(rows.Count > 1 ? $", in the group {group}" : "")}"
                 + (state is null ? "" : $" ({state})"));
         }
@@ -108,7 +110,8 @@ internal static class TakeCommand
         Claims claims = await Claims.ReadAsync(client.Cluster, token);
         Dictionary<string, JsonNode> persistent =
             volumes.Exists(volume => claims.Of(volume) is not null) ? await ClusterObjects.PersistentSpecsAsync(client.Cluster, token) : [];
-        string? group = volumes.Count > 1 ? SnapshotClient.GroupName(name, claims.Of(volumes[0])?.Namespace) : null;
+        string? group =
+            volumes.Count > 1 || backup.Vm is not null ? SnapshotClient.GroupName(name, claims.Of(volumes[0])?.Namespace) : null;
         List<SnapshotRow> rows = [];
         try
         {

@@ -96,7 +96,7 @@ internal sealed partial class LocalSnapshots(
         string subject = request.Vm ?? (volumes is [var one] ? one : "group");
         IReadOnlyList<LocalSnapshot> reserved = Reserve([.. volumes.Select(LoopOf)], request.Name, subject, request.BackupDirectory);
         Func<Func<Task>, Task<SnapshotOfVm>>? ofVm =
-            request is { Vm: { } whole, Freeze: { } policy } ? cut => CutVmAsync(whole, policy, cut, token) : null;
+            request.Vm is { } whole ? cut => CutVmAsync(whole, request.Freeze ?? FreezePolicy.Never, cut, token) : null;
         return new(ExitCode.Ok) { Taken = await TakeAsync(reserved, ofVm, "no snapshot was taken", token) };
     }
 

@@ -24,7 +24,7 @@ public sealed record SnapshotRequest(SnapshotVerb Verb, string? Name = null)
 
     public string? Vm { get; init; }
 
-    /// <summary>With it, the snapshot also holds the definition of that VM.</summary>
+    /// <summary>For the guest of that VM. Null means Never.</summary>
     public FreezePolicy? Freeze { get; init; }
 
     /// <inheritdoc cref="LocalSnapshot.BackupDirectory"/>
