@@ -13,6 +13,9 @@ internal static class VmRestoreCommands
     /// <summary>Annotation on a VM. Names the restore or clone that has not ended, so that a repeated command completes it.</summary>
     public const string SourceAnnotation = "colo.dev/restoring";
 
+    /// <summary>Leaves room for a number in a volume's name.</summary>
+    private const int MaxStemLength = 58;
+
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(250);
 
     /// <summary>The operator first has to see the VM and all its volumes.</summary>
@@ -38,7 +41,7 @@ internal static class VmRestoreCommands
         Argument<string> other = new("new-name") { Description = "Name of the new VM" };
         Command command = isClone
             ? new("clone", "Create another VM from a snapshot or backup, with new MAC addresses") { snapshot, other, Start }
-            : new("restore", "Create a VM again from its snapshot or backup, with its MAC addresses and new volumes")
+            : new("restore", "Create a VM again from its snapshot or backup, with its MAC addresses")
             {
                 snapshot, former, Start,
             };
@@ -72,32 +75,98 @@ internal static class VmRestoreCommands
         };
     }
 
+    /// <summary>Gives each disk whose volume's name is taken a free one, such as shop-root-2. The former volume is left alone.</summary>
+    public static async Task<ProtectedVirtualMachine> WithFreeVolumeNamesAsync(ProtectedVirtualMachine vm, Func<string, Task<bool>> isTaken)
+    {
+        Dictionary<string, string> annotations = new(vm.Metadata.Annotations!, StringComparer.Ordinal);
+        HashSet<string> own = [.. vm.VolumeNames()];
+        List<VmDiskSpec> disks = [];
+        foreach (VmDiskSpec disk in vm.Spec.Disks)
+        {
+            string former = vm.VolumeNameOf(disk), name = former;
+            for (int number = 2; await isTaken(name) || (name != former && !own.Add(name)); number++)
+            {
+                name = $"{former[..Math.Min(former.Length, MaxStemLength)]}-{number}";
+            }
+
+            disks.Add(name == former ? disk : disk with { Volume = name });
+            if (annotations.ContainsKey(VmVolumes.UsedPrefix + disk.Name))
+            {
+                annotations[VmVolumes.UsedPrefix + disk.Name] = name;
+            }
+        }
+
+        return vm with { Metadata = vm.Metadata with { Annotations = annotations }, Spec = vm.Spec with { Disks = disks } };
+    }
+
+    /// <summary>The user's own manifest would otherwise give the disk its former volume again.</summary>
+    public static void AnnounceVolumeNames(ProtectedVirtualMachine wanted, ProtectedVirtualMachine created)
+    {
+        foreach ((string former, VmDiskSpec disk) in wanted.VolumeNames().Zip(created.Spec.Disks))
+        {
+            if (created.VolumeNameOf(disk) is var name && name != former)
+            {
+                Console.WriteLine($"the name {former} is taken, so the disk {disk.Name} has the volume {name}. "
+                    + $"If you keep a manifest of the VM, give that disk `volume: {name}`");
+            }
+        }
+    }
+
+    /// <summary>The Service is created with the rights of this user, who has not written the definition.</summary>
+    public static void AnnouncePorts(ProtectedVirtualMachine wanted, ProtectedVirtualMachine? present)
+    {
+        if (wanted.Spec.Networks.Any(network => network.Ports.Count > 0) && (present is null || PortsOf(present) != PortsOf(wanted)))
+        {
+            Console.WriteLine(Printable.Of($"{wanted.Metadata.Name} gets {PortsOf(wanted)}"));
+        }
+
+        static string PortsOf(ProtectedVirtualMachine vm) => $"a Service of the type {vm.Spec.ServiceType} with the ports "
+            + string.Join(", ", vm.Spec.Networks.SelectMany(network => network.Ports).Select(port => port.Port));
+    }
+
     private static async Task RunAsync(ParseResult parsed, string? newName, bool isClone, CancellationToken token)
     {
         using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
         (VmClient vms, VolumeClient volumes) = (new(cluster), new(cluster));
         VmSnapshot snapshot = parsed.GetValue(Target) is { } target
             ? await VmSnapshot.ImportAsync(parsed, new(cluster), target, parsed.GetValue(Snapshot)!, token)
-            : await VmSnapshot.FindAsync(new(cluster), parsed.GetValue(Snapshot)!, token);
+            : await VmSnapshot.FindAsync(parsed, new(cluster), parsed.GetValue(Snapshot)!, token);
         ProtectedVirtualMachine wanted = ManifestOf(snapshot, cluster.Namespace, newName ?? snapshot.Definition.Name, isClone);
         ProtectedVirtualMachine? vm = await vms.FindAsync(wanted.Metadata.Name, token);
-        string advice = $"Choose another name, or run `{CalledAs.Command} vm revert {snapshot.Name}` to keep the name and the volumes";
-        if (vm is not null && !IsUnfinished(vm, wanted))
+        bool isReturning = !isClone && wanted.Metadata.Name == snapshot.Definition.Name;
+        bool isNew = vm is null || !IsUnfinished(vm, wanted);
+        bool isRevertible = isNew && isReturning && parsed.GetValue(Target) is null
+            && await VmRevertCommand.IsRevertibleAsync(cluster, snapshot, vm, token);
+        if (vm is not null && isNew)
         {
-            throw new CommandException(ExitCode.Usage, $"a VM '{vm.Metadata.Name}' exists already. {advice}");
+            throw new CommandException(ExitCode.Usage, $"a VM '{vm.Metadata.Name}' exists already. " + (
+                vm.Metadata.DeletionTimestamp is not null ? "It is being deleted. Repeat this command when it is gone"
+                : isRevertible ? $"Choose another name, or run `{CalledAs.Command} vm revert {snapshot.Name}`"
+                : "Choose another name, or delete that VM first"));
         }
 
+        // The volumes of the deleted VM keep their names, so its manifest still finds them.
+        if (isRevertible)
+        {
+            await VmRevertCommand.RevertAsync(parsed, cluster, snapshot, found: null, parsed.GetValue(Start), token);
+            return;
+        }
+
+        ProtectedVirtualMachine planned = vm ?? (!isReturning ? wanted
+            : await WithFreeVolumeNamesAsync(wanted, async name => await volumes.FindAsync(cluster.Namespace, name, token) is not null));
         List<ReplicatedVolume> missing = [];
-        foreach (ReplicatedVolume volume in VolumesOf(wanted, snapshot))
+        foreach (ReplicatedVolume volume in VolumesOf(planned, snapshot))
         {
             ReplicatedVolume? found = (await volumes.FindAsync(cluster.Namespace, volume.Metadata.Name, token))?.Volume;
             missing.AddRange(found is null ? [volume]
                 : vm is not null && found is { Metadata.DeletionTimestamp: null } && found.Spec.Source == volume.Spec.Source ? []
-                : throw new CommandException(ExitCode.Usage, $"a volume '{volume.Metadata.Name}' exists already. {advice}"));
+                : throw new CommandException(ExitCode.Usage, $"a volume '{volume.Metadata.Name}' exists already. Choose another name"));
         }
 
         await VmSnapshot.RequireSurroundingsAsync(cluster, wanted, token);
-        vm = await CreateAsync(parsed, cluster, vm ?? wanted, missing, token);
+        AnnouncePorts(wanted, vm);
+        vm = await CreateAsync(parsed, cluster, planned, missing, token);
+        AnnounceVolumeNames(wanted, vm);
         foreach (string name in vm.VolumeNames())
         {
             await new FillWatch(name, cancel => volumes.TryReadStatusAsync(cluster.Namespace, name, cancel))

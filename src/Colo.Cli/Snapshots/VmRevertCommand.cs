@@ -23,24 +23,68 @@ internal static class VmRevertCommand
     private static async Task RunAsync(ParseResult parsed, CancellationToken token)
     {
         using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
+        VmSnapshot snapshot = await VmSnapshot.FindAsync(parsed, new(cluster), parsed.GetValue(SnapshotOptions.Snapshot)!, token);
+        ProtectedVirtualMachine? found = await new VmClient(cluster).FindAsync(snapshot.Definition.Name, token);
+        await RequireRevertibleAsync(cluster, snapshot, found, token);
+        await RevertAsync(parsed, cluster, snapshot, found, starts: false, token);
+    }
+
+    /// <param name="found">Null if the VM is deleted.</param>
+    public static async Task<bool> IsRevertibleAsync(
+        ClusterConnection cluster, VmSnapshot snapshot, ProtectedVirtualMachine? found, CancellationToken token)
+    {
+        try
+        {
+            await RequireRevertibleAsync(cluster, snapshot, found, token);
+            return true;
+        }
+        catch (CommandException e) when (e.Code == ExitCode.Failed)
+        {
+            return false;
+        }
+    }
+
+    private static async Task RequireRevertibleAsync(
+        ClusterConnection cluster, VmSnapshot snapshot, ProtectedVirtualMachine? found, CancellationToken token)
+    {
+        VolumeClient volumes = new(cluster);
+        string restore = $"`{CalledAs.Command} vm restore {snapshot.Name}`";
+        string advice = found is null ? $"Run {restore}, which creates new volumes"
+            : $"Run `{CalledAs.Command} vm clone {snapshot.Name} NEW-NAME`, or delete the VM and run {restore}";
+        IReadOnlyList<ProtectedVirtualMachine> vms = await new VmClient(cluster).ListWholeAsync(cluster.Namespace, token);
+        IReadOnlyList<SnapshotRow> all =
+            found is not null && IsReverting(found) ? [] : await new SnapshotClient(cluster).ListAsync(cluster.Namespace, token);
+        foreach (SnapshotRow row in snapshot.Disks.Select(disk => disk.Row))
+        {
+            string name = row.Snapshot.Spec.Volume!;
+            ReplicatedVolume? volume = (await volumes.FindAsync(cluster.Namespace, name, token))?.Volume;
+            string? obstacle = volume is not { Metadata.DeletionTimestamp: null } ? $"the volume {name} is deleted"
+                : row.Status.Nodes.Count == 0 ? $"no node of the volume {name} holds it"
+                : vms.FirstOrDefault(vm => vm.Metadata.Name != snapshot.Definition.Name && vm.VolumeNames().Contains(name)) is { } user
+                    ? $"the VM {user.Metadata.Name} has the volume {name} now"
+                : null;
+            if (obstacle is not null)
+            {
+                throw new CommandException(ExitCode.Failed, $"cannot revert to {snapshot.Name}: {obstacle}. {advice}");
+            }
+
+            await RevertCommand.RequireRevertibleAsync(volumes, row, token);
+            RequireRoomForOneMore(volume!, all.Select(other => other.Snapshot));
+        }
+    }
+
+    /// <param name="found">Null if the VM is deleted. It is created again then, because its volumes have stayed.</param>
+    /// <param name="starts">Boots the VM even if it did not run.</param>
+    public static async Task RevertAsync(
+        ParseResult parsed, ClusterConnection cluster, VmSnapshot snapshot, ProtectedVirtualMachine? found, bool starts,
+        CancellationToken token)
+    {
         (SnapshotClient client, VmClient vms) = (new(cluster), new(cluster));
-        VmSnapshot snapshot = await VmSnapshot.FindAsync(client, parsed.GetValue(SnapshotOptions.Snapshot)!, token);
         SnapshotRow[] rows = [.. snapshot.Disks.Select(disk => disk.Row)];
         ProtectedVirtualMachine wanted =
             VmRestoreCommands.ManifestOf(snapshot, cluster.Namespace, snapshot.Definition.Name, isClone: false);
-        ClusterVolume[] volumes = await Task.WhenAll(rows.Select(row => RevertCommand.RequireRevertibleAsync(new(cluster), row, token)));
         await VmSnapshot.RequireSurroundingsAsync(cluster, wanted, token);
-        if ((await vms.ListWholeAsync(cluster.Namespace, token)).FirstOrDefault(other => other.Metadata.Name != wanted.Metadata.Name
-            && other.VolumeNames().Intersect(wanted.VolumeNames(), StringComparer.Ordinal).Any()) is { } user)
-        {
-            throw new CommandException(ExitCode.Failed, $"the VM {user.Metadata.Name} has a volume of this snapshot now. Use `vm clone`");
-        }
-
-        ProtectedVirtualMachine? found = await vms.FindAsync(wanted.Metadata.Name, token);
-        IReadOnlyList<SnapshotRow> all = found is not null && IsReverting(found) ? [] : await client.ListAsync(cluster.Namespace, token);
-        Array.ForEach(volumes, volume => RequireRoomForOneMore(volume.Volume!, all.Select(row => row.Snapshot)));
-
-        // The volumes of a deleted VM stay.
+        VmRestoreCommands.AnnouncePorts(wanted, found);
         ProtectedVirtualMachine vm = found ?? await vms.CreateAsync(wanted with { Metadata = Plain(wanted.Metadata) }, token);
         (bool ran, bool hasBegun) = (Ran(vm), IsReverting(vm));
         VmChange stop = VmChange.Stop(vm);
@@ -64,7 +108,7 @@ internal static class VmRevertCommand
         Console.WriteLine($"{cluster.Namespace}/{vm.Metadata.Name} is reverted to {snapshot.Name}");
         Dictionary<string, string?> done = Guard(null, ran: false);
         done[ProtectedVirtualMachine.MacSeedAnnotation] = snapshot.Definition.MacSeed;
-        await FinishAsync(parsed, cluster, vm, ran, done, token);
+        await FinishAsync(parsed, cluster, vm, ran || starts, done, token);
     }
 
     /// <summary>Changes the annotations, and boots the VM in the same write. So an interruption cannot separate the two.</summary>

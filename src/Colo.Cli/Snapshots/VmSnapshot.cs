@@ -12,7 +12,7 @@ internal sealed record VmSnapshot(string Name, VmDefinition Definition, IReadOnl
     public string MarkOf(bool isClone) => string.Join(
         ' ', [isClone ? "clone" : "restore", Name, .. Disks.Take(1).Select(disk => disk.Row.Snapshot.Spec.Backup ?? disk.Row.Status.Id)]);
 
-    public static async Task<VmSnapshot> FindAsync(SnapshotClient client, string name, CancellationToken token)
+    public static async Task<VmSnapshot> FindAsync(ParseResult parsed, SnapshotClient client, string name, CancellationToken token)
     {
         IReadOnlyList<SnapshotRow> rows = await client.NamedAsync(name, token);
 
@@ -24,7 +24,9 @@ internal sealed record VmSnapshot(string Name, VmDefinition Definition, IReadOnl
                 ExitCode.Usage, $"{name} is no snapshot of a VM. `{CalledAs.Command} snapshot restore` restores its disks"),
             { Backup: not null } imported => throw new CommandException(
                 ExitCode.Usage, $"{name} is the backup of one disk. Run `vm restore {imported.Vm} --target {imported.BackupTarget}`"),
-            var spec => Of(spec.Group ?? name, [.. rows.Select(row => (row.Snapshot.Spec.Volume!, row))]),
+            var spec => await OfAsync(
+                spec.Group ?? name, [.. rows.Select(row => (row.Snapshot.Spec.Volume!, row))],
+                () => DefinitionRequest.ReadAsync(client, rows[0], parsed, token)),
         };
     }
 
@@ -36,7 +38,8 @@ internal sealed record VmSnapshot(string Name, VmDefinition Definition, IReadOnl
         CatalogEntry[] chosen = Newest(backups, name, warning => Console.Error.WriteLine(Printable.Of(warning)))
             ?? throw new CommandException(
                 ExitCode.Usage,
-                $"the target {target} has no complete backup of a VM or snapshot '{name}' in namespace '{client.Cluster.Namespace}'");
+                $"the target {target} has no complete backup of a VM or snapshot '{name}' in namespace '{client.Cluster.Namespace}'. "
+                + $"`{CalledAs.Command} backup import --target {target}` imports the backups of single disks");
         List<(string, SnapshotRow)> members = [];
         foreach (CatalogEntry backup in chosen)
         {
@@ -47,7 +50,7 @@ internal sealed record VmSnapshot(string Name, VmDefinition Definition, IReadOnl
         }
 
         Console.WriteLine(Printable.Of($"the backup {chosen[0].Group} of {chosen[0].Vm} is from {chosen[0].Time:u}"));
-        return Of(chosen[0].Group ?? name, members);
+        return await OfAsync(chosen[0].Group ?? name, members, () => DefinitionRequest.ReadAsync(client, members[0].Item2, parsed, token));
     }
 
     /// <param name="backups">Oldest first.</param>
@@ -99,7 +102,8 @@ internal sealed record VmSnapshot(string Name, VmDefinition Definition, IReadOnl
         }
     }
 
-    public static VmSnapshot Of(string name, List<(string Volume, SnapshotRow Row)> members)
+    /// <param name="read">Returns the encoded definition.</param>
+    public static async Task<VmSnapshot> OfAsync(string name, List<(string Volume, SnapshotRow Row)> members, Func<Task<string>> read)
     {
         if (members.Select(member => member.Row).FirstOrDefault(row => row.Phase is not (SnapshotPhase.Ready or SnapshotPhase.Uploading))
             is { } unready)
@@ -108,7 +112,7 @@ internal sealed record VmSnapshot(string Name, VmDefinition Definition, IReadOnl
                 ExitCode.Failed, $"the snapshot {unready.Name} is {unready.Phase}. {unready.Status.Message}".TrimEnd());
         }
 
-        VmDefinition definition = DefinitionIn(members[0].Row);
+        VmDefinition definition = await DefinitionInAsync(members[0].Row, read);
         if (members[0].Row.Snapshot.Spec.Vm is { } vm && vm != definition.Name)
         {
             throw new CommandException(ExitCode.Failed, $"the snapshot {name} of {vm} has the definition of another VM");
@@ -124,18 +128,17 @@ internal sealed record VmSnapshot(string Name, VmDefinition Definition, IReadOnl
                     ExitCode.Failed, Printable.Of($"the snapshot {name} is incomplete. It lacks the volume {volume}"));
     }
 
-    private static VmDefinition DefinitionIn(SnapshotRow row)
+    private static async Task<VmDefinition> DefinitionInAsync(SnapshotRow row, Func<Task<string>> read)
     {
         try
         {
-            return VmDefinition.Decode(
-                row.Status.VmDefinition ?? row.Annotation(VmDefinition.Annotation) ?? throw new InvalidDataException("it is missing"));
+            return VmDefinition.Decode(await read() is [_, ..] text ? text : throw new InvalidDataException("it is missing"));
         }
         catch (InvalidDataException e)
         {
             throw new CommandException(
                 ExitCode.Failed,
-                $"the VM's definition in {row.Name} cannot be read: {e.Message}. `{CalledAs.Command} snapshot restore` restores the disks");
+                $"the VM's definition in {row.Name} cannot be read: {Printable.Of(e.Message)}. Its disks can be restored as volumes");
         }
     }
 }

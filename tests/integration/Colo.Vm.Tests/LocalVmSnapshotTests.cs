@@ -59,6 +59,41 @@ public sealed class LocalVmSnapshotTests
         }
     }
 
+    [Fact, Trait("Run", "rare")]
+    public async Task A_backup_with_the_option_vm_is_restored_as_a_VM_beside_a_volume_of_its_name()
+    {
+        const string Marker = "only-for-the-guest";
+        using TempDirectory files = new();
+        (string first, string second, string password) = (files.File("a"), files.File("b"), $"--password-file={files.File("password")}");
+        string store = Directory.CreateDirectory(files.File("backups")).FullName;
+        await File.WriteAllTextAsync(files.File("password"), "correct horse");
+        await File.WriteAllTextAsync(
+            files.File("vm.yaml"),
+            $$"""
+            apiVersion: colo.dev/v1alpha1
+            kind: ProtectedVirtualMachine
+            metadata: {name: shop}
+            spec: {running: false, memory: 128Mi, cloudInit: {networkData: "# {{Marker}}"}, disks: [{name: root, size: 8Mi}]}
+            """);
+        try
+        {
+            await LocalAsync(first, "up", "-f", files.File("vm.yaml"));
+            await LocalAsync(first, "backup", "create", "--vm=shop", $"--to={store}", password);
+            Leaks.Contains(await LocalAsync(first, "snapshot", "list", "-o", "json"), Marker).ShouldBeFalse();
+            await LocalAsync(second, "backup", "restore", "shop-root", $"--from={store}", password);
+
+            await LocalAsync(second, "vm", "restore", "shop", $"--from={store}", password);
+
+            ProtectedVirtualMachine restored = await VmAsync(second, "shop");
+            restored.VolumeNames().ShouldBe(["shop-root-2"]);
+            restored.Spec.CloudInit!.NetworkData!.ShouldContain(Marker);
+        }
+        finally
+        {
+            await Task.WhenAll(TryAsync(first, "down"), TryAsync(second, "down"));
+        }
+    }
+
     [Fact]
     public async Task A_running_guest_without_an_agent_gets_a_crash_consistent_snapshot_and_boots_after_its_revert()
     {

@@ -32,19 +32,29 @@ internal static class LocalVmRestoreCommands
             : await BackupProcess.StartAsync(LocalBackupCommands.DirectoryOf(parsed, From), BackupPassword.Read(parsed), token);
         VmSnapshot snapshot =
             backups is null ? await LocalVmSnapshotCommands.FindAsync(layout, given, token) : await FindAsync(backups, given, token);
-        ProtectedVirtualMachine vm = VmRestoreCommands.ManifestOf(
+        ProtectedVirtualMachine wanted = VmRestoreCommands.ManifestOf(
             snapshot, snapshot.Disks[0].Row.Key.Namespace, newName ?? snapshot.Definition.Name, isClone);
-        if (vm.Spec.Networks.Select(network => network.Bridge).OfType<string>()
+        if (wanted.Spec.Networks.Select(network => network.Bridge).OfType<string>()
             .Except(NetworkInterface.GetAllNetworkInterfaces().Select(found => found.Name)).FirstOrDefault() is { } bridge)
         {
             throw new CommandException(ExitCode.Failed, Printable.Of($"the VM needs the bridge {bridge}. Create it first"));
         }
 
-        ReplicatedVolume[] volumes = [.. VmRestoreCommands.VolumesOf(vm, snapshot)];
         LocalState? state = LocalState.Load(layout);
-        bool isRepeated = state is not null && IsRepeated(layout, state, vm);
+        bool isReturning = !isClone && wanted.Metadata.Name == snapshot.Definition.Name;
+        ProtectedVirtualMachine? begun =
+            state is null ? null : FindUnfinished(layout, state, wanted, isReturning && backups is null ? snapshot.Name : null);
+        ProtectedVirtualMachine vm = begun
+            ?? (isReturning ? await VmRestoreCommands.WithFreeVolumeNamesAsync(wanted, name => Task.FromResult(IsTaken(name))) : wanted);
+        if (begun is null && vm.VolumeNames().FirstOrDefault(IsTaken) is { } taken)
+        {
+            throw new CommandException(ExitCode.Usage, $"a volume '{taken}' exists already. Choose another name");
+        }
+
+        ReplicatedVolume[] volumes = [.. VmRestoreCommands.VolumesOf(vm, snapshot)];
         await UpCommand.ApplyAsync(
-            layout, isRepeated ? new([], []) : new(volumes, [vm]) { Secrets = secrets }, foreground: false, restart: false, token);
+            layout, begun is not null ? new([], []) : new(volumes, [vm]) { Secrets = secrets }, foreground: false, restart: false, token);
+        VmRestoreCommands.AnnounceVolumeNames(wanted, vm);
 
         await Task.WhenAll(volumes.Zip(snapshot.Disks, (volume, disk) => FillAsync(volume.Metadata.Name, disk.Row)));
         Console.WriteLine($"{vm.Metadata.Name} is {(isClone ? "cloned" : "restored")} from {snapshot.Name}"
@@ -54,27 +64,29 @@ internal static class LocalVmRestoreCommands
         await LocalVmSnapshotCommands.PowerAsync(
             layout, vm.Metadata.Name, runs, new() { [VmRestoreCommands.SourceAnnotation] = null }, parsed.GetValue(Timeout), token);
 
+        bool IsTaken(string name) => state?.Volumes.Any(volume => volume.Name == name) == true;
+
         Task FillAsync(string name, SnapshotRow source) => backups is null
             ? new FillWatch(name, async t => await LocalSnapshotCommands.StatusAsync(layout, name, t))
                 .UntilReadyAsync(parsed.GetValue(Timeout), token)
             : LocalBackupCommands.FillAsync(layout, backups, new() { Reference = source.Snapshot.Spec.Backup }, source.Name, name, token);
     }
 
-    /// <summary>True if an earlier run has created the VM. Throws if anything else has its names or its addresses.</summary>
-    private static bool IsRepeated(LocalLayout layout, LocalState state, ProtectedVirtualMachine vm)
+    /// <summary>The VM that an earlier run has created, or null. Throws if another VM has its name or its addresses.</summary>
+    /// <param name="revertsTo">The snapshot, if the VM of that name can be reverted to it.</param>
+    private static ProtectedVirtualMachine? FindUnfinished(
+        LocalLayout layout, LocalState state, ProtectedVirtualMachine vm, string? revertsTo)
     {
-        const string Advice = "exists already. Choose another name, or use `coloctl local vm revert`";
+        string advice = revertsTo is null ? "Choose another name" : $"Choose another name, or run `coloctl local vm revert {revertsTo}`";
         if (state.Vms.FirstOrDefault(known => known.Name == vm.Metadata.Name) is { } found)
         {
             return VmRestoreCommands.IsUnfinished(found.Manifest with { Status = new() { Record = found.LoadRecord(layout) } }, vm)
-                ? true
-                : throw new CommandException(ExitCode.Usage, $"a VM '{found.Name}' {Advice}");
+                ? found.Manifest
+                : throw new CommandException(ExitCode.Usage, $"a VM '{found.Name}' exists already. {advice}");
         }
 
         VmSnapshot.RequireUnusedMacs(vm, state.Vms.Select(v => v.Manifest with { Metadata = v.Manifest.Metadata with { Uid = v.Uid } }));
-        return vm.VolumeNames().FirstOrDefault(name => state.Volumes.Any(volume => volume.Name == name)) is { } taken
-            ? throw new CommandException(ExitCode.Usage, $"a volume '{taken}' {Advice}")
-            : false;
+        return null;
     }
 
     /// <summary>Opens each backup, so that one that is unreadable leaves no VM behind.</summary>
@@ -82,16 +94,20 @@ internal static class LocalVmRestoreCommands
     {
         CatalogEntry[] chosen = VmSnapshot.Newest(
             (await backups.ListAsync(token)).Select(LocalBackupCommands.EntryOf), name, text => Console.Error.WriteLine(Printable.Of(text)))
-            ?? throw new CommandException(ExitCode.Usage, $"no complete backup of a VM or its snapshot '{name}'");
-        await Task.WhenAll(chosen.Select(backup => LocalBackupCommands.OpenAsync(backups, new() { Reference = backup.Reference }, token)));
-        string? definition = await backups.DefinitionOfAsync(chosen[0].Reference, token);
-        return VmSnapshot.Of(chosen[0].Group ?? name, [.. chosen.Select(backup => (backup.Volume ?? "", RowOf(backup)))]);
+            ?? throw new CommandException(
+                ExitCode.Usage,
+                $"no complete backup of a VM or its snapshot '{name}'. `coloctl local backup restore` restores single disks");
+        OpenBackupReply[] opened = await Task.WhenAll(
+            chosen.Select(backup => LocalBackupCommands.OpenAsync(backups, new() { Reference = backup.Reference }, token)));
+        return await VmSnapshot.OfAsync(
+            chosen[0].Group ?? name, [.. chosen.Select(backup => (backup.Volume ?? "", RowOf(backup)))],
+            () => Task.FromResult(opened[0].Backup.VmDefinition));
 
-        SnapshotRow RowOf(CatalogEntry backup) => new(new()
+        static SnapshotRow RowOf(CatalogEntry backup) => new(new()
         {
             Metadata = new() { Name = LocalBackupCommands.SourceOf(backup) },
             Spec = new() { Backup = backup.Reference },
-            Status = new() { Phase = SnapshotPhase.Ready, Size = new(backup.SizeBytes), VmDefinition = definition },
+            Status = new() { Phase = SnapshotPhase.Ready, Size = new(backup.SizeBytes) },
         });
     }
 }

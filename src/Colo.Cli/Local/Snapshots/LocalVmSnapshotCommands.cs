@@ -54,13 +54,14 @@ internal static class LocalVmSnapshotCommands
         LocalSnapshot first = SnapshotStore.Named(SnapshotStore.Load(layout, LocalState.LoadRequired(layout)), name)[0];
         string whole = first.Vm is not null ? first.Group ?? first.Name : throw new CommandException(
             ExitCode.Usage, $"{name} is no snapshot of a VM. `coloctl local snapshot restore` restores its disks");
-        return VmSnapshot.Of(
+        return await VmSnapshot.OfAsync(
             whole,
             [
                 .. from member in (await new SnapshotRequest(SnapshotVerb.List).SendAsync(layout, Timeout, token)).Listed
                    where (member.Spec.Group ?? member.Metadata.Name) == whole && member.Status?.Time == first.Time
                    select (member.Spec.Volume!, new SnapshotRow(member)),
-            ]);
+            ],
+            () => Task.FromResult(first.Vm.Definition));
     }
 
     public static async Task PowerAsync(

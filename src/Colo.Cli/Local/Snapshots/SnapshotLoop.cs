@@ -93,7 +93,6 @@ internal sealed class SnapshotLoop(LocalLayout layout, VolumeLoop volume, Snapsh
                 Message = message,
                 Id = snapshot.Id,
                 Consistency = snapshot.Vm?.Consistency,
-                VmDefinition = snapshot.Vm?.Definition,
                 Time = snapshot.Time,
                 Size = snapshot.Id is null ? null : new ByteQuantity(snapshot.SizeBytes),
                 Nodes = seen?.Nodes ?? [],

@@ -47,6 +47,28 @@ public sealed class VmSnapshotTests
     }
 
     [Fact]
+    public void Only_the_author_of_a_request_opens_the_answer()
+    {
+        using DefinitionKey author = new(), other = new();
+
+        SealedDefinition answer = DefinitionKey.Seal(author.Public, Stored.Encode());
+
+        author.Open(answer).ShouldBe(Stored.Encode());
+        other.Open(answer).ShouldBeNull();
+        Array.ForEach(["x", "AAAA", author.Public[..100]], request => DefinitionKey.Seal(request, Stored.Encode()).Content.ShouldBeNull());
+    }
+
+    [Fact]
+    public async Task Only_a_disk_whose_volume_exists_gets_another_name()
+    {
+        ProtectedVirtualMachine vm = await VmRestoreCommands.WithFreeVolumeNamesAsync(
+            Created("shop", isClone: false), name => Task.FromResult(name is "shop-root" or "shop-root-2"));
+
+        vm.VolumeNames().ShouldBe(["shop-root-3", "tables"]);
+        vm.Metadata.Annotations![VmVolumes.UsedPrefix + "root"].ShouldBe("shop-root-3");
+    }
+
+    [Fact]
     public void The_newest_backup_with_all_disks_is_restored()
     {
         List<string> warnings = [];

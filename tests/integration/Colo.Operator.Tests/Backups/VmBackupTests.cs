@@ -10,6 +10,13 @@ namespace Colo.Operator.Tests.Backups;
 /// <summary>A stopped VM, whose disks qemu-io writes. Schedules need the provisioner, so these tests have their own API server.</summary>
 public sealed class VmBackupTests(KubeApiServerFixture kube) : BackupClusterTest(kube), IClassFixture<KubeApiServerFixture>
 {
+    private const string Marker = "only-for-the-guest";
+
+    private const string SshKey = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
+
+    private const string FreeText =
+        $$"""cloudInit: {userData: "#cloud-config\n# {{Marker}}", networkData: "# {{Marker}}", sshKeys: [{{SshKey}} {{Marker}}]},""";
+
     protected override IReadOnlyList<string> MoreOperatorArguments => ["--vm-image=colo-vm:1", "--vm-allowed-bridges=br0", "--csi=true"];
 
     private ClusterSnapshots Snapshots => new(Cluster);
@@ -45,6 +52,95 @@ public sealed class VmBackupTests(KubeApiServerFixture kube) : BackupClusterTest
         (await ColoAsync("vm", "restore", "shop", $"--target={Target}", $"--operator-namespace={Cluster.Namespace}")).EnsureSuccess();
         (await VmAsync("shop")).MacSeed.ShouldBe(seed);
         await HasDataAsync("shop-root", "v");
+    }
+
+    [Fact]
+    public async Task A_deleted_VM_returns_from_a_snapshot_that_shows_nothing_of_its_definition()
+    {
+        await CreateVmAsync(FreeText);
+        await using RunningTool watch = RunningTool.Start(
+            await KubePrograms.PathOfAsync("kubectl"),
+            [
+                "--kubeconfig", Cluster.Admin.Kubeconfig, "--cache-dir", Cluster.File("cache"), "-n", Cluster.Namespace,
+                "get", "rvsnap", "--watch", "-o=json",
+            ]);
+        (await ColoAsync("snapshot", "create", "--vm=shop", "--name=monday", $"--backup-target={Target}")).EnsureSuccess();
+        await KubectlAsync("delete", "pvm", "shop");
+        await KubectlAsync("delete", "rvol", "-l", "colo.dev/disk-of=shop", "--wait=false");
+
+        (await ColoAsync("vm", "revert", "monday")).Error.ShouldContain("vm restore monday`");
+        (await ColoAsync("vm", "restore", "monday")).EnsureSuccess().ShouldContain("the disk root has the volume shop-root-2");
+        await HasDataAsync("shop-root-2", "v-2");
+        (await ColoAsync("vm", "restore", "monday")).Error.ShouldContain("or delete that VM first");
+        (await ColoAsync("vm", "clone", "shop", "copy", $"--target={Target}", $"--operator-namespace={Cluster.Namespace}")).EnsureSuccess();
+
+        (await VmAsync("shop")).Spec.CloudInit!.UserData!.ShouldContain(Marker);
+        (await VmAsync("copy")).Spec.CloudInit!.UserData!.ShouldContain(Marker);
+        watch.Output.ShouldContain("sealedDefinition");
+        string[] outputs =
+        [
+            watch.Output, await KubectlAsync("get", "rvsnap,rvol,events,configmaps", "-o=json"), OperatorLogs, BackupLog,
+            .. Cluster.Agents.Values.Select(agent => agent.Log),
+        ];
+        Array.ForEach(outputs, output => Leaks.Contains(output, Marker).ShouldBeFalse(output));
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_deleted_VM_returns_on_its_former_volumes_and_their_later_content_is_kept()
+    {
+        await CreateVmAsync();
+        (await ColoAsync("vm", "snapshot", "shop", "--name=monday")).EnsureSuccess();
+        await Snapshots.GuestAsync("shop-root", "write -P 9 0 1M");
+        await KubectlAsync("delete", "pvm", "shop");
+
+        (await ColoAsync("vm", "restore", "monday")).EnsureSuccess();
+
+        (await VmAsync("shop")).VolumeNames().ShouldBe(["shop-root", "v"]);
+        await HasDataAsync("shop-root", "v");
+        string saved = (await Snapshots.NamesAsync()).Single(name => name.StartsWith("shop-root", StringComparison.Ordinal));
+        await Snapshots.RestoreAsync(saved, "later");
+        await Snapshots.GuestAsync("later", "read -P 9 0 1M");
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task The_definition_in_an_object_of_a_former_release_moves_to_the_nodes_and_follows_the_snapshot()
+    {
+        ProtectedVirtualMachine vm = VolumeDocument.FromJson<ProtectedVirtualMachine>(
+            $$"""
+            {"metadata": {"name": "old", "uid": "1"},
+             "spec": {"memory": "1Gi", "disks": [{"name": "data", "volume": "v"}], "cloudInit": {"networkData": "# {{Marker}}"} } }
+            """);
+        string definition = VmDefinition.Of(vm, _ => new() { Size = new(16 << 20) }).Encode();
+        string id = (await Snapshots.TakeAsync("plain", "v")).Id!;
+        await Cluster.Admin.ApplyAsync(
+            $$"""
+            apiVersion: colo.dev/v1alpha1
+            kind: ReplicatedVolumeSnapshot
+            metadata:
+              name: monday
+              namespace: {{Cluster.Namespace}}
+              annotations: {colo.dev/snapshot-id: "{{id}}", colo.dev/vm-definition: "{{definition}}"}
+            spec: {volume: v, vm: old}
+            """);
+        await Snapshots.ProtectedAsync("monday");
+        string imported = $$"""{"status": {"vmDefinition": "{{definition}}"} }""";
+        await KubectlAsync("patch", "rvsnap/monday", "--subresource=status", "--type=merge", "-p", imported);
+        await Task.WhenAll(AddNodeAsync("c"), AddNodeAsync("d"));
+
+        await KubectlAsync("label", "node", Cluster.Node("a"), Cluster.Node("b"), "colo.dev/excluded=true");
+        await Snapshots.UntilAsync("monday", status => status.Nodes.SequenceEqual([Cluster.Node("c"), Cluster.Node("d")]));
+
+        Leaks.Contains(await KubectlAsync("get", "rvsnap", "-o=json"), Marker).ShouldBeFalse();
+        await File.WriteAllTextAsync(FilesOn("d").Single(), "damaged");
+        ToolResult[] clones = await Task.WhenAll(ColoAsync("vm", "clone", "monday", "one"), ColoAsync("vm", "clone", "monday", "two"));
+        Array.ForEach(clones, clone => clone.EnsureSuccess());
+        (await VmAsync("two")).Spec.CloudInit!.NetworkData!.ShouldContain(Marker);
+        Leaks.Contains(await File.ReadAllBytesAsync(FilesOn("d").Single()), Marker).ShouldBeTrue("the damaged copy is replaced");
+
+        await Task.WhenAll(DeleteAsync("plain"), DeleteAsync("monday"));
+        await Eventually.TrueAsync(() => !FilesOn("c").Concat(FilesOn("d")).Any(), "the definition is deleted with its snapshot");
+
+        string[] FilesOn(string letter) => Directory.GetFiles(Cluster[letter].PoolDirectory, "*.vm", SearchOption.AllDirectories);
     }
 
     [Fact, Trait("Run", "rare")]
