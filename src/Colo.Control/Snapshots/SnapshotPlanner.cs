@@ -89,7 +89,8 @@ internal static class SnapshotPlanner
                 null => $"{node} does not report its snapshots",
                 { IsTooOld: true } => $"the agent of {node} is too old for snapshots. Upgrade it",
                 var copy when copy.Find(snapshot.Id) is { } report => report.Damaged ? $"it is damaged on {node}"
-                    : LacksDefinition(input, copy, snapshot.Id) ? $"{node} does not have the definition of its VM yet"
+                    : copy.KeepsDefinitions && LacksDefinition(input, copy, snapshot.Id)
+                        ? $"{node} does not have the definition of its VM yet"
                     : null,
                 _ => $"{node} does not have it yet",
             }).FirstOrDefault(reason => reason is not null),

@@ -27,6 +27,9 @@ public sealed class VmDefinitionPlanTests
         ObservedSnapshot seen = SnapshotPlanner.Describe(Input("AAAA", Copy("a", has: true), old)).All.Single();
         seen.Unprotected.ShouldBeNull();
         seen.DefinitionNodes.ShouldBe(["a"]);
+
+        // A revert observes the copies without the objects.
+        SnapshotPlanner.Describe(Input(null, Copy("a", has: true), old)).All.Single().Unprotected.ShouldBeNull();
     }
 
     private static SnapshotCopy Copy(string node, bool has) =>
