@@ -100,6 +100,7 @@ public sealed class NbdListeners(
             new NbdServerOptions
             {
                 Listeners = [GuestSocket(socketPath)],
+                IdentifyProcess = PeerProcess.IdOf,
                 MaxConnectionsPerExport = ConnectionsPerGuest,
                 Handshakes = localHandshakes,
                 Connections = connections,

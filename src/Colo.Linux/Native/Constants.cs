@@ -93,6 +93,8 @@ internal static class Constants
     public const uint LO_FLAGS_DIRECT_IO = 16;
 
     public const int SOL_SOCKET = 1;
+    public const int SO_PEERCRED = 17;
+    public const int SO_PEERPIDFD = 77;
     public const int SCM_RIGHTS = 1;
     public const int MSG_CTRUNC = 8;
     public const int MSG_TRUNC = 0x20;
@@ -103,6 +105,7 @@ internal static class Constants
     public const long XFS_SUPER_MAGIC = 0x58465342;
     public const long TMPFS_MAGIC = 0x01021994;
     public const long RAMFS_MAGIC = 0x858458f6;
+    public const long PID_FS_MAGIC = 0x50494446;
 
     /// <summary>The two architectures number these three differently.</summary>
     public static readonly nint SYS_futex = IsArm ? 98 : 202;

@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using Colo.Blocks;
 using Colo.Nbd.Handshake;
 using Colo.Nbd.Transmission;
@@ -30,6 +31,7 @@ internal sealed class NbdConnection : INbdClientConnection
     private volatile bool handshakeTimedOut;
     private volatile bool draining;
     private volatile bool clientDisconnected;
+    private volatile NbdClientState state;
 
     public NbdConnection(
         NbdServerOptions options,
@@ -63,6 +65,8 @@ internal sealed class NbdConnection : INbdClientConnection
     public NbdConnectionInfo? Info { get; private set; }
 
     public string ExportName { get; private set; } = "";
+
+    public NbdClientState State => state;
 
     public long Entry { get; set; }
 
@@ -99,6 +103,8 @@ internal sealed class NbdConnection : INbdClientConnection
 
     public void Abort()
     {
+        NoteEnd(NbdClientState.Cut);
+
         // Close the transport first. The client must not see the error of an aborted request, because it may reconnect and retry.
         if (transport is IAbortable abortable)
         {
@@ -121,6 +127,7 @@ internal sealed class NbdConnection : INbdClientConnection
     {
         if (!clientDisconnected && transport is IAbortable { IsPeerGone: true })
         {
+            NoteEnd(NbdClientState.Left);
             clientDisconnected = true;
             Abort();
         }
@@ -171,6 +178,7 @@ internal sealed class NbdConnection : INbdClientConnection
     /// <summary>Stops reading requests, replies to the pending ones, and closes.</summary>
     public void BeginDrain()
     {
+        NoteEnd(NbdClientState.Cut);
         draining = true;
         if (session is not { } current)
         {
@@ -187,6 +195,19 @@ internal sealed class NbdConnection : INbdClientConnection
         {
             transport.Dispose();
         }
+    }
+
+    private void NoteEnd(NbdClientState how) => Interlocked.CompareExchange(ref state, how, NbdClientState.Connected);
+
+    /// <summary>Over TCP, the cause may also be the network.</summary>
+    private void AbortAfterFailedSend()
+    {
+        if (state == NbdClientState.Connected && transport is IAbortable { DetectsDisconnectLate: false, IsPeerGone: true })
+        {
+            NoteEnd(NbdClientState.Left);
+        }
+
+        Abort();
     }
 
     private void Run()
@@ -210,6 +231,7 @@ internal sealed class NbdConnection : INbdClientConnection
 
     private void End()
     {
+        NoteEnd(NbdClientState.Cut);
         transport.Dispose();
         opened?.End();
         Export?.Remove(this);
@@ -313,7 +335,7 @@ internal sealed class NbdConnection : INbdClientConnection
         IClientDevice? client = opened ?? (export.Device as IMultiClientDevice)?.OpenClient();
         opened = null;
         negotiated = client is null ? negotiated : negotiated with { Device = client };
-        using ReplyQueue replies = new(negotiated.Stream, negotiated.Format, export.Memory, Abort);
+        using ReplyQueue replies = new(negotiated.Stream, negotiated.Format, export.Memory, AbortAfterFailedSend);
         this.replies = replies;
         TransmissionSession current = new(negotiated, replies, counters, logger, options, DetectsDisconnectLate ? Entry : null)
         {
@@ -330,10 +352,12 @@ internal sealed class NbdConnection : INbdClientConnection
             {
                 log.TransmissionStarted(Id, Peer, export.Name, negotiated.Format.ToString());
                 reason = Loop(negotiated.Stream, current, replies);
+                NoteEnd(current.Fault is null ? NbdClientState.Left : NbdClientState.Cut);
             }
         }
         finally
         {
+            NoteEnd(NbdClientState.Cut);
             bool isDrained = draining && !clientDisconnected;
             clientDisconnected = true;
             current.Close();
@@ -474,6 +498,9 @@ internal sealed class NbdConnection : INbdClientConnection
         }
         catch (Exception e) when (e is IOException or ObjectDisposedException)
         {
+            // A client that ends with unread replies resets the connection.
+            bool isReset = e.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionReset };
+            NoteEnd(isReset ? NbdClientState.Left : NbdClientState.Cut);
             return e.Message;
         }
     }

@@ -5,6 +5,11 @@ namespace Colo.Nbd.Server;
 /// <param name="Address">For logs and status only. It does not identify the client.</param>
 public sealed record NbdPeer(string Address, bool IsTls = false, X509Certificate2? Certificate = null)
 {
+    public const string UnixAddress = "unix";
+
+    /// <summary>The answer of <see cref="NbdServerOptions.IdentifyProcess"/>, or null.</summary>
+    public string? Process { get; init; }
+
     public string? TlsSubject => Certificate?.Subject;
 
     public override string ToString() => Certificate is null ? Address : $"{Address} ({TlsSubject})";

@@ -198,7 +198,9 @@ public sealed class NbdServer : IAsyncDisposable
         try
         {
             IPEndPoint? from = accepted.RemoteEndPoint as IPEndPoint;
-            NbdPeer peer = new(from?.ToString() ?? "unix");
+            NbdPeer peer = from is null
+                ? new(NbdPeer.UnixAddress) { Process = options.IdentifyProcess?.Invoke(accepted) }
+                : new(from.ToString());
             _ = Begin(new PollingSocketStream(accepted, options.BusyPoll, options.SendStall, options.PeerSilence), peer, from?.Address);
         }
         catch (SocketException e)

@@ -31,6 +31,9 @@ public sealed record NbdServerOptions
     /// <summary>TCP keepalive timeout, at least 2 s. It detects a client that lost power. Null: the kernel's default of hours.</summary>
     public TimeSpan? PeerSilence { get; init; }
 
+    /// <summary>Returns an ID for the process of a client on a unix socket, or null.</summary>
+    public Func<System.Net.Sockets.Socket, string?>? IdentifyProcess { get; init; }
+
     /// <summary>Maximum number of pending requests per connection. Further requests wait in the socket.</summary>
     public int MaxRequestsInFlight { get; init; } = 256;
 

@@ -643,6 +643,10 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
 
         public bool IsAborted { get; private set; }
 
+        public NbdPeer Peer { get; } = new(NbdPeer.UnixAddress);
+
+        public NbdClientState State => IsAborted ? NbdClientState.Cut : NbdClientState.Connected;
+
         public static async Task<GuestClient> ConnectAsync(GuestEndpoint endpoint, string exportName = "")
         {
             GuestClient client = new() { ExportName = exportName };
