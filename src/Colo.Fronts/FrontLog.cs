@@ -24,4 +24,11 @@ internal static partial class FrontLog
 
     [LoggerMessage(1473, LogLevel.Warning, "volume {Volume}: a guest that reconnects may not notice lost writes: {Reason}")]
     public static partial void GuestNoteFailed(this ILogger log, string volume, string reason);
+
+    [LoggerMessage(
+        1479,
+        LogLevel.Error,
+        "volume {Volume}: this guest may be one that was disconnected earlier, and a restart does not prove that it is new. "
+            + "Give it a fencing token, or stop all former guests and run on this node: rm {Notes}")]
+    public static partial void GuestUnidentified(this ILogger log, string volume, string notes);
 }

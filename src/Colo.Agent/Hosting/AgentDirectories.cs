@@ -17,7 +17,8 @@ public static class AgentDirectories
             PrivateDirectory.Require(pool);
         }
 
-        foreach (string directory in new[] { options.ArbiterDirectory, options.StateDirectory }.Where(path => path.Length > 0))
+        string[] optional = [options.ArbiterDirectory, options.StateDirectory, options.SharedGuestDirectory];
+        foreach (string directory in optional.Where(path => path.Length > 0))
         {
             PrivateDirectory.Require(directory);
         }

@@ -56,6 +56,7 @@ public sealed partial class AgentOptions
             ("--socket-directory", SocketDirectory),
             ("--memory-buffer-directory", MemoryBufferDirectory),
             .. ArbiterDirectory.Length > 0 ? new[] { ("--arbiter-directory", ArbiterDirectory) } : [],
+            .. SharedGuestDirectory.Length > 0 ? new[] { ("--shared-guest-directory", SharedGuestDirectory) } : [],
             .. StateDirectory.Length > 0 ? new[] { ("--state-directory", StateDirectory) } : [],
         ];
         foreach ((string option, string path) in paths.Where(p => !Path.IsPathFullyQualified(p.Path)))

@@ -35,6 +35,9 @@ public sealed partial class AgentOptions : IProgramOptions
     [Option("DIR", "directory on a tmpfs for checkpoint buffers in memory")]
     public string MemoryBufferDirectory { get; init; } = "/dev/shm/colo";
 
+    [Option("DIR", "directory on a tmpfs in which the agents of one machine note their guests, if a guest can reconnect to any of them")]
+    public string SharedGuestDirectory { get; init; } = "";
+
     [Option("ADDRESS", "addresses to listen on for gRPC calls: IP:port or unix:/path, separated by commas")]
     public string GrpcListen { get; init; } = "127.0.0.1:9540";
 

@@ -33,6 +33,7 @@ public sealed class AgentProcess
             "--node-name", agent.Node,
             "--socket-directory", layout.Sockets(agent.Node),
             "--memory-buffer-directory", layout.AgentMemoryBuffers(agent.Node),
+            "--shared-guest-directory", layout.MemoryBuffers,
             "--arbiter-directory", layout.Records,
             "--grpc-listen", "unix:" + layout.AgentSocket(agent.Node),
             "--replication-listen", "unix:" + layout.ReplicationSocket(agent.Node),

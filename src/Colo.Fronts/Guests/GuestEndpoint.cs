@@ -81,12 +81,12 @@ public sealed class GuestEndpoint
             }
 
             GuestPurpose purpose = isTcp ? GuestPurpose.OpenOverTcp : name.Purpose;
-            await using PrimaryLink link =
-                await ConnectAsync(await FindPrimaryAsync(token), Node.NewId(), purpose, name.AsNewConnection, token);
+            PrimaryTerm primary = await FindPrimaryAsync(token);
+            await using PrimaryLink link = await ConnectAsync(primary, Node.NewId(), purpose, name.AsNewConnection, token);
             (shape.LengthBytes, shape.Capabilities) = (Math.Max(shape.LengthBytes, link.LengthBytes), link.Capabilities);
             if (name.Kind == GuestKind.Handover)
             {
-                Node.Notes?.Write(Volume.Uid, link.Cache);
+                Node.Notes?.Write(Volume.Uid, new(link.Cache, primary.Term, Node.Name));
                 Interlocked.Exchange(ref handedOverTo, name.Token);
             }
 
@@ -182,6 +182,21 @@ public sealed class GuestEndpoint
     /// <summary>The primary checks the same. This check distinguishes a guest that must leave from one that should wait.</summary>
     public string? RefusalBy(VolumeRecord record) =>
         GuestRefusal.ByConsumers(record) ?? GuestRefusal.OfNode(record, Node.Name, Node.ServesAllVolumes);
+
+    /// <summary>Returns a record that shows the failovers from a guest's former term to this primary. Null: there were none.</summary>
+    /// <exception cref="IOException">There is no such record now.</exception>
+    public async Task<VolumeRecord?> RecordSinceAsync(long formerTerm, PrimaryTerm primary, CancellationToken token)
+    {
+        if (primary.Term <= formerTerm)
+        {
+            return primary.Term == formerTerm
+                ? null
+                : throw new IOException($"the guest has used term {formerTerm}, so the primary of term {primary.Term} is outdated");
+        }
+
+        VolumeRecord? record = lastRecord?.Term >= primary.Term ? lastRecord : (await ReadRecordAsync().WaitAsync(token)).Record;
+        return record?.Term >= primary.Term ? record : throw new IOException($"the record of term {primary.Term} cannot be read");
+    }
 
     /// <summary>Never throws.</summary>
     public Task<RecordAnswer> ReadRecordAsync()
@@ -308,8 +323,11 @@ public sealed record GuestNode(
     /// <summary>The replica of the volume with that UID on this node, or null.</summary>
     public Func<string, Replica?> ReplicaOf { get; init; } = _ => null;
 
-    /// <summary>Null: a guest that reconnects always counts as a new one.</summary>
+    /// <summary>Null: a guest that reconnects with its token counts as a new one.</summary>
     public GuestNotes? Notes { get; init; }
+
+    /// <summary>Null: a guest that reconnects without a token counts as a new one.</summary>
+    public ConnectionNotes? ConnectionNotes { get; init; }
 
     /// <summary>Notifies the keeper of the VM with that disk UID and fencing token. Must not throw.</summary>
     public Func<string, long, Task>? AnnounceErrorAsync { get; init; }

@@ -20,6 +20,9 @@ public sealed class GuestFront : Front, IClientDevice
     private readonly INbdClientConnection client;
     private readonly SemaphoreSlim preparing = new(1);
 
+    /// <summary>Null if the guest has a fencing token.</summary>
+    private ConnectionNotes.Entry? note;
+
     /// <summary>The guest was alive after the primary had admitted this link.</summary>
     private PrimaryLink? proven;
 
@@ -27,7 +30,7 @@ public sealed class GuestFront : Front, IClientDevice
     private long readsFencedIn;
     private long changesFencedIn;
 
-    /// <summary>The first link may have lacked the writes of the guest's former connection, and no other has opened yet.</summary>
+    /// <summary>The guest has reconnected, and the link that decides whether it may continue has not opened yet.</summary>
     private bool isInDoubt;
     private volatile bool hadRemoteLink;
 
@@ -55,28 +58,41 @@ public sealed class GuestFront : Front, IClientDevice
         long id = endpoint.Node.NewId();
         PrimaryTerm primary = await endpoint.FindPrimaryAsync(token);
         GuestExportName name = GuestExportName.Parse(client.ExportName);
-        PrimaryCache? former = endpoint.Node.Notes?.Find(endpoint.Volume.Uid, name.Token);
+        ConnectionNotes.Entry? note = name.Token == 0 ? endpoint.Node.ConnectionNotes?.Open(endpoint.Volume.Uid, id, client) : null;
+        GuestNote? former = note?.Former ?? endpoint.Node.Notes?.Find(endpoint.Volume.Uid, name.Token);
+        VolumeRecord? record = former is null ? null : await endpoint.RecordSinceAsync(former.Term, primary, token);
         PrimaryLink link = await endpoint.ConnectAsync(primary, id, name.Purpose, name.AsNewConnection, token);
-        bool mayLackWrites = former is not null && (link.Cache.WasAcceptedSince(former) || link.Cache.HasGivenUpWritesSince(former));
-        if (mayLackWrites)
-        {
-            // The next link decides, because only a link that resumes waits until the primary has recovered its writes.
-            link.End("the guest has reconnected");
-        }
 
-        GuestFront front = new(endpoint, client, id, link.Cache.Ticket.GetValueOrDefault())
+        // A token orders the guests. Without one, a guest keeps its ticket, so that it does not replace its own successor.
+        // A ticket is valid for one node.
+        GuestTicket? formerTicket = note?.Former?.Endpoint == endpoint.Node.Name ? note.Former.Cache.Ticket : null;
+        bool isInDoubt = former is { Cache: var used }
+            && (name.Token == 0 || link.Cache.WasAcceptedSince(used) || link.Cache.HasGivenUpWritesSince(used));
+        GuestFront front = new(endpoint, client, id, formerTicket ?? link.Cache.Ticket.GetValueOrDefault())
         {
+            note = note,
             proven = isInHandshake ? link : null,
-            isInDoubt = mayLackWrites,
+            isInDoubt = isInDoubt,
             isIncoming = link.Cache.AwaitsHandover,
             hadRemoteLink = primary.Node != endpoint.Node.Name,
         };
         if (former is not null)
         {
-            front.Resume(new(primary, mayLackWrites ? former : link.Cache));
+            front.Resume(new(primary, isInDoubt ? former.Cache : link.Cache));
         }
 
         endpoint.Fronts[id] = front;
+        if (former?.Objection(primary, link.Cache, record) is { } objection)
+        {
+            front.Fail(objection);
+            link.End(objection);
+        }
+        else if (isInDoubt)
+        {
+            // The next link decides, because only a link that resumes waits until the primary has recovered its writes.
+            link.End("the guest has reconnected");
+        }
+
         _ = front.RunAsync(new(link, primary));
         return front;
     }
@@ -86,7 +102,11 @@ public sealed class GuestFront : Front, IClientDevice
         ? new() { Uid = endpoint.Volume.Uid, LinkedTerm = LiveLink?.Primary.Term ?? 0 }
         : null;
 
-    public void End() => End(BlockStatus.Shutdown, "the guest has disconnected");
+    public void End()
+    {
+        End(BlockStatus.Shutdown, "the guest has disconnected");
+        note?.Close();
+    }
 
     /// <summary>QEMU reads a disk when it starts, and flushes it when it exits. Either request would fence the source.</summary>
     protected override ValueTask<BlockStatus> Execute(in FrontRequest request) =>
@@ -125,6 +145,7 @@ public sealed class GuestFront : Front, IClientDevice
     protected override Task AcceptAsync(LinkUse next, UsedDisk? former)
     {
         isInDoubt = false;
+        note?.Write(new(next.Link.Cache, next.Primary.Term, Node.Name), isChange: false);
         hadRemoteLink |= next.Primary.Node != Node.Name;
         if (next.Primary != former?.Primary)
         {
@@ -167,6 +188,7 @@ public sealed class GuestFront : Front, IClientDevice
         if (End(BlockStatus.IoError, reason))
         {
             Node.Log.GuestFailed(endpoint.Volume.Uid, reason);
+            note?.ExplainFailure();
         }
     }
 
@@ -229,9 +251,11 @@ public sealed class GuestFront : Front, IClientDevice
             (readsFencedIn, changesFencedIn) = (term, isChange ? term : changesFencedIn);
         }
 
+        GuestNote used = new(use.Link.Cache, term, Node.Name);
+        note?.Write(used, isChange);
         if (!use.MayRead)
         {
-            Node.Notes?.Write(endpoint.Volume.Uid, use.Link.Cache);
+            Node.Notes?.Write(endpoint.Volume.Uid, used);
         }
 
         (use.MayRead, use.MayChange) = (true, changesFencedIn == term);

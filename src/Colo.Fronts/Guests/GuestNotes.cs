@@ -13,18 +13,18 @@ public sealed class GuestNotes(string directory, ILogger log)
 
     /// <summary>Null if the guest is new, or has no token.</summary>
     /// <exception cref="IOException">The note cannot be read.</exception>
-    public PrimaryCache? Find(string uid, long fencingToken) =>
-        fencingToken > 0 && Paths.Exists(PathOf(uid)) && File.ReadAllLines(PathOf(uid)) is [var node, var description]
-        && PrimaryCache.Parse(node, description) is var cache && cache.Ticket?.Token == fencingToken
-            ? cache
+    public GuestNote? Find(string uid, long fencingToken) =>
+        fencingToken > 0 && Paths.Exists(PathOf(uid)) && GuestNote.Parse(File.ReadAllLines(PathOf(uid))) is { } note
+        && note.Cache.Ticket?.Token == fencingToken
+            ? note
             : null;
 
     /// <summary>Call this before the first request of a link. A failure is only logged, because it is no reason to stop a guest.</summary>
-    public void Write(string uid, PrimaryCache cache)
+    public void Write(string uid, GuestNote note)
     {
-        if (cache.Ticket?.Token > 0)
+        if (note.Cache.Ticket?.Token > 0)
         {
-            Change(uid, path => PrivateFile.Replace(path, $"{cache.Node}\n{cache.Description}\n"));
+            Change(uid, path => PrivateFile.Replace(path, note.Text));
         }
     }
 

@@ -25,6 +25,9 @@ public sealed record PrimaryCache(string Node, string Life, string RecoveredLife
     /// <summary>Only for a guest: the ticket of its connection.</summary>
     public GuestTicket? Ticket { get; init; }
 
+    /// <summary>Only for a guest: a number that rises when a pod uses the volume, or it is reverted. Null: unknown.</summary>
+    public long? Overwrites { get; init; }
+
     /// <summary>Only for a guest: a newer guest has replaced it, so it must not use the link.</summary>
     public bool IsSuperseded { get; init; }
 
@@ -34,7 +37,8 @@ public sealed record PrimaryCache(string Node, string Life, string RecoveredLife
     /// <summary>The description of the NBD export.</summary>
     public string Description => $"{Life}/{RecoveredLife}/{(MayMissWrites ? "incomplete" : Complete)}"
         + (Losses is { } losses ? string.Create(CultureInfo.InvariantCulture, $"/{losses.Count}/{losses.LastUnrecovered}") : "")
-        + (Losses is { AcceptedDisk: { IsNone: false } accepted } ? $"/{accepted}" : "")
+        + (Losses is { AcceptedDisk: var accepted } && (!accepted.IsNone || Overwrites is not null) ? $"/{accepted.Value:N}" : "")
+        + (Losses is not null && Overwrites is { } overwrites ? string.Create(CultureInfo.InvariantCulture, $"/{overwrites}") : "")
         + (Ticket is { } ticket ? $" {ticket} {(IsSuperseded ? Superseded : AwaitsHandover ? Incoming : "current")}" : "");
 
     public static PrimaryCache Parse(string node, string? description) =>
@@ -54,6 +58,7 @@ public sealed record PrimaryCache(string Node, string Life, string RecoveredLife
                 Losses = rest is [var count, var unrecovered, .. var more]
                     ? new(Number(count), Number(unrecovered)) { AcceptedDisk = more is [var id, ..] ? Id(id) : default }
                     : null,
+                Overwrites = rest is [_, _, _, var overwrites, ..] ? Number(overwrites) : null,
             }
             : throw Invalid();
 

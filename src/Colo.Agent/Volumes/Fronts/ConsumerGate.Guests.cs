@@ -212,6 +212,7 @@ internal sealed partial class ConsumerGate
     {
         lock (guard)
         {
+            cache = cache with { Overwrites = Known is { } record ? history.RevokedBelow + (record.Fill?.Round ?? 0) : null };
             if (target.Purpose == GuestPurpose.Resume)
             {
                 // Only a later state of this disk can have issued such a ticket. So the disk was restored, and the guest must not continue.

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using Colo.Agent.Cluster;
+using Colo.Agent.Hosting;
 using Colo.Agent.Options;
 using Colo.Agent.Service;
 using Colo.Contracts;
@@ -28,12 +29,15 @@ public sealed class PrimaryLinks(
     /// <summary>False if this agent has no way to learn the address of another one.</summary>
     public bool CanReachPeers => cluster.IsEnabled || options.PeerAddresses.Count > 0;
 
-    internal GuestNotes GuestNotes { get; } = new(options.SocketDirectory, log);
+    internal GuestNotes GuestNotes { get; } = new(SharedOr(options, options.SocketDirectory), log);
+
+    internal ConnectionNotes ConnectionNotes { get; } = new(SharedOr(options, AgentDirectories.Memory(options)), log);
 
     internal GuestNode GuestNode => new(options.NodeName, gates.ServedTermOf, OpenAsync, TimeProvider.System, log)
     {
         ServesAllVolumes = options.ServesAllVolumes,
         Notes = GuestNotes,
+        ConnectionNotes = ConnectionNotes,
         AnnounceErrorAsync = new VmDiskErrors(options.SocketDirectory).AnnounceAsync,
     };
 
@@ -49,6 +53,9 @@ public sealed class PrimaryLinks(
         string address = node == options.NodeName ? bound.Replication : await AddressOfAsync(node, mayReuse: false, token);
         return await ConnectAsync(new(node, address, "", ""), export, fences: false, requestTimeout, token);
     }
+
+    private static string SharedOr(AgentOptions options, string own) =>
+        options.SharedGuestDirectory.Length > 0 ? options.SharedGuestDirectory : own;
 
     private async Task<PrimaryLink> OpenAsync(GuestTarget target, CancellationToken token)
     {

@@ -191,6 +191,7 @@ public sealed partial class GuestEndpoints(
         if (isVolumeDeleted)
         {
             links.GuestNotes.Delete(uid);
+            links.ConnectionNotes.Delete(uid);
         }
 
         lock (guard)

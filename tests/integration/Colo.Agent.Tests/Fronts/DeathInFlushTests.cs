@@ -38,9 +38,9 @@ public sealed class DeathInFlushTests(FrontNodes nodes) : IClassFixture<FrontNod
     }
 
     [Theory]
-    [InlineData("v@7", false, BlockStatus.IoError)]
-    [InlineData("v", true, BlockStatus.Ok)]
-    public async Task A_guest_that_reconnects_cannot_flush_and_with_a_token_cannot_read(string export, bool wasSlow, BlockStatus read)
+    [InlineData("v@7", false)]
+    [InlineData("v", true)]
+    public async Task A_guest_that_reconnects_can_neither_read_nor_flush(string export, bool wasSlow)
     {
         using TempDirectory directory = new(onTmpfs: true);
         string[] strace = ["strace", "-I1", "-D", "-f", "-qq", "-o", "/dev/null", "-e", "trace=syncfs", "-e", "inject=syncfs:error=EIO"];
@@ -57,7 +57,7 @@ public sealed class DeathInFlushTests(FrontNodes nodes) : IClassFixture<FrontNod
         await agent.Client.PrepareAsync(Request("v", 1, Role.Primary));
 
         await using NbdClientDevice guest = await NbdClient.ConnectAsync(uri);
-        (await guest.ReadAsync(0, new byte[4096]).BoundedAsync()).ShouldBe(read);
+        (await guest.ReadAsync(0, new byte[4096]).BoundedAsync()).ShouldBe(BlockStatus.IoError);
         (await guest.FlushAsync().BoundedAsync()).ShouldBe(BlockStatus.IoError);
     }
 

@@ -439,30 +439,18 @@ public sealed partial class GuestEndpointTests(FrontNodes nodes) : IClassFixture
         bool isForced, RecoveryPoint point)
     {
         string uid = await nodes.CreateAsync("a", "b");
-        await using RunningTool guest = RunningTool.Start(
-            "qemu-io",
-            ["--image-opts", $"driver=nbd,server.type=unix,server.path={nodes.Socket("b", uid)},export={uid},reconnect-delay=60"]);
-        (await RunAsync("write -P 0x11 0 4k")).ShouldContain("wrote 4096/4096");
+        await using RunningTool guest = StartQemu("b", uid);
+        (await RunAsync(guest, "write -P 0x11 0 4k")).ShouldContain("wrote 4096/4096");
         await nodes.A.KillAsync();
-        Task<string> waiting = RunAsync("write -P 0xaa 0 4k");
+        Task<string> waiting = RunAsync(guest, "write -P 0xaa 0 4k");
 
         await nodes.FailOverAsync(uid, isForced, point);
 
         (await waiting).ShouldContain("write failed: Input/output error");
         await using NbdClientDevice next = await NbdClient.ConnectAsync(UriOn("b", uid));
-        (await RunAsync("write -P 0xbb 0 4k")).ShouldContain("write failed: Input/output error");
-        (await RunAsync("read 0 4k")).ShouldContain("read failed: Input/output error");
+        (await RunAsync(guest, "write -P 0xbb 0 4k")).ShouldContain("write failed: Input/output error");
+        (await RunAsync(guest, "read 0 4k")).ShouldContain("read failed: Input/output error");
         await next.ShouldHoldAsync(0x11);
-
-        // The last line of a command names its speed or its error.
-        async Task<string> RunAsync(string command)
-        {
-            int start = guest.Output.Length;
-            await guest.Process.StandardInput.WriteLineAsync(command);
-            await Eventually.TrueAsync(
-                () => guest.Output[start..] is var text && (text.Contains("ops/sec") || text.Contains("failed")), command);
-            return guest.Output[start..];
-        }
     }
 
     [Fact]

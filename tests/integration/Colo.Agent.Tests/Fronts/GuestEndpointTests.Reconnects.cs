@@ -1,0 +1,126 @@
+using System.Text.RegularExpressions;
+using Colo.Blocks;
+using Colo.Fronts;
+using Colo.Nbd.Client;
+using Colo.Testing;
+
+namespace Colo.Agent.Tests.Fronts;
+
+// Guests that lose their connection with the agent of node a, and reconnect.
+public sealed partial class GuestEndpointTests
+{
+    private const string Wrote = "wrote 4096/4096";
+    private const string WriteFailed = "write failed: Input/output error";
+
+    [Theory]
+    [InlineData("", true, WriteFailed)]
+    [InlineData("", false, Wrote)]
+    [InlineData("@7", true, WriteFailed)]
+    public async Task A_QEMU_that_reconnects_after_a_failover_continues_unless_writes_are_lost(string token, bool isForced, string result)
+    {
+        string uid = await nodes.CreateAsync("b", "a");
+        await nodes.SwitchOverAsync(uid);
+        await using RunningTool guest = StartQemu("a", uid, token);
+        (await RunAsync(guest, "write -P 0x11 0 4k")).ShouldContain(Wrote);
+
+        await nodes.A.KillAsync();
+        await nodes.FailOverAsync(uid, isForced);
+        await nodes.A.StartAsync();
+        await nodes.AttachAsync(uid);
+
+        // A tool or a restarted guest is served, and does not take the place of the former guest.
+        await Guest.ExpectAsync(UriOn("a", uid), 0x11, "0", "4k");
+        (await RunAsync(guest, "write -P 0xaa 0 4k")).ShouldContain(result);
+        await Guest.ExpectAsync(UriOn("a", uid), isForced ? (byte)0x11 : (byte)0xaa, "0", "4k");
+    }
+
+    [Fact]
+    public async Task A_replaced_QEMU_that_reconnects_fails_and_its_successor_continues()
+    {
+        string uid = await nodes.CreateAsync("b", "a");
+        await using RunningTool former = StartQemu("a", uid);
+        (await RunAsync(former, "write -P 0x11 0 4k")).ShouldContain(Wrote);
+        await nodes.A.KillAsync();
+        await using NbdClientDevice successor = await NbdClient.ConnectAsync(UriOn("b", uid));
+        (await successor.FillAsync(0xbb)).ShouldBe(BlockStatus.Ok);
+
+        await nodes.A.StartAsync();
+
+        (await RunAsync(former, "write -P 0xaa 0 4k")).ShouldContain(WriteFailed);
+        await successor.ShouldHoldAsync(0xbb);
+        (await successor.FillAsync(0xcc)).ShouldBe(BlockStatus.Ok);
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_QEMU_that_reconnects_after_a_pod_has_used_the_volume_fails()
+    {
+        string uid = await nodes.CreateAsync("b", "a");
+        await using RunningTool guest = StartQemu("a", uid);
+        (await RunAsync(guest, "write -P 0x11 0 4k")).ShouldContain(Wrote);
+        await nodes.A.KillAsync();
+        await using (IVolumeFront pod = await nodes.OpenGrantedAsync("x", uid))
+        {
+            (await pod.FillAsync(0xbb)).ShouldBe(BlockStatus.Ok);
+        }
+
+        nodes.Change(uid, record => record with { Consumers = [] });
+        await nodes.A.StartAsync();
+
+        (await RunAsync(guest, "write -P 0xaa 0 4k")).ShouldContain(WriteFailed);
+        await Guest.ExpectAsync(UriOn("a", uid), 0xbb, "0", "4k");
+    }
+
+    [Theory, Trait("Run", "rare")]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task After_lost_writes_an_unidentified_client_is_served_only_if_the_former_one_had_left(bool hasLeft)
+    {
+        string uid = await nodes.CreateAsync("b", "a");
+        await nodes.SwitchOverAsync(uid);
+        await using NbdClientDevice former = await ConnectAsync();
+        (await former.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+        if (hasLeft)
+        {
+            await former.DisposeAsync();
+            await Eventually.TrueAsync(
+                () => Directory.GetFiles(Path.Combine(nodes.A.BufferDirectory, "a"), $"{uid}.*.guest-note").Length == 0, "it has left");
+        }
+
+        await nodes.A.KillAsync();
+        await nodes.FailOverAsync(uid, isForced: true);
+        await nodes.A.StartAsync();
+        await nodes.AttachAsync(uid);
+
+        if (!hasLeft)
+        {
+            (await WriteAsync()).ShouldBe(BlockStatus.IoError);
+            (await WriteAsync()).ShouldBe(BlockStatus.IoError, "a failed connection proves nothing");
+            await nodes.A.LoggedAsync($"{uid}.tcp");
+            (await Tool.RunAsync("sh", "-c", Regex.Match(nodes.A.Log, $@"rm /\S+/{uid}\S+\.guest-note").Value)).EnsureSuccess();
+        }
+
+        (await WriteAsync()).ShouldBe(BlockStatus.Ok);
+
+        Task<NbdClientDevice> ConnectAsync() => ConnectOverTcpAsync("a", $"test/{uid}/{uid}", $"{uid}.test");
+
+        async Task<BlockStatus> WriteAsync()
+        {
+            await using NbdClientDevice guest = await ConnectAsync();
+            return await guest.FillAsync(0xaa);
+        }
+    }
+
+    private RunningTool StartQemu(string node, string uid, string token = "") => RunningTool.Start(
+        "qemu-io",
+        ["--image-opts", $"driver=nbd,server.type=unix,server.path={nodes.Socket(node, uid)},export={uid}{token},reconnect-delay=60"]);
+
+    /// <summary>The last line of a command names its speed or its error.</summary>
+    private static async Task<string> RunAsync(RunningTool qemu, string command)
+    {
+        int start = qemu.Output.Length;
+        await qemu.Process.StandardInput.WriteLineAsync(command);
+        await Eventually.TrueAsync(
+            () => qemu.Output[start..] is var text && (text.Contains("ops/sec") || text.Contains("failed")), command);
+        return qemu.Output[start..];
+    }
+}
