@@ -14,6 +14,9 @@ public sealed record ReconcileRequest(ReplicatedVolume Volume, VolumeIntent Inte
     /// <inheritdoc cref="VolumeInput.UnheardNodes"/>
     public IReadOnlyCollection<string> UnheardNodes { get; init; } = [];
 
+    /// <inheritdoc cref="VolumeInput.UnconfirmedNodes"/>
+    public IReadOnlyCollection<string> UnconfirmedNodes { get; init; } = [];
+
     /// <inheritdoc cref="VolumeInput.Pods"/>
     public IReadOnlyDictionary<string, PodCheck> Pods { get; init; } = ReadOnlyDictionary<string, PodCheck>.Empty;
 

@@ -156,6 +156,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             Candidates = request.Candidates,
             Holders = request.Holders,
             UnheardNodes = request.UnheardNodes,
+            UnconfirmedNodes = request.UnconfirmedNodes,
             PrimaryNodeBefore = request.Volume.Status?.ObservedPrimaryNode,
             PrimaryChosenAtRevision = request.Volume.Status?.PrimaryChosenAtRevision,
             TargetPrimaryBefore =

@@ -22,6 +22,9 @@ public sealed record VolumeInput(
     /// </summary>
     public IReadOnlyCollection<string> UnheardNodes { get; init; } = [];
 
+    /// <summary>The nodes of the record whose copies have not confirmed it since a restore of etcd.</summary>
+    public IReadOnlyCollection<string> UnconfirmedNodes { get; init; } = [];
+
     /// <summary>Includes revisions that were reported by agents that are unreachable now.</summary>
     public long HighestRevision { get; init; }
 
