@@ -101,6 +101,13 @@ internal static partial class AgentLog
         "another agent with the node name {Node} runs at {Address} and renews the lease {Namespace}/{Lease}. Node names must be unique")]
     public static partial void LeaseOfAnother(this ILogger log, string node, string address, string @namespace, string lease);
 
+    [LoggerMessage(
+        1510, LogLevel.Warning, "the lease is older than its last renewal, so etcd was restored. The operator now checks the records")]
+    public static partial void LeaseRestored(this ILogger log);
+
+    [LoggerMessage(1511, LogLevel.Warning, "{Path}: {Reason}. After a restart, this agent may not notice a restore of etcd")]
+    public static partial void RenewalNotStored(this ILogger log, string path, string reason);
+
     [LoggerMessage(1503, LogLevel.Information, "the certificate for {Name} was issued (requested because {Reason})")]
     public static partial void CertificateIssued(this ILogger log, string name, string reason);
 

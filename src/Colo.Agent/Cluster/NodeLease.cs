@@ -50,7 +50,12 @@ public sealed class NodeLease(
     private static readonly TimeSpan StoppingTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Duration = TimeSpan.FromSeconds(DurationSeconds);
 
+    /// <summary>A restore of etcd takes longer. So a Lease that was renewed within this time still shows whether there was one.</summary>
+    private static readonly TimeSpan RenewalIsRecent = TimeSpan.FromSeconds(5);
+
     private readonly TaskCompletionSource acquired = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly RestoreWitness witness = new(options.StateDirectory, time, log);
+    private volatile Renewal? renewed;
     private V1Lease? held;
     private (string ResourceVersion, string First, long Since) otherHolder = ("", "", 0);
     private NodeLeaseState state;
@@ -58,6 +63,9 @@ public sealed class NodeLease(
     /// <summary>How often the Lease had changed its holder when this agent last wrote it.</summary>
     private int? ownTransitions;
     private volatile bool isReplaced;
+
+    /// <param name="SentAt">Monotonic time.</param>
+    private sealed record Renewal(V1Lease Lease, long SentAt);
 
     public NodeLeaseState State => state;
 
@@ -69,6 +77,19 @@ public sealed class NodeLease(
         if (!acquired.Task.IsCompleted || isReplaced || state == NodeLeaseState.HeldByAnother)
         {
             throw new IOException($"this agent does not hold the Lease {cluster.Namespace}/{Name}");
+        }
+    }
+
+    /// <summary>Throws if etcd was restored, and the volume's other copy has not confirmed its record since.</summary>
+    public async Task RequireConfirmedRecordAsync(string uid, CancellationToken token)
+    {
+        long lastRenewal = witness.LastRenewal;
+        bool isDoubted = renewed is { } last && time.GetElapsedTime(last.SentAt) < RenewalIsRecent
+            ? RestoreWitness.Doubts(last.Lease, lastRenewal: 0, uid)
+            : await ReadAsync(token) is { } found && RestoreWitness.Doubts(found, lastRenewal, uid);
+        if (isDoubted)
+        {
+            throw new IOException("etcd was restored, and the other copy may be newer than the record. See the volume's status");
         }
     }
 
@@ -85,6 +106,7 @@ public sealed class NodeLease(
 
         try
         {
+            await witness.LoadAsync(stoppingToken);
             await ReadyAsync(stoppingToken);
             using PeriodicTimer timer = new(Interval, time);
             do
@@ -123,9 +145,13 @@ public sealed class NodeLease(
         limit.CancelAfter(cluster.RequestTimeout);
         try
         {
+            long sentAt = time.GetTimestamp();
             held = await RenewAsync(limit.Token);
             if (held is not null)
             {
+                // The next renewal changes the held object.
+                renewed = new(new() { Metadata = new() { Annotations = held.Metadata.Annotations?.ToDictionary() } }, sentAt);
+                witness.Renewed(held);
                 (ownTransitions, otherHolder) = (held.Spec?.LeaseTransitions ?? 0, ("", "", 0));
                 SetState(NodeLeaseState.Held, "");
                 acquired.TrySetResult();
@@ -156,11 +182,31 @@ public sealed class NodeLease(
                 Written(null), cluster.Namespace, cancellationToken: token);
         }
 
+        witness.Examine(found);
         using HttpOperationResponse<V1Lease>? written = MayWrite(found)
             ? await cluster.Client.CoordinationV1.ReplaceNamespacedLeaseWithHttpMessagesAsync(
                 Written(found), Name, cluster.Namespace, customHeaders: ApiTransport.Repeatable, cancellationToken: token)
             : null;
         return written?.Body;
+    }
+
+    /// <summary>Null if there is none, or if this agent has lost the right to it. Neither is a reason to hold guests.</summary>
+    private async Task<V1Lease?> ReadAsync(CancellationToken token)
+    {
+        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
+        limit.CancelAfter(cluster.RequestTimeout);
+        try
+        {
+            return await FindAsync(limit.Token);
+        }
+        catch (HttpOperationException e) when (e.Response.StatusCode == System.Net.HttpStatusCode.Forbidden)
+        {
+            return null;
+        }
+        catch (Exception e) when (!token.IsCancellationRequested)
+        {
+            throw new IOException($"the Lease {cluster.Namespace}/{Name} cannot be read", e);
+        }
     }
 
     private async Task<V1Lease?> FindAsync(CancellationToken token)

@@ -52,6 +52,12 @@ public sealed class RecordStores(ClusterAccess cluster, NodeLease lease, TimePro
         public async Task<RecordChange> TryReplaceAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token)
         {
             await lease.RequireOwnNameAsync(token);
+            if (expected.SecondaryState == SecondaryState.InSync && next.SecondaryState is SecondaryState.Stale or SecondaryState.None)
+            {
+                // From then on this primary serves alone, although the other copy may have taken over in a lost record.
+                await lease.RequireConfirmedRecordAsync(expected.Uid, token);
+            }
+
             return await store.TryReplaceAsync(expected, next, token);
         }
 

@@ -21,6 +21,8 @@ internal static class RecordRecovery
     /// </summary>
     private const long UnseenTerms = 100;
 
+    private const string UnconfirmedRestore = "etcd was restored, so the record may be outdated";
+
     /// <summary>True if the stored record is older than the known one, or was edited. Only removing InSync is a harmless edit.</summary>
     public static bool Overrules(VolumeRecord? known, VolumeRecord stored) =>
         known?.Revision > stored.Revision || (known is { Revision: > 0 } && known.Revision == stored.Revision && IsEdited(known, stored));
@@ -50,6 +52,7 @@ internal static class RecordRecovery
             : replicas.FirstOrDefault(r => r.Term > record.Term && (record.Names(r.Node) || input.TrustedNodes.Contains(r.Node)))
                 is { } ahead
             ? $"an old copy of the record was restored: it has term {record.Term}, and {ahead.Node} has term {ahead.Term}"
+            : record.SecondaryState == SecondaryState.InSync && input.UnconfirmedNodes.Any(node => record.Names(node)) ? UnconfirmedRestore
             : null;
     }
 
@@ -89,6 +92,11 @@ internal static class RecordRecovery
             return rebuild with { Actions = [.. Takeover.Checked(chosen, term + 1, point, isForced: true), .. rebuild.Actions, serve] };
         }
 
+        if (reason == UnconfirmedRestore)
+        {
+            return WaitForCopies(input, reason, input.UnconfirmedNodes, replicas);
+        }
+
         if (input.KnownRecord is { } edited && edited.Term == term && HasSwappedRoles(input, edited))
         {
             SecondaryState proven = secondary is null ? SecondaryState.Stale : SecondaryState.InSync;
@@ -114,9 +122,7 @@ internal static class RecordRecovery
         bool isNewestKnown = secondary is not null || (primaries is [var alone] && HasNewestCopy(input, alone));
         if (silent.Length > 0 && !isNewestKnown && (replicas.Length > 0 || input.Nodes.Any(n => !n.Answers)))
         {
-            string advice = replicas.Length == 0 ? ""
-                : $". `{input.ForcedFailoverCommand}` continues with the newest reachable copy";
-            return Search(input, $"{reason}. Waiting for {string.Join(", ", silent)}, which may hold the newest copy{advice}");
+            return WaitForCopies(input, reason, silent, replicas);
         }
 
         if (primaries is not [var primary])
@@ -178,6 +184,12 @@ internal static class RecordRecovery
         SecondaryState state =
             secondary is not null ? SecondaryState.InSync : other.Length > 0 ? SecondaryState.Stale : SecondaryState.None;
         return Write(input, Rebuilt(input, primary, term, other, state) with { Content = ContentFor(input, primary, secondary) }, reason);
+    }
+
+    private static VolumePlan WaitForCopies(VolumeInput input, string reason, IEnumerable<string> nodes, ObservedReplica[] replicas)
+    {
+        string advice = replicas.Length == 0 ? "" : $". `{input.ForcedFailoverCommand}` continues with the newest reachable copy";
+        return Search(input, $"{reason}. Waiting for {string.Join(", ", nodes)}, which may hold the newest copy{advice}");
     }
 
     /// <summary>It was restored together with the record. A rebuild before its next report would call the newer copy Stale.</summary>

@@ -58,6 +58,7 @@ public sealed class ClusterWatch : IDisposable
         leases = new(
             api, ResourceTypes.Leases, new() { Namespace = options.Namespace, LabelSelector = AgentLease.Label, IsTrusted = true }, time,
             logs.CreateLogger<Informer<V1Lease>>());
+        Restores = new(leases, watcher);
         nodes = new(api, ResourceTypes.Nodes, new InformerOptions(), time, logs.CreateLogger<Informer<V1Node>>());
         foreach (Informer<ReplicatedVolume> informer in volumes)
         {
@@ -77,8 +78,8 @@ public sealed class ClusterWatch : IDisposable
     {
         None,
 
-        /// <summary>It may come from a backup that was restored before this process started.</summary>
-        FoundAtStart,
+        /// <summary>It may come from a backup: this process found it at its start, or an agent has reported a restore.</summary>
+        MayBeRestored,
 
         /// <summary>This process has seen it serve, perhaps as a standby.</summary>
         HasServed,
@@ -89,6 +90,8 @@ public sealed class ClusterWatch : IDisposable
     public event Action<ResourceChange<ReplicatedVolume>>? VolumeChanged;
 
     public AgentWatcher Agents => watcher;
+
+    public RestoreDoubts Restores { get; }
 
     public Task Synced => Task.WhenAll([.. volumes.Select(v => v.Synced), leases.Synced, nodes.Synced]);
 
@@ -145,12 +148,21 @@ public sealed class ClusterWatch : IDisposable
     public bool IsUnreachable(string? node) => node is not null && unreachable.GetValueOrDefault(node);
 
     /// <inheritdoc cref="VolumeInput.UnheardNodes"/>
-    public IReadOnlyCollection<string> UnheardNodesFor(string uid) => restoreSigns.GetValueOrDefault(uid) switch
+    public IReadOnlyCollection<string> UnheardNodesFor(Resource<ReplicatedVolume> volume) => RestoreSignOf(volume) switch
     {
-        RestoreSign.FoundAtStart => [.. watcher.Nodes.Where(n => watcher.Describe(n).Status is null)],
         RestoreSign.HasServed => [.. watcher.Nodes.Where(n => !watcher.Describe(n).Answers)],
+        RestoreSign.MayBeRestored => [.. watcher.Nodes.Where(n => watcher.Describe(n).Status is null)],
         _ => [],
     };
+
+    /// <summary>After a restore, even a volume without a status may have served.</summary>
+    public void DoubtUnusedVolumes()
+    {
+        foreach (Resource<ReplicatedVolume> unused in Volumes.Where(volume => !MayHaveServed(volume.Value.Status)))
+        {
+            restoreSigns.TryAdd(unused.Uid, RestoreSign.MayBeRestored);
+        }
+    }
 
     /// <summary>The record that this process saw before it was lost or replaced by an older one, or null.</summary>
     public VolumeRecord? RecordBeforeRestore(string uid) => recordsBeforeRestore.GetValueOrDefault(uid);
@@ -193,6 +205,11 @@ public sealed class ClusterWatch : IDisposable
         index.Apply(change);
         NoteRestoreSign(change);
         NoteRestoredRecord(change);
+        if (change is { Old: { } deleted, New: null })
+        {
+            Restores.Forget(deleted.Value.DataUid);
+        }
+
         queue.Add(change.Key);
 
         // The failure of one feature's handler must not hide the change from the others.
@@ -204,6 +221,11 @@ public sealed class ClusterWatch : IDisposable
 
         failures.ThrowIfAny();
     }
+
+    private RestoreSign RestoreSignOf(Resource<ReplicatedVolume> volume) =>
+        restoreSigns.TryGetValue(volume.Uid, out RestoreSign sign) ? sign
+        : !MayHaveServed(volume.Value.Status) && Restores.IsRestoreReported ? RestoreSign.MayBeRestored
+        : RestoreSign.None;
 
     private void NoteRestoreSign(ResourceChange<ReplicatedVolume> change)
     {
@@ -217,7 +239,7 @@ public sealed class ClusterWatch : IDisposable
         }
         else if (unused.Value.Status is not null && !volumes.All(v => v.Synced.IsCompleted))
         {
-            restoreSigns.TryAdd(unused.Uid, RestoreSign.FoundAtStart);
+            restoreSigns.TryAdd(unused.Uid, RestoreSign.MayBeRestored);
         }
     }
 

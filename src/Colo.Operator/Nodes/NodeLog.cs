@@ -16,4 +16,8 @@ internal static partial class NodeLog
 
     [LoggerMessage(2154, LogLevel.Warning, "cannot clean up after the removed node {Node}, retrying: {Reason}")]
     public static partial void NodeNotCleanedUp(this ILogger log, string node, string reason);
+
+    [LoggerMessage(
+        2159, LogLevel.Warning, "the Lease {Lease} reports a restore of etcd. A volume waits until both its copies confirm its record")]
+    public static partial void RestoreReported(this ILogger log, string lease);
 }

@@ -87,7 +87,7 @@ internal sealed class RemovedNodes(
 
         // The Lease goes last. The operator ignores the finalizer of an unknown node, so a volume that lost its record could start empty.
         string finalizer = VolumeFinalizers.OfNode(node);
-        if (!cluster.Volumes.Any(v => MayWaitFor(v.Value, node))
+        if (!cluster.Volumes.Any(v => MayWaitFor(v, node))
             && !(await live.ListAsync(token)).MayHave(finalizer)
             && await leases.DeleteAsync(new(options.Namespace, AgentLease.NamePrefix + node), uid: null, token))
         {
@@ -107,9 +107,9 @@ internal sealed class RemovedNodes(
             ? v.State is ReplicaState.Prepared or ReplicaState.Degraded
             : v.State == ReplicaState.Running));
 
-    private bool MayWaitFor(ReplicatedVolume volume, string node) =>
-        volume.Status is not { RecordRevision: not null } status || status.CurrentPrimary == node || status.CurrentSecondary == node
-        || cluster.UnheardNodesFor(volume.DataUid).Contains(node, StringComparer.Ordinal);
+    private bool MayWaitFor(Resource<ReplicatedVolume> volume, string node) =>
+        volume.Value.Status is not { RecordRevision: not null } status || status.CurrentPrimary == node || status.CurrentSecondary == node
+        || cluster.UnheardNodesFor(volume).Contains(node, StringComparer.Ordinal);
 
     /// <summary>The resource version makes the patch fail if the record has changed since the check.</summary>
     private async Task RemoveFinalizerAsync(Resource<ReplicatedVolume> volume, string node, CancellationToken token)

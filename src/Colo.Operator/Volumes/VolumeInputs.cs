@@ -23,7 +23,8 @@ internal sealed class VolumeInputs(
             Holders = VolumeFinalizers.NodesOf(
                 volume.Metadata.Finalizers, [.. cluster.KnownNodes, .. NamedIn(volume.Value.Status), .. AwaitedNodesOf(volume)]),
             Candidates = nodes.Facts(),
-            UnheardNodes = cluster.UnheardNodesFor(volume.Uid),
+            UnheardNodes = cluster.UnheardNodesFor(volume),
+            UnconfirmedNodes = cluster.Restores.UnconfirmedNodesOf(volume.Value),
             Pods = pods.Results(session.PodChecks),
         };
         foreach (IVolumeInput feature in features)
