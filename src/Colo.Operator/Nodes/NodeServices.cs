@@ -16,5 +16,6 @@ internal static class NodeServices
         services.AddSingleton<IControllerSource>(all => all.GetRequiredService<NodeConfigurator>());
         services.AddSingleton<IControllerSource, NodePublisher>();
         services.AddSingleton<IControllerSource, RemovedNodes>();
+        services.AddSingleton<IControllerSource, RestoreHolds>();
     }
 }

@@ -17,7 +17,7 @@ public sealed class IsolationTests(KubeApiServerFixture kube) : ClusterTest(kube
     [
         "agentcertificate", "backupcatalog", "backupmetrics", "clone", "colonode", "deadmount", "deletedclaim", "drain", "driverlabels",
         "formerclaims", "formerprovisioner", "keeperrollout", "lostnode", "nodesettings", "protectedvirtualmachine", "provisioner",
-        "removednode", "replicatedvolumesnapshot", "resizer", "snapshotcut", "snapshotschedule", "storageclass", "vmservice",
+        "removednode", "replicatedvolumesnapshot", "resizer", "restore", "snapshotcut", "snapshotschedule", "storageclass", "vmservice",
         "volumegroupsnapshotcontent", "volumesnapshotcontent",
     ];
 
