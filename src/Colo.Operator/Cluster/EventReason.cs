@@ -171,6 +171,9 @@ public static class EventReason
     /// </summary>
     public const string RetainedAfterRestore = "RetainedAfterRestore";
 
+    /// <summary>Warning on a volume. Its unbound claim was deleted, but it may have been used before a restore of etcd.</summary>
+    public const string KeptAfterRestore = "KeptAfterRestore";
+
     /// <summary>
     /// Warning on a Node and its drain guard. A drain waits, because volumes still need this node. The message names them.
     /// On a VM and its pod, the drain waits for that VM's migration.

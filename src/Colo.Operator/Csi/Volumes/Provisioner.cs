@@ -16,11 +16,11 @@ namespace Colo.Operator.Csi.Volumes;
 /// <remarks>
 /// The operator may crash between any two steps. A new volume has the label colo.dev/provisioning until its PersistentVolume exists, and
 /// the PersistentVolume keeps its finalizer until that label is gone. So a volume with the label and without a PersistentVolume never held
-/// data, and can be deleted with its claim. A retained volume cannot be mistaken for it.
+/// data, and can be deleted with its claim. Only a restore of etcd gives a used volume that label again, so its copies must confirm this.
 /// </remarks>
 internal sealed class Provisioner(
     IKubernetes api, StorageWatch watch, DriverVolumes volumes, DataSources sources, EventRecorder events, OperatorOptions options,
-    DeletionGuard guard, CloneSnapshots clones, ReleasedSources released, TimeProvider time) : IReconciler
+    DeletionGuard guard, CloneSnapshots clones, ReleasedSources released, ClusterWatch cluster, TimeProvider time) : IReconciler
 {
     /// <summary>Kubernetes sets it on a claim for which it found no existing PersistentVolume.</summary>
     private const string ProvisionerAnnotation = "volume.kubernetes.io/storage-provisioner";
@@ -311,10 +311,39 @@ internal sealed class Provisioner(
             return ReconcileResult.After(SlowAfter);
         }
 
+        if (WasUsed(volume.Value))
+        {
+            await MarkProvisionedAsync(volume, claim: null, token);
+            ReportKept(volume, "The volume has been used, so etcd was restored. It is kept, and you can bind it to a new claim.");
+            return ReconcileResult.Done;
+        }
+
+        if (UnreportedCopyOf(volume) is { } node)
+        {
+            ReportKept(volume, $"If etcd was restored, the volume may have been used. It is kept until {node} reports its copy.");
+            return ReconcileResult.After(RoomRecheck);
+        }
+
         // If a PersistentVolume names the volume, this throws. The cache then shows it at the retry.
         await volumes.DeleteAsync(name, token);
         return ReconcileResult.Done;
     }
+
+    private bool WasUsed(ReplicatedVolume volume) =>
+        volume.Status?.Consumers is { Count: > 0 }
+        || cluster.Agents.NodesOf(volume.DataUid).Any(node => cluster.Agents.LastReport(node, volume.DataUid)?.RevokedBelow > 0);
+
+    /// <summary>A node that may hold a used copy, or null. If the record has no such copy yet, that may be any node.</summary>
+    private string? UnreportedCopyOf(Resource<ReplicatedVolume> volume)
+    {
+        string[] recorded = volume.Value.Status is { Initialized: true } status ? [status.CurrentPrimary, status.CurrentSecondary] : [];
+        return recorded.Where(node => cluster.Agents.LastReport(node, volume.Value.DataUid) is null).Concat(cluster.UnheardNodesFor(volume))
+            .FirstOrDefault(node => cluster.Node(node) is not null);
+    }
+
+    private void ReportKept(Resource<ReplicatedVolume> volume, string reason) => events.Record(
+        ResourceVolumes.Type.ReferenceTo(volume), EventType.Warning, EventReason.KeptAfterRestore,
+        $"The claim is gone. {reason} To delete it, run: kubectl delete rvol -n {volume.Key.Namespace} {volume.Key.Name}");
 
     private async Task MarkProvisionedAsync(Resource<ReplicatedVolume> volume, ObjectKey? claim, CancellationToken token)
     {
