@@ -311,7 +311,7 @@ internal sealed class Provisioner(
             return ReconcileResult.After(SlowAfter);
         }
 
-        if (WasUsed(volume.Value))
+        if (await WasUsedAsync(volume.Value, token))
         {
             await MarkProvisionedAsync(volume, claim: null, token);
             ReportKept(volume, "The volume has been used, so etcd was restored. It is kept, and you can bind it to a new claim.");
@@ -329,9 +329,14 @@ internal sealed class Provisioner(
         return ReconcileResult.Done;
     }
 
-    private bool WasUsed(ReplicatedVolume volume) =>
-        volume.Status?.Consumers is { Count: > 0 }
-        || cluster.Agents.NodesOf(volume.DataUid).Any(node => cluster.Agents.LastReport(node, volume.DataUid)?.RevokedBelow > 0);
+    /// <summary>Polls the agents, because their streams lag. The last report of a silent agent counts too.</summary>
+    private async Task<bool> WasUsedAsync(ReplicatedVolume volume, CancellationToken token)
+    {
+        IReadOnlyCollection<string> nodes = cluster.Agents.NodesOf(volume.DataUid);
+        await cluster.Agents.PollAsync(volume.DataUid, nodes, token);
+        return volume.Status?.Consumers is { Count: > 0 }
+            || nodes.Any(node => cluster.Agents.LastReport(node, volume.DataUid)?.RevokedBelow > 0);
+    }
 
     /// <summary>A node that may hold a used copy, or null. If the record has no such copy yet, that may be any node.</summary>
     private string? UnreportedCopyOf(Resource<ReplicatedVolume> volume)
