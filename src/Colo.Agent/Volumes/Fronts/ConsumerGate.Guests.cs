@@ -212,7 +212,8 @@ internal sealed partial class ConsumerGate
     {
         lock (guard)
         {
-            cache = cache with { Overwrites = Known is { } record ? history.RevokedBelow + (record.Fill?.Round ?? 0) : null };
+            // After a fill, the first rise may be a guest's own.
+            cache = cache with { Overwrites = history.RevokedBelow > 0 || Known is { Fill: null } ? history.RevokedBelow : null };
             if (target.Purpose == GuestPurpose.Resume)
             {
                 // Only a later state of this disk can have issued such a ticket. So the disk was restored, and the guest must not continue.

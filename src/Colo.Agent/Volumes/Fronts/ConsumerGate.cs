@@ -141,7 +141,7 @@ internal sealed partial class ConsumerGate
     public async ValueTask<string?> RefusalOfGuestAsync(CancellationToken token)
     {
         await firstRecord.WaitAsync(token);
-        if (Known is { Consumers.Count: > 0 } || primary.AwaitsFill())
+        if (Known is { Consumers.Count: > 0 } or { AwaitsFill: true } || primary.AwaitsFill())
         {
             await ReadAsync(token);
         }
