@@ -36,7 +36,8 @@ spec:
       expression: >-
         variables.newAnnotations.exists(key, key.startsWith('colo.dev/')
         && !(key.substring(9)
-        in ['revert', 'keep-backup', 'check-backup', 'claim', 'volume-mode', 'filesystem', 'storage-class', 'access-modes', 'claim-labels']))
+        in ['revert', 'keep-backup', 'check-backup', 'read-definition', 'claim', 'volume-mode', 'filesystem', 'storage-class',
+        'access-modes', 'claim-labels']))
     - name: newDisks
       expression: variables.spec.?disks.orValue([]).filter(disk, !(disk in variables.old.?disks.orValue([])))
     - name: newSources
@@ -46,6 +47,8 @@ spec:
         : variables.newDisks.filter(disk, has(disk.source)).map(disk, disk.source)
     - name: reverts
       expression: variables.kind == 'ReplicatedVolumeSnapshot' && 'colo.dev/revert' in variables.newAnnotations
+    # A restore applies the definition with the rights of another user. So its author needs all rights that a restore can use.
+    - {name: writesDefinition, expression: "'colo.dev/vm-definition' in variables.newAnnotations"}
     - name: takesVm
       expression: >-
         has(variables.spec.vm) && has(variables.spec.volume) && ['vm', 'freeze'].exists(field, variables.spec[?field] != variables.old[?field])
@@ -100,17 +103,47 @@ spec:
       reason: Forbidden
       message: to freeze a VM, you need the right to patch protectedvirtualmachines.colo.dev in this namespace
     - expression: >-
-        !('colo.dev/vm-definition' in variables.newAnnotations)
+        !('colo.dev/read-definition' in variables.newAnnotations)
+        || authorizer.group('subresources.colo.dev').resource('replicatedvolumesnapshots').subresource('export').namespace(request.namespace)
+        .name(request.name).check('create').allowed()
+      reason: Forbidden
+      message: to read a VM's definition, you need the right to create replicatedvolumesnapshots.subresources.colo.dev/export in this namespace
+    - expression: >-
+        !(variables.writesDefinition)
         || authorizer.group('colo.dev').resource('protectedvirtualmachines').namespace(request.namespace)
         .name('').check('patch').allowed()
       reason: Forbidden
       message: to write a VM's definition, you need the right to patch protectedvirtualmachines.colo.dev in this namespace
     - expression: >-
-        !('colo.dev/vm-definition' in variables.newAnnotations)
+        !(variables.writesDefinition)
         || authorizer.group('').resource('secrets').namespace(request.namespace)
         .name('').check('get').allowed()
       reason: Forbidden
       message: to write a VM's definition, you need the right to get secrets in this namespace
+    - expression: >-
+        !(variables.writesDefinition)
+        || authorizer.group('colo.dev').resource('protectedvirtualmachines').namespace(request.namespace)
+        .name('').check('create').allowed()
+      reason: Forbidden
+      message: to write a VM's definition, you need the right to create protectedvirtualmachines.colo.dev in this namespace
+    - expression: >-
+        !(variables.writesDefinition)
+        || authorizer.group('colo.dev').resource('replicatedvolumes').namespace(request.namespace)
+        .name('').check('create').allowed()
+      reason: Forbidden
+      message: to write a VM's definition, you need the right to create replicatedvolumes.colo.dev in this namespace
+    - expression: >-
+        !(variables.writesDefinition)
+        || authorizer.group('colo.dev').resource('replicatedvolumes').namespace(request.namespace)
+        .name('').check('patch').allowed()
+      reason: Forbidden
+      message: to write a VM's definition, you need the right to patch replicatedvolumes.colo.dev in this namespace
+    - expression: >-
+        !(variables.writesDefinition)
+        || authorizer.group('').resource('services').namespace(request.namespace)
+        .name('').check('create').allowed()
+      reason: Forbidden
+      message: to write a VM's definition, you need the right to create services in this namespace
     - expression: >-
         !(variables.kind == 'ReplicatedVolumeSnapshot' && !has(variables.spec.vm) && variables.spec.?freeze.orValue('Never') != 'Never' && variables.spec.?freeze != variables.old.?freeze)
         || authorizer.group('colo.dev').resource('replicatedvolumes').namespace(request.namespace)

@@ -71,7 +71,7 @@ subjects:
     name: colo-operator
     namespace: colo-system
 ---
-# The operator finds the agents through their Leases, and deletes those of removed nodes. It writes only the Lease for leader election.
+# The operator finds the agents through their Leases, and deletes those of removed nodes. It annotates them after a restore of etcd.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -86,11 +86,11 @@ metadata:
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    verbs: [get, list, watch, create, delete]    # create cannot be limited to a name
+    verbs: [get, list, watch, create, patch, delete]    # create cannot be limited to a name
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: [colo-operator]
-    verbs: [update, patch]
+    verbs: [update]
   - apiGroups: [colo.dev]
     resources: [colonodes]
     verbs: [get, list, watch, create, update, delete]

@@ -189,8 +189,24 @@ spec:
                 - Frozen
                 - Stopped
               vmDefinition:
-                description: For an imported backup of a VM, the value that the annotation colo.dev/vm-definition had.
+                description: Not used. The operator removes the value that a former release has stored.
                 type: string
+              sealedDefinition:
+                description: Answer to the annotation colo.dev/read-definition, while that is set.
+                type: object
+                properties:
+                  request:
+                    description: Value of the annotation.
+                    type: string
+                  sender:
+                    description: Public key that the operator has created for this answer.
+                    type: string
+                  content:
+                    description: The encrypted definition in Base64.
+                    type: string
+                  message:
+                    description: Why there is no content.
+                    type: string
               nodes:
                 description: Nodes that hold the snapshot.
                 type: array
