@@ -61,28 +61,28 @@ internal static class Rebuild
     }
 
     public static VolumeAction[] Actions(
-        RebuildProgress progress, VolumeRecord record, ObservedReplica primary, ObservedReplica secondary) =>
+        RebuildProgress progress, VolumeRecord record, ObservedReplica primary, ObservedReplica secondary, bool isRequested) =>
             progress.Step switch
+    {
+        RebuildStep.Detach => [new VolumeAction.DetachSecondary(primary.Node, record.Term)],
+        RebuildStep.SetAside =>
+        [
+            // Only a user may give up writes that the primary lacks. Otherwise the copy is kept for good.
+            new VolumeAction.DeleteReplica(secondary.Node, Math.Max(record.Term, secondary.Term), record)
             {
-                RebuildStep.Detach => [new VolumeAction.DetachSecondary(primary.Node, record.Term)],
-                RebuildStep.SetAside =>
-                [
-                    // Only a user deletes writes that the primary lacks.
-                    new VolumeAction.DeleteReplica(secondary.Node, Math.Max(record.Term, secondary.Term), record)
-            {
-                MayHaveOwnWrites = !Descends(primary, secondary),
+                MayHaveOwnWrites = !isRequested && !Descends(primary, secondary),
             },
         ],
-                RebuildStep.Fill =>
-                [
-                    new VolumeAction.PrepareSecondary(secondary.Node, record.Term, primary.Node),
+        RebuildStep.Fill =>
+        [
+            new VolumeAction.PrepareSecondary(secondary.Node, record.Term, primary.Node),
             new VolumeAction.StartSecondary(secondary.Node, record.Term),
             primary.State == ReplicaState.Prepared
                 ? new VolumeAction.StartPrimary(primary.Node, record.Term, secondary.Node, IsFull: true)
                 : new VolumeAction.AttachSecondary(primary.Node, record.Term, secondary.Node, IsFull: true),
         ],
-                _ => throw new InvalidOperationException($"step {progress.Step} has no action"),
-            };
+        _ => throw new InvalidOperationException($"step {progress.Step} has no action"),
+    };
 
     private static RebuildProgress Refused(string reason) => new(RebuildStep.Refused, reason);
 }

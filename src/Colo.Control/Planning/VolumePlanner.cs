@@ -13,23 +13,24 @@ public static class VolumePlanner
     {
         ObservedReplica[] ignored = ReportTrust.Ignored(input);
         ConsumerPlan consumers = ConsumerPlanner.Plan(input with { Nodes = [.. input.Nodes.Except(ignored)] });
-        string[] podNodes = [.. consumers.Consumers.Select(c => c.Node).Union(ConsumerPlanner.OfLostRecord(input))];
-        VolumeUse use = input.Use with { PodNodes = podNodes };
-        string? awaited = input.Intent.Delete || input.Metadata.DeletionTimestamp is not null ? use.AgainstDeletion : null;
-        if (input.Intent.Delete && awaited is null)
+        string[] inUseOn = [.. consumers.Consumers.Select(c => c.Node).Union(ConsumerPlanner.OfLostRecord(input))];
+        if (input.Intent.Delete && inUseOn.Length == 0 && input is { UnfinishedCopy: null, DeletionAwaits: null })
         {
             return Deletion.Plan(input) with { Consumers = consumers };
         }
 
         // A volume that is still in use keeps its failovers and repairs, even if it is to be deleted.
         VolumePlan plan = FillPlanner.Apply(input, PlanReplicas(input, ignored));
+        string users = string.Join(" and ", inUseOn);
+        string awaited = users.Length > 0 ? $"no pod on {users} uses the volume"
+            : input.DeletionAwaits ?? $"it is copied to {input.UnfinishedCopy}, or that volume is deleted";
         return plan with
         {
             Consumers = plan.State == VolumeState.RecordLost
                 ? new() { PodsToCheck = [.. plan.Consumers.PodsToCheck.Union(consumers.PodsToCheck)] }
                 : input.HasLateHeartbeat ? consumers with { Change = null } // It may rest on the same outdated silence.
                 : consumers,
-            Message = awaited is not null ? $"{plan.Message}. The deletion waits until {awaited}" : plan.Message,
+            Message = input.Intent.Delete ? $"{plan.Message}. The deletion waits until {awaited}" : plan.Message,
         };
     }
 
@@ -136,10 +137,10 @@ public static class VolumePlanner
     private static VolumePlan SwitchOver(
         VolumeRecord record, ObservedReplica primary, ObservedReplica secondary, SwitchoverProgress progress, PlannedSwitchover move) =>
             progress.Step switch
-            {
-                SwitchoverStep.HoldWrites => Act(VolumeState.SwitchingOver, $"{progress.Reason} ({move.Reason})",
-                [
-                    new VolumeAction.CheckCandidate(secondary.Node, record.Term + 1, RecoveryPoint.LatestWrite),
+    {
+        SwitchoverStep.HoldWrites => Act(VolumeState.SwitchingOver, $"{progress.Reason} ({move.Reason})",
+        [
+            new VolumeAction.CheckCandidate(secondary.Node, record.Term + 1, RecoveryPoint.LatestWrite),
             .. secondary.IsFollowed
                 ? Array.Empty<VolumeAction>()
                 : [new VolumeAction.Checkpoint(primary.Node, record.Term, "switchover")],
@@ -147,11 +148,11 @@ public static class VolumePlanner
             // A released primary no longer reports this reason, so the next plan would reopen it.
             .. primary.CannotRepair ? Takeover.Steps(record, secondary, RecoveryPoint.LatestWrite, "switchover") : [],
         ]),
-                SwitchoverStep.RecordSwap => Act(VolumeState.SwitchingOver, $"{progress.Reason} ({move.Reason})",
-                    Takeover.Steps(record, secondary, RecoveryPoint.LatestWrite, "switchover", isDrained: true)) with
-                {
-                    IfRefused = [new VolumeAction.PreparePrimary(primary.Node, record.Term, MustExist: true)],
-                },
-                _ => throw new InvalidOperationException($"switchover step {progress.Step} has no action of its own"),
-            };
+        SwitchoverStep.RecordSwap => Act(VolumeState.SwitchingOver, $"{progress.Reason} ({move.Reason})",
+            Takeover.Steps(record, secondary, RecoveryPoint.LatestWrite, "switchover", isDrained: true)) with
+        {
+            IfRefused = [new VolumeAction.PreparePrimary(primary.Node, record.Term, MustExist: true)],
+        },
+        _ => throw new InvalidOperationException($"switchover step {progress.Step} has no action of its own"),
+    };
 }

@@ -61,22 +61,22 @@ internal sealed class Wire(string name, int maxRequests, Action<ViolationExcepti
             case OptionMagic:
                 return Whole(from, 16L + Uint(from, 12));
             case NbdMagic.Request:
-                {
-                    NbdCommand command = (NbdCommand)Ushort(from, 6);
-                    return Ask(command, Ulong(from, 8), Uint(from, 24), Whole(from, 28L + (command == NbdCommand.Write ? Uint(from, 24) : 0)));
-                }
+            {
+                NbdCommand command = (NbdCommand)Ushort(from, 6);
+                return Ask(command, Ulong(from, 8), Uint(from, 24), Whole(from, 28L + (command == NbdCommand.Write ? Uint(from, 24) : 0)));
+            }
 
             case NbdMagic.ExtendedRequest:
+            {
+                if (from.Length < 32)
                 {
-                    if (from.Length < 32)
-                    {
-                        return 0;
-                    }
-
-                    NbdCommand command = (NbdCommand)Ushort(from, 6);
-                    long length = (long)Ulong(from, 24);
-                    return Ask(command, Ulong(from, 8), (uint)length, Whole(from, 32 + (command == NbdCommand.Write ? length : 0)));
+                    return 0;
                 }
+
+                NbdCommand command = (NbdCommand)Ushort(from, 6);
+                long length = (long)Ulong(from, 24);
+                return Ask(command, Ulong(from, 8), (uint)length, Whole(from, 32 + (command == NbdCommand.Write ? length : 0)));
+            }
 
             default:
                 return Broken($"the client sends {Magic(from):x8}");
@@ -101,12 +101,12 @@ internal sealed class Wire(string name, int maxRequests, Action<ViolationExcepti
             case OptionReplyMagic:
                 return from.Length < 20 ? 0 : Whole(from, 20L + Uint(from, 16));
             case NbdMagic.SimpleReply:
-                {
-                    ulong cookie = Ulong(from, 8);
-                    bool brings = open.TryGetValue(cookie, out (NbdCommand Command, uint Length) asked) && asked.Command == NbdCommand.Read
-                        && Uint(from, 4) == 0;
-                    return Answer(cookie, isLast: true, Whole(from, 16L + (brings ? asked.Length : 0)));
-                }
+            {
+                ulong cookie = Ulong(from, 8);
+                bool brings = open.TryGetValue(cookie, out (NbdCommand Command, uint Length) asked) && asked.Command == NbdCommand.Read
+                    && Uint(from, 4) == 0;
+                return Answer(cookie, isLast: true, Whole(from, 16L + (brings ? asked.Length : 0)));
+            }
 
             case NbdMagic.StructuredReply:
                 return from.Length < 20 ? 0 : Answer(Ulong(from, 8), (Ushort(from, 4) & ReplyDone) != 0, Whole(from, 20L + Uint(from, 16)));
@@ -142,7 +142,7 @@ internal sealed class Wire(string name, int maxRequests, Action<ViolationExcepti
             return 0;
         }
 
-        if (!open.ContainsKey(cookie) && cookie != ColoCookie.Stop)
+        if (!open.ContainsKey(cookie))
         {
             return Broken($"reply {cookie:x} to no request");
         }
