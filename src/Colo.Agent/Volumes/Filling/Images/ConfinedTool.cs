@@ -133,7 +133,7 @@ internal sealed class ConfinedTool : IAsyncDisposable
     private static FillException NoSandbox(string program, string cause) => new(
         $"This image needs {program}, and the agent cannot run that in a sandbox ({cause}). Use an uncompressed raw or qcow2 file. "
         + "Or an administrator can accept less isolation with the chart value agent.source.sharedRoot=true. For coloctl local, "
-        + "run `coloctl local down --keep-data`, and then `COLO_AGENT_SOURCE_SHARED_ROOT=true coloctl local up`.");
+        + "run `coloctl local down`, and then `COLO_AGENT_SOURCE_SHARED_ROOT=true coloctl local up`.");
 
     private async Task<string> ReadErrorsAsync()
     {
