@@ -138,10 +138,7 @@ public sealed class VolumeLoop
         VolumeIntent intent = volume.Intent;
         ReconcileRequest request = new(Describe(Latest.Status!), intent)
         {
-            GuestSocket = layout.GuestSocket(Name),
-            SourceVolume = Source,
-            Vm = Vm,
-            Holders = volume.Holders ?? [],
+            GuestSocket = layout.GuestSocket(Name), SourceVolume = Source, Vm = Vm, Holders = volume.Holders ?? [],
         };
         VolumeObservation seen = await reconciler.ObserveAsync(request, token);
         ChangeHolders(known => known.Union(seen.Replicas.Where(r => r.Serves || r.Connected).Select(r => r.Node)));

@@ -137,8 +137,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             ? ActionOutcome.Failure("the API server drops status.nextSecondary: install the CustomResourceDefinition of this version")
             : change.Done
             ? ActionOutcome.Success(
-                $"record: term {replace.Next.Term}, primary {replace.Next.Primary} ({replace.Reason})") with
-            { Written = change.Current }
+                $"record: term {replace.Next.Term}, primary {replace.Next.Primary} ({replace.Reason})") with { Written = change.Current }
             : ActionOutcome.Failure("the record has changed. Retrying");
     }
 

@@ -61,16 +61,16 @@ internal static class Rebuild
     }
 
     public static VolumeAction[] Actions(
-        RebuildProgress progress, VolumeRecord record, ObservedReplica primary, ObservedReplica secondary, bool isRequested) =>
+        RebuildProgress progress, VolumeRecord record, ObservedReplica primary, ObservedReplica secondary) =>
             progress.Step switch
     {
         RebuildStep.Detach => [new VolumeAction.DetachSecondary(primary.Node, record.Term)],
         RebuildStep.SetAside =>
         [
-            // Only a user may give up writes that the primary lacks. Otherwise the copy is kept for good.
+            // Only a user deletes writes that the primary lacks.
             new VolumeAction.DeleteReplica(secondary.Node, Math.Max(record.Term, secondary.Term), record)
             {
-                MayHaveOwnWrites = !isRequested && !Descends(primary, secondary),
+                MayHaveOwnWrites = !Descends(primary, secondary),
             },
         ],
         RebuildStep.Fill =>

@@ -13,24 +13,23 @@ public static class VolumePlanner
     {
         ObservedReplica[] ignored = ReportTrust.Ignored(input);
         ConsumerPlan consumers = ConsumerPlanner.Plan(input with { Nodes = [.. input.Nodes.Except(ignored)] });
-        string[] inUseOn = [.. consumers.Consumers.Select(c => c.Node).Union(ConsumerPlanner.OfLostRecord(input))];
-        if (input.Intent.Delete && inUseOn.Length == 0 && input is { UnfinishedCopy: null, DeletionAwaits: null })
+        string[] podNodes = [.. consumers.Consumers.Select(c => c.Node).Union(ConsumerPlanner.OfLostRecord(input))];
+        VolumeUse use = input.Use with { PodNodes = podNodes };
+        string? awaited = input.Intent.Delete || input.Metadata.DeletionTimestamp is not null ? use.AgainstDeletion : null;
+        if (input.Intent.Delete && awaited is null)
         {
             return Deletion.Plan(input) with { Consumers = consumers };
         }
 
         // A volume that is still in use keeps its failovers and repairs, even if it is to be deleted.
         VolumePlan plan = FillPlanner.Apply(input, PlanReplicas(input, ignored));
-        string users = string.Join(" and ", inUseOn);
-        string awaited = users.Length > 0 ? $"no pod on {users} uses the volume"
-            : input.DeletionAwaits ?? $"it is copied to {input.UnfinishedCopy}, or that volume is deleted";
         return plan with
         {
             Consumers = plan.State == VolumeState.RecordLost
                 ? new() { PodsToCheck = [.. plan.Consumers.PodsToCheck.Union(consumers.PodsToCheck)] }
                 : input.HasLateHeartbeat ? consumers with { Change = null } // It may rest on the same outdated silence.
                 : consumers,
-            Message = input.Intent.Delete ? $"{plan.Message}. The deletion waits until {awaited}" : plan.Message,
+            Message = awaited is not null ? $"{plan.Message}. The deletion waits until {awaited}" : plan.Message,
         };
     }
 

@@ -106,8 +106,7 @@ public sealed partial class PrimaryReplica
 
         PeerReplica added = new(link, decision, local.LengthBytes, lineage, time)
         {
-            Guests = announcement?.Guests ?? default,
-            SyncPoint = announcement?.SyncPoint ?? 0,
+            Guests = announcement?.Guests ?? default, SyncPoint = announcement?.SyncPoint ?? 0,
         };
         if (decision.Plan == AttachPlan.Rejoin && added.KnowsContent)
         {

@@ -151,12 +151,7 @@ public sealed partial class Replica
 
             await metadata.UpdateAsync(s => s with
             {
-                Spec = spec,
-                HighestTerm = term,
-                Promoting = true,
-                Started = false,
-                Stopped = false,
-                FollowerToken = follower?.Token ?? 0,
+                Spec = spec, HighestTerm = term, Promoting = true, Started = false, Stopped = false, FollowerToken = follower?.Token ?? 0,
 
                 // A loss needs no report if a resync has repaired it.
                 HasUnreportedLoss = s.HasUnreportedLoss && lineage!.Record.MayMissWrites,

@@ -142,7 +142,7 @@ internal sealed class Wire(string name, int maxRequests, Action<ViolationExcepti
             return 0;
         }
 
-        if (!open.ContainsKey(cookie))
+        if (!open.ContainsKey(cookie) && cookie != ColoCookie.Stop)
         {
             return Broken($"reply {cookie:x} to no request");
         }
