@@ -22,12 +22,13 @@ public sealed class ClaimScheduleTests(KubeApiServerFixture kube) : BackupCluste
         await using IAsyncDisposable binder = await Cluster.Server.StartControllersAsync("persistentvolume-binder-controller");
         string volume = await CreateClaimAsync("db");
         await Snapshots.GuestAsync(volume, "write -P 7 0 1M");
+        await StartScheduleAsync("nightly", $"backupTarget: {Target}");
 
         // The first was due under another spec, and the second has a name that no run has.
         await CreateRunAsync(volume, $"nightly.db.{Year - 4}0101-0000", Year - 4);
         await CreateRunAsync(volume, "relabelled", Year - 2);
         await CreateRunAsync(volume, $"nightly.db.{Year - 1}0101-0000", Year - 1);
-        await RunScheduleAsync("nightly", $"backupTarget: {Target}");
+        await MakeUpRunAsync("nightly");
 
         string run = $"nightly.db.{Year}0101-0000";
         await Eventually.TrueAsync(async () => await Snapshots.NamesAsync() is [var only] && only == $"{Tenant}.{run}", "one run is left");
@@ -50,7 +51,8 @@ public sealed class ClaimScheduleTests(KubeApiServerFixture kube) : BackupCluste
         await Snapshots.GuestAsync(await CreateClaimAsync("data"), "write -P 7 0 1M");
         await Snapshots.GuestAsync(await CreateClaimAsync("wal"), "write -P 8 0 1M");
 
-        await RunScheduleAsync("both", "group: true");
+        await StartScheduleAsync("both", "group: true");
+        await MakeUpRunAsync("both");
 
         string[] members = await Snapshots.NamesAsync();
         members.ShouldBe([$"{Tenant}.both.{Year}0101-0000.data", $"{Tenant}.both.{Year}0101-0000.wal"]);
@@ -134,14 +136,22 @@ public sealed class ClaimScheduleTests(KubeApiServerFixture kube) : BackupCluste
         await StatusAsync($"{Tenant}.{name}", status => status.Phase == SnapshotPhase.Ready);
     }
 
-    private async Task RunScheduleAsync(string name, string fields)
+    /// <summary>Its spec is three years old, and no run is due.</summary>
+    private async Task StartScheduleAsync(string name, string fields)
     {
         await ApplyScheduleAsync(name, fields);
         await KubectlAsync("wait", $"snapshotschedule/{name}", "--for=condition=Ready");
-        string missed = $$"""
-            {"status": {"lastScheduleTime": "{{Year - 1}}-01-01T00:00:00Z", "specChangeTime": "{{Year - 3}}-01-01T00:00:00Z"} }
-            """;
-        await KubectlAsync("patch", $"snapshotschedule/{name}", "--type=merge", "--subresource=status", "-p", missed);
+        await BackdateAsync(name, "specChangeTime", Year - 3);
+        await BackdateAsync(name, "lastScheduleTime", Year);
+    }
+
+    private Task BackdateAsync(string name, string field, int year) => KubectlAsync(
+        "patch", $"snapshotschedule/{name}", "--type=merge", "--subresource=status", "-p",
+        $$"""{"status": {"{{field}}": "{{year}}-01-01T00:00:00Z"} }""");
+
+    private async Task MakeUpRunAsync(string name)
+    {
+        await BackdateAsync(name, "lastScheduleTime", Year - 1);
         await Eventually.TrueAsync(
             async () => (await KubectlAsync("get", $"snapshotschedule/{name}", "-o=jsonpath={.status.lastSuccessTime}"))
                 .StartsWith($"{Year}", StringComparison.Ordinal),
