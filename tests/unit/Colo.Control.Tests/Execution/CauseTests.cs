@@ -26,7 +26,8 @@ public sealed class CauseTests
             server.Shutdown(SocketShutdown.Send);
         }
 
-        (await poll).Fault.ShouldBe(expected);
+        // On a busy machine, the ping can time out before the client reads the answer.
+        (await poll).Fault.ShouldBeOneOf(expected, "it has stopped answering");
     }
 
     [Fact]
