@@ -30,13 +30,7 @@ public sealed record VolumeUse
     public bool MayHaveVm { get; init; }
 
     /// <summary>Completes the sentence "The deletion waits until". Null if the data may be deleted.</summary>
-    public string? AgainstDeletion =>
-        HasPersistentVolume ? "its claim and its PersistentVolume are deleted"
-        : PodNodes.Count > 0 ? $"no pod on {string.Join(" and ", PodNodes)} uses the volume"
-        : Vm is not null ? $"the VM {Vm} is deleted, or no longer has this disk"
-        : HasGuest ? "its NBD guest has disconnected"
-        : MayHaveVm ? "the operator can read all VMs of its namespace. Its log names those that it cannot read"
-        : Snapshots ?? (CloneName is null ? null : $"it is copied to {CloneName}, or that volume is deleted");
+    public string? AgainstDeletion => string.Join(", and until ", Holds.OfType<string>()) is [_, ..] all ? all : null;
 
     /// <summary>Why the content must not be replaced, or null. PersistentVolumes, snapshots and stopped VMs outlive a revert.</summary>
     public string? AgainstRevert =>
@@ -44,6 +38,16 @@ public sealed record VolumeUse
         : PodNodes.Count > 0 || HasGuest ? "the volume is in use. Stop its pod, VM or guest first"
         : CloneName is not null ? $"the volume is in use by its clone {CloneName}. Wait until that is filled, or delete it"
         : null;
+
+    private string?[] Holds =>
+    [
+        HasPersistentVolume ? "its claim and its PersistentVolume are deleted" : null,
+        PodNodes.Count > 0 ? $"no pod on {string.Join(" and ", PodNodes)} uses the volume" : null,
+        Vm is not null ? $"the VM {Vm} is deleted, or no longer has this disk" : HasGuest ? "its NBD guest has disconnected" : null,
+        CloneName is not null ? $"it is copied to {CloneName}, or that volume is deleted" : null,
+        Snapshots,
+        MayHaveVm ? "the operator can read all VMs of its namespace. Its log names those that it cannot read" : null,
+    ];
 
     /// <summary>
     /// False if the volume's deletion is older than the VM. Such a VM must not write to a disk that would be deleted after it.

@@ -78,7 +78,7 @@ public sealed class LargeObjectTests(KubeApiServerFixture kube) : ClusterTest(ku
 
         await snapshots.DeleteVolumeAsync(VolumeName);
 
-        await snapshots.VolumeSaysAsync(VolumeName, "waits until the operator can read all snapshots");
+        await snapshots.VolumeSaysAsync(VolumeName, "until the operator can read all snapshots");
         await snapshots.PatchAsync("large", "{'metadata': {'ownerReferences': null}}");
         await snapshots.DeleteAsync("large");
         await Eventually.TrueAsync(async () => !await Cluster.ExistsAsync(VolumeName), "the volume is deleted");

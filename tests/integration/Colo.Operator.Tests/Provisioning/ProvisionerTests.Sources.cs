@@ -207,7 +207,7 @@ public sealed partial class ProvisionerTests
     }
 
     private Task DeletionShouldWaitForAsync(string copy) => Eventually.TrueAsync(
-        async () => (await ReadVolumeAsync()).Status!.Message.Contains($"waits until it is copied to {copy}", StringComparison.Ordinal),
+        async () => (await ReadVolumeAsync()).Status!.Message.Contains($"until it is copied to {copy}", StringComparison.Ordinal),
         "the deletion waits for the copy");
 
     /// <summary>The URI at which the agent of the volume with this test's name would read the claim's volume.</summary>
