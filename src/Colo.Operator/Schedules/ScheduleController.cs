@@ -248,7 +248,7 @@ internal sealed class ScheduleController(
             }
             catch (Exception e) when (e is ApiException or RpcException)
             {
-                string cause = (e as RpcException)?.Status.Detail ?? e.Message;
+                string cause = e is RpcException ? Cause.Of(e) : e.Message;
                 refusal ??= $"The snapshot {snapshot.Name} cannot be written, which is retried: {cause}";
             }
         }
