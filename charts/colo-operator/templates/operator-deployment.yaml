@@ -194,7 +194,7 @@ spec:
             - {name: tmp, mountPath: /tmp}
             {{- if include "colo-operator.hasTls" . }}
             # Mount the whole directory, because Kubernetes never updates a subPath mount.
-            - {name: tls, mountPath: /etc/colo/tls, readOnly: {{ not $isManaged }}}
+            - {name: {{ if $isManaged }}own-tls{{ else }}tls{{ end }}, mountPath: /etc/colo/tls, readOnly: {{ not $isManaged }}}
             {{- end }}
             {{- if $isManaged }}
             - {name: authority, mountPath: /etc/colo/authority}
@@ -252,7 +252,8 @@ spec:
           emptyDir: {}
         {{- end }}
         {{- if $isManaged }}
-        - name: tls
+        # Under the name of the Secret's volume, an apply that changes the mode could merge both types.
+        - name: own-tls
           emptyDir: {medium: Memory}
         - name: authority
           emptyDir: {medium: Memory}
