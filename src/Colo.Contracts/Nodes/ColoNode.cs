@@ -49,6 +49,9 @@ public sealed record ColoNodeStatus
     /// <summary>The chart's policy refuses the deletion of the CRDs meanwhile. It cannot read the volumes of all namespaces.</summary>
     public bool HasVolumes { get; init; }
 
+    /// <summary>Some users of the node's primaries. The chart's policy refuses <c>helm uninstall</c> while there is one.</summary>
+    public IReadOnlyList<string> InUse { get; init; } = [];
+
     public IReadOnlyList<NodePool> Pools { get; init; } = [];
 
     public IReadOnlyList<Orphan> Orphans { get; init; } = [];

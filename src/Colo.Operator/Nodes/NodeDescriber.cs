@@ -10,6 +10,9 @@ internal sealed class NodeDescriber(ClusterWatch cluster, CopyLists lists, Orpha
     /// <summary>A smaller change of the free space is not worth a write.</summary>
     private const double MinChangeRatio = 0.01;
 
+    /// <summary>Enough for a message. A complete list would change with each pod.</summary>
+    private const int MaxUsers = 5;
+
     /// <summary>Polling the planner's inventory would fill its cache, and a reconcile could then miss a new cordon.</summary>
     private readonly NodeInventory inventory = new(cluster, time);
 
@@ -35,6 +38,7 @@ internal sealed class NodeDescriber(ClusterWatch cluster, CopyLists lists, Orpha
             Removed = RemovedNodes.IsUnregistered(cluster, node),
             Finalizer = VolumeFinalizers.OfNode(node),
             HasVolumes = HasVolumes(node),
+            InUse = UsersOn(node),
             Pools = list.Copies is { } copies && agent.Status is { } report
                 ? [.. report.Pools.Select(pool => Describe(pool, facts, copies, before))]
                 : before.Pools,
@@ -48,6 +52,25 @@ internal sealed class NodeDescriber(ClusterWatch cluster, CopyLists lists, Orpha
         string finalizer = VolumeFinalizers.OfNode(node);
         return cluster.Volumes.Any(volume => volume.Metadata.Finalizers?.Contains(finalizer) == true);
     }
+
+    public string[] UsersOn(string node)
+    {
+        AgentNode agent = cluster.Agents.Describe(node);
+        HashSet<string> connected = [.. agent.Volumes.Where(copy => agent.Answers && copy.GuestConnections > 0).Select(copy => copy.Uid)];
+        return
+        [
+            .. cluster.Volumes
+                .Where(volume => volume.Value.Status is { } status && status.CurrentPrimary == node
+                    && (status.Consumers is { Count: > 0 } || connected.Contains(volume.Value.DataUid)))
+                .Select(volume => Printable.Of(UserOf(volume.Value), VolumeStatus.MaxTextLength))
+                .Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal).Take(MaxUsers),
+        ];
+    }
+
+    private static string UserOf(ReplicatedVolume volume) =>
+        volume.Metadata.Labels?.GetValueOrDefault(VmVolumes.VmLabel) is { } vm ? $"the VM {volume.Metadata.Namespace}/{vm}"
+        : volume.Metadata.Annotations?.GetValueOrDefault(DriverMarks.ClaimAnnotation) is { } claim ? $"the pods of the claim {claim}"
+        : $"the guest of the volume {volume.Metadata.Namespace}/{volume.Metadata.Name}";
 
     private static NodePool Describe(PoolStatus pool, NodeFacts? facts, IReadOnlyList<PoolCopy> copies, ColoNodeStatus before)
     {

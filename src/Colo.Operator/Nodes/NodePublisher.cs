@@ -76,7 +76,9 @@ internal sealed class NodePublisher(
         return ReconcileResult.Done;
     }
 
-    /// <summary>The CRDs are protected from the first volume on, and can be deleted right after the last.</summary>
+    /// <summary>
+    /// The CRDs are protected from the first volume on, and can be deleted right after the last. So is the release, with a node's pods.
+    /// </summary>
     private async Task FollowVolumesAsync(WorkQueue queue, CancellationToken token)
     {
         cluster.VolumeChanged += OnVolume;
@@ -100,6 +102,13 @@ internal sealed class NodePublisher(
                 {
                     queue.Add(node.Key);
                 }
+            }
+
+            if (change.New?.Value.Status is { } status && status.Consumers?.Count != change.Old?.Value.Status?.Consumers?.Count
+                && published.Get(new(options.Namespace, status.CurrentPrimary)) is { } primary
+                && (primary.Value.Status.InUse.Count == 0) != (describer.UsersOn(primary.Key.Name).Length == 0))
+            {
+                queue.Add(primary.Key);
             }
         }
     }

@@ -28,6 +28,24 @@ public sealed class VolumeUseTests(KubeApiServerFixture kube, KeptCluster kept) 
         await NodesSayAsync("false false");
     }
 
+    [Fact]
+    public async Task The_nodes_name_a_guest_until_it_disconnects()
+    {
+        await ProtectedVolumeAsync();
+        await using (GuestWriter guest = StartGuest())
+        {
+            await guest.WaitForWritesAsync(1);
+            await UsersAreAsync($"the guest of the volume {Cluster.Namespace}/{VolumeName}");
+        }
+
+        await UsersAreAsync("");
+    }
+
+    private Task UsersAreAsync(string expected) => Eventually.TrueAsync(
+        async () => (await Cluster.Admin.OutputAsync(
+            "get", "colonodes", "-n", Cluster.Namespace, "-o", "jsonpath={.items[*].status.inUse[*]}")).Trim() == expected,
+        $"inUse of the nodes is '{expected}'");
+
     private Task NodesSayAsync(string expected) => Eventually.TrueAsync(
         async () => (await Cluster.Admin.OutputAsync(
             "get", "colonodes", "-n", Cluster.Namespace, "-o", "jsonpath={.items[*].status.hasVolumes}")).Trim() == expected,

@@ -80,6 +80,13 @@ public sealed class RestoreTests(KubeCluster cluster) : Scenario(cluster)
         (Claim claim, string volume) = await StoppedClaimAsync();
         await SaveValuesAsync();
 
+        await HasItsFileAsync(claim);
+        await Poll.UntilAsync("a node names the claim", async () => await UsersAsync() is "" ? "no user" : null);
+        (await Should.ThrowAsync<InvalidOperationException>(() => Uninstall.RunAsync("Remove the software and keep the data")))
+            .Message.ShouldContain($"the pods of the claim default/{claim.Name}");
+        await claim.ScaleAsync(0);
+        await Poll.UntilAsync("no volume is in use", async () => await UsersAsync() is { Length: > 0 } users ? users : null);
+
         await Uninstall.RunAsync("Remove the software and keep the data");
         await IsRefusedAsync($"namespace/{ClusterSettings.Namespace}");
         await InstallAsync();
@@ -98,6 +105,9 @@ public sealed class RestoreTests(KubeCluster cluster) : Scenario(cluster)
 
     private static async Task SaveValuesAsync() =>
         await File.WriteAllTextAsync(Values, await KubeCluster.RunAsync("helm", "get", "values", ClusterSettings.Release, "-o", "yaml"));
+
+    private static async Task<string> UsersAsync() =>
+        (await KubeCluster.RunAsync("kubectl", "get", "colonodes", "-o", "jsonpath={.items[*].status.inUse[*]}")).Trim();
 
     private async Task InstallAsync()
     {

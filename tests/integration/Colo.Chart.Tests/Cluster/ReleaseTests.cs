@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using Colo.Chart.Tests.Render;
 using Colo.Testing;
 using Colo.Testing.Local;
@@ -28,14 +29,31 @@ public sealed class ReleaseTests
         (await cluster.InstallAsync("upgrade", "--reset-values")).Error.ShouldContain("default/precious may need the group 107");
         (await cluster.InstallAsync("upgrade", "--set", "agent.guestSocket.group=0")).EnsureSuccess();
 
+        await UseAsync(cluster, "the VM shop/erp");
+        (await cluster.HelmAsync("uninstall", "colo-operator")).Error.ShouldContain("First stop the VM shop/erp,");
+        (await cluster.Admin.OutputAsync("get", "daemonsets", "-n", ColoChart.Namespace, "-o", "name")).ShouldContain("agent");
+        (await cluster.InstallAsync("upgrade", "--reuse-values")).EnsureSuccess();
+
+        await UseAsync(cluster, user: "");
         (await cluster.HelmAsync("uninstall", "colo-operator")).EnsureSuccess();
+        (await cluster.Admin.OutputAsync("get", "configmaps", "-n", ColoChart.Namespace, "-o", "name")).ShouldNotContain("uninstall");
         (await cluster.Admin.OutputAsync("get", "replicatedvolumes", "-n", "default", "-o", "name")).Trim()
             .ShouldBe("replicatedvolume.colo.dev/precious");
         (await cluster.Admin.OutputAsync("get", "clusterroles,clusterrolebindings", "-o", "name")).ShouldNotContain("colo-operator");
 
         // The CRD that is left does not hinder a new release.
         (await cluster.InstallAsync("install")).EnsureSuccess();
+
+        await UseAsync(cluster, "the VM shop/erp");
+        (await cluster.HelmAsync("uninstall", "colo-operator", "--no-hooks")).EnsureSuccess();
+        (await cluster.Admin.OutputAsync("get", "daemonsets,secrets", "-n", ColoChart.Namespace, "-o", "name"))
+            .Split('\n').ShouldNotContain(name => name.StartsWith("daemonset", StringComparison.Ordinal)
+                || name.StartsWith("secret/sh.helm", StringComparison.Ordinal));
     }
+
+    [Fact]
+    public async Task Rendered_manifests_contain_no_hook() =>
+        (await ColoChart.TryTemplateAsync(ColoChart.Newest)).EnsureSuccess().ShouldNotContain("helm.sh/hook");
 
     [Fact, Trait("Run", "rare")]
     public async Task An_upgrade_that_forgets_vm_enabled_is_refused_while_a_VM_exists()
@@ -69,5 +87,23 @@ public sealed class ReleaseTests
         notes.ShouldContain("WARNING: agent.guestTcp is enabled");
         notes.ShouldContain("WARNING: admissionPolicy.enabled is false");
         notes.ShouldContain("with one replica of the operator");
+    }
+
+    /// <summary>Reports as the operator does, and waits until the policy has seen that.</summary>
+    private static async Task UseAsync(InstalledChart cluster, string user)
+    {
+        await cluster.Admin.ApplyAsync(
+            $$"""
+            apiVersion: colo.dev/v1alpha1
+            kind: ColoNode
+            metadata: {name: a, namespace: {{ColoChart.Namespace}}}
+            status: {inUse: [{{user}}]}
+            """);
+        const string Probe = """{"metadata": {"name": "probe", "labels": {"name": "colo-operator", "status": "uninstalling"}}}""";
+        await Eventually.TrueAsync(
+            async () => (await cluster.Server.SendAsync(
+                HttpMethod.Post, $"/api/v1/namespaces/{ColoChart.Namespace}/configmaps?dryRun=All", JsonNode.Parse(Probe)))
+                .IsSuccess == (user.Length == 0),
+            "the policy follows the ColoNode");
     }
 }
