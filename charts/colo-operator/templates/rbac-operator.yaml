@@ -41,6 +41,12 @@ rules:
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list, watch]
+  {{- if and (include "colo-operator.guardsDrains" .) (not .Values.csi.enabled) }}
+  # The operator ends colo.dev/allow-drain. The admission policy limits this right, which the driver's role grants too.
+  - apiGroups: [""]
+    resources: [nodes/status]
+    verbs: [patch]
+  {{- end }}
   # Agents fill no volume from the address of a Service.
   - apiGroups: [""]
     resources: [services]

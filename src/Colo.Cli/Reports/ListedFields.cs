@@ -10,7 +10,7 @@ internal static class ListedFields
         access address addresses adoptedUid backup backupTarget bridge bufferedBytes bytesRemaining checkpointInterval checksum className
         completedAt consistency creationTime cron currentPrimary currentSecondary deleteOrphans device differentBytes done duration ended
         error estimatedFinish failure fallback fault finalizer firmware format freeze generationID group hangTimeout heartbeatTimeout id
-        incomplete interface interval lastCompleted lastPause lastScheduleTime lastSeen lastSuccessTime lastTime leader limit mac
+        inUse incomplete interface interval lastCompleted lastPause lastScheduleTime lastSeen lastSuccessTime lastTime leader limit mac
         machineType maxSize medium misdatedUntil mode model nbd networkAttachmentDefinition nextScheduleTime nextSecondary node nodes
         observedPrimaryNode onFull outcome pause policy pool primaryNode pvc quiesce ranges recordContent recordId recoveryPoint reference
         remaining replaceAfter request requestedAt revert role secondaryNode secondaryState secondaryUri selector serviceType shutdownTime
@@ -37,10 +37,10 @@ internal static class ListedFields
     private static readonly HashSet<string> Annotations =
     [
         .. Words("""
-            access-modes agent-instance agent-stopping agent-storage allow-drain before-revert bound-through check-backup checkpoint claim
-            consistency data-uid failover filesystem given-name group-ids grpc-address keep-backup mac-seed ran-before-revert
-            replaced-keeper replication-address replication-network restoring resync revert revert-plan reverting-to snapshot-id
-            storage-class switchover trust unconfirmed-volumes verify version vm-disk vm-request vmi volume-mode
+            access-modes agent-instance agent-stopping agent-storage allow-drain allow-drain-until before-revert bound-through
+            check-backup checkpoint claim consistency data-uid failover filesystem given-name group-ids grpc-address keep-backup mac-seed
+            ran-before-revert replaced-keeper replication-address replication-network restoring resync revert revert-plan reverting-to
+            snapshot-id storage-class switchover trust unconfirmed-volumes verify version vm-disk vm-request vmi volume-mode
             """).Select(name => "colo.dev/" + name),
         .. Words("""
             csi.volume.kubernetes.io/nodeid deployment.kubernetes.io/revision meta.helm.sh/release-name meta.helm.sh/release-namespace

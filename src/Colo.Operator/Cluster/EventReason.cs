@@ -182,6 +182,7 @@ public static class EventReason
 
     /// <summary>
     /// Warning on a Node and its drain guard. The guard is not in place, so a drain would not wait for the node's volumes.
+    /// Or the operator cannot annotate the Node, so <c>colo.dev/allow-drain</c> cannot begin or end.
     /// </summary>
     public const string DrainGuardFailed = "DrainGuardFailed";
 

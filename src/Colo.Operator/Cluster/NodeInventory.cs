@@ -13,7 +13,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
     /// </summary>
     public const string ExcludedLabel = "colo.dev/excluded";
 
-    /// <summary>Annotation on a Node. Set it to <c>true</c> to let a drain end although volumes or VMs still need the node.</summary>
+    /// <summary>Annotation on a Node. Set it to <c>true</c> to let one drain end although volumes or VMs still need the node.</summary>
     public const string AllowDrainAnnotation = "colo.dev/allow-drain";
 
     private static readonly TimeSpan Freshness = TimeSpan.FromSeconds(1);

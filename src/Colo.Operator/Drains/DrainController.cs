@@ -10,10 +10,11 @@ namespace Colo.Operator.Drains;
 
 /// <summary>Creates and removes the guards that <see cref="DrainPlanner"/> wants. The volumes' own planner moves the copies.</summary>
 internal sealed partial class DrainController(
-    ClusterWatch cluster, SnapshotWatch snapshots, DrainGuards guards, OperatorPods operatorPods, EventRecorder events,
-    OperatorOptions options, TimeProvider time, ILogger<DrainController> log, VmWatch? vms = null) : IControllerSource, IReconciler
+    ClusterWatch cluster, SnapshotWatch snapshots, DrainGuards guards, DrainConsent consent, OperatorPods operatorPods,
+    EventRecorder events, OperatorOptions options, TimeProvider time, ILogger<DrainController> log, VmWatch? vms = null)
+    : IControllerSource, IReconciler
 {
-    /// <summary>A pass makes no API call unless a guard must change, or the last one is gone in a drain.</summary>
+    /// <summary>A pass makes no API call unless a guard or a consent must change, or the last guard is gone in a drain.</summary>
     private static readonly TimeSpan PassInterval = TimeSpan.FromMilliseconds(500);
 
     private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(5);
@@ -53,6 +54,16 @@ internal sealed partial class DrainController(
             }
         }
 
+        foreach (Resource<V1Node> node in cluster.Nodes)
+        {
+            if (await failures.TryAsync(() => consent.UpdateAsync(node, token)) is { } failure)
+            {
+                Warn(
+                    node.Key.Name, EventReason.DrainGuardFailed,
+                    $"{NodeInventory.AllowDrainAnnotation} cannot begin or end, because the Node cannot be annotated: {Cause.Of(failure)}");
+            }
+        }
+
         ReportWaits(plans);
         failures.ThrowIfAny();
         string[] draining = [.. nodes.Values.Where(node => node.IsDraining).Select(node => node.Name)];
@@ -80,7 +91,7 @@ internal sealed partial class DrainController(
                 Snapshots = [.. held[node.Key.Name]],
                 IsDraining = node.Value.IsDraining(),
                 IsExcluded = cluster.IsExcluded(node.Value),
-                IsDrainAllowed = node.Value.GetAnnotation(NodeInventory.AllowDrainAnnotation) == "true",
+                IsDrainAllowed = DrainConsent.Holds(node.Value),
                 IsReady = node.Value.Status?.Conditions?.Any(c => c is { Type: "Ready", Status: "True" }) == true,
                 AgentAnswers = cluster.Agents.Describe(node.Key.Name).Answers,
                 IsGuarded = guards.Protects(node.Key.Name),

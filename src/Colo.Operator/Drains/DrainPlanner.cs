@@ -15,7 +15,7 @@ internal sealed record DrainNode(string Name, IReadOnlyList<ReplicatedVolume> Vo
 
     public bool IsDraining { get; init; }
 
-    /// <summary>The Node has <see cref="NodeInventory.AllowDrainAnnotation"/>.</summary>
+    /// <summary>See <see cref="DrainConsent"/>.</summary>
     public bool IsDrainAllowed { get; init; }
 
     public bool IsExcluded { get; init; }

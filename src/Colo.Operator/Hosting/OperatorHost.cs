@@ -171,6 +171,7 @@ public static class OperatorHost
         if (options.DrainGuard.Length > 0)
         {
             services.AddSingleton<DrainGuards>();
+            services.AddSingleton<DrainConsent>();
             services.AddSingleton<OperatorPods>();
             services.AddSingleton<IControllerSource, DrainController>();
         }

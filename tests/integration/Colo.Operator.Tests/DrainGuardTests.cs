@@ -66,6 +66,45 @@ public sealed class DrainGuardTests(KubeApiServerFixture kube) : ClusterTest(kub
         (await IsDeletedAsync("foreign")).ShouldBeFalse();
     }
 
+    [Fact]
+    public async Task The_consent_to_a_drain_ends_with_that_drain_or_with_its_time()
+    {
+        const string Allow = """{"metadata": {"annotations": {"colo.dev/allow-drain": "true"}}}""";
+        const string Cordon = """{"spec": {"unschedulable": true}}""";
+        string guard = $"--drain-guard={Cluster.Namespace}-colo-operator-drain-guard";
+        await Cluster.InstallAsync(["drain-guard.yaml"]);
+        await HostNodesAsync("a");
+        await using (await HostOperatorAsync(guard))
+        {
+            await Cluster.CreateVolumeAsync("v", "size: 16Mi, replicas: 1");
+            await StartGuardAsync("a");
+            await PatchNodeAsync("a", Allow);
+            await Eventually.TrueAsync(async () => await ConsentAsync() is ["true", not null], "the consent waits for its drain");
+            await PatchNodeAsync("a", Cordon);
+            await GuardIsGoneAsync("a");
+        }
+
+        // After the shutdown of a cluster, the operator starts only when a node is schedulable.
+        await PatchNodeAsync("a", """{"spec": {"unschedulable": null}}""");
+        await HostOperatorAsync(guard);
+        await Eventually.TrueAsync(async () => await ConsentAsync() is [null, null], "the consent has ended");
+        await StartGuardAsync("a");
+
+        await PatchNodeAsync(
+            "a",
+            """{"metadata": {"annotations": {"colo.dev/allow-drain": "true", "colo.dev/allow-drain-until": "2020-01-01T00:00:00Z"}}}""");
+        await PatchNodeAsync("a", Cordon);
+        await Cluster.EventAsync($"colo-drain-guard-{Cluster.Node("a")}", "DrainWaits");
+        (await ConsentAsync()).ShouldBe([null, null]);
+    }
+
+    private async Task<string?[]> ConsentAsync()
+    {
+        JsonNode? all =
+            (await Cluster.Server.SendAsync(HttpMethod.Get, $"/api/v1/nodes/{Cluster.Node("a")}")).Body["metadata"]!["annotations"];
+        return [(string?)all?["colo.dev/allow-drain"], (string?)all?["colo.dev/allow-drain-until"]];
+    }
+
     private Task CreateOperatorPodAsync(string name, string release, string node) => Cluster.CreateAsync(
         $"/api/v1/namespaces/{Cluster.Namespace}/pods",
         $$"""

@@ -37,6 +37,8 @@ public sealed class DriverLabelTests(StorageCluster cluster)
     [InlineData("""{"metadata": {"labels": {"new": "a"}}}""")]
     [InlineData("""{"metadata": {"labels": {"csi.colo.dev/node": "other"}}}""")]
     [InlineData("""{"metadata": {"annotations": {"new": "a"}}}""")]
+    [InlineData("""{"metadata": {"annotations": {"colo.dev/allow-drain": "true"}}}""")]
+    [InlineData("""{"metadata": {"annotations": {"csi.volume.kubernetes.io/nodeid": null}}}""")]
     [InlineData("""{"status": {"capacity": {"cpu": "1"}}}""")]
     public async Task The_operators_token_changes_nothing_else_in_a_node(string patch)
     {
