@@ -178,6 +178,11 @@ internal static class UpCommand
             throw new CommandException(ExitCode.Usage, "nothing is set up here yet: give a manifest with -f volume.yaml");
         }
 
+        if (known is null && NetworkFileSystem.RefusalOf(layout.Root) is { } untrusted)
+        {
+            throw new CommandException(ExitCode.Usage, untrusted);
+        }
+
         HashSet<int> taken = [];
         IReadOnlyList<LocalAgent> agents = known?.Agents ?? [.. LocalState.NodeNames.Select(n => new LocalAgent(n, FreePort.Find(taken)))];
         List<LocalVolume> volumes = [.. known?.Volumes ?? []];

@@ -196,6 +196,13 @@ public sealed class FaultyDisk : IAsyncDisposable
         faults.GoOn();
     }
 
+    /// <summary>Mounts the same files under another name of the file system, such as fuse.sshfs.</summary>
+    public async Task RemountAsync(string run, string type)
+    {
+        await mount!.DisposeAsync();
+        mount = FuseMount.Create(run, Directory, Below, faults, cachesWrites: false, type);
+    }
+
     public async ValueTask DisposeAsync()
     {
         Heal();

@@ -31,7 +31,8 @@ internal sealed class FuseMount : IAsyncDisposable
     /// <summary>Null while the mount is served.</summary>
     public string? Crash => serving.IsCompleted && !ending ? $"{directory} is not served any more: {serving.Exception}" : null;
 
-    public static FuseMount Create(string source, string directory, string below, DiskFaults faults, bool cachesWrites)
+    public static FuseMount Create(
+        string source, string directory, string below, DiskFaults faults, bool cachesWrites, string type = FileSystemType)
     {
         int channel = Posix.Open("/dev/fuse", Posix.O_RDWR);
         if (channel < 0)
@@ -42,7 +43,7 @@ internal sealed class FuseMount : IAsyncDisposable
         PassThrough files = new(below, faults, cachesWrites);
         string data = string.Create(
             CultureInfo.InvariantCulture, $"fd={channel},rootmode=40755,user_id=0,group_id=0,allow_other,default_permissions");
-        int status = Posix.Mount(source, directory, FileSystemType, data);
+        int status = Posix.Mount(source, directory, type, data);
         if (status < 0)
         {
             files.Dispose();
