@@ -55,6 +55,7 @@ internal sealed record Diagnosis(string? Namespace, CheckResult Result, IReadOnl
             .. OnNodes(AgentChecks.KubeletDirectory, node => node.OfAgent(AgentChecks.KubeletDirectory)),
             .. OnNodes(AgentChecks.KubeletDirectory, node => node.Registration()),
             .. Run("schedules", () => ScheduleCheck.Of(installation)),
+            .. Run("backups", () => BackupsCheck.Of(installation)),
         ];
 
         IEnumerable<Finding> OnNodes(string name, Func<NodeChecks, IEnumerable<Finding>> check) => Run(name, () => installation

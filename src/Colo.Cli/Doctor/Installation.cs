@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Colo.Cli.Cluster;
 using Colo.Cli.Nodes;
+using Colo.Cli.Snapshots;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using k8s.Models;
@@ -54,6 +55,8 @@ internal sealed class Installation
 
     public required Reading<SnapshotSchedule[]> Schedules { get; init; }
 
+    public required Reading<ReplicatedVolumeSnapshot[]> Snapshots { get; init; }
+
     public bool IsAbsent => Deployments.OrNull?.Any(d => d.Is(Workloads.Operator)) == false
         && DaemonSets.OrNull?.Any(d => d.Is(Workloads.Agent)) == false;
 
@@ -104,6 +107,7 @@ internal sealed class Installation
             CsiNodes = await All<V1CSINode>(new(Storage, "v1", "csinodes"), new()),
             Classes = await All<V1StorageClass>(new(Storage, "v1", "storageclasses"), new()),
             Schedules = await All(ScheduleCheck.Type, new()),
+            Snapshots = await All(SnapshotClient.Type, new()),
         };
 
         string Space() => space ?? throw new NotCheckedException("The operator's namespace is unknown.", "Name it with -n.");

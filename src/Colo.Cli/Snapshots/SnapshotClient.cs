@@ -22,7 +22,7 @@ internal sealed class SnapshotClient(ClusterConnection cluster)
 
     public ClusterConnection Cluster => cluster;
 
-    private static ResourceType<ReplicatedVolumeSnapshot> Type =>
+    internal static ResourceType<ReplicatedVolumeSnapshot> Type =>
         new(ReplicatedVolume.Group, ReplicatedVolume.Version, ReplicatedVolumeSnapshot.Plural, VolumeDocument.JsonOptions);
 
     public static string ObjectName(string name, VolumeClaim? claim) => claim is null ? name : $"{claim.Namespace}.{name}";
