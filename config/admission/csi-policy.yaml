@@ -147,16 +147,20 @@ spec:
   variables:
     - {name: before, expression: "oldObject.metadata.?labels.orValue({})"}
     - {name: after, expression: "object.metadata.?labels.orValue({})"}
+    - {name: oldNotes, expression: "oldObject.metadata.?annotations.orValue({})"}
+    - {name: notes, expression: "object.metadata.?annotations.orValue({})"}
   validations:
     - expression: >-
         variables.after.all(key, key in variables.before && variables.before[key] == variables.after[key])
         && variables.before.all(key, key in variables.after || key in ['csi.colo.dev/node', 'csi.colo.dev/driver'])
         && dyn(object).?status == dyn(oldObject).?status
-        && object.metadata.?annotations == oldObject.metadata.?annotations
+        && variables.notes.all(key, key == 'colo.dev/allow-drain-until'
+        || key in variables.oldNotes && variables.oldNotes[key] == variables.notes[key])
+        && variables.oldNotes.all(key, key in variables.notes || key in ['colo.dev/allow-drain', 'colo.dev/allow-drain-until'])
         && object.metadata.?finalizers == oldObject.metadata.?finalizers
         && dyn(object.metadata).?ownerReferences == dyn(oldObject.metadata).?ownerReferences
       reason: Forbidden
-      message: the operator may only remove the labels of the driver csi.colo.dev
+      message: the operator may only remove the labels of the driver csi.colo.dev, and end colo.dev/allow-drain
 ---
 # Without this policy, the operator's token could delete the snapshots of other drivers, or bind them to another namespace.
 apiVersion: admissionregistration.k8s.io/v1

@@ -64,7 +64,8 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list]
-  # The operator removes the driver's labels from a node that the agent has left. The admission policy allows nothing else.
+  # The operator removes the driver's labels from a node that the agent has left, and ends colo.dev/allow-drain. The admission policy
+  # allows nothing else.
   - apiGroups: [""]
     resources: [nodes/status]
     verbs: [patch]

@@ -71,6 +71,10 @@ spec:
               removed: {type: boolean, description: True if the Node was deleted.}
               finalizer: {type: string, description: The finalizer of the volumes that were given a copy on this node.}
               hasVolumes: {type: boolean, description: True if a volume has that finalizer. The cluster then refuses to delete the CRDs.}
+              inUse:
+                description: Up to five users of the volumes whose primary is on this node. `helm uninstall` is refused while there is one.
+                type: array
+                items: {type: string}
               incomplete: {type: string, description: The reason why the list of orphans may be incomplete or outdated.}
               pools:
                 description: The storage pools. Free space and room are accurate to 1 % of the size.
