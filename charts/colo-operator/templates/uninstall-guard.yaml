@@ -9,7 +9,7 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  {{- include "colo-operator.metadata" (list . "uninstall-guard") | fromYaml | merge (dict "labels" $labels "annotations" $hook) | toYaml | nindent 2 }}
+  {{- include "colo-operator.metadata" (list . "uninstall-guard") | fromYaml | merge (dict "labels" (deepCopy $labels) "annotations" $hook) | toYaml | nindent 2 }}
 ---
 # Before the hook, Helm gives the same labels to its own record of the release. It would never upgrade a release in that state.
 # So the policy refuses that write too, which Helm only logs.
