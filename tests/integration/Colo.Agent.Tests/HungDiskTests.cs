@@ -241,7 +241,7 @@ public class HungDiskTests
         await pair.B.StartAsync();
 
         VolumeStatus status = await pair.B.StatusAsync(uid);
-        (status.State, status.Pool).ShouldBe((ReplicaState.Prepared, "renamed"));
+        (status.State, status.Pool).ShouldBe((ReplicaState.Running, "renamed"));
         await pair.B.Client.PrepareAsync(Request(uid, 1, Role.Secondary));
     }
 

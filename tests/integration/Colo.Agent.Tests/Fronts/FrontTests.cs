@@ -239,9 +239,12 @@ public sealed class FrontTests(FrontNodes nodes) : IClassFixture<FrontNodes>
             .Message.ShouldContain("in use as a block device on x");
 
         nodes.Change(uid, r => r with { Consumers = [] });
-        await using NbdClientDevice guest = await NbdClient.ConnectAsync(nodes.A.GuestUri(uid));
+
+        // This process is the guest that was cut off, and the pod has changed its disk. Only another process is a new guest.
+        await using NbdClientDevice former = await NbdClient.ConnectAsync(nodes.A.GuestUri(uid));
         (await front.FillAsync(0xbb)).ShouldBe(BlockStatus.IoError);
-        await guest.ShouldHoldAsync(0xaa);
+        (await former.FillAsync(0xcc)).ShouldBe(BlockStatus.IoError);
+        await Guest.ExpectAsync(nodes.A.GuestUri(uid), 0xaa, "0", "4k");
     }
 
     [Fact]
