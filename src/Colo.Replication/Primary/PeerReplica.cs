@@ -37,6 +37,7 @@ internal sealed class PeerReplica(
         decision.Plan == AttachPlan.Move || (lineage is null && decision.Mode == AttachMode.Full) ? WholeDisk(lengthBytes) : null;
 
     private long awaitedSince = NotAwaited;
+    private long changes;
 
     public IReplicationLink Link { get; } = link;
 
@@ -53,6 +54,16 @@ internal sealed class PeerReplica(
     public PendingCalls Calls { get; } = new(time);
 
     public TimeSpan UnansweredFor => Calls.Oldest() is { } sent ? time.GetElapsedTime(sent) : TimeSpan.Zero;
+
+    /// <summary>The guest's changes that were queued on its link. A checkpoint that is sent afterwards contains them.</summary>
+    public long Changes => Volatile.Read(ref changes);
+
+    /// <summary>The <see cref="Changes"/> that its last checkpoint contains. Negative before the first one of this link.</summary>
+    public long CheckpointedChanges { get; set; } = -1;
+
+    public bool IsAtCheckpoint => CheckpointedChanges == Changes;
+
+    public void CountChange() => Interlocked.Increment(ref changes);
 
     /// <summary>Null if it was equal at the attach.</summary>
     public Resync? Resync { get; set; }

@@ -82,6 +82,7 @@ public sealed partial class PrimaryReplica
     private async Task<CheckpointReport> CloseEpochAsync(PeerReplica with, CancellationToken token)
     {
         long begun = time.GetTimestamp();
+        long changes = with.Changes;
         LatchedError? before = errors.First;
         TimeSpan pause = TimeSpan.Zero;
         BlockStatus status;
@@ -112,6 +113,7 @@ public sealed partial class PrimaryReplica
 
         CheckpointReport report = new(Epoch, pause, time.GetElapsedTime(begun), time.GetUtcNow());
         Epoch++;
+        with.CheckpointedChanges = changes;
         LastCheckpoint = report;
         errors.ClearIf(before);
         observer.Checkpointed(report);

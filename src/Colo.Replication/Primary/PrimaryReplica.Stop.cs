@@ -9,12 +9,26 @@ public sealed partial class PrimaryReplica
     /// <summary>The other copy was stopped in order, and stays InSync because no request has come since. The next one is served.</summary>
     public bool DefersStale => isDeferring && serve.State == ServeState.Suspended && !serve.Demanded.IsCompleted;
 
+    /// <summary>A guest or consumer is connected. It must not depend on the arbiter later, which may stop with the other node.</summary>
+    public Func<bool> IsInUse { get; set; } = () => false;
+
+    /// <summary>An automatic failover returns to the last checkpoint.</summary>
+    public bool RecoversCheckpoint { get; set; }
+
     private bool MayDeferStale => IsRecordedInSync && !IsDiskBehind && !Losses.Condition.MayBeIncomplete;
 
     /// <summary>The link has ended, and one of its two agents is stopping. The end of a move needs the record to change at once.</summary>
     private bool IsOrderlyLoss(PeerReplica? secondary) =>
         secondary is { IsReadable: true, Link: var link } && (link.HasPeerStopped || (IsHandingOver && link.Lost.IsCompleted))
-        && peers.Next is null && MayDeferStale;
+        && peers.Next is null && MayDeferStale && (!RecoversCheckpoint || secondary.IsAtCheckpoint);
+
+    private void NoteUse()
+    {
+        if (!options.IsOnOneMachine)
+        {
+            serve.Demand();
+        }
+    }
 
     /// <summary>
     /// Waits until something needs this primary to serve alone. It acknowledges and reads nothing meanwhile, so the wait is as safe as a
@@ -27,6 +41,11 @@ public sealed partial class PrimaryReplica
         await Losses.FlushAsync();
         while (!serve.IsOver && MayDeferStale && !serve.Demanded.IsCompleted && !shutdownBegun.Task.IsCompleted)
         {
+            if (IsInUse())
+            {
+                NoteUse();
+            }
+
             Task due = Task.Delay(ReplicatingPollInterval, time, tasks.Closing);
             if (await Task.WhenAny(due, serve.Demanded, shutdownBegun.Task) == due)
             {

@@ -188,7 +188,11 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     }
 
     /// <summary>Opens the disk for one guest connection. The I/O methods below use the replica's own connection.</summary>
-    public IClientDevice OpenClient() => new GuestConnection(this, serve);
+    public IClientDevice OpenClient()
+    {
+        NoteUse();
+        return new GuestConnection(this, serve);
+    }
 
     public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
         ReadAsync(defaultConnection, offsetBytes, destination);

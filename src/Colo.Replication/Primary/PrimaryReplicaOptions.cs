@@ -51,6 +51,9 @@ public sealed record PrimaryReplicaOptions
     /// <summary>The former primary was stopped in order. Instead of recording Stale at once, this one waits for a request.</summary>
     public bool DefersStale { get; init; }
 
+    /// <summary>The arbiter cannot stop with the other node. So an idle guest does not end a deferral of Stale.</summary>
+    public bool IsOnOneMachine { get; init; }
+
     /// <summary>The first pause between attempts to reach the arbiter. It doubles up to <see cref="ArbiterRetryLast"/>.</summary>
     public TimeSpan ArbiterRetryFirst { get; init; } = TimeSpan.FromMilliseconds(100);
 

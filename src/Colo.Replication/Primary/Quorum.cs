@@ -117,6 +117,11 @@ internal sealed class Quorum(IBlockDevice local, PeerList peers, IQuorumOwner ow
             : secondary is null || Owner.IsQuick(request) ? LocalStart.AfterForward
             : LocalStart.AfterIntent;
         request.Forward(secondary?.Link, start);
+        if (request.Kind != RequestKind.Flush)
+        {
+            secondary?.CountChange();
+        }
+
         if (children is [_, var next])
         {
             _ = request.ForwardToNextAsync(next);

@@ -36,6 +36,15 @@ public sealed record ReplicaSpec(
         Resync = new() { MaxBytesPerSecond = ResyncBytesPerSecond },
     };
 
+    /// <summary>
+    /// An automatic failover returns to the last checkpoint. After a promotion, <see cref="RecoveryPoint"/> is that of the call, so the
+    /// settings come first.
+    /// </summary>
+    [JsonIgnore]
+    public bool RecoversCheckpoint => ReceivedSettings is { Mode: { } mode } settings
+        ? mode != VolumeMode.HighAvailability || settings.Failover.RecoveryPoint == RecoveryPoint.LastCheckpoint
+        : RecoveryPoint == RecoveryPoint.LastCheckpoint;
+
     /// <summary>The settings for the next buffer. <see cref="Buffer"/> describes the one in use.</summary>
     [JsonIgnore]
     public ReplicaBuffer WantedBuffer => new(Settings.Buffer.Medium, Settings.Buffer.SizeLimit.Bytes, Settings.Buffer.OnFull);

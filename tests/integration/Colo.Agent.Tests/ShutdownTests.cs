@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Colo.Nbd.Client;
 using Colo.Testing;
 using static Colo.Agent.Tests.AgentPair;
 
@@ -66,6 +67,7 @@ public class ShutdownTests
         await using AgentPair pair = await HostAsync();
         string uid = await pair.CreateAsync("v");
         await Guest.WriteAsync(pair.A.GuestUri(uid), Latest, "0", "64k");
+        await using NbdClientDevice idle = await NbdClient.ConnectAsync(pair.A.GuestUri(uid));
 
         Task secondary = pair.B.TerminateAsync();
         await (atOnce ? Task.CompletedTask : UntilDeferredAsync(pair, uid));
@@ -75,6 +77,21 @@ public class ShutdownTests
         await pair.B.StartAsync();
         await pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, pair.RecordTakeover(uid)), Failover = true });
         await Guest.ExpectAsync(pair.B.GuestUri(uid), Latest, "0", "64k");
+    }
+
+    [Theory]
+    [InlineData(false, SecondaryState.Stale)]
+    [InlineData(true, SecondaryState.InSync)]
+    public async Task A_secondary_whose_checkpoint_lacks_a_write_is_stale_if_it_stops_first(bool atOnce, SecondaryState expected)
+    {
+        await using AgentPair pair = await HostAsync();
+        string uid = await pair.CreateAsync("v", RecoveryPoint.LastCheckpoint);
+        await pair.A.Client.CheckpointAsync(new CheckpointRequest { Volume = Ref(uid, 1) });
+        await Guest.WriteAsync(pair.A.GuestUri(uid), Latest, "0", "64k");
+
+        await Task.WhenAll(pair.B.TerminateAsync(), atOnce ? pair.A.TerminateAsync() : Task.CompletedTask);
+
+        await Eventually.TrueAsync(() => pair.Record(uid).SecondaryState == expected, $"the record says {expected}");
     }
 
     [Theory]

@@ -95,6 +95,7 @@ public sealed partial class PrimaryRole
                 TakeoverTimeout = limits.TakeoverTimeout,
                 WaitForSecondary = start.WaitForSecondary,
                 DefersStale = start.DefersStale,
+                IsOnOneMachine = !spec.ArbiterKubernetes,
                 AcceptsOlderCopy = record => metadata.Current.IsAcceptedFor(record),
                 Disk = storage.File,
                 HasUnreportedLoss = metadata.Current.HasUnreportedLoss,
@@ -130,6 +131,7 @@ public sealed partial class PrimaryRole
             });
             PrimaryRole role = new(environment, metadata, observer, replica, guest, storage, files, start.MayHaveInFlight);
             role.Apply(spec);
+            replica.IsInUse = () => guest.Connections > 0;
             storage.Tasks?.OnCrash(() => replica.Tasks.Stop(storage.Tasks.Crash!));
             role.watching = Task.WhenAll(replica.Tasks.ReportBugAsync(role.ReattachAsync()), role.WatchForEndAsync(ended));
             return role;
@@ -216,6 +218,7 @@ public sealed partial class PrimaryRole
     public void Apply(ReplicaSpec spec)
     {
         (replica.ResyncSettings, replica.WantsSingleCopy) = (spec.Settings.Resync, spec.Settings.Replicas == 1);
+        replica.RecoversCheckpoint = spec.RecoversCheckpoint;
         link.LimitSilence(spec.FastTimeout);
     }
 

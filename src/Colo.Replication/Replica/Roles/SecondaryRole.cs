@@ -21,6 +21,11 @@ public sealed class SecondaryRole
     /// <summary>A primary disconnects within milliseconds of the notice, unless it is frozen or cut off.</summary>
     private static readonly TimeSpan StopNoticeTimeout = TimeSpan.FromSeconds(1);
 
+    /// <summary>An idle primary that was stopped at the same time has closed by then.</summary>
+    private static readonly TimeSpan PrimaryStopWait = TimeSpan.FromSeconds(2);
+
+    private static readonly TimeSpan PrimaryStopPoll = TimeSpan.FromMilliseconds(50);
+
     private readonly IReplicaEnvironment environment;
     private readonly ReplicaMetadata metadata;
     private readonly IReplicaFiles files;
@@ -322,8 +327,20 @@ public sealed class SecondaryRole
     }
 
     /// <summary>Notifies the primary that the agent stops, so that it need not record Stale while it is idle.</summary>
-    public Task AnnounceStopAsync() =>
-        exports is { } open ? Task.WhenAny(open.AnnounceStopAsync(), Task.Delay(StopNoticeTimeout, environment.Time)) : Task.CompletedTask;
+    public async Task AnnounceStopAsync()
+    {
+        // If this copy stops first and its checkpoint lacks a write, it becomes Stale. So a primary that stops too goes first.
+        long start = environment.Time.GetTimestamp();
+        while (metadata.Current.Spec.RecoversCheckpoint && IsConnected && environment.Time.GetElapsedTime(start) < PrimaryStopWait)
+        {
+            await Task.Delay(PrimaryStopPoll, environment.Time);
+        }
+
+        if (exports is { } open)
+        {
+            await Task.WhenAny(open.AnnounceStopAsync(), Task.Delay(StopNoticeTimeout, environment.Time));
+        }
+    }
 
     /// <summary>Waits for all running requests. Returns true if the disk was flushed.</summary>
     public async Task<bool> CloseAsync(TimeSpan drain)

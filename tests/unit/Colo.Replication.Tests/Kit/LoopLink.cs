@@ -18,6 +18,8 @@ public sealed class LoopLink(IBlockDevice target, string peerNode) : IReplicatio
 
     public Task<string> Lost => lost.Task;
 
+    public bool HasPeerStopped { get; set; }
+
     public string? CheckpointFailure => (target as ReplicationTarget)?.CheckpointFailure;
 
     public List<string> Log { get; } = [];

@@ -48,6 +48,8 @@ public sealed class Pair : IAsyncDisposable
 
     public TimeSpan PeerTimeout { get; set; } = TimeSpan.FromSeconds(10);
 
+    public bool IsOnOneMachine { get; set; }
+
     public LoopLink Link { get; private set; } = null!;
 
     /// <summary>Creates both with zeroed disks and does not start them. The primary is degraded.</summary>
@@ -88,7 +90,11 @@ public sealed class Pair : IAsyncDisposable
     }
 
     public async Task<PrimaryReplica> OpenPrimaryAsync() => await PrimaryReplica.OpenAsync(
-        new PrimaryReplicaOptions { Uid = Uid, Node = PrimaryNode, Term = One, ResyncChunkBytes = 64 << 10, PeerTimeout = PeerTimeout },
+        new PrimaryReplicaOptions
+        {
+            Uid = Uid, Node = PrimaryNode, Term = One, ResyncChunkBytes = 64 << 10, PeerTimeout = PeerTimeout,
+            IsOnOneMachine = IsOnOneMachine,
+        },
         PrimaryDisk,
         Arbiter,
         PrimaryTerms,
