@@ -24,6 +24,6 @@ public sealed record GuestNote(PrimaryCache Cache, long Term, string Endpoint)
     public string? Objection(PrimaryTerm primary, PrimaryCache next, VolumeRecord? record) =>
         record?.RollbackTerm > Term || (primary.Term == Term && primary.Node != Cache.Node)
             ? "a failover may have discarded acknowledged writes"
-        : next.Overwrites > Cache.Overwrites ? "a pod has used the volume while the guest was disconnected"
+        : next.Overwrites > Cache.Overwrites ? "a pod has used the volume, or it was reverted, while the guest was disconnected"
         : null;
 }

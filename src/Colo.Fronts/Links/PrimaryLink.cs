@@ -25,7 +25,7 @@ public sealed record PrimaryCache(string Node, string Life, string RecoveredLife
     /// <summary>Only for a guest: the ticket of its connection.</summary>
     public GuestTicket? Ticket { get; init; }
 
-    /// <summary>Only for a guest: a number that rises when a pod uses the volume. Null: unknown.</summary>
+    /// <summary>Only for a guest: a number that rises when a pod uses the volume, or it is reverted. Null: unknown.</summary>
     public long? Overwrites { get; init; }
 
     /// <summary>Only for a guest: a newer guest has replaced it, so it must not use the link.</summary>

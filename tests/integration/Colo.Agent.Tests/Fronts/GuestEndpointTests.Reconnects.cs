@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using Colo.Blocks;
+using Colo.Contracts;
 using Colo.Fronts;
 using Colo.Nbd.Client;
 using Colo.Testing;
@@ -68,6 +69,30 @@ public sealed partial class GuestEndpointTests
 
         (await RunAsync(guest, "write -P 0xaa 0 4k")).ShouldContain(WriteFailed);
         await Guest.ExpectAsync(UriOn("a", uid), 0xbb, "0", "4k");
+    }
+
+    [Theory, Trait("Run", "rare")]
+    [InlineData(1, Wrote)]
+    [InlineData(2, WriteFailed)]
+    public async Task A_QEMU_that_reconnects_to_a_reverted_volume_fails_only_after_another_revert(long lastRound, string result)
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        await RestartInRoundAsync(1);
+        await using RunningTool guest = StartQemu("a", uid);
+        (await RunAsync(guest, "write -P 0x11 0 4k")).ShouldContain(Wrote);
+
+        await RestartInRoundAsync(lastRound);
+
+        (await RunAsync(guest, "write -P 0xaa 0 4k")).ShouldContain(result);
+
+        async Task RestartInRoundAsync(long round)
+        {
+            await nodes.A.KillAsync();
+            VolumeFill revert = VolumeFill.Reverting(SnapshotIdentity.IdOf(1), round) with { State = FillState.Complete };
+            nodes.Change(uid, record => record with { Fill = revert });
+            await nodes.A.StartAsync();
+            await Guest.ExpectAsync(UriOn("a", uid), 0, "4k", "4k");
+        }
     }
 
     [Theory, Trait("Run", "rare")]
