@@ -11,7 +11,8 @@ namespace Colo.Operator.Cluster;
 /// until both its copies have confirmed the record, and the Leases of its nodes list it meanwhile.
 /// </summary>
 /// <remarks>
-/// An agent may lie. So no report of a restore brings back the doubt about a record that this process has seen confirmed.
+/// An agent may lie. So no report of a restore brings back the doubt about a record that this process has seen confirmed, unless it has
+/// also seen a newer one.
 /// </remarks>
 public sealed class RestoreDoubts(Informer<V1Lease> leases, AgentWatcher agents)
 {
@@ -31,17 +32,23 @@ public sealed class RestoreDoubts(Informer<V1Lease> leases, AgentWatcher agents)
     /// <remarks>Only a copy in sync is promoted, and only a primary ends that state. So other records need no confirmation.</remarks>
     public string[] UnconfirmedNodesOf(ReplicatedVolume volume)
     {
-        if (VolumeRecordObject.FromCache(volume.DataUid, volume.Status) is not { SecondaryState: SecondaryState.InSync } record)
+        if (VolumeRecordObject.FromCache(volume.DataUid, volume.Status) is not { } record)
         {
             return [];
         }
 
+        // A confirmation moves on to each later record, in any state. So it does not cover a return to an earlier one.
         bool wasConfirmed = confirmed.TryGetValue(record.Uid, out (long Term, long Revision) last)
             && last.Term <= record.Term && last.Revision <= record.Revision;
-        string[] nodes = wasConfirmed ? [] : [.. new[] { record.Primary, record.Secondary }.Where(node => !Confirms(node, record))];
-        if (nodes.Length == 0)
+        bool isInSync = record.SecondaryState == SecondaryState.InSync;
+        string[] nodes = isInSync ? [.. new[] { record.Primary, record.Secondary }.Where(n => !(Confirms(n, record) ?? wasConfirmed))] : [];
+        if (wasConfirmed || (isInSync && nodes.Length == 0))
         {
             confirmed[record.Uid] = (record.Term, record.Revision);
+        }
+
+        if (nodes.Length == 0)
+        {
             return [];
         }
 
@@ -54,6 +61,8 @@ public sealed class RestoreDoubts(Informer<V1Lease> leases, AgentWatcher agents)
         lease.Metadata.Annotation(Annotation) is { } listed && (listed == All || listed.Contains(record.Uid, StringComparison.Ordinal));
 
     /// <summary>It counts even if the node is silent now. A later change of the record would have reached this process.</summary>
-    private bool Confirms(string node, VolumeRecord record) =>
-        agents.LastReport(node, record.Uid) is { Term: > 0 } copy && copy.Term <= record.Term && copy.RecordRevision <= record.Revision;
+    /// <returns>Null if the node has reported no copy.</returns>
+    private bool? Confirms(string node, VolumeRecord record) => agents.LastReport(node, record.Uid) is { Term: > 0 } copy
+        ? copy.Term <= record.Term && copy.RecordRevision <= record.Revision
+        : null;
 }

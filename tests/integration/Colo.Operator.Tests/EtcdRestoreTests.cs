@@ -1,11 +1,13 @@
 using System.Globalization;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
+using Colo.Contracts;
 using Colo.Operator.Cluster;
 using Colo.Operator.Tests.Kit;
 using Colo.Testing;
 using Colo.Testing.Kube;
 using Colo.Testing.Local;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace Colo.Operator.Tests;
 
@@ -85,6 +87,36 @@ public sealed class EtcdRestoreTests(KubeApiServerFixture kube) : ClusterTest(ku
     }
 
     [Fact, Trait("Run", "rare")]
+    public async Task An_operator_that_has_run_through_the_restore_keeps_the_former_primary_from_serving()
+    {
+        AgentUnderTest former = await Cluster.AddNodeAsync("a");
+        AgentUnderTest successor = await Cluster.AddNodeAsync("b");
+        JsonNode backup = await WrittenVolumeAsync();
+        ClusterWatch watch = running.Services.GetRequiredService<ClusterWatch>();
+        ReplicatedVolume Cached() => watch.Volumes.Single(volume => volume.Key.Namespace == Cluster.Namespace).Value;
+        await Eventually.TrueAsync(() => Cached().Status is { SecondaryState: SecondaryState.InSync }, "the operator sees the record");
+        ReplicatedVolume restored = Cached();
+        await former.SignalAsync("STOP");
+        await Cluster.EventAsync("v", "FailedOver");
+        await GuestAsync("write -f -P 8 0 1M");
+        await successor.KillAsync();
+
+        // The operator soon rebuilds the record from its memory. The hold must last until then.
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                await PatchAsync(LeaseOf("a"), $$"""{"metadata": {"annotations": {"{{RestoreDoubts.Annotation}}": "*"} } }""");
+                return watch.Restores.UnconfirmedNodesOf(restored).Contains(successor.Node);
+            },
+            "the earlier record is in doubt");
+        await RestoreAsync(backup, stopsOperator: false);
+        await former.SignalAsync("CONT");
+
+        await former.LoggedAsync("closed (another node is primary)");
+        (await PairAsync()).Primary.ShouldBe(successor.Node);
+    }
+
+    [Fact, Trait("Run", "rare")]
     public async Task An_agent_that_keeps_reporting_a_restore_does_not_stop_the_failover_of_another_node()
     {
         AgentUnderTest primary = await Cluster.AddNodeAsync("a");
@@ -114,9 +146,9 @@ public sealed class EtcdRestoreTests(KubeApiServerFixture kube) : ClusterTest(ku
     }
 
     /// <summary>The backup counts as an hour old, so that the test need not wait until the agents have stored a later renewal.</summary>
-    private async Task RestoreAsync(JsonNode backup)
+    private async Task RestoreAsync(JsonNode backup, bool stopsOperator = true)
     {
-        await running.DisposeAsync();
+        await (stopsOperator ? running.DisposeAsync() : default);
         backup["metadata"] = (await Cluster.VolumeAsync("v"))["metadata"]!.DeepClone();
         (await Cluster.Server.SendAsync(HttpMethod.Put, Status, backup)).IsSuccess.ShouldBeTrue();
         string renewed = DateTimeOffset.UtcNow.AddHours(-1).ToString("yyyy-MM-ddTHH:mm:ss.ffffffZ", CultureInfo.InvariantCulture);
