@@ -263,7 +263,7 @@ run() {
   # The network of the scenarios has no route to Debian.
   [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") != *@(.VmQuickstartTests.|_with_Debian_)* ]] ||
     { eng/deps.sh guest; eng/debian-guest/make.sh >/dev/null; }
-  if [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *BackupTests.* ]]; then
+  if [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *@(BackupTests.|VmDeletionTests.)* ]]; then
     eng/conda-tool.sh weed >/dev/null
     eng/conda-tool.sh restic >/dev/null
   fi
