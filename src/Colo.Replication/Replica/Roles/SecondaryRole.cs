@@ -329,9 +329,11 @@ public sealed class SecondaryRole
     /// <summary>Notifies the primary that the agent stops, so that it need not record Stale while it is idle.</summary>
     public async Task AnnounceStopAsync()
     {
-        // If this copy stops first and its checkpoint lacks a write, it becomes Stale. So a primary that stops too goes first.
+        // If this copy stops first and its checkpoint lacks a write, it becomes Stale. So a primary that stops too goes first, if
+        // it takes a last checkpoint.
+        bool waits = metadata.Current.Spec is { RecoversCheckpoint: true, Settings.AllowsExtraCheckpoint: true };
         long start = environment.Time.GetTimestamp();
-        while (metadata.Current.Spec.RecoversCheckpoint && IsConnected && environment.Time.GetElapsedTime(start) < PrimaryStopWait)
+        while (waits && IsConnected && environment.Time.GetElapsedTime(start) < PrimaryStopWait)
         {
             await Task.Delay(PrimaryStopPoll, environment.Time);
         }
