@@ -144,6 +144,13 @@ public sealed class GuestFront : Front, IClientDevice
 
     protected override Task AcceptAsync(LinkUse next, UsedDisk? former)
     {
+        if (note is not null && next.Link.Cache.Overwrites > former?.Cache.Overwrites)
+        {
+            // Without a link, the primary did not count this guest as a user.
+            Fail(GuestNote.Overwritten);
+            return Task.CompletedTask;
+        }
+
         isInDoubt = false;
         note?.Write(new(next.Link.Cache, next.Primary.Term, Node.Name), isChange: false);
         hadRemoteLink |= next.Primary.Node != Node.Name;

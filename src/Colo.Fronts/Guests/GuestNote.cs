@@ -8,6 +8,8 @@ namespace Colo.Fronts;
 /// <param name="Endpoint">The node to which the guest was connected.</param>
 public sealed record GuestNote(PrimaryCache Cache, long Term, string Endpoint)
 {
+    public const string Overwritten = "a pod has used the volume, or it was reverted, while the guest was disconnected";
+
     public string Text => string.Create(CultureInfo.InvariantCulture, $"{Cache.Node}\n{Cache.Description}\n{Term}\n{Endpoint}\n");
 
     /// <summary>Null if it is no note. That of an older agent has no term, but its guest has used the term of its ticket.</summary>
@@ -24,6 +26,6 @@ public sealed record GuestNote(PrimaryCache Cache, long Term, string Endpoint)
     public string? Objection(PrimaryTerm primary, PrimaryCache next, VolumeRecord? record) =>
         record?.RollbackTerm > Term || (primary.Term == Term && primary.Node != Cache.Node)
             ? "a failover may have discarded acknowledged writes"
-        : next.Overwrites > Cache.Overwrites ? "a pod has used the volume, or it was reverted, while the guest was disconnected"
+        : next.Overwrites > Cache.Overwrites ? Overwritten
         : null;
 }

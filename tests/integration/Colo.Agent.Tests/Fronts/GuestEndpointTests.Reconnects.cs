@@ -71,14 +71,17 @@ public sealed partial class GuestEndpointTests
         await Guest.ExpectAsync(UriOn("a", uid), 0xbb, "0", "4k");
     }
 
+    /// <summary>On b, the guest keeps its connection, and only its link to the primary ends.</summary>
     [Theory, Trait("Run", "rare")]
-    [InlineData(1, Wrote)]
-    [InlineData(2, WriteFailed)]
-    public async Task A_QEMU_that_reconnects_to_a_reverted_volume_fails_only_after_another_revert(long lastRound, string result)
+    [InlineData("a", 1, Wrote)]
+    [InlineData("a", 2, WriteFailed)]
+    [InlineData("b", 1, Wrote)]
+    [InlineData("b", 2, WriteFailed)]
+    public async Task A_QEMU_that_returns_to_a_reverted_volume_fails_only_after_another_revert(string node, long lastRound, string result)
     {
         string uid = await nodes.CreateAsync("a", "b");
         await RestartInRoundAsync(1);
-        await using RunningTool guest = StartQemu("a", uid);
+        await using RunningTool guest = StartQemu(node, uid);
         (await RunAsync(guest, "write -P 0x11 0 4k")).ShouldContain(Wrote);
 
         await RestartInRoundAsync(lastRound);
