@@ -206,7 +206,8 @@ migrate_vm_of_release() {
   kill_agents node-a node-b
   coloctl=$new
   local_ vm up -f "$directory/vm.yaml" --timeout 2m
-  eventually vm_holds 'any(.status.conditions[]; .reason == "KeeperOutdated")'
+  # The keeper of 615fe893 has the present protocol.
+  [[ $commit == 615fe893* ]] || eventually vm_holds 'any(.status.conditions[]; .reason == "KeeperOutdated")'
   kill -KILL "$(pid_of keeper)"
   eventually vm_holds 'all(.status.conditions[]; .status == "True")'
   local_ vm migrate --upgrade

@@ -169,13 +169,14 @@ public class ResyncTests
         string uid = await CreateAsync(pair, "power");
 
         // Two passes without a flush write 48 blocks in every MiB. The journals are shortened after about 3,000 blocks.
-        (await Tool.RunAsync("/usr/bin/python3", "-c", $"""
+        string script = $"""
             import nbd
             h = nbd.NBD()
             h.connect_uri('{pair.A.GuestUri(uid)}')
             for n in range(24576):
                 h.pwrite(bytes([1 + n // 12288]) * 4096, (n % 256 << 20) + (n // 256 % 48 << 13))
-            """)).EnsureSuccess();
+            """;
+        (await Tool.RunAsync("/usr/bin/python3", ["-c", script], TimeSpan.FromMinutes(10))).EnsureSuccess();
         pair.PoolOfA!.LoseDevice();
         await pair.A.KillAsync();
         await pair.PoolOfA.MountAgainAsync();

@@ -42,8 +42,8 @@ public sealed class VolumeUseTests(KubeApiServerFixture kube, KeptCluster kept) 
     }
 
     private Task UsersAreAsync(string expected) => Eventually.TrueAsync(
-        async () => (await Cluster.Admin.OutputAsync(
-            "get", "colonodes", "-n", Cluster.Namespace, "-o", "jsonpath={.items[*].status.inUse[*]}")).Trim() == expected,
+        async () => (await Cluster.Admin.OutputAsync("get", "colonodes", "-n", Cluster.Namespace, "-o", "jsonpath={.items[*].status.inUse}"))
+            .Trim('[', ']', '"', ' ', '\n') == expected,
         $"inUse of the nodes is '{expected}'");
 
     private Task NodesSayAsync(string expected) => Eventually.TrueAsync(

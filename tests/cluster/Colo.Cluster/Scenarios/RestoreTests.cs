@@ -107,7 +107,7 @@ public sealed class RestoreTests(KubeCluster cluster) : Scenario(cluster)
         await File.WriteAllTextAsync(Values, await KubeCluster.RunAsync("helm", "get", "values", ClusterSettings.Release, "-o", "yaml"));
 
     private static async Task<string> UsersAsync() =>
-        (await KubeCluster.RunAsync("kubectl", "get", "colonodes", "-o", "jsonpath={.items[*].status.inUse[*]}")).Trim();
+        (await KubeCluster.RunAsync("kubectl", "get", "colonodes", "-o", "jsonpath={.items[*].status.inUse}")).Trim('[', ']', ' ', '\n');
 
     private async Task InstallAsync()
     {
