@@ -91,6 +91,7 @@ public sealed class NodeTests(ColoCluster kube) : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Run", "rare")]
     public async Task Orphans_of_every_kind_are_listed_and_only_those_that_nothing_needs_are_deleted()
     {
         string[] uids = await Task.WhenAll(VolumeAsync("live"), VolumeAsync("lost"), VolumeAsync("broken"));

@@ -80,6 +80,7 @@ public sealed class StorageNodeTests(KubeApiServerFixture kube) : ClusterTest(ku
     }
 
     [Fact]
+    [Trait("Run", "rare")]
     public async Task Moves_that_overlap_share_the_free_space_of_a_thin_pool()
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");

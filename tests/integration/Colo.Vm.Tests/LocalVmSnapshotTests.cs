@@ -95,6 +95,7 @@ public sealed class LocalVmSnapshotTests
     }
 
     [Fact]
+    [Trait("Run", "rare")]
     public async Task A_running_guest_without_an_agent_gets_a_crash_consistent_snapshot_and_boots_after_its_revert()
     {
         await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync("mode: Restart", guest: new() { Spec = "shutdownTimeout: 1s" });

@@ -22,6 +22,7 @@ public sealed class VmBackupTests(KubeApiServerFixture kube) : BackupClusterTest
     private ClusterSnapshots Snapshots => new(Cluster);
 
     [Fact]
+    [Trait("Run", "rare")]
     public async Task A_VM_is_reverted_cloned_and_restored_from_its_backup()
     {
         await CreateVmAsync();
