@@ -5,6 +5,12 @@ namespace Colo.VmKeeper;
 /// <summary>QEMU's command line. Both instances get the same devices. Paths are relative to QEMU's directory.</summary>
 internal static class QemuArguments
 {
+    /// <summary>
+    /// Without a geometry, QEMU would parse the disk's partition table, before it has changed its user. ATA prescribes these values for
+    /// every disk above 8 GB. The firmware and the guest take the size from the number of sectors.
+    /// </summary>
+    public const string Geometry = "cyls=16383,heads=16,secs=63";
+
     /// <summary>Requests wait this long for an agent that restarts. Then the VM fails and boots again.</summary>
     private const int ReconnectSeconds = 300;
 
@@ -85,10 +91,10 @@ internal static class QemuArguments
     {
         string slot = version > 1 ? $",addr={FirstDiskSlot + index:x}" : "";
         string drive = $"drive=disk-{disk.Name},serial={disk.Name}" + (version > 1 || index == 0 ? $",bootindex={index + 1}" : "");
-        return disk.Device == DiskDevice.Virtio ? ["-device", $"virtio-blk-pci,{drive}{slot}"] :
+        return disk.Device == DiskDevice.Virtio ? ["-device", $"virtio-blk-pci,{drive}{slot},{Geometry}"] :
         [
             "-device", $"ich9-ahci,id=sata{index}{slot}",
-            "-device", $"{(disk.Device == DiskDevice.Cdrom ? "ide-cd" : "ide-hd")},bus=sata{index}.0,{drive}",
+            "-device", $"{(disk.Device == DiskDevice.Cdrom ? "ide-cd" : $"ide-hd,{Geometry}")},bus=sata{index}.0,{drive}",
         ];
     }
 

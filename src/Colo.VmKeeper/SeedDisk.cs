@@ -18,7 +18,7 @@ internal sealed class SeedDisk(VmDirectory directory)
     public static IReadOnlyList<string> QemuArguments { get; } =
     [
         "-drive", $"if=none,id=seed,format=raw,readonly=on,file={ImageName}",
-        "-device", "virtio-blk-pci,drive=seed,serial=CIDATA,addr=0x18",
+        "-device", $"virtio-blk-pci,drive=seed,serial=CIDATA,addr=0x18,{VmKeeper.QemuArguments.Geometry}",
     ];
 
     /// <summary>The copy for later secondaries. QEMU cannot change it.</summary>

@@ -33,7 +33,8 @@ public sealed class HardwareTests
         string.Join(' ', arguments.Where((word, i) => !OptionsOfTheNode.Any(o => o == word || o == arguments.ElementAtOrDefault(i - 1))))
             .ShouldBe(
                 "-machine pc -nodefaults -no-user-config -display none -cpu qemu64 -smp 1 -m 1073741824B -serial chardev:console"
-                + " -device virtio-blk-pci,drive=disk-root,serial=root,bootindex=1 -device virtio-blk-pci,drive=disk-data,serial=data"
+                + " -device virtio-blk-pci,drive=disk-root,serial=root,bootindex=1,cyls=16383,heads=16,secs=63"
+                + " -device virtio-blk-pci,drive=disk-data,serial=data,cyls=16383,heads=16,secs=63"
                 + " -device virtio-net-pci,netdev=net0,mac=52:54:00:00:00:01,romfile= -S");
         After("-netdev", arguments).ShouldEndWith("vhost=off,vnet_hdr=off");
     }
