@@ -9,16 +9,26 @@ namespace Colo.Operator.Vms;
 /// <summary>The part of a VM's pod that the operator reads.</summary>
 internal sealed record VmPod(VmPodSpec Spec, VmPodStatus? Status = null)
 {
-    public string? KeeperImage => Spec.InitContainers?.FirstOrDefault(c => c.Name == VmPods.Keeper)?.Image;
+    public string? KeeperImage => KeeperSpec?.Image;
+
+    /// <summary>A pod's capabilities cannot change. Without SETUID, a current keeper cannot start its reader.</summary>
+    public bool FitsCurrentKeeper =>
+        KeeperSpec?.SecurityContext?.Capabilities is not { } limited || limited.Add?.Contains("SETUID", StringComparer.Ordinal) == true;
 
     public ContainerStatus? Keeper => Status?.InitContainerStatuses?.FirstOrDefault(c => c.Name == VmPods.Keeper);
 
     public ContainerStatus? Qemu => Status?.ContainerStatuses?.FirstOrDefault(c => c.Name == VmPods.Qemu);
+
+    private ContainerSpec? KeeperSpec => Spec.InitContainers?.FirstOrDefault(c => c.Name == VmPods.Keeper);
 }
 
 internal sealed record VmPodSpec(IReadOnlyList<ContainerSpec>? InitContainers, string NodeName = "");
 
-internal sealed record ContainerSpec(string Name, string? Image);
+internal sealed record ContainerSpec(string Name, string? Image, ContainerSecurity? SecurityContext = null);
+
+internal sealed record ContainerSecurity(ContainerCapabilities? Capabilities = null);
+
+internal sealed record ContainerCapabilities(IReadOnlyList<string>? Add = null);
 
 internal sealed record VmPodStatus(
     string? Phase, string? Reason, string? Message, IReadOnlyList<ContainerStatus>? InitContainerStatuses,

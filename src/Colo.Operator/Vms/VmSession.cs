@@ -229,7 +229,8 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     {
         Resource<VmPod>[] pair = [.. new[] { PodOf(Record.Secondary?.Token), PodOf(Record.Primary?.Token) }.OfType<Resource<VmPod>>()];
         Resource<VmPod>? upgrading = pair.FirstOrDefault(pod => pod.ReplacedKeeper() is not null);
-        Resource<VmPod>? outdated = pair.OrderBy(pod => pod != upgrading).FirstOrDefault(pod => pod.Value.KeeperImage != Image);
+        Resource<VmPod>? outdated = pair.OrderBy(pod => pod != upgrading)
+            .FirstOrDefault(pod => pod.Value.KeeperImage != Image && pod.Value.FitsCurrentKeeper);
 
         // A keeper that is stuck in an upgrade gets a corrected image at once.
         if (outdated is not null
