@@ -5,7 +5,8 @@
 #
 # GUEST_ADDRESS is the address on its first network (default 10.77.0.10/24), or dhcp. The file `serve` describes its protocol.
 # GUEST_ARGUMENTS extends its kernel command line: gateway=ADDRESS adds a default route, and hotplug=1 waits for the second disk.
-# GUEST_FULL=1 adds the guest agent, the watchdog's driver and a loader for UEFI. That needs 256 MiB, and `eng/deps.sh machine`.
+# GUEST_AGENT=1 adds the guest agent, which needs 256 MiB.
+# GUEST_FULL=1 also adds the watchdog's driver and a loader for UEFI. That needs `eng/deps.sh machine`.
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
 readonly source=${0%/*} target=${1:?usage: eng/vm-guest/make.sh DIR}
@@ -21,7 +22,10 @@ install -m 755 "$source"/{init,serve} "$root"
 if [[ ${GUEST_FULL:-} == 1 ]]; then
   # The older kernel has no driver for the watchdog.
   kernel=$(printf '%s\n' /boot/vmlinuz-*-cloud-* | sort -V | tail -n 1)
-  drivers+=(i6300esb virtio_console)
+  drivers+=(i6300esb)
+fi
+if [[ ${GUEST_FULL:-} == 1 || ${GUEST_AGENT:-} == 1 ]]; then
+  drivers+=(virtio_console)
   # An installed agent would also serve the hypervisor of this machine.
   (cd "$root" && apt-get -qq -o APT::Sandbox::User=root download qemu-guest-agent)
   dpkg --fsys-tarfile "$root"/*.deb | tar -x -C "$root/bin" --strip-components 3 ./usr/sbin/qemu-ga

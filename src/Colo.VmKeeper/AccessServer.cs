@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using System.Text;
 using Colo.Contracts;
 using Colo.Linux;
 
@@ -51,8 +50,7 @@ internal sealed class AccessServer(VmDirectory directory, IPEndPoint? ssh)
             {
                 // QEMU serves one client at a time. A forgotten session must not lock out the next one.
                 await (Interlocked.Exchange(ref console, guest)?.DisposeAsync() ?? ValueTask.CompletedTask);
-                string lastOutput = QemuProcess.ReadEnd(directory.ConsoleLog, SerialConsole.ShownLogBytes);
-                await client.WriteAsync(Encoding.UTF8.GetBytes(lastOutput), stop);
+                await client.WriteAsync(QemuProcess.ReadLastBytes(directory.ConsoleLog, SerialConsole.ShownLogBytes), stop);
             }
 
             await ByteRelay.JoinAsync(client, guest, stop);

@@ -1,14 +1,12 @@
 using System.Diagnostics;
-using System.Net;
 using System.Net.Sockets;
-using System.Text.Json.Nodes;
-using Colo.Contracts;
 using Colo.Linux;
 
 namespace Colo.VmKeeper;
 
-/// <summary>The connection to qemu-guest-agent, which speaks QMP over a virtio port. The guest chooses all answers.</summary>
-internal sealed class GuestAgent(string qemuDirectory) : IDisposable
+/// <summary>The connection to qemu-guest-agent. The guest chooses all answers, so only the reader parses them.</summary>
+/// <param name="handOver">See <see cref="GuestReader.HandOverAsync"/>.</param>
+internal sealed class GuestAgent(string qemuDirectory, Func<Socket, Socket, CancellationToken, Task> handOver) : IDisposable
 {
     public const string Id = "guest-agent";
     public const string SocketName = "agent.sock";
@@ -24,36 +22,26 @@ internal sealed class GuestAgent(string qemuDirectory) : IDisposable
     /// <summary>A correction starts a program in the guest, and a busy guest falls behind again at once.</summary>
     private static readonly TimeSpan ClockStepGap = TimeSpan.FromSeconds(10);
 
-    private QmpClient? client;
+    private NetworkStream? reader;
     private long steppedAt;
 
     /// <summary>True if a process of the guest has the port open. It stays open if the guest's kernel hangs.</summary>
     public static async Task<bool> IsStartedAsync(QmpClient monitor, CancellationToken token) =>
         (await monitor.RunAsync("query-chardev", null, token)).First(device => device["label"].Text == Id)["frontend-open"].IsTrue;
 
-    /// <summary>The addresses with which other machines may reach the guest, IPv4 first.</summary>
-    public static IReadOnlyList<string> AddressesIn(QmpValue interfaces) =>
-    [
-        .. interfaces.Items.Select(card => card["ip-addresses"]).Where(list => list.Exists).SelectMany(list => list.Items)
-            .Select(entry => IPAddress.TryParse(entry["ip-address"].Text, out IPAddress? address) ? address : null).OfType<IPAddress>()
-            .Where(address => !IPAddress.IsLoopback(address) && !address.IsIPv6LinkLocal)
-            .Distinct().OrderBy(address => address.AddressFamily).Take(VmRules.MaxAddresses).Select(address => address.ToString()),
-    ];
-
     /// <exception cref="QmpException">The agent rejects the command, for example while its filesystems are frozen.</exception>
     /// <exception cref="IOException">The agent does not answer.</exception>
     public async Task<IReadOnlyList<string>> ReadAddressesAsync(CancellationToken token) =>
-        AddressesIn(await RunAsync("guest-network-get-interfaces", null, token));
+        [.. (await RunAsync(new(AgentCommand.ReadAddresses), token)).Addresses.Select(address => address.ToString())];
 
     /// <returns>The number of filesystems that are frozen.</returns>
     public async Task<long> FreezeAsync(CancellationToken token) =>
-        (await RunAsync("guest-fsfreeze-freeze", null, FreezeTimeout, token)).OptionalNumber ?? 0;
+        (await RunAsync(new(AgentCommand.Freeze), FreezeTimeout, token)).Number;
 
     /// <returns>The number of filesystems that were frozen.</returns>
-    public async Task<long> ThawAsync(CancellationToken token) => (await RunAsync("guest-fsfreeze-thaw", null, token)).OptionalNumber ?? 0;
+    public async Task<long> ThawAsync(CancellationToken token) => (await RunAsync(new(AgentCommand.Thaw), token)).Number;
 
-    public async Task<bool> IsFrozenAsync(CancellationToken token) =>
-        (await RunAsync("guest-fsfreeze-status", null, token)).Text == "frozen";
+    public async Task<bool> IsFrozenAsync(CancellationToken token) => (await RunAsync(new(AgentCommand.IsFrozen), token)).Number != 0;
 
     /// <summary>The guest's clock stands still in each checkpoint. This sets it forward to the node's time.</summary>
     public async Task CorrectClockAsync(CancellationToken token)
@@ -67,20 +55,20 @@ internal sealed class GuestAgent(string qemuDirectory) : IDisposable
         // for up to a second. The first correction needs that, because the guest may expect local time there.
         if (steppedAt != 0)
         {
-            await Task.WhenAny(RunAsync("guest-set-time", null, token));
+            await Task.WhenAny(RunAsync(new(AgentCommand.SetTime), token));
         }
 
         steppedAt = Stopwatch.GetTimestamp();
         if (await IsBehindAsync(token))
         {
-            await RunAsync("guest-set-time", new() { ["time"] = NanosecondsOf(DateTimeOffset.UtcNow) }, token);
+            await RunAsync(new(AgentCommand.SetTime, NanosecondsOf(DateTimeOffset.UtcNow)), token);
         }
     }
 
     public void Dispose()
     {
-        client?.Dispose();
-        client = null;
+        reader?.Dispose();
+        reader = null;
     }
 
     private static long NanosecondsOf(DateTimeOffset time) => (time - DateTimeOffset.UnixEpoch).Ticks * TimeSpan.NanosecondsPerTick;
@@ -88,46 +76,67 @@ internal sealed class GuestAgent(string qemuDirectory) : IDisposable
     private async Task<bool> IsBehindAsync(CancellationToken token)
     {
         long earliest = NanosecondsOf(DateTimeOffset.UtcNow - ClockTolerance);
-        return (await RunAsync("guest-get-time", null, token)).OptionalNumber < earliest;
+        return (await RunAsync(new(AgentCommand.ReadTime), token)).Number < earliest;
     }
 
-    private Task<QmpValue> RunAsync(string command, JsonObject? arguments, CancellationToken token) =>
-        RunAsync(command, arguments, AnswerTimeout, token);
+    private Task<AgentAnswer> RunAsync(AgentRequest request, CancellationToken token) => RunAsync(request, AnswerTimeout, token);
 
-    private async Task<QmpValue> RunAsync(string command, JsonObject? arguments, TimeSpan timeout, CancellationToken token)
+    private async Task<AgentAnswer> RunAsync(AgentRequest request, TimeSpan timeout, CancellationToken token)
     {
+        AgentAnswer answer = new();
         try
         {
-            if (client is not { Closed.IsCompleted: false })
+            // Between two requests, the socket is readable only if the reader has closed it.
+            if (reader is null || reader.Socket.Poll(0, SelectMode.SelectRead))
             {
                 await ConnectAsync(token);
             }
 
-            return await client!.RunAsync(command, arguments, token).WaitAsync(timeout, token);
+            await ExchangeAsync(reader!).WaitAsync(timeout, token);
         }
-        catch (Exception e) when (e is TimeoutException or SocketException)
+        catch (Exception e) when (e is TimeoutException or SocketException or IOException)
         {
+            bool wasAsked = reader is not null;
             Dispose();
-            throw new IOException("the guest agent does not answer", e);
+            throw new IOException(e is IOException && !wasAsked ? e.Message : "the guest agent does not answer", e);
+        }
+
+        return answer.Result switch
+        {
+            AgentAnswer.Outcome.Done => answer,
+            AgentAnswer.Outcome.Rejected => throw new QmpException(answer.Reason),
+            _ => throw new IOException("the guest agent's answer is malformed"),
+        };
+
+        async Task ExchangeAsync(NetworkStream stream)
+        {
+            await stream.WriteAsync(request.ToFrame(), token);
+            await stream.ReadExactlyAsync(answer.Frame, token);
         }
     }
 
     private async Task ConnectAsync(CancellationToken token)
     {
         Dispose();
-        Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        using Socket guest = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        await PrivateFile.ConnectAsync(guest, Path.Combine(qemuDirectory, SocketName), token);
+
+        // This byte resets the agent's parser, which may hold half a command of the former primary's keeper.
+        await guest.SendAsync(new byte[] { 0xff }, token);
+        (Socket near, Socket far) = SocketPair.Create();
         try
         {
-            await PrivateFile.ConnectAsync(socket, Path.Combine(qemuDirectory, SocketName), token);
-
-            // This byte resets the agent's parser, which may hold half a command of the former primary's keeper.
-            await socket.SendAsync(new byte[] { 0xff }, token);
-            client = new(socket, (_, _) => { });
+            await handOver(far, guest, token);
+            reader = new(near, ownsSocket: true);
         }
         catch
         {
-            socket.Dispose();
+            near.Dispose();
             throw;
+        }
+        finally
+        {
+            far.Dispose();
         }
     }
 }

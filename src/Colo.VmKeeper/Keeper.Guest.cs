@@ -25,7 +25,7 @@ internal sealed partial class Keeper
 
     private async Task WatchGuestAsync(CancellationToken stop)
     {
-        using GuestAgent agent = new(directory.Qemu);
+        using GuestAgent agent = new(directory.Qemu, reader.HandOverAsync);
         while (true)
         {
             await Volatile.Read(ref freezeRequested).Task.WaitAsync(GuestPoll, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

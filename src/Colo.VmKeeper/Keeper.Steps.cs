@@ -168,7 +168,7 @@ internal sealed partial class Keeper
             isConnected = true;
         }
 
-        return pause ?? problem;
+        return pause ?? (problem.Length > 0 ? problem : reader.Fault);
     }
 
     private async Task PressPowerButtonAsync(QmpClient monitor, CancellationToken token)

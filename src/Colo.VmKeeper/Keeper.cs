@@ -26,6 +26,7 @@ internal sealed partial class Keeper
     private readonly VmDirectory directory;
     private readonly QemuProcess qemu;
     private readonly MemoryChannel memory;
+    private readonly GuestReader reader;
     private readonly ILogger log;
     private readonly Lock guard = new();
     private KeeperState own;
@@ -41,6 +42,7 @@ internal sealed partial class Keeper
     private Keeper(KeeperOptions options, VmDirectory directory, QemuProcess qemu, MemoryChannel memory, ILogger log)
     {
         (this.options, this.directory, this.qemu, this.memory, this.log) = (options, directory, qemu, memory, log);
+        reader = new(options, directory, log);
         own = Paths.Exists(StateFile) ? VolumeDocument.FromJson<KeeperState>(File.ReadAllText(StateFile)) : new();
     }
 
@@ -62,8 +64,8 @@ internal sealed partial class Keeper
         {
             AccessServer access = new(directory, AccessServer.SshOf(keeper.Machine));
             await await Task.WhenAny(
-                keeper.ServeAsync(orders, stop), keeper.Networks.ServeAsync(stop), keeper.StepAsync(stop), keeper.WatchGuestAsync(stop),
-                keeper.WatchDisksAsync(errors, stop), access.RunAsync(stop));
+                keeper.ServeAsync(orders, stop), keeper.reader.RunAsync(keeper.Networks.NeedsDhcpServer, stop), keeper.StepAsync(stop),
+                keeper.WatchGuestAsync(stop), keeper.WatchDisksAsync(errors, stop), access.RunAsync(stop));
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
         {
@@ -71,10 +73,10 @@ internal sealed partial class Keeper
         }
     }
 
-    public static Socket Listen(string path)
+    public static Socket Listen(string path, SocketType type = SocketType.Stream)
     {
         File.Delete(path);
-        Socket listener = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        Socket listener = new(AddressFamily.Unix, type, ProtocolType.Unspecified);
         listener.Bind(new UnixDomainSocketEndPoint(path));
         listener.Listen();
         return listener;

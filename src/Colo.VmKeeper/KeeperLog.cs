@@ -28,4 +28,10 @@ internal static partial class KeeperLog
 
     [LoggerMessage(9007, LogLevel.Warning, "The VM is emulated, because KVM cannot run a guest: {Reason}")]
     public static partial void Emulates(this ILogger log, string reason);
+
+    [LoggerMessage(9020, LogLevel.Warning, "The guest gets no lease, and its agent is not asked: {Reason}")]
+    public static partial void ReaderFailed(this ILogger log, string reason);
+
+    [LoggerMessage(9021, LogLevel.Warning, "The process for the guest's DHCP and agent has exited with code {Code}, and starts again")]
+    public static partial void ReaderEnded(this ILogger log, int code);
 }

@@ -10,6 +10,11 @@ if (args is ["console", var directory])
 }
 
 PrivateFile.MakeDefault();
+if (args is [ReaderProgram.Verb, var socket, var user, var dhcpNamespace])
+{
+    return await ReaderProgram.RunAsync(socket, user, dhcpNamespace);
+}
+
 if (args is [KvmProbe.Verb])
 {
     return await KvmProbe.RunCommandAsync(

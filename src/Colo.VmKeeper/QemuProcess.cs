@@ -162,13 +162,13 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     public void Dispose() => monitor?.Dispose();
 
     /// <summary>The last part of a file in QEMU's directory, or nothing.</summary>
-    public static string ReadEnd(string path, int maxBytes)
+    public static string ReadEnd(string path, int maxBytes) => Encoding.UTF8.GetString(ReadLastBytes(path, maxBytes));
+
+    public static byte[] ReadLastBytes(string path, int maxBytes)
     {
         using SafeFileHandle? file = PrivateFile.TryOpenRegular(path);
         byte[] end = new byte[maxBytes];
-        return file is null
-            ? ""
-            : Encoding.UTF8.GetString(end, 0, RandomAccess.Read(file, end, Math.Max(0, RandomAccess.GetLength(file) - maxBytes)));
+        return file is null ? [] : end[..RandomAccess.Read(file, end, Math.Max(0, RandomAccess.GetLength(file) - maxBytes))];
     }
 
     private static async Task<string> ReadProcessorAsync(QmpClient client)

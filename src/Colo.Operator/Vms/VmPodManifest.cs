@@ -33,6 +33,9 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
     /// <summary>Time for the operator to notice an eviction.</summary>
     private static readonly TimeSpan EvictionDelay = TimeSpan.FromSeconds(10);
 
+    /// <summary>QEMU and the keeper's reader each become a user of their own.</summary>
+    private static readonly string[] ChangeUser = ["SETUID", "SETGID"];
+
     private readonly VmDirectory directory = new(options.SocketDirectory, vm.Uid!, instance.Token);
 
     /// <summary>An evicted VM that cannot switch over needs this time.</summary>
@@ -124,7 +127,7 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
 
         // Only the accelerator auto makes the keeper run a test guest.
         securityContext = SecurityContext(IsPrivileged && Accelerator == "auto"),
-        resources = Resources(milliCpus: 10, requestBytes: 64 << 20, limitBytes: 256 << 20, options.TunResource),
+        resources = Resources(milliCpus: 10, requestBytes: 80 << 20, limitBytes: 256 << 20, options.TunResource),
         volumeMounts = Mounts("keeper", directory.Root),
     };
 
@@ -141,19 +144,19 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
             imagePullPolicy = options.ImagePullPolicy,
             command = (string[])["sh", "-c", Script, "sh", directory.Qemu],
             terminationMessagePolicy = "FallbackToLogsOnError",
-            securityContext = SecurityContext(IsPrivileged, "SETUID", "SETGID"),
+            securityContext = SecurityContext(IsPrivileged),
             resources = Resources(milliCpus, requestBytes, limitBytes, options.KvmResource, options.TunResource),
             volumeMounts = Mounts("qemu", directory.Qemu),
         };
     }
 
-    private object SecurityContext(bool isPrivileged, params string[] added) => isPrivileged
+    private object SecurityContext(bool isPrivileged) => isPrivileged
         ? new { privileged = true, readOnlyRootFilesystem = true }
         : new
         {
             allowPrivilegeEscalation = false,
             readOnlyRootFilesystem = true,
-            capabilities = new { drop = (string[])["ALL"], add = machine.Networks.Count > 0 ? [.. added, "NET_ADMIN"] : added },
+            capabilities = new { drop = (string[])["ALL"], add = machine.Networks.Count > 0 ? [.. ChangeUser, "NET_ADMIN"] : ChangeUser },
 
             // SELinux must let the keeper use the node's directory, and the sockets of the privileged container.
             seLinuxOptions = IsPrivileged ? new { type = "spc_t" } : null,

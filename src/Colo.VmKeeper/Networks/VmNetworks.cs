@@ -14,12 +14,9 @@ internal sealed class VmNetworks(VmMachine machine, KeeperOptions options, Func<
 
     public bool HasLostBridge => Backends.OfType<BridgedTap>().Any(tap => tap.HasLostBridge);
 
-    private IEnumerable<INetworkBackend> Backends => machine.Networks.Select(BackendOf);
+    public bool NeedsDhcpServer => Backends.OfType<RoutedTap>().Any();
 
-    /// <summary>Serves DHCP if the guest needs that, in every state of the instance. Runs until it is cancelled.</summary>
-    public Task ServeAsync(CancellationToken token) => Backends.OfType<RoutedTap>().Any()
-        ? DhcpServer.RunAsync(options.PodNetwork, token)
-        : Task.Delay(Timeout.Infinite, token);
+    private IEnumerable<INetworkBackend> Backends => machine.Networks.Select(BackendOf);
 
     /// <summary>Requires that each network exists.</summary>
     /// <exception cref="IOException">A network is missing.</exception>

@@ -2,6 +2,8 @@ using System.Collections.Concurrent;
 using System.Net.Sockets;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
+using Colo.Linux;
+using Colo.Linux.Devices;
 using Colo.Testing;
 using Colo.VmKeeper;
 
@@ -44,7 +46,7 @@ public sealed class FreezeLeaseTests
         ConcurrentQueue<string> commands = [];
         Task guest = AnswerAsync();
         FreezeLease lease = new(1);
-        using (GuestAgent agent = new(qemu.Path))
+        using (GuestAgent agent = new(qemu.Path, TranslateHere))
         {
             Task running = lease.RunAsync(agent, TestContext.Current.CancellationToken);
             await Eventually.TrueAsync(() => lease.Report.State == FreezeState.Frozen || lease.IsOver, "the guest has answered");
@@ -58,6 +60,20 @@ public sealed class FreezeLeaseTests
 
         await guest;
         return (lease.Report, [.. commands]);
+
+        static Task TranslateHere(Socket answers, Socket toGuest, CancellationToken token)
+        {
+            _ = AgentTranslator.RunAsync(Take(answers), Take(toGuest));
+            return Task.CompletedTask;
+        }
+
+        static Socket Take(Socket socket)
+        {
+            (Socket sender, Socket receiver) = SocketPair.Create();
+            using DescriptorSocket from = new(sender), to = new(receiver);
+            DescriptorSocket.Send(sender, [0], [socket.SafeHandle], "test");
+            return ReaderProgram.Adopt(to.Receive()!.Descriptors[0]);
+        }
 
         async Task AnswerAsync()
         {

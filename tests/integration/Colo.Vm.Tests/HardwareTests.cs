@@ -57,7 +57,9 @@ public sealed class HardwareTests
              {"ip-addresses": [{"ip-address": "fd00::5"}, {"ip-address": "fe80::1"}, {"ip-address": "-x"}, {"ip-address": "10.0.0.5"}]}]
             """;
 
-        GuestAgent.AddressesIn(new("agent", JsonElement.Parse(Interfaces))).ShouldBe(["10.0.0.5", "fd00::5"]);
+        AgentAnswer answer = new() { Addresses = AgentTranslator.AddressesIn(new("agent", JsonElement.Parse(Interfaces))) };
+
+        answer.Addresses.Select(address => $"{address}").ShouldBe(["10.0.0.5", "fd00::5"]);
     }
 
     private static string After(string option, string[] arguments) => arguments[Array.IndexOf(arguments, option) + 1];

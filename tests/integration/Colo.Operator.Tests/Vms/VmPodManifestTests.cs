@@ -1,3 +1,4 @@
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Operator.Options;
@@ -29,15 +30,28 @@ public sealed class VmPodManifestTests
     [Theory]
     [InlineData("", null)]
     [InlineData("example.com/kvm", "SETUID SETGID NET_ADMIN")]
-    public void With_KVM_the_keeper_can_only_change_the_network_and_QEMU_can_change_its_user(string resource, string? ofQemu)
+    public void With_KVM_the_keeper_can_only_change_the_network_and_its_user(string resource, string? ofQemu)
     {
         JsonNode spec = Pod(new() { Accelerator = "kvm", KvmResource = resource })["spec"]!;
 
-        (CapabilitiesOf("initContainers"), CapabilitiesOf("containers")).ShouldBe(("NET_ADMIN", ofQemu));
+        (CapabilitiesOf("initContainers"), CapabilitiesOf("containers")).ShouldBe(("SETUID SETGID NET_ADMIN", ofQemu));
 
         string? CapabilitiesOf(string list) => spec[list]![0]!["securityContext"]!["capabilities"]?["add"] is JsonArray names
             ? string.Join(' ', names.Select(name => (string?)name))
             : null;
+    }
+
+    [Theory]
+    [InlineData("""{"privileged": true}""", true)]
+    [InlineData("""{"capabilities": {"drop": ["ALL"], "add": ["SETUID", "SETGID"]}}""", true)]
+    [InlineData("""{"capabilities": {"drop": ["ALL"], "add": ["NET_ADMIN"]}}""", false)]
+    [InlineData("""{"capabilities": {"drop": ["ALL"]}}""", false)]
+    public void A_keeper_is_upgraded_only_in_a_pod_that_lets_it_change_the_user(string securityContext, bool fits)
+    {
+        JsonNode pod = Pod(new());
+        pod["spec"]!["initContainers"]![0]!["securityContext"] = JsonNode.Parse(securityContext);
+
+        pod.Deserialize<VmPod>(JsonSerializerOptions.Web)!.FitsCurrentKeeper.ShouldBe(fits);
     }
 
     [Fact]

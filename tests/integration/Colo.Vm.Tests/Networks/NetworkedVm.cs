@@ -8,7 +8,7 @@ using Colo.Testing.Local;
 namespace Colo.Vm.Tests.Networks;
 
 /// <summary>The Linux guest of eng/vm-guest under `coloctl local`, in the network namespaces of pods.sh.</summary>
-internal sealed class NetworkedVm(bool inPods) : IAsyncDisposable
+internal sealed class NetworkedVm(bool inPods, bool hasAgent = false) : IAsyncDisposable
 {
     private static readonly string Script = Path.Combine(Built.Repository, "tests/integration/Colo.Vm.Tests/Networks/pods.sh");
 
@@ -28,7 +28,8 @@ internal sealed class NetworkedVm(bool inPods) : IAsyncDisposable
     public async Task<string> BootAsync(string protection)
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "network namespaces need root");
-        (await Tool.RunAsync(Script, "up", prefix, directory.Path, inPods ? "pods" : "machine",
+        (await Tool.RunAsync(
+            "env", $"GUEST_AGENT={(hasAgent ? 1 : 0)}", Script, "up", prefix, directory.Path, inPods ? "pods" : "machine",
             Built.Program("Colo.VmKeeper", "colo-vm-keeper"))).EnsureSuccess();
         server = StartOutside("socat", "TCP4-LISTEN:80,fork", "SYSTEM:echo $SOCAT_PEERADDR");
         await RunAsync("up", "-f", directory.File("volume.yaml"));
@@ -47,7 +48,8 @@ internal sealed class NetworkedVm(bool inPods) : IAsyncDisposable
             kind: ProtectedVirtualMachine
             metadata: {name: guest}
             spec:
-              memory: 128Mi
+              memory: {{(hasAgent ? 256 : 128)}}Mi
+              {{(hasAgent ? "hardwareVersion: 2" : "")}}
               disks: [{name: boot, volume: boot}]
               networks: [{name: default, ports: [{port: 7}, {port: 9, protocol: UDP, localPort: 2009}]}]
               protection: {heartbeatTimeout: 30s, {{protection}}}

@@ -4,7 +4,8 @@
 #   pods.sh up PREFIX DIR pods|machine KEEPER    also writes the guest, its volume and the programs DIR/keeper and DIR/qemu
 #   pods.sh down PREFIX
 #
-# With `pods`, these programs run as in a container with NET_ADMIN. With `machine`, they run in the hub without it. QEMU may change its user.
+# With `pods`, these programs run as in a container with NET_ADMIN. With `machine`, they run in the hub without it.
+# Both may change the user.
 set -euo pipefail
 readonly verb=$1 prefix=$2 eng=${0%/*}/../../../../eng
 
@@ -58,9 +59,7 @@ container() {
 }
 
 limited() {
-  local capabilities=-all$1
-  [[ $2 == *keeper ]] || capabilities+=,+setuid,+setgid
-  exec setpriv --inh-caps=-all --bounding-set="$capabilities" "${@:2}"
+  exec setpriv --inh-caps=-all --bounding-set="-all,+setuid,+setgid$1" "${@:2}"
 }
 
 shift 2
