@@ -56,8 +56,11 @@ internal static class VmPods
     /// <summary>Label on a VM's pod. The namespace of the VM.</summary>
     public const string NamespaceLabel = "colo.dev/vm-namespace";
 
-    /// <summary>Label on a VM's pod. Selects the chart's NetworkPolicy that opens the declared ports.</summary>
+    /// <summary>Label on a VM's pod. Its guest is on the pod network. The chart's NetworkPolicies select it.</summary>
     public const string PodNetworkLabel = "colo.dev/pod-network";
+
+    /// <summary>The value of <see cref="PodNetworkLabel"/> with which only the VM's own NetworkPolicy opens ports.</summary>
+    public const string HasOwnPolicy = "own-policy";
 
     /// <summary>
     /// Annotation on a VM's pod. The ID of the keeper's former container, from a change of the image until the new keeper runs.

@@ -65,7 +65,7 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
             metadata = new
             {
                 name = VmPods.NameOf(vm.Uid!, instance.Token),
-                labels = new JsonObject(HasPodNetwork ? [new(VmPods.PodNetworkLabel, "true")] : [], options: null)
+                labels = new JsonObject(HasPodNetwork ? [new(VmPods.PodNetworkLabel, VmPods.HasOwnPolicy)] : [], options: null)
                 {
                     [VmPods.UidLabel] = vm.Uid,
                     [VmPods.TokenLabel] = Token,
