@@ -40,7 +40,20 @@ spec:
         - podSelector:
             matchExpressions: [{key: colo.dev/vm-uid, operator: Exists}, {key: colo.dev/pod-network, operator: DoesNotExist}]
 ---
-# The pods of VMs on the pod network. Their own firewall keeps guests away from the ports of the lockstep.
+# The pods of VMs on the pod network are closed. The operator writes a policy for each VM that opens them.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-guests
+  namespace: {{ .Release.Namespace }}
+  {{- include "colo-operator.metadata" (list . "vm") | nindent 2 }}
+spec:
+  podSelector:
+    matchExpressions: [{key: colo.dev/pod-network, operator: Exists}]
+  policyTypes: [Ingress]
+---
+# Keeps running VMs reachable during an upgrade, until the operator has written their policies and changed this label.
+# Their own firewall keeps guests away from the ports of the lockstep.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -49,7 +62,7 @@ metadata:
   {{- include "colo-operator.metadata" (list . "vm") | nindent 2 }}
 spec:
   podSelector:
-    matchExpressions: [{key: colo.dev/pod-network, operator: Exists}]
+    matchLabels: {colo.dev/pod-network: "true"}
   policyTypes: [Ingress]
   ingress:
     # A secondary listens on ephemeral ports.

@@ -104,6 +104,9 @@ spec:
             {{- with .Values.vm.serviceSubnets }}
             - --vm-service-subnets={{ join "," . }}
             {{- end }}
+            {{- with .Values.networkPolicy.vmPortsFrom }}
+            - {{ printf "--vm-ports-from=%s" (toJson .) | quote }}
+            {{- end }}
             {{- with .Values.vm.allowedBridges }}
             - --vm-allowed-bridges={{ join "," . }}
             {{- end }}

@@ -19,6 +19,7 @@ using Colo.Operator.Tls;
 using Colo.Operator.VmAccess;
 using Colo.Operator.Vms;
 using Colo.Operator.Vms.Disks;
+using Colo.Operator.Vms.Policies;
 using Colo.Operator.Vms.Services;
 using Colo.Operator.Volumes;
 using Colo.Operator.Volumes.Adoption;
@@ -201,6 +202,7 @@ public static class OperatorHost
             services.AddSingleton<ISnapshotVms, SnapshotVms>();
             services.AddSingleton<IControllerSource, VmController>();
             services.AddSingleton<IControllerSource, VmServiceController>();
+            services.AddSingleton<VmPolicyController>().AddSingleton<IControllerSource>(s => s.GetRequiredService<VmPolicyController>());
         }
 
         if (options.Vm.AccessListen is not null)

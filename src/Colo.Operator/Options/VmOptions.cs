@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using Colo.Hosting;
+using Colo.Operator.Vms.Policies;
 
 namespace Colo.Operator.Options;
 
@@ -27,6 +28,9 @@ public sealed class VmOptions
     [Option("CIDRS", "comma-separated IPv4 subnets in which the Service of a VM on a bridge or with Multus may have its endpoint")]
     public IReadOnlyList<string> ServiceSubnets { get; init; } = [];
 
+    [Option("JSON", "list of the NetworkPolicy peers that may reach the declared ports of VMs. An empty list admits all")]
+    public string PortsFrom { get; init; } = "[]";
+
     [Option("NAME", "resource of a device plugin for /dev/kvm. Without it, KVM needs a privileged container")]
     public string KvmResource { get; init; } = "";
 
@@ -44,5 +48,6 @@ public sealed class VmOptions
     public IEnumerable<string> Faults() => ServiceSubnets
         .Where(text => !IPNetwork.TryParse(text, out IPNetwork subnet) || subnet.BaseAddress.AddressFamily != AddressFamily.InterNetwork)
         .Select(text => $"--vm-service-subnets: expected an IPv4 subnet such as 192.0.2.0/24, not '{text}'")
+        .Concat(Peers.Parse(PortsFrom) is null ? [$"--vm-ports-from: expected a JSON list of NetworkPolicy peers, not '{PortsFrom}'"] : [])
         .Concat(Path.IsPathRooted(SocketDirectory) ? [] : [$"--vm-socket-directory: expected an absolute path, not '{SocketDirectory}'"]);
 }

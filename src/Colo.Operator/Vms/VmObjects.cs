@@ -6,13 +6,14 @@ using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Options;
 using Colo.Operator.Vms.Disks;
+using Colo.Operator.Vms.Policies;
 using Colo.Operator.Volumes.Requests;
 using k8s;
 
 namespace Colo.Operator.Vms;
 
 /// <summary>The requests that the VM controller sends to the API server. Failures throw <see cref="ApiException"/>.</summary>
-internal sealed class VmObjects(IKubernetes api, OperatorOptions options, TimeProvider time)
+internal sealed class VmObjects(IKubernetes api, OperatorOptions options, VmPolicyController policies, TimeProvider time)
 {
     /// <summary>The shortest grace period with which a pod stays until its kubelet has killed it.</summary>
     private const int KillGraceSeconds = 1;
@@ -28,6 +29,8 @@ internal sealed class VmObjects(IKubernetes api, OperatorOptions options, TimePr
     private readonly ResourceClient<VmPod> pods = new(api, VmPods.Type, time) { RequestTimeout = RequestTimeout };
 
     public VmOptions Options => options.Vm;
+
+    public VmPolicyController Policies => policies;
 
     public MigrationSlots Migrations { get; } = new();
 
