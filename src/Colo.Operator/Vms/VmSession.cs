@@ -162,14 +162,19 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
         writtenAt = time.GetTimestamp();
     }
 
-    public Task LaunchAsync(VmInstance instance, VmMachine machine, bool isSecondary, CancellationToken token)
+    public async Task LaunchAsync(VmInstance instance, VmMachine machine, bool isSecondary, CancellationToken token)
     {
+        if (machine.Networks.Any(network => network.IsPodNetwork))
+        {
+            await objects.Policies.RequireAsync(Vm, token);
+        }
+
         VmPodManifest pod = new(objects.Options, Vm.Value.Metadata, instance, machine)
         {
             ShutdownTimeout = Vm.Value.Spec.ShutdownTimeout,
             ReservesCores = Vm.Value.Spec.Protection.Mode == ProtectionMode.Lockstep && !crowdedNodes.Contains(instance.Node),
         };
-        return objects.CreatePodAsync(pod.ToJson(isSecondary, watch.Cluster.Node(instance.Node)?.Uid), token);
+        await objects.CreatePodAsync(pod.ToJson(isSecondary, watch.Cluster.Node(instance.Node)?.Uid), token);
     }
 
     public Task RemoveAsync(long instanceToken, CancellationToken token) =>
