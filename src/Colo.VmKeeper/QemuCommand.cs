@@ -37,8 +37,9 @@ internal static class QemuCommand
 
         // QEMU 9.1 has renamed the option.
         string findOption = $"case $({Quote(qemu)} -help) in *-runas*) as='-runas ' ;; *) as='-run-with user=' ;; esac";
-        return $"{checkPlugin}{FindVhost}\n" + (user is null ? $"exec {line}\n" : $"{findOption}\nexec {line} ${{as}}{user}:{user}\n");
+        return $"{checkPlugin}{FindVhost}\n{UserNetwork.PreloadFor(words)}"
+            + (user is null ? $"exec {line}\n" : $"{findOption}\nexec {line} ${{as}}{user}:{user}\n");
     }
 
-    private static string Quote(string word) => $"'{word.Replace("'", @"'\''")}'";
+    public static string Quote(string word) => $"'{word.Replace("'", @"'\''")}'";
 }

@@ -77,6 +77,19 @@ public sealed class PodNetworkTests
         }
     }
 
+    [Fact]
+    public async Task A_guest_on_one_machine_does_not_reach_localhost()
+    {
+        await using NetworkedVm vm = new(inPods: false);
+        await vm.BootAsync("mode: Restart");
+        await using RunningTool server = vm.StartIn("hub", "socat", "TCP4-LISTEN:81,bind=127.0.0.1,fork", "SYSTEM:echo private");
+        (await vm.BashAsync("hub", "socat -u TCP:127.0.0.1:81,retry=30 -")).Output.ShouldBe("private\n");
+
+        (await vm.InGuestAsync($"nc -w 5 {PodNetwork.Gateway} 81")).ShouldContain("unreachable");
+        (await vm.InGuestAsync($"nc {OutsideAddress} 80")).ShouldBe(OutsideAddress);
+        (await vm.AskAsync("127.0.0.1:10007", "echo hello")).ShouldBe("echo hello");
+    }
+
     /// <summary>The guest has no UDP server, but counts the datagrams for closed ports.</summary>
     private static async Task RequireDatagramArrivesAsync(NetworkedVm vm, string endpoint)
     {
