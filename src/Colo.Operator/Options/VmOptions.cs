@@ -1,7 +1,8 @@
 using System.Net;
 using System.Net.Sockets;
+using System.Text.Json;
 using Colo.Hosting;
-using Colo.Operator.Vms.Policies;
+using k8s.Models;
 
 namespace Colo.Operator.Options;
 
@@ -48,6 +49,19 @@ public sealed class VmOptions
     public IEnumerable<string> Faults() => ServiceSubnets
         .Where(text => !IPNetwork.TryParse(text, out IPNetwork subnet) || subnet.BaseAddress.AddressFamily != AddressFamily.InterNetwork)
         .Select(text => $"--vm-service-subnets: expected an IPv4 subnet such as 192.0.2.0/24, not '{text}'")
-        .Concat(Peers.Parse(PortsFrom) is null ? [$"--vm-ports-from: expected a JSON list of NetworkPolicy peers, not '{PortsFrom}'"] : [])
+        .Concat(IsPeerList(PortsFrom) ? [] : [$"--vm-ports-from: expected a JSON list of NetworkPolicy peers, not '{PortsFrom}'"])
         .Concat(Path.IsPathRooted(SocketDirectory) ? [] : [$"--vm-socket-directory: expected an absolute path, not '{SocketDirectory}'"]);
+
+    private static bool IsPeerList(string json)
+    {
+        try
+        {
+            return JsonSerializer.Deserialize<V1NetworkPolicyPeer[]>(json) is { } peers
+                && peers.All(peer => peer is { IpBlock: not null } or { PodSelector: not null } or { NamespaceSelector: not null });
+        }
+        catch (JsonException)
+        {
+            return false;
+        }
+    }
 }

@@ -67,7 +67,7 @@ internal sealed class ClaimSchedules(
             new() { Namespace = schedule.Key.Namespace },
             claim => claim is { IsBeingDeleted: false, Value.Status.Phase: "Bound" }
                 && storage.PersistentVolume(claim.Value.Spec.VolumeName)?.Value.VolumeName() is not null
-                && SchedulePlanner.Selects(schedule.Value.Spec.Selector, claim.Metadata.Labels),
+                && LabelSelectors.Selects(schedule.Value.Spec.Selector, claim.Metadata.Labels),
             token)).Items
             .ToDictionary(claim => claim.Key.Name, claim => claim.Value.Spec.VolumeName, StringComparer.Ordinal),
         StringComparer.Ordinal);

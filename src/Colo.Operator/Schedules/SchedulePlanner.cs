@@ -48,21 +48,6 @@ internal static class SchedulePlanner
     /// <summary>At least so many snapshots stay that are not ready. The oldest stays too, because its upload may run.</summary>
     private const int NewestUnready = 2;
 
-    public static bool Selects(ClaimSelector selector, IDictionary<string, string>? labels)
-    {
-        return selector.MatchLabels?.All(label => ValueOf(label.Key) == label.Value) != false
-            && selector.MatchExpressions?.All(Holds) != false;
-
-        string? ValueOf(string key) => labels?.TryGetValue(key, out string? value) == true ? value : null;
-
-        bool Holds(LabelRequirement rule) => rule.Operator switch
-        {
-            LabelOperator.Exists => ValueOf(rule.Key) is not null,
-            LabelOperator.DoesNotExist => ValueOf(rule.Key) is null,
-            _ => (rule.Values ?? []).Any(value => value == ValueOf(rule.Key)) == (rule.Operator == LabelOperator.In),
-        };
-    }
-
     /// <summary>A time in the future proves no run, so the last due one is made up.</summary>
     public static DateTimeOffset HandledUntil(SnapshotSchedule schedule, DateTimeOffset now) =>
         StoredTime.UnlessAhead(schedule.Status?.LastScheduleTime, now) ?? SucceededUntil(schedule, now);

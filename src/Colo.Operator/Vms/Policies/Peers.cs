@@ -1,5 +1,4 @@
 using System.Net;
-using System.Text.Json;
 using Colo.Contracts;
 
 namespace Colo.Operator.Vms.Policies;
@@ -8,19 +7,6 @@ namespace Colo.Operator.Vms.Policies;
 internal static class Peers
 {
     public const string NamespaceNameLabel = "kubernetes.io/metadata.name";
-
-    /// <returns>Null if the text is no list of peers.</returns>
-    public static IReadOnlyList<PolicyPeer>? Parse(string json)
-    {
-        try
-        {
-            return JsonSerializer.Deserialize<PolicyPeer[]>(json, NetworkPolicy.Json);
-        }
-        catch (JsonException)
-        {
-            return null;
-        }
-    }
 
     public static ClaimSelector Where(string key, params IEnumerable<string> values) => new()
     {

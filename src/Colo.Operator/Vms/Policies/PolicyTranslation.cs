@@ -1,5 +1,5 @@
 using Colo.Contracts;
-using Colo.Operator.Schedules;
+using Colo.Operator.Cluster;
 
 namespace Colo.Operator.Vms.Policies;
 
@@ -93,5 +93,5 @@ internal sealed class PolicyTranslation(string operatorNamespace, Guest guest, I
     private static PolicyPeer PodsOf(IEnumerable<Guest> vms) => new(Peers.Where(VmPods.UidLabel, vms.Select(vm => vm.Uid)));
 
     private static bool Selects(ClaimSelector? selector, IDictionary<string, string>? labels) =>
-        selector is null || SchedulePlanner.Selects(selector, labels);
+        selector is null || LabelSelectors.Selects(selector, labels);
 }

@@ -47,7 +47,8 @@ internal sealed class VmPolicyController : IControllerSource, IReconciler, IDisp
     public VmPolicyController(
         IKubernetes api, VmWatch watch, EventRecorder events, OperatorOptions options, TimeProvider time, ILogger<VmPolicyController> log)
     {
-        (this.watch, this.events, home, portsFrom) = (watch, events, options.Namespace, Peers.Parse(options.Vm.PortsFrom)!);
+        (this.watch, this.events, home) = (watch, events, options.Namespace);
+        portsFrom = JsonSerializer.Deserialize<PolicyPeer[]>(options.Vm.PortsFrom, NetworkPolicy.Json)!;
         queue = new("vmpolicy", new WorkQueueOptions { MaxDelay = Timeout }, time);
         client = new(api, Type, time) { RequestTimeout = Timeout };
         pods = new(api, VmPods.Type, time);

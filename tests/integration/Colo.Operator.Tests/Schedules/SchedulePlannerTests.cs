@@ -1,5 +1,6 @@
 using System.Globalization;
 using Colo.Contracts;
+using Colo.Operator.Cluster;
 using Colo.Operator.Schedules;
 
 namespace Colo.Operator.Tests.Schedules;
@@ -138,7 +139,7 @@ public sealed class SchedulePlannerTests
     [InlineData(LabelOperator.Exists, "web", true)]
     [InlineData(LabelOperator.DoesNotExist, "web", false)]
     public void A_selector_means_what_it_means_in_Kubernetes(LabelOperator relation, string? label, bool isSelected) =>
-        SchedulePlanner.Selects(
+        LabelSelectors.Selects(
             new() { MatchExpressions = [new() { Key = "app", Operator = relation, Values = ["db"] }] },
             label is null ? null : new Dictionary<string, string> { ["app"] = label }).ShouldBe(isSelected);
 
