@@ -144,7 +144,7 @@ public sealed class GuestFront : Front, IClientDevice
 
     protected override Task AcceptAsync(LinkUse next, UsedDisk? former)
     {
-        if (note is not null && next.Link.Cache.Overwrites > former?.Cache.Overwrites)
+        if (note is not null && former is { Cache: var used } && next.Link.Cache.WasOverwrittenSince(used))
         {
             // Without a link, the primary did not count this guest as a user.
             Fail(GuestNote.Overwritten);

@@ -26,6 +26,6 @@ public sealed record GuestNote(PrimaryCache Cache, long Term, string Endpoint)
     public string? Objection(PrimaryTerm primary, PrimaryCache next, VolumeRecord? record) =>
         record?.RollbackTerm > Term || (primary.Term == Term && primary.Node != Cache.Node)
             ? "a failover may have discarded acknowledged writes"
-        : next.Overwrites > Cache.Overwrites ? Overwritten
+        : next.WasOverwrittenSince(Cache) ? Overwritten
         : null;
 }

@@ -25,8 +25,11 @@ public sealed record PrimaryCache(string Node, string Life, string RecoveredLife
     /// <summary>Only for a guest: the ticket of its connection.</summary>
     public GuestTicket? Ticket { get; init; }
 
-    /// <summary>Only for a guest: a number that rises when a pod uses the volume, or it is reverted. Null: unknown.</summary>
-    public long? Overwrites { get; init; }
+    /// <summary>Only for a guest: a number that rises when a pod uses the volume. Null: unknown.</summary>
+    public long? PodUses { get; init; }
+
+    /// <summary>Only for a guest: the round of the last revert, known also without the record. Null: an older agent.</summary>
+    public long? FillRound { get; init; }
 
     /// <summary>Only for a guest: a newer guest has replaced it, so it must not use the link.</summary>
     public bool IsSuperseded { get; init; }
@@ -37,8 +40,8 @@ public sealed record PrimaryCache(string Node, string Life, string RecoveredLife
     /// <summary>The description of the NBD export.</summary>
     public string Description => $"{Life}/{RecoveredLife}/{(MayMissWrites ? "incomplete" : Complete)}"
         + (Losses is { } losses ? string.Create(CultureInfo.InvariantCulture, $"/{losses.Count}/{losses.LastUnrecovered}") : "")
-        + (Losses is { AcceptedDisk: var accepted } && (!accepted.IsNone || Overwrites is not null) ? $"/{accepted.Value:N}" : "")
-        + (Losses is not null && Overwrites is { } overwrites ? string.Create(CultureInfo.InvariantCulture, $"/{overwrites}") : "")
+        + (Losses is { AcceptedDisk: var accepted } && (!accepted.IsNone || FillRound is not null) ? $"/{accepted.Value:N}" : "")
+        + (Losses is not null && FillRound is not null ? string.Create(CultureInfo.InvariantCulture, $"/{PodUses}/{FillRound}") : "")
         + (Ticket is { } ticket ? $" {ticket} {(IsSuperseded ? Superseded : AwaitsHandover ? Incoming : "current")}" : "");
 
     public static PrimaryCache Parse(string node, string? description) =>
@@ -58,13 +61,16 @@ public sealed record PrimaryCache(string Node, string Life, string RecoveredLife
                 Losses = rest is [var count, var unrecovered, .. var more]
                     ? new(Number(count), Number(unrecovered)) { AcceptedDisk = more is [var id, ..] ? Id(id) : default }
                     : null,
-                Overwrites = rest is [_, _, _, var overwrites, ..] ? Number(overwrites) : null,
+                PodUses = rest is [_, _, _, [_, ..] uses, _, ..] ? Number(uses) : null,
+                FillRound = rest is [_, _, _, _, var round, ..] ? Number(round) : null,
             }
             : throw Invalid();
 
     /// <summary>The lives reveal only a loss in the latest step. But they also work with an older agent, or a lost lineage.</summary>
     public bool HasWritesOf(PrimaryCache former) =>
         !HasGivenUpWritesSince(former) && (Node == former.Node ? former.Life == Life || HasRecovered(former) : !MayMissWrites);
+
+    public bool WasOverwrittenSince(PrimaryCache former) => PodUses > former.PodUses || FillRound > former.FillRound;
 
     /// <summary>Unlike the lives, this holds across any number of steps.</summary>
     public bool HasGivenUpWritesSince(PrimaryCache former) => Losses is { } now && former.Losses is { } before && !now.HasWritesOf(before);

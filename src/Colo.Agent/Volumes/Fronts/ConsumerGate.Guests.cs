@@ -212,9 +212,12 @@ internal sealed partial class ConsumerGate
     {
         lock (guard)
         {
-            // After a fill, the first rise may be a guest's own.
-            long overwrites = history.RevokedBelow + Math.Max(primary.FillRound(), Known?.Fill?.Round ?? 0);
-            cache = cache with { Overwrites = history.RevokedBelow > 0 || Known is { Fill: null } ? overwrites : null };
+            cache = cache with
+            {
+                // After a fill, the first rise may be a guest's own.
+                PodUses = history.RevokedBelow > 0 || (Known?.Fill is null && !primary.HasFill()) ? history.RevokedBelow : null,
+                FillRound = Math.Max(primary.FillRound(), Known?.Fill?.Round ?? 0),
+            };
             if (target.Purpose == GuestPurpose.Resume)
             {
                 // Only a later state of this disk can have issued such a ticket. So the disk was restored, and the guest must not continue.

@@ -65,6 +65,9 @@ public sealed record ServedPrimary(ReplicaSpec Spec, PrimaryReplica Replica, IVo
     /// <summary>See <see cref="StoredReplica.Fill"/>. A read of <see cref="Records"/> updates it.</summary>
     public Func<bool> AwaitsFill { get; init; } = () => false;
 
+    /// <summary>False if the volume started empty, and was never reverted.</summary>
+    public Func<bool> HasFill { get; init; } = () => false;
+
     /// <summary>See <see cref="StoredReplica.FillRound"/>.</summary>
     public Func<long> FillRound { get; init; } = () => 0;
 

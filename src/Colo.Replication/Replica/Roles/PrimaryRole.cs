@@ -126,6 +126,7 @@ public sealed partial class PrimaryRole
                 spec, replica, records, metadata.Current.Generation, before)
             {
                 AwaitsFill = () => metadata.Known is { Fill: FillState.Pending },
+                HasFill = () => metadata.Known is { Fill: not FillState.Unspecified },
                 FillRound = () => metadata.Known?.FillRound ?? 0,
                 Snapshots = storage.File,
                 Directory = Path.GetDirectoryName(files.Disk) ?? "",

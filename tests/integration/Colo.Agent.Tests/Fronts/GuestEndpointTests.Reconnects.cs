@@ -71,6 +71,45 @@ public sealed partial class GuestEndpointTests
         await Guest.ExpectAsync(UriOn("a", uid), 0xbb, "0", "4k");
     }
 
+    [Theory, Trait("Run", "rare")]
+    [InlineData("revert", WriteFailed)]
+    [InlineData("pod", WriteFailed)]
+    [InlineData("nothing", Wrote)]
+    public async Task A_QEMU_that_connected_while_the_record_was_unreadable_fails_after_an_overwrite(string overwrite, string result)
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        string record = new VolumeRecordFile(nodes.A.ArbiterDirectory, uid).Path;
+        await nodes.A.KillAsync();
+        byte[] readable = await File.ReadAllBytesAsync(record);
+        await File.WriteAllTextAsync(record, "unreadable");
+        await nodes.A.StartAsync();
+        await using RunningTool guest = StartQemu("a", uid);
+        await Eventually.TrueAsync(async () => (await nodes.A.StatusAsync(uid)).GuestConnections > 0, "the guest has a link");
+        await File.WriteAllBytesAsync(record, readable);
+        (await RunAsync(guest, "write -P 0x11 0 4k")).ShouldContain(Wrote);
+
+        await nodes.A.KillAsync();
+        if (overwrite == "revert")
+        {
+            VolumeFill revert = VolumeFill.Reverting(SnapshotIdentity.IdOf(1), 1) with { State = FillState.Complete };
+            nodes.Change(uid, before => before with { Fill = revert });
+        }
+        else if (overwrite == "pod")
+        {
+            await nodes.FailOverAsync(uid, isForced: false);
+            await using (IVolumeFront pod = await nodes.OpenGrantedAsync("x", uid))
+            {
+                (await pod.FillAsync(0xbb)).ShouldBe(BlockStatus.Ok);
+            }
+
+            nodes.Change(uid, before => before with { Consumers = [] });
+        }
+
+        await nodes.A.StartAsync();
+
+        (await RunAsync(guest, "write -P 0xaa 0 4k")).ShouldContain(result);
+    }
+
     /// <summary>On b, the guest keeps its connection, and only its link to the primary ends.</summary>
     [Theory, Trait("Run", "rare")]
     [InlineData("a", 1, Wrote)]
