@@ -89,6 +89,9 @@ public sealed record ReplicatedVolumeStatus
     /// <summary>Nodes that wait for access to the volume. At most 8 are listed.</summary>
     public IReadOnlyList<WaitingConsumer>? WaitingConsumers { get; init; }
 
+    /// <summary>True while an NBD client or a VM has the volume open. Absent otherwise.</summary>
+    public bool? GuestConnected { get; init; }
+
     /// <summary>The NBD endpoint for the guest.</summary>
     public VolumeEndpoint? Endpoint { get; init; }
 

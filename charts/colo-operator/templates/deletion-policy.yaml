@@ -3,6 +3,8 @@
 {{- $parents := printf "%s-namespace" (include "colo-operator.fullname" .) }}
 {{- $disks := printf "%s-vm-disks" (include "colo-operator.fullname" .) }}
 {{- $snapshots := printf "%s-snapshot-volumes" (include "colo-operator.fullname" .) }}
+{{- $guests := printf "%s-guest-volumes" (include "colo-operator.fullname" .) }}
+{{- $sources := printf "%s-source-volumes" (include "colo-operator.fullname" .) }}
 {{- $installation := printf "%s-installation" (include "colo-operator.fullname" .) }}
 {{- $keep := dict "annotations" (dict "helm.sh/resource-policy" "keep") }}
 {{- $metadata := include "colo-operator.metadata" (list . "deletion-guard") | fromYaml | merge $keep | toYaml }}
@@ -204,6 +206,74 @@ metadata:
   {{- $metadata | nindent 2 }}
 spec:
   policyName: {{ $snapshots }}
+  paramRef:
+    selector: {}
+    parameterNotFoundAction: Allow
+  validationActions: [Warn]
+---
+# This only warns, because the status outlasts the guest, also for as long as the operator is down.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $guests }}
+  {{- $metadata | nindent 2 }}
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [colo.dev]
+        apiVersions: ["*"]
+        operations: [DELETE]
+        resources: [replicatedvolumes]
+  validations:
+    - expression: "!oldObject.?status.?guestConnected.orValue(false)"
+      messageExpression: >-
+        'the volume ' + oldObject.metadata.name + ' stays until its NBD guest has disconnected. Then its data is deleted'
+    - expression: size(oldObject.?status.?consumers.orValue([])) == 0
+      messageExpression: >-
+        'the volume ' + oldObject.metadata.name + ' stays until no pod on ' + oldObject.status.consumers[0].node + ' uses it'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $guests }}
+  {{- $metadata | nindent 2 }}
+spec:
+  policyName: {{ $guests }}
+  validationActions: [Warn]
+---
+# This is evaluated for each volume of the namespace. A clone has its content once it has a record without a first fill in progress.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $sources }}
+  {{- $metadata | nindent 2 }}
+spec:
+  failurePolicy: Ignore
+  paramKind: {apiVersion: colo.dev/v1alpha1, kind: ReplicatedVolume}
+  matchConstraints:
+    objectSelector:
+      matchExpressions: [{key: colo.dev/provisioned-by, operator: DoesNotExist}]
+    resourceRules:
+      - apiGroups: [colo.dev]
+        apiVersions: ["*"]
+        operations: [DELETE]
+        resources: [replicatedvolumes]
+  validations:
+    - expression: >-
+        params.spec.?source.?volume.orValue('') != oldObject.metadata.name || has(params.metadata.deletionTimestamp)
+        || (params.?status.?recordRevision.hasValue() && (!has(params.status.recordFill)
+        || params.status.recordFill.?state.orValue('') == 'Complete' || params.status.recordFill.?round.orValue(0) > 0))
+      messageExpression: >-
+        'the volume ' + oldObject.metadata.name + ' stays until its clone ' + params.metadata.name + ' is filled or deleted'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $sources }}
+  {{- $metadata | nindent 2 }}
+spec:
+  policyName: {{ $sources }}
   paramRef:
     selector: {}
     parameterNotFoundAction: Allow

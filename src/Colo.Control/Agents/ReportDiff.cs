@@ -23,7 +23,7 @@ internal static class ReportDiff
             UncheckpointedSeconds = 0,
             SnapshotsUsedBytes = 0,
             DataBytes = 0,
-            GuestConnections = 0,
+            GuestConnections = Math.Sign(report.GuestConnections),
             Epoch = 0,
             CheckpointSequence = 0,
             LastCheckpoint = null,

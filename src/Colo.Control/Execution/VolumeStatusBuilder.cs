@@ -25,6 +25,7 @@ public static class VolumeStatusBuilder
             NextSecondary = record is { NextSecondary.Length: > 0 } ? record.NextSecondary : null,
             SecondaryState = record?.SecondaryState ?? SecondaryState.None,
             WaitingConsumers = plan.Consumers.Waiting.Count > 0 ? plan.Consumers.Waiting : null,
+            GuestConnected = record is { Consumers.Count: 0 } && primary is { GuestConnections: > 0 } ? true : null,
             Size = input.DiskSize,
             Replicas = [.. input.Nodes.Select(view => Replica(view, record, seen))],
             Endpoint = plan.Fill is null ? Endpoint(primary, secondary, guestSocket) : null,

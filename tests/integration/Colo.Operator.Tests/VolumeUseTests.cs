@@ -36,10 +36,17 @@ public sealed class VolumeUseTests(KubeApiServerFixture kube, KeptCluster kept) 
         {
             await guest.WaitForWritesAsync(1);
             await UsersAreAsync($"the guest of the volume {Cluster.Namespace}/{VolumeName}");
+            await GuestConnectedIsAsync("true");
         }
 
         await UsersAreAsync("");
+        await GuestConnectedIsAsync("");
     }
+
+    private Task GuestConnectedIsAsync(string expected) => Eventually.TrueAsync(
+        async () => (await Cluster.Admin.OutputAsync(
+            "get", "rvol", VolumeName, "-n", Cluster.Namespace, "-o", "jsonpath={.status.guestConnected}")).Trim() == expected,
+        $"guestConnected is '{expected}'");
 
     private Task UsersAreAsync(string expected) => Eventually.TrueAsync(
         async () => (await Cluster.Admin.OutputAsync("get", "colonodes", "-n", Cluster.Namespace, "-o", "jsonpath={.items[*].status.inUse}"))

@@ -6,6 +6,8 @@ namespace Colo.Chart.Tests.Cluster;
 /// <summary>It has a cluster of its own, because other tests delete the CRDs in dry runs.</summary>
 public sealed class DeletionPolicyTests : IAsyncLifetime
 {
+    private const string Record = "term: 1, currentPrimary: a, currentSecondary: b, secondaryState: InSync";
+
     private readonly InstalledChart cluster = new();
 
     public ValueTask InitializeAsync() => cluster.InitializeAsync();
@@ -71,6 +73,30 @@ public sealed class DeletionPolicyTests : IAsyncLifetime
 
         await SetNodeAsync("false");
         await SaysAsync("", parents);
+    }
+
+    [Fact]
+    public async Task The_deletion_of_a_volume_names_its_guest_pod_and_clone_and_is_accepted()
+    {
+        await cluster.Admin.ApplyAsync(
+            """
+            {apiVersion: colo.dev/v1alpha1, kind: ReplicatedVolume, metadata: {name: disk}, spec: {size: 16Mi}}
+            ---
+            {apiVersion: colo.dev/v1alpha1, kind: ReplicatedVolume, metadata: {name: copy}, spec: {size: 16Mi, source: {volume: disk}}}
+            """);
+        const string Clone = "the volume disk stays until its clone copy is filled or deleted";
+        await SaysAsync(Clone, "rvol/disk");
+        await SetStatusAsync("rvol/copy", $"{Record}, recordRevision: 1, recordFill: {{source: s, state: Pending}}");
+        await SaysAsync(Clone, "rvol/disk");
+        await SetStatusAsync("rvol/copy", "recordRevision: 2, recordFill: {state: Complete}");
+        await SaysAsync("", "rvol/disk", "rvol/copy");
+
+        await SetStatusAsync("rvol/copy", "recordRevision: 3, consumers: [{node: c, token: 3}]");
+        await SaysAsync("the volume copy stays until no pod on c uses it", "rvol/copy");
+        await SetStatusAsync("rvol/disk", "guestConnected: true");
+        await SaysAsync("the volume disk stays until its NBD guest has disconnected", "rvol/disk");
+
+        await cluster.Admin.OutputAsync("delete", "rvol/disk", "rvol/copy");
     }
 
     [Fact, Trait("Run", "rare")]

@@ -19,7 +19,7 @@ public sealed class RenderTests
     [InlineData("v1.30.1+k3s1")]
     [InlineData("v1.31.14-gke.2700")]
     public async Task Every_supported_cluster_gets_the_admission_policies(string version) =>
-        (await ColoChart.TemplateAsync(version)).Count(m => m.Kind == "ValidatingAdmissionPolicy").ShouldBe(22);
+        (await ColoChart.TemplateAsync(version)).Count(m => m.Kind == "ValidatingAdmissionPolicy").ShouldBe(24);
 
     [Fact]
     public async Task An_unsupported_cluster_is_refused() =>
