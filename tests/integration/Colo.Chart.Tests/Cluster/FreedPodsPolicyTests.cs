@@ -42,14 +42,22 @@ public sealed class FreedPodsPolicyTests(InstalledChart cluster)
             await Eventually.TrueAsync(
                 async () => (await DeleteAsync(pod)).Body.ToJsonString().Contains("a claim and a controller", StringComparison.Ordinal),
                 $"the policy keeps {pod}");
-            (await cluster.Server.SendAsync(HttpMethod.Delete, pod)).IsSuccess.ShouldBeTrue("other users are not limited");
+            (await cluster.Server.SendAsync(HttpMethod.Delete, $"{pod}?gracePeriodSeconds=0"))
+                .IsSuccess.ShouldBeTrue("other users are not limited");
         }
 
         foreach (string pod in allowed)
         {
-            KubeAnswer answer = await DeleteAsync(pod);
+            KubeAnswer answer = await DeleteAsync(pod, isForced: true);
             answer.IsSuccess.ShouldBeTrue(answer.Body.ToJsonString());
         }
+
+        (await DeleteAsync(await PodAsync("pending", "StatefulSet", Claim, node: ""))).Body.ToJsonString().ShouldContain("have a node");
+
+        // The operator replaces such a pod if its mount is dead.
+        string daemon = await PodAsync("daemon", "DaemonSet", Claim);
+        (await DeleteAsync(daemon)).IsSuccess.ShouldBeTrue();
+        (await DeleteAsync(daemon, isForced: true)).Body.ToJsonString().ShouldContain("does not force");
     }
 
     [Fact]
@@ -59,22 +67,23 @@ public sealed class FreedPodsPolicyTests(InstalledChart cluster)
 
         (await DeleteAsync(pod)).IsSuccess.ShouldBeTrue();
 
-        await cluster.Server.SendAsync(HttpMethod.Delete, pod);
+        await cluster.Server.SendAsync(HttpMethod.Delete, $"{pod}?gracePeriodSeconds=0");
     }
 
-    private Task<KubeAnswer> DeleteAsync(string pod) => cluster.Server.SendAsync(
-        HttpMethod.Delete, $"{pod}?dryRun=All", null, "application/json",
+    private Task<KubeAnswer> DeleteAsync(string pod, bool isForced = false) => cluster.Server.SendAsync(
+        HttpMethod.Delete, $"{pod}?dryRun=All{(isForced ? "&gracePeriodSeconds=0" : "")}", null, "application/json",
         KubeUser.ServiceAccount(ColoChart.Namespace, "colo-operator", null));
 
     /// <returns>The pod's path.</returns>
     private async Task<string> PodAsync(
-        string name, string? owner, string volume, bool isController = true, string space = Tenant, string account = "tenant")
+        string name, string? owner, string volume, bool isController = true, string space = Tenant, string account = "tenant",
+        string node = "a")
     {
         JsonArray owners = owner is null ? [] :
             [new JsonObject { ["apiVersion"] = "v1", ["kind"] = owner, ["name"] = "o", ["uid"] = "u", ["controller"] = isController }];
         KubeAnswer created = await cluster.Server.SendAsync(HttpMethod.Post, $"/api/v1/namespaces/{space}/pods", JsonNode.Parse($$"""
             {"metadata": {"name": "{{name}}", "ownerReferences": {{owners.ToJsonString()}} },
-             "spec": {"serviceAccountName": "{{account}}", "automountServiceAccountToken": false,
+             "spec": {"serviceAccountName": "{{account}}", "automountServiceAccountToken": false, "nodeName": "{{node}}",
                "containers": [{"name": "c", "image": "none"}], "volumes": [{{volume}}]} }
             """));
         created.IsSuccess.ShouldBeTrue(created.Body.ToJsonString());
