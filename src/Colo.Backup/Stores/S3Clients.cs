@@ -40,8 +40,14 @@ internal static class S3Clients
             Environment.SetEnvironmentVariable("AWS_EC2_METADATA_DISABLED", "true");
         }
 
-        // S3Store retries, because the SDK does not if a body breaks off.
-        T config = new() { IgnoreConfiguredEndpointUrls = true, HttpClientFactory = new Connections(transport), MaxErrorRetry = 0 };
+        // S3Store retries, because the SDK does not if a body breaks off. The SDK's own retries would multiply those attempts.
+        T config = new()
+        {
+            IgnoreConfiguredEndpointUrls = true,
+            HttpClientFactory = new Connections(transport),
+            MaxErrorRetry = 0,
+            MaxStaleConnectionRetries = 0,
+        };
         if (endpoint.Length > 0)
         {
             (config.ServiceURL, config.AuthenticationRegion) = (endpoint, options.Region);

@@ -195,6 +195,7 @@ public sealed class S3Tests(SeaweedFs store) : IClassFixture<SeaweedFs>, IAsyncL
         byte[] bytes = RandomBytes(40 * MiB);
         UploadBackupRequest request = target.Agent.Serve(1, ComputedDisk.Of(bytes));
         (await target.FailAsync(request)).Reason.ShouldBe("StoreUnavailable");
+        packs.ShouldBeLessThanOrEqualTo(1 + (2 * 8), "one pack is stored, and each of the other two has eight attempts");
         (await target.ResticAsync("list", "snapshots", "--no-lock")).ShouldBeEmpty();
 
         proxy.Fault = _ => StoreFault.None;
