@@ -169,12 +169,18 @@ public class ResyncTests
         string uid = await CreateAsync(pair, "power");
 
         // Two passes without a flush write 48 blocks in every MiB. The journals are shortened after about 3,000 blocks.
+        // 32 writes are in flight, because a round trip takes milliseconds on a busy machine.
         string script = $"""
             import nbd
             h = nbd.NBD()
             h.connect_uri('{pair.A.GuestUri(uid)}')
+            blocks, running = [nbd.Buffer.from_bytearray(bytearray([n]) * 4096) for n in (1, 2)], []
             for n in range(24576):
-                h.pwrite(bytes([1 + n // 12288]) * 4096, (n % 256 << 20) + (n // 256 % 48 << 13))
+                running.append(h.aio_pwrite(blocks[n // 12288], (n % 256 << 20) + (n // 256 % 48 << 13)))
+                while len(running) > (32 if n < 24575 else 0):
+                    while not h.aio_command_completed(running[0]):
+                        h.poll(-1)
+                    running.pop(0)
             """;
         (await Tool.RunAsync("/usr/bin/python3", ["-c", script], TimeSpan.FromMinutes(10))).EnsureSuccess();
         pair.PoolOfA!.LoseDevice();
