@@ -55,7 +55,7 @@ public static partial class Leaks
         }
         catch (InvalidDataException)
         {
-            // What precedes the damage can still hold the marker.
+            // The bytes that were decompressed before the error may contain the marker.
         }
 
         return plain.ToArray();
