@@ -583,6 +583,9 @@ spec:
                     message:
                       description: The reason why the node may not use the volume.
                       type: string
+              guestConnected:
+                description: True while an NBD client or a VM has the volume open. Absent otherwise.
+                type: boolean
               endpoint:
                 description: The NBD endpoint for the guest.
                 type: object

@@ -178,6 +178,67 @@ spec:
         'the volume ' + oldObject.metadata.name + ' stays until its snapshots have left the nodes. See kubectl colo snapshot list -n '
         + oldObject.metadata.namespace + ' ' + oldObject.metadata.name
 ---
+# This only warns, because the status outlasts the guest, also for as long as the operator is down.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: colo-operator-guest-volumes
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/component: deletion-guard
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/version: 0.1.0
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [colo.dev]
+        apiVersions: ["*"]
+        operations: [DELETE]
+        resources: [replicatedvolumes]
+  validations:
+    - expression: "!oldObject.?status.?guestConnected.orValue(false)"
+      messageExpression: >-
+        'the volume ' + oldObject.metadata.name + ' stays until its NBD guest has disconnected. Then its data is deleted'
+    - expression: size(oldObject.?status.?consumers.orValue([])) == 0
+      messageExpression: >-
+        'the volume ' + oldObject.metadata.name + ' stays until no pod on ' + oldObject.status.consumers[0].node + ' uses it'
+---
+# This is evaluated for each volume of the namespace. A clone has its content once it has a record without a first fill in progress.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: colo-operator-source-volumes
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/component: deletion-guard
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/version: 0.1.0
+spec:
+  failurePolicy: Ignore
+  paramKind: {apiVersion: colo.dev/v1alpha1, kind: ReplicatedVolume}
+  matchConstraints:
+    objectSelector:
+      matchExpressions: [{key: colo.dev/provisioned-by, operator: DoesNotExist}]
+    resourceRules:
+      - apiGroups: [colo.dev]
+        apiVersions: ["*"]
+        operations: [DELETE]
+        resources: [replicatedvolumes]
+  validations:
+    - expression: >-
+        params.spec.?source.?volume.orValue('') != oldObject.metadata.name || has(params.metadata.deletionTimestamp)
+        || (params.?status.?recordRevision.hasValue() && (!has(params.status.recordFill)
+        || params.status.recordFill.?state.orValue('') == 'Complete' || params.status.recordFill.?round.orValue(0) > 0))
+      messageExpression: >-
+        'the volume ' + oldObject.metadata.name + ' stays until its clone ' + params.metadata.name + ' is filled or deleted'
+---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
@@ -267,6 +328,41 @@ metadata:
     app.kubernetes.io/version: 0.1.0
 spec:
   policyName: colo-operator-snapshot-volumes
+  paramRef:
+    selector: {}
+    parameterNotFoundAction: Allow
+  validationActions: [Warn]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: colo-operator-guest-volumes
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/component: deletion-guard
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/version: 0.1.0
+spec:
+  policyName: colo-operator-guest-volumes
+  validationActions: [Warn]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: colo-operator-source-volumes
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/component: deletion-guard
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/version: 0.1.0
+spec:
+  policyName: colo-operator-source-volumes
   paramRef:
     selector: {}
     parameterNotFoundAction: Allow

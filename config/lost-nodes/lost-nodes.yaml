@@ -115,8 +115,8 @@ spec:
       reason: Forbidden
       message: the operator may only add or remove the taint colo.dev/node-lost:NoSchedule
 ---
-# A pod does not show the driver of its claims. With claims as its parameters, this policy would run once for each claim of the namespace
-# whenever any user deletes a pod.
+# A pod does not show the driver of its claims. Claims as parameters would make this policy refuse failovers: after a reinstallation, the
+# API server evaluates it with the claims as they were before, until it restarts (kubernetes/kubernetes#130887).
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -142,14 +142,27 @@ spec:
   matchConditions:
     - name: written-by-the-operator
       expression: request.userInfo.username == 'system:serviceaccount:colo-system:colo-operator'
+  variables:
+    - name: controllers
+      expression: oldObject.metadata.?ownerReferences.orValue([]).filter(owner, owner.?controller.orValue(false)).map(owner, owner.kind)
+    # The API server also sets this grace period for a pod that has finished, or that asks for none.
+    - name: isForced
+      expression: >-
+        request.options.?gracePeriodSeconds.orValue(1) <= 0 && oldObject.spec.?terminationGracePeriodSeconds.orValue(1) > 0
+        && !(oldObject.?status.?phase.orValue('') in ['Succeeded', 'Failed'])
   validations:
     # The hotplugged claims of a KubeVirt VM are in another pod than the VM.
     - expression: >-
-        oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false)
-        && (owner.kind == 'VirtualMachineInstance'
-        || oldObject.spec.?volumes.orValue([]).exists(volume, has(volume.persistentVolumeClaim) || has(volume.ephemeral))))
+        variables.controllers.exists(kind, kind == 'VirtualMachineInstance'
+        || oldObject.spec.?volumes.orValue([]).exists(volume, has(volume.persistentVolumeClaim) || has(volume.ephemeral)))
       reason: Forbidden
       message: the operator deletes only pods that have a claim and a controller
+    - expression: oldObject.spec.?nodeName.orValue('') != ''
+      reason: Forbidden
+      message: the operator deletes only pods that have a node
+    - expression: "!(variables.isForced && 'DaemonSet' in variables.controllers)"
+      reason: Forbidden
+      message: the operator does not force the deletion of a DaemonSet's pod
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
