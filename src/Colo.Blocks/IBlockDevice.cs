@@ -79,6 +79,9 @@ public enum RequestFlags
     /// <summary>Write zeroes: fail at once with <see cref="BlockStatus.NotSupported"/>, changing nothing, rather than write
     /// zero bytes one by one (NBD's FAST_ZERO, QEMU's BDRV_REQ_NO_FALLBACK).</summary>
     FastOnly = 1 << 2,
+
+    /// <summary>Write, only to a disk with checksums: the data is ignored, and reads fail until the blocks are written again.</summary>
+    MarksDamage = 1 << 3,
 }
 
 /// <summary>Constant while the device is open.</summary>

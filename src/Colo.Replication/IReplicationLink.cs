@@ -70,6 +70,9 @@ public interface IReplicationLink : IBlockDevice
     /// </summary>
     ValueTask<IBlockDevice?> OpenRepairsAsync(CancellationToken token) => new((IBlockDevice?)null);
 
+    /// <summary>Opens a <see cref="DamageDevice"/>, which the caller disposes. Null for QEMU or an older agent.</summary>
+    ValueTask<IBlockDevice?> OpenDamageAsync(CancellationToken token) => new((IBlockDevice?)null);
+
     /// <summary>Opens a snapshot for a verify. The caller disposes it. Null if the secondary lacks it, or is an older agent.</summary>
     ValueTask<IBlockDevice?> OpenSnapshotCheckAsync(string id, CancellationToken token) => new((IBlockDevice?)null);
 

@@ -28,6 +28,8 @@ public sealed class AgentEnvironment(
     /// <summary>After a node's death, each of its volumes polls a record. Those reads must leave the API server to the failovers.</summary>
     private readonly Pace polls = new(TimeSpan.FromMilliseconds(100), time);
 
+    private readonly ChecksumBudget checksums = new();
+
     public string NodeName => options.NodeName;
 
     public ReplicaLimits Limits { get; } = new()
@@ -50,6 +52,7 @@ public sealed class AgentEnvironment(
     {
         OnPoolDisk = change => pools.RequireDisk(options.Pools[pool], change),
         LayerRoom = pools.Spaces[pool].RoomOf(uid),
+        ChecksumBudget = checksums,
     };
 
     public Task WaitForPollTurnAsync(CancellationToken token) => polls.WaitAsync(token);

@@ -31,7 +31,7 @@ public sealed class ActivityLog
     private const byte Idle = 1;
     private const byte Written = 2;
 
-    private readonly ILineageStore store;
+    private readonly IActivityStore store;
     private readonly int extentShift;
     private readonly byte[] states;
     private readonly SemaphoreSlim storing = new(1);
@@ -42,7 +42,7 @@ public sealed class ActivityLog
     private readonly List<BlockRange> wanted = [];
     private int misses;
 
-    internal ActivityLog(ILineageStore store, long lengthBytes)
+    internal ActivityLog(IActivityStore store, long lengthBytes)
     {
         this.store = store;
         extentShift = BitOperations.Log2((ulong)ExtentBytesOf(lengthBytes));

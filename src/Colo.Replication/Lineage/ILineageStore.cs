@@ -6,7 +6,7 @@ namespace Colo.Replication;
 /// Stores a replica's lineage record, activity log and dirty map beside its disk. Failures throw IOException. Calls for the same one of the
 /// three never overlap. Calls for different ones may.
 /// </summary>
-public interface ILineageStore
+public interface ILineageStore : IActivityStore
 {
     /// <summary>Null if the journal ends with the process.</summary>
     IJournalStore? Journal => null;
@@ -16,12 +16,6 @@ public interface ILineageStore
 
     /// <summary>The write is atomic, and durable on return.</summary>
     ValueTask WriteAsync(LineageRecord record);
-
-    /// <summary>Here and in the record, extents have the <see cref="ActivityLog.ExtentBytesOf"/> of the disk's current size.</summary>
-    ValueTask<IReadOnlyList<int>> ReadActivityAsync();
-
-    /// <summary>The write is atomic, and durable on return.</summary>
-    ValueTask WriteActivityAsync(IReadOnlyList<int> extents);
 
     /// <summary>
     /// Reads units of the map as last written, in the form of <see cref="Colo.Blocks.DirtyBitmap.CopyTo"/>. Damaged units read as all set.
@@ -53,4 +47,14 @@ public interface ILineageStore
 
     /// <summary>Everything that <see cref="WriteMap"/> has written before this call is durable when it returns.</summary>
     ValueTask SyncMapAsync();
+}
+
+/// <summary>Stores an <see cref="ActivityLog"/>. Failures throw IOException.</summary>
+public interface IActivityStore
+{
+    /// <summary>Here and in the record, extents have the <see cref="ActivityLog.ExtentBytesOf"/> of the disk's current size.</summary>
+    ValueTask<IReadOnlyList<int>> ReadActivityAsync();
+
+    /// <summary>The write is atomic, and durable on return.</summary>
+    ValueTask WriteActivityAsync(IReadOnlyList<int> extents);
 }

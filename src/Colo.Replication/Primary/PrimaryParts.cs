@@ -30,6 +30,8 @@ internal sealed class OwnDisk(IBlockDevice device, ReplicaLineage? lineage, Quor
 
     public ReplicaLineage? Lineage => lineage;
 
+    public CheckedDisk? Checksums { get; init; }
+
     public OutOfSyncRegions OutOfSync => serve.OutOfSync;
 
     /// <summary>If a call in this list hangs, the other copy takes over. So it is for the calls that a guest may wait for.</summary>

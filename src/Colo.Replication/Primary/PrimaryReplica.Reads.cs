@@ -155,18 +155,56 @@ public sealed partial class PrimaryReplica
         await gate.EnterAsync();
         try
         {
-            if (CompleteSecondary is not { } remote || await remote.ReadAsync(offsetBytes, destination) != BlockStatus.Ok)
+            if (CompleteSecondary is not { } remote)
             {
                 return localStatus;
             }
 
-            repair.RepairFailedRead(new(offsetBytes, destination.Length));
-            return BlockStatus.Ok;
+            BlockRange range = new(offsetBytes, destination.Length);
+            BlockStatus status = await remote.ReadAsync(offsetBytes, destination);
+            if (status == BlockStatus.Ok)
+            {
+                repair.RepairFailedRead(range);
+            }
+
+            return status == BlockStatus.Ok || (status == BlockStatus.IoError && await TryReadEitherAsync(remote, range, destination))
+                ? BlockStatus.Ok
+                : localStatus;
         }
         finally
         {
             gate.Exit();
         }
+    }
+
+    /// <summary>Neither disk can read the whole range, but their bad blocks may be different ones.</summary>
+    private async Task<bool> TryReadEitherAsync(IReplicationLink remote, BlockRange range, Memory<byte> destination)
+    {
+        BlockRange blocks = range.ExpandTo(ChecksumFormat.BlockBytes, LengthBytes);
+        if (blocks.Length == ChecksumFormat.BlockBytes)
+        {
+            return false;
+        }
+
+        foreach (BlockRange block in blocks.Split(ChecksumFormat.BlockBytes))
+        {
+            BlockRange part = BlockRange.FromTo(Math.Max(block.Offset, range.Offset), Math.Min(block.End, range.End));
+            Memory<byte> bytes = destination.Slice((int)(part.Offset - range.Offset), (int)part.Length);
+            bool isCurrent = !OnlySecondaryIsComplete && outOfSync.LocalFailed?.IsAnySet(part) != true;
+            if (isCurrent && await quorum.LocalCalls.WaitAsync(local.ReadAsync(part.Offset, bytes)) == BlockStatus.Ok)
+            {
+                continue;
+            }
+
+            if (await remote.ReadAsync(part.Offset, bytes) != BlockStatus.Ok)
+            {
+                return false;
+            }
+
+            repair.RepairFailedRead(block);
+        }
+
+        return true;
     }
 
     private async ValueTask<BlockStatus> ReadExtentsAsync(

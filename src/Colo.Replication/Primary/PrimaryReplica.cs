@@ -66,7 +66,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         lineage?.TrackCallsIn(lineageCalls);
         records = new ArbiterClient(options, arbiter, time, observer, lineage);
         PrimaryContext context = new(options, time, tasks, serve, observer);
-        OwnDisk disk = new(local, lineage, quorum, errors, serve);
+        OwnDisk disk = new(local, lineage, quorum, errors, serve) { Checksums = (options.Disk as LayeredDisk)?.Checksums };
         inFlight = disk.InFlight;
         Losses = new LostWrites(context, disk, records, PollRecordAsync);
         repair = new ReadRepair(context, disk, this, Losses, pacer) { FailedLocally = DropIncompleteCopy };

@@ -10,6 +10,7 @@ namespace Colo.Replication;
 internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwner primary, LostWrites losses, WritePacer pacer)
 {
     private const int RepairPieceBytes = 1 << 20;
+    private const int BlockBytes = ChecksumFormat.BlockBytes;
 
     /// <summary>Pause before the first attempt and after each failed one: the disk has just failed.</summary>
     public static readonly TimeSpan RepairInterval = TimeSpan.FromSeconds(1);
@@ -299,6 +300,20 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
             return isWritten;
         }
 
+        if (piece.Length > BlockBytes && await disk.Watched.WaitAsync(disk.Device.ReadAsync(piece.Offset, buffer)) == BlockStatus.IoError)
+        {
+            // Both disks have a bad block, maybe not the same one.
+            bool isEqual = true;
+            foreach (BlockRange block in piece.Split(BlockBytes))
+            {
+                bool isRepaired = await TryMakeEqualAsync(remote, block, buffer[..(int)block.Length]);
+                outOfSync.Repaired(isRepaired ? block : default);
+                isEqual &= isRepaired;
+            }
+
+            return isEqual;
+        }
+
         // The secondary has a bad sector. If this disk completes a flush, it has lost nothing, and the guest knows of its failed write.
         try
         {
@@ -308,7 +323,8 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
         }
         catch (ReplicationException)
         {
-            return false;
+            // If this copy is damaged too, the secondary has nothing that it lacks. It must not be kept from leaving.
+            return piece.Length <= BlockBytes && disk.Checksums?.HasDamage(piece) == true;
         }
     }
 

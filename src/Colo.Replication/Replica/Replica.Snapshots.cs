@@ -59,7 +59,8 @@ public sealed partial class Replica
     /// <summary>The call may have waited for a release, after which the agent has forgotten this object.</summary>
     private async Task<LayeredDisk> OpenClosedDiskAsync() =>
         fault is null && metadata.Known is { DiskCreated: true } known && (HasReplica || HoldsSnapshots)
-            ? closedDisk = await LayeredDisk.OpenAsync(await files.OpenDiskToReadAsync(known), files.Layers, metadata, environment.Time)
+            ? closedDisk = await LayeredDisk.OpenAsync(
+                await files.CheckedAsync(await files.OpenDiskToReadAsync(known), metadata, environment), files.Layers, metadata, environment.Time)
             : throw NotServing();
 
     private async Task CloseSnapshotsAsync()

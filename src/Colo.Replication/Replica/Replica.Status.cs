@@ -28,6 +28,7 @@ public sealed partial class Replica
             secondary?.Fill(status);
             (status.FillState, status.FillRound, status.FillRevert) = (known.Fill, known.FillRound, known.FillRevert ?? "");
             DescribeSnapshots(known, status);
+            status.Checksums = (primary?.Disk ?? secondary?.Disk)?.Checksums?.Report();
             status.RecordId = known.RecordId;
             status.CheckpointFailoverTerm = known.CheckpointFailoverTerm;
             status.ForcedTerm = known.ForcedTerm;

@@ -1,7 +1,7 @@
 namespace Colo.Replication;
 
 /// <summary>The state of one replica, and its term store. A change is durable when <see cref="UpdateAsync"/> returns.</summary>
-public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) : ITermStore, ILayerList
+public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) : ITermStore, ILayerList, IChecksumState
 {
     /// <summary>The timeout of <see cref="TryUpdateAsync"/>. A healthy disk takes milliseconds.</summary>
     private static readonly TimeSpan UpdateTimeout = TimeSpan.FromSeconds(1);
@@ -95,6 +95,10 @@ public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) :
     IReadOnlyList<StoredLayer> ILayerList.Layers => Current.Layers;
 
     Task ILayerList.StoreAsync(IReadOnlyList<StoredLayer> layers) => UpdateAsync(known => known.WithLayers(layers), always: true);
+
+    bool IChecksumState.HasChecksums => Current.HasChecksums;
+
+    Task IChecksumState.StoreAsync(bool hasChecksums) => UpdateAsync(known => known with { HasChecksums = hasChecksums });
 
     private async Task<StoredReplica?> SerialAsync(Func<Task<StoredReplica?>> work)
     {

@@ -55,6 +55,10 @@ public sealed record StoredReplica
     public IReadOnlyList<StoredLayer> Layers { get; init => field = value is { Count: > 0 } ? value : Array.Empty<StoredLayer>(); } =
         Array.Empty<StoredLayer>();
 
+    /// <summary>The file of the checksums describes the disk. An older agent drops this field, so its writes void that file.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool HasChecksums { get; init; }
+
     public bool Started { get; init; }
 
     /// <summary>Stop ended replication in this term. A restart must not resume it.</summary>
@@ -153,6 +157,7 @@ public sealed record StoredReplica
     public StoredReplica Accepted(string life) => WithLayers([]) with
     {
         Clean = false, Generation = life, PeerGeneration = "", IsAcceptedByUser = true, AcceptedContent = null, LineageWrites = null,
+        HasChecksums = false,
     };
 
     /// <summary>The user's consent does not cover content that was recorded later. A snapshot may bring an old consent back.</summary>

@@ -11,12 +11,17 @@ internal sealed class ForwardCopy(Resyncs owner, PeerReplica peer, IPeerOwner pr
     /// <summary>Limits the range that is locked while a hole of both disks is punched.</summary>
     private const long MaxPunchBytes = 1 << 30;
 
+    private const int ReadsOfBadSector = 3;
+    private const int MaxBadSectors = 1024;
+
     /// <summary>The next window is sent during a flush, so a guest's flush may wait for two. Half of the timeout is a margin.</summary>
     private readonly FlushWindow window =
         new(owner.Context.Options.ResyncChunkBytes, owner.Context.Options.ResyncSettleBytes, owner.Context.Options.PeerTimeout / 4);
 
     private readonly SemaphoreSlim flushing = new(1);
     private readonly Lock batching = new();
+    private readonly Dictionary<long, int> failedReads = [];
+    private bool hasBadSector;
     private List<BlockRange> copied = [];
     private long copiedBytes;
     private WriteTotal unflushed;
@@ -169,13 +174,57 @@ internal sealed class ForwardCopy(Resyncs owner, PeerReplica peer, IPeerOwner pr
 
             if (!(read == BlockStatus.Ok ? await SendAsync(piece.Offset, buffer.Memory)
                 : piece.Length > GrainBytes ? await CopyAsync(piece, GrainBytes)
-                : CannotRead(piece, read)))
+                : await CopyUnreadableAsync(piece, read, buffer.Memory)))
             {
                 return false;
             }
         }
 
         return true;
+    }
+
+    /// <summary>The peer may have the only good copy. Otherwise it gets the block as damaged, so that the resync can end.</summary>
+    private async ValueTask<bool> CopyUnreadableAsync(BlockRange block, BlockStatus read, Memory<byte> buffer)
+    {
+        if (read != BlockStatus.IoError || Disk.Checksums is not { } checksums)
+        {
+            return CannotRead(block, read);
+        }
+
+        if (await Peer.Calls.WaitAsync(Peer.Link.ReadAsync(block.Offset, buffer)) == BlockStatus.Ok)
+        {
+            await checksums.RestoreAsync(block, buffer);
+            if (await Disk.Device.ReadAsync(block.Offset, buffer) == BlockStatus.Ok)
+            {
+                return await SendAsync(block.Offset, buffer);
+            }
+        }
+
+        return ((checksums.HasDamage(block) || IsBadSector(block)) && await TryMarkDamagedAsync(block, buffer)) || CannotRead(block, read);
+    }
+
+    /// <summary>An error may pass, and a disk that fails everywhere must not spoil the peer.</summary>
+    private bool IsBadSector(BlockRange block)
+    {
+        lock (failedReads)
+        {
+            hasBadSector |= (failedReads[block.Offset] = failedReads.GetValueOrDefault(block.Offset) + 1) >= ReadsOfBadSector;
+            return hasBadSector && failedReads.Count <= MaxBadSectors;
+        }
+    }
+
+    private async ValueTask<bool> TryMarkDamagedAsync(BlockRange block, Memory<byte> buffer)
+    {
+        try
+        {
+            await using IBlockDevice? damage = await Peer.Link.OpenDamageAsync(Peer.Stopped);
+            buffer.Span.Clear();
+            return damage is not null && await SendAsync(block.Offset, buffer, damage);
+        }
+        catch (Exception e) when (e is IOException or ReplicationException or OperationCanceledException)
+        {
+            return false;
+        }
     }
 
     private bool CannotRead(BlockRange piece, BlockStatus read)

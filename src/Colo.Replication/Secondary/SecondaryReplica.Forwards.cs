@@ -11,6 +11,9 @@ public sealed partial class SecondaryReplica
     /// <summary>Opens the device from which the primary of this term reads checksums during a verify.</summary>
     public ChecksumDevice OpenChecksums(Term term) => new(OpenTarget(term, isForRepairs: true), disk as ILocalDisk);
 
+    /// <summary>Null unless the disk has checksums.</summary>
+    public DamageDevice? OpenDamage(Term term) => disk is LayeredDisk { Checksums: not null } ? new(OpenTarget(term)) : null;
+
     /// <summary>Opens the device that the primary of this term writes to. Open one per connection or export.</summary>
     /// <exception cref="StaleTermException">This node has seen a higher term.</exception>
     public ReplicationTarget OpenTarget(Term term, bool isForRepairs = false)

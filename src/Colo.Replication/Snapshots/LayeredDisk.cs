@@ -55,6 +55,8 @@ public sealed partial class LayeredDisk : ILocalDisk
     public (long UsedBytes, bool IsTemporary) GrowingLayer =>
         target is { File: { } file } layer ? (file.UsedBytes, layer.Snapshot.IsTemporary) : default;
 
+    public CheckedDisk? Checksums => disk as CheckedDisk;
+
     public bool LacksRoom => room is { IsExhausted: true };
 
     private Action<string>? Lost { get; init; }
@@ -87,7 +89,7 @@ public sealed partial class LayeredDisk : ILocalDisk
         writeCount++;
         return this.CheckWrite(offsetBytes, source.Length) != BlockStatus.Ok || MayOverwrite(new(offsetBytes, source.Length))
             ? disk.WriteAsync(offsetBytes, source, flags)
-            : WriteSlowAsync(new(new(offsetBytes, source.Length), source), flags);
+            : WriteSlowAsync(new(new(offsetBytes, source.Length), source, (flags & RequestFlags.MarksDamage) != 0), flags);
     }
 
     public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
@@ -179,8 +181,10 @@ public sealed partial class LayeredDisk : ILocalDisk
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<BlockStatus> WriteSlowAsync(Change change, RequestFlags flags)
     {
+        await (change.MarksDamage ? ValueTask.CompletedTask : RestoreAsync(change));
         BlockStatus status = await SaveOldContentAsync(change, room);
-        bool mayDefer = (flags & RequestFlags.ForceUnitAccess) == 0 && change.Range.Length <= DeferredWrites.MaxWriteBytes;
+        bool mayDefer = (flags & (RequestFlags.ForceUnitAccess | RequestFlags.MarksDamage)) == 0
+            && change.Range.Length <= DeferredWrites.MaxWriteBytes;
         if (status != BlockStatus.Ok || (mayDefer && await deferred.TryAddAsync(change.Range.Offset, change.Data)))
         {
             return status;
@@ -193,6 +197,7 @@ public sealed partial class LayeredDisk : ILocalDisk
     /// <summary>Holes do not change, so fstrim and mkfs save nothing for them.</summary>
     private async ValueTask<BlockStatus> ZeroSlowAsync(BlockRange range, RequestFlags flags)
     {
+        await RestoreAsync(new(range, default));
         try
         {
             await foreach (BlockRange data in this.DataRangesAsync(range))
@@ -211,6 +216,9 @@ public sealed partial class LayeredDisk : ILocalDisk
         BlockStatus status = await PrepareOverwriteAsync(range);
         return status == BlockStatus.Ok ? await disk.WriteZeroesAsync(range, flags) : status;
     }
+
+    /// <summary>A repair also heals the snapshots that share the block. Otherwise the layer would save it as unreadable.</summary>
+    private ValueTask RestoreAsync(Change change) => Checksums?.RestoreAsync(change.Range, change.Data) ?? ValueTask.CompletedTask;
 
     private async ValueTask<BlockStatus> PrepareOverwriteAsync(BlockRange range)
     {
@@ -255,15 +263,16 @@ public sealed partial class LayeredDisk : ILocalDisk
     }
 
     /// <param name="Data">Empty for zeroes.</param>
-    private readonly record struct Change(BlockRange Range, ReadOnlyMemory<byte> Data)
+    private readonly record struct Change(BlockRange Range, ReadOnlyMemory<byte> Data, bool MarksDamage = false)
     {
         /// <summary>False if it leaves these bytes as they are. A full resync would otherwise double the space.</summary>
         public bool Alters(long offsetBytes, ReadOnlySpan<byte> present)
         {
             long from = Math.Max(Range.Offset, offsetBytes), to = Math.Min(Range.End, offsetBytes + present.Length);
             ReadOnlySpan<byte> covered = present.Slice((int)(from - offsetBytes), (int)(to - from));
-            return Data.IsEmpty ? !covered.IsAllZero()
-                : !covered.SequenceEqual(Data.Span.Slice((int)(from - Range.Offset), covered.Length));
+            return MarksDamage || (Data.IsEmpty
+                ? !covered.IsAllZero()
+                : !covered.SequenceEqual(Data.Span.Slice((int)(from - Range.Offset), covered.Length)));
         }
     }
 }

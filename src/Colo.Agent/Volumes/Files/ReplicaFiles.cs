@@ -38,6 +38,8 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     internal ILayerRoom? LayerRoom { get; init; }
 
+    internal ChecksumBudget ChecksumBudget { get; init; } = new();
+
     public string Directory { get; }
 
     public string Disk => DiskIn(Directory);
@@ -87,6 +89,8 @@ public sealed class ReplicaFiles : IReplicaFiles
     internal LayerFiles Layers => new(Directory, Buffer(BufferMedium.Memory)) { Room = LayerRoom };
 
     ILayerFiles IReplicaFiles.Layers => Layers;
+
+    public IChecksumFile Checksums => new ChecksumFile(Directory, ChecksumBudget);
 
     public IReplicaStateFile OpenState() => new StoredReplicaFile(State, GuardPaths);
 

@@ -168,6 +168,8 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
 
     public ValueTask<IBlockDevice?> OpenRepairsAsync(CancellationToken token) => OpenAsync(ReplicationExports.RepairsOf(""), token);
 
+    public ValueTask<IBlockDevice?> OpenDamageAsync(CancellationToken token) => OpenAsync(ReplicationExports.DamageOf(""), token);
+
     public ValueTask<IBlockDevice?> OpenSnapshotCheckAsync(string id, CancellationToken token) =>
         OpenAsync(ReplicationExports.SnapshotCheckInfix + id, token);
 

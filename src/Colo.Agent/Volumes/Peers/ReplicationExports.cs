@@ -36,6 +36,8 @@ public sealed class ReplicationExports(PeerNames peers, TimeProvider time, ILogg
 
     public static string RepairsOf(string target) => target + "/repairs";
 
+    public static string DamageOf(string target) => target + "/damage";
+
     public static string NameOf(string uid, long term) => string.Create(CultureInfo.InvariantCulture, $"{uid}@{term}");
 
     public void Announce(string uid, long term) => targets[uid] = new(term, null, (_, _) => new("it is not started yet"), null);
@@ -111,7 +113,10 @@ public sealed class ReplicationExports(PeerNames peers, TimeProvider time, ILogg
     private async ValueTask<NbdExportAnswer> FindForAgentAsync(string name, NbdPeer peer, CancellationToken token)
     {
         string lastPart = name[(name.LastIndexOf('/') + 1)..];
-        string suffix = new[] { LineageExport.NameOf(""), ChecksumsOf(""), DigestsOf(""), RepairsOf(""), SnapshotCheckInfix + lastPart }
+        string suffix = new[]
+            {
+                LineageExport.NameOf(""), ChecksumsOf(""), DigestsOf(""), RepairsOf(""), DamageOf(""), SnapshotCheckInfix + lastPart,
+            }
             .FirstOrDefault(ending => name.EndsWith(ending, StringComparison.Ordinal)) ?? "";
         name = name[..^suffix.Length];
         int at = name.LastIndexOf('@');

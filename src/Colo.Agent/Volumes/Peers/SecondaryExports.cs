@@ -18,10 +18,12 @@ public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExp
 
     public NbdExport? Repairs { get; init; }
 
+    public NbdExport? Damage { get; init; }
+
     /// <summary>Takes a snapshot's ID. The device serves only as long as <see cref="Repairs"/> does.</summary>
     public Func<string, Task<IBlockDevice?>> OpenSnapshotCheck { get; init; } = _ => Task.FromResult<IBlockDevice?>(null);
 
-    public IEnumerable<NbdExport> All => new[] { Target, Plain, Lineage, Checksums, Digests, Repairs }.OfType<NbdExport>();
+    public IEnumerable<NbdExport> All => new[] { Target, Plain, Lineage, Checksums, Digests, Repairs, Damage }.OfType<NbdExport>();
 
     public static SecondaryExports Of(SecondaryOffer secondary, Func<ReplicationTarget, IBlockDevice>? expose)
     {
@@ -55,6 +57,9 @@ public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExp
                 Access = access,
                 TakesOver = false,
             },
+            Damage = secondary.Replica.OpenDamage(new(spec.Term)) is { } damage
+                ? new NbdExport(ReplicationExports.DamageOf(name), damage) { Access = access, TakesOver = false }
+                : null,
             OpenSnapshotCheck = id => secondary.Replica.OpenSnapshotCheckAsync(repairs, id),
         };
 

@@ -54,6 +54,9 @@ public interface IReplicaFiles
 
     ILayerFiles Layers { get; }
 
+    /// <summary>Null if the disk is not checked.</summary>
+    IChecksumFile? Checksums => null;
+
     /// <summary>
     /// Returns the ID of the disk's page cache, for <see cref="StoredReplica.BootId"/>. It changes if cached writes may have been lost:
     /// after a reboot, or if the pool was unmounted under an open replica. Call it once, before opening the disk.
@@ -105,9 +108,14 @@ internal static class LayeredOpen
     {
         ReplicaSpec spec = metadata.Current.Spec;
         return await LayeredDisk.OpenAsync(
-            files.OpenDisk(spec), files.Layers, metadata, environment.Time,
+            await files.CheckedAsync(files.OpenDisk(spec), metadata, environment), files.Layers, metadata, environment.Time,
             lost => environment.Logs.CreateLogger<LayeredDisk>().SnapshotsLost(spec.Uid, lost));
     }
+
+    public static async Task<ILocalDisk> CheckedAsync(
+        this IReplicaFiles files, ILocalDisk disk, ReplicaMetadata metadata, IReplicaEnvironment environment) =>
+        files.Checksums is not { } file ? disk : await CheckedDisk.OpenAsync(
+            disk, new(file, metadata, environment.Time, environment.Logs.CreateLogger<CheckedDisk>(), metadata.Current.Spec.Uid));
 }
 
 /// <summary>Stores a replica's state. A hung disk does not block a thread of the thread pool.</summary>

@@ -1,0 +1,82 @@
+using Colo.Blocks;
+using static Colo.Replication.ChecksumFormat;
+
+namespace Colo.Replication;
+
+// Covers extents in the background, by computing their checksums from what the disk holds.
+public sealed partial class CheckedDisk
+{
+    private const int CoverStepBytes = 1 << 20;
+    private const long CoverBytesPerSecond = 128 << 20;
+
+    /// <summary>A drive may block all I/O for seconds at each read of a bad sector.</summary>
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromMinutes(10);
+
+    /// <summary>When each extent was last found unreadable.</summary>
+    private readonly Dictionary<int, long> failedAt = [];
+    private Task covering = Task.CompletedTask;
+
+    private async Task CoverAsync(ChecksumTable sums, CancellationToken token)
+    {
+        try
+        {
+            foreach (int extent in UncoveredExtents().Where(IsDue))
+            {
+                await options.File.Budget.Covering.WaitAsync(token);
+                try
+                {
+                    await CoverAsync(sums, ActivityLog.RangeOf(extent, LengthBytes), token);
+
+                    // The log names the extent until its new entries are durable.
+                    uncovered.Clear(new(extent, 1));
+                    isHeaderOutdated = true;
+                }
+                catch (IOException)
+                {
+                    failedAt[extent] = options.Time.GetTimestamp();
+                }
+                finally
+                {
+                    options.File.Budget.Covering.Release();
+                }
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            // Disposed. The next open continues.
+        }
+    }
+
+    private bool IsDue(int extent) =>
+        table is not null && (!failedAt.TryGetValue(extent, out long at) || options.Time.GetElapsedTime(at) >= RetryInterval);
+
+    private async Task CoverAsync(ChecksumTable sums, BlockRange extent, CancellationToken token)
+    {
+        ResyncThrottle throttle = new(() => requests, new(CoverBytesPerSecond), options.Time);
+        await foreach (BlockRange data in this.DataRangesAsync(extent))
+        {
+            foreach (BlockRange step in data.ExpandTo(BlockBytes, LengthBytes).Split(CoverStepBytes))
+            {
+                // This thread may have to answer the guest.
+                await Task.Yield();
+                token.ThrowIfCancellationRequested();
+                long began = options.Time.GetTimestamp();
+                await CoverStepAsync(sums, step);
+                await throttle.PauseAsync(step.Length, options.Time.GetElapsedTime(began), token);
+            }
+        }
+    }
+
+    private async Task CoverStepAsync(ChecksumTable sums, BlockRange step)
+    {
+        using Scratch scratch = new(step);
+        using RangeLock.Held held = await locks.AcquireAsync(step);
+        await (activity.TryTouch(step) ? ValueTask.CompletedTask : activity.ActivateAsync(step));
+        if (await disk.ReadAsync(step.Offset, scratch.Blocks.Bytes) is not BlockStatus.Ok and var failure)
+        {
+            throw new BlockIoException(failure, "a read", step);
+        }
+
+        await sums.UpdateAsync(step, scratch.Blocks, static (read, at, entry) => entry.IsDamaged ? entry : read.SumAt(at), createsPages: true);
+    }
+}

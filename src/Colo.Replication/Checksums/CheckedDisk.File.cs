@@ -1,0 +1,188 @@
+using Colo.Blocks;
+using static Colo.Replication.ChecksumFormat;
+
+namespace Colo.Replication;
+
+// The life of the file. Outside the extents that its header names, each durable entry describes the durable content of its block.
+public sealed partial class CheckedDisk
+{
+    /// <summary>An extent leaves the log after one to two intervals without a write.</summary>
+    internal static readonly TimeSpan UpkeepInterval = TimeSpan.FromSeconds(10);
+
+    private readonly CancellationTokenSource closing = new();
+    private Task upkeep = Task.CompletedTask;
+
+    /// <summary>Stores the checksums, so that the next open finds no extent uncovered. That flushes the disk if it was written.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        await closing.CancelAsync();
+        await upkeep;
+        await covering;
+        if (!Capabilities.IsReadOnly)
+        {
+            // The first pass only marks the extents as idle.
+            await CoolAsync();
+            await CoolAsync();
+        }
+
+        Interlocked.Exchange(ref table, null)?.Close();
+        await disk.DisposeAsync();
+        await (file?.DisposeAsync() ?? ValueTask.CompletedTask);
+    }
+
+    ValueTask<IReadOnlyList<int>> IActivityStore.ReadActivityAsync() => new([]);
+
+    async ValueTask IActivityStore.WriteActivityAsync(IReadOnlyList<int> extents)
+    {
+        isHeaderOutdated = false;
+        ChecksumHeader header =
+            new(LengthBytes, Interlocked.Read(ref repairedBlocks), extents.Concat(UncoveredExtents()), table?.DamagedPages ?? []);
+        if (await file!.WriteAsync(0, header.ToPage(), RequestFlags.ForceUnitAccess) is not BlockStatus.Ok and var failure)
+        {
+            isHeaderOutdated = true;
+            throw new BlockIoException(failure, "a write of the checksums' header", new(0, PageBytes));
+        }
+    }
+
+    async ValueTask<IReadOnlyCollection<int>> IActivityOwner.SettleAsync(IReadOnlyCollection<int> extents)
+    {
+        List<BlockRange> held = [];
+        locks.CopyTo(held);
+        HashSet<int> idle = [.. extents.Except(held.SelectMany(ExtentsOf))];
+        return idle.Count > 0 && table is { } sums && await disk.FlushAsync() == BlockStatus.Ok
+            && await sums.FlushAsync(page => ExtentsOf(page).Any(idle.Contains)) == BlockStatus.Ok
+                ? idle
+                : [];
+    }
+
+    private async Task BeginAsync()
+    {
+        try
+        {
+            file = options.State.HasChecksums ? await options.File.OpenAsync(FileBytes(LengthBytes), Capabilities.IsReadOnly) : null;
+            await (file is not null ? LoadAsync(file) : Capabilities.IsReadOnly ? Task.CompletedTask : CreateAsync());
+        }
+        catch (IOException e)
+        {
+            table = null;
+            options.Log.ChecksumsOff(options.Uid, e.Message);
+        }
+
+        await (Capabilities.IsReadOnly ? Task.CompletedTask : options.State.StoreAsync(table is not null));
+        upkeep = table is null ? upkeep : KeepUpAsync(closing.Token);
+    }
+
+    private async Task LoadAsync(ILocalDisk opened)
+    {
+        byte[] page = new byte[PageBytes];
+        ChecksumHeader? header = await opened.ReadAsync(0, page) == BlockStatus.Ok ? ChecksumHeader.Parse(page) : null;
+        header = header?.DiskBytes <= LengthBytes ? header : null;
+        foreach (BlockRange range in header?.UncoveredRanges ?? [new(0, LengthBytes)])
+        {
+            Uncover(range);
+        }
+
+        (repairedBlocks, isHeaderOutdated) = (header?.RepairedBlocks ?? 0, header is null);
+        ChecksumTable sums = new(opened, LengthBytes, options.File.Budget, Uncover);
+        await sums.OpenAsync(header?.DamagedPages ?? []);
+        table = sums;
+    }
+
+    private async Task CreateAsync()
+    {
+        List<BlockExtent> first = [];
+        if (await disk.GetExtentsAsync(new(0, LengthBytes), first, maxExtents: 1) != BlockStatus.Ok
+            || (first[0].Kind & ExtentKind.Zero) == 0 || first[0].Range.Length < LengthBytes)
+        {
+            uncovered.SetAll();
+        }
+
+        file = await options.File.CreateAsync(FileBytes(LengthBytes));
+        await activity.RewriteAsync();
+        table = new(file, LengthBytes, options.File.Budget, Uncover);
+    }
+
+    private async ValueTask<BlockStatus> ActivateAsync(BlockRange blocks)
+    {
+        try
+        {
+            await activity.ActivateAsync(blocks);
+            return BlockStatus.Ok;
+        }
+        catch (BlockIoException e)
+        {
+            return await TurnOffAsync(e.Status);
+        }
+    }
+
+    /// <summary>A file that fails must not fail the disk. Returns Ok once the next open is sure to discard the file.</summary>
+    private async Task<BlockStatus> TurnOffAsync(BlockStatus cause)
+    {
+        if (cause == BlockStatus.Shutdown || closing.IsCancellationRequested)
+        {
+            return BlockStatus.Shutdown;
+        }
+
+        try
+        {
+            await options.State.StoreAsync(hasChecksums: false);
+        }
+        catch (IOException)
+        {
+            return cause;
+        }
+
+        if (Interlocked.Exchange(ref table, null) is { } former)
+        {
+            former.Close();
+            options.Log.ChecksumsOff(options.Uid, $"their file cannot be written: {cause}");
+        }
+
+        return BlockStatus.Ok;
+    }
+
+    private async Task KeepUpAsync(CancellationToken token)
+    {
+        using PeriodicTimer timer = new(UpkeepInterval, options.Time);
+        try
+        {
+            while (await timer.WaitForNextTickAsync(token) && table is { } sums)
+            {
+                await sums.TrimAsync();
+                if (!Capabilities.IsReadOnly)
+                {
+                    await CoolAsync();
+                    covering = covering.IsCompletedSuccessfully && uncovered.CountSet > 0 ? CoverAsync(sums, token) : covering;
+                }
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            // Disposed.
+        }
+    }
+
+    private async Task CoolAsync()
+    {
+        try
+        {
+            await (table is null ? ValueTask.CompletedTask : activity.CoolAsync(this));
+            await (table is not null && isHeaderOutdated ? activity.RewriteAsync() : ValueTask.CompletedTask);
+        }
+        catch (IOException)
+        {
+            // The former header stays, which names more extents than necessary.
+        }
+    }
+
+    private void Uncover(BlockRange range)
+    {
+        uncovered.Set(BlockRange.FromTo(range.Offset / extentBytes, ((range.End - 1) / extentBytes) + 1));
+        isHeaderOutdated = true;
+    }
+
+    private IEnumerable<int> ExtentsOf(BlockRange range) =>
+        Enumerable.Range((int)(range.Offset / extentBytes), (int)(((range.End - 1) / extentBytes) - (range.Offset / extentBytes) + 1));
+
+    private IEnumerable<int> UncoveredExtents() => uncovered.SetRanges().SelectMany(run => Enumerable.Range((int)run.Offset, (int)run.Length));
+}

@@ -1,0 +1,267 @@
+using System.Runtime.CompilerServices;
+using Colo.Blocks;
+using Colo.Contracts;
+using Microsoft.Extensions.Logging;
+using static Colo.Replication.ChecksumFormat;
+
+namespace Colo.Replication;
+
+/// <summary>
+/// Turns silent damage of a disk into a read error, which the layers above repair from the other copy. A fault of the checksums themselves
+/// only uncovers their blocks. See README.md.
+/// </summary>
+public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityOwner
+{
+    private const int MaxReportedRanges = 16;
+
+    /// <summary>A query of a hole reads the checksums of at most this much of the disk.</summary>
+    private const long MaxHoleBytes = 1L << 30;
+
+    private readonly ILocalDisk disk;
+    private readonly CheckedDiskOptions options;
+
+    /// <summary>Held by each change of blocks or of their entries.</summary>
+    private readonly RangeLock locks = new();
+
+    /// <summary>The extents whose entries in the file may be outdated. A crash uncovers them.</summary>
+    private readonly ActivityLog activity;
+
+    /// <summary>The extents in which a mismatch proves nothing. The offsets in this bitmap are their numbers.</summary>
+    private readonly DirtyBitmap uncovered;
+    private readonly long extentBytes;
+
+    /// <summary>Blocks that the disk itself has failed to read.</summary>
+    private readonly DirtyBitmap unreadable;
+    private ILocalDisk? file;
+
+    /// <summary>Null if the file cannot be used. Requests then only pass through, until the next open.</summary>
+    private volatile ChecksumTable? table;
+    private long repairedBlocks;
+    private volatile bool isHeaderOutdated;
+
+    /// <summary>Approximate. The covering pauses while it rises.</summary>
+    private long requests;
+
+    private CheckedDisk(ILocalDisk disk, CheckedDiskOptions options)
+    {
+        (this.disk, this.options, extentBytes) = (disk, options, ActivityLog.ExtentBytesOf(disk.LengthBytes));
+        activity = new(this, LengthBytes);
+        uncovered = new(((LengthBytes - 1) / extentBytes) + 1, grainBytes: 1);
+        unreadable = new(LengthBytes, BlockBytes);
+    }
+
+    public long LengthBytes => disk.LengthBytes;
+
+    public DeviceCapabilities Capabilities => disk.Capabilities;
+
+    public BlockStatus FlushFailure => disk.FlushFailure;
+
+    /// <summary>Owns the disk, also if it throws. With a read-only disk, no file changes.</summary>
+    /// <exception cref="IOException">The state cannot be stored.</exception>
+    public static async Task<CheckedDisk> OpenAsync(ILocalDisk disk, CheckedDiskOptions options)
+    {
+        CheckedDisk opened = new(disk, options);
+        try
+        {
+            await opened.BeginAsync();
+            return opened;
+        }
+        catch
+        {
+            opened.table = null;
+            await opened.DisposeAsync();
+            throw;
+        }
+    }
+
+    /// <summary>Does no I/O.</summary>
+    public ChecksumReport Report()
+    {
+        ChecksumTable? sums = table;
+        DirtyBitmap damaged = sums?.Damaged ?? unreadable;
+        if (sums is not null && unreadable.CountSet > 0)
+        {
+            damaged = new(LengthBytes, BlockBytes);
+            damaged.UnionWith(sums.Damaged);
+            damaged.UnionWith(unreadable);
+        }
+
+        IEnumerable<BlockRange> ranges = damaged.CountSet == 0 ? [] : damaged.SetRanges().Take(MaxReportedRanges);
+        return new()
+        {
+            CoveredBytes = sums is null ? 0 : LengthBytes - UncoveredExtents().Sum(extent => ActivityLog.RangeOf(extent, LengthBytes).Length),
+            DamagedBytes = damaged.SetBytes,
+            Damaged = { ranges.Select(range => new DiskRange { OffsetBytes = range.Offset, LengthBytes = range.Length }) },
+            RepairedBlocks = Interlocked.Read(ref repairedBlocks),
+        };
+    }
+
+    /// <summary>True if a checksum has shown that a block of the range is wrong. The disk itself works.</summary>
+    public bool HasDamage(BlockRange range) => table?.Damaged is { CountSet: > 0 } damaged && damaged.IsAnySet(range);
+
+    public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
+    {
+        requests++;
+        if (table is not { } sums || destination.IsEmpty || this.CheckRead(offsetBytes, destination.Length) != BlockStatus.Ok)
+        {
+            return disk.ReadAsync(offsetBytes, destination);
+        }
+
+        return (offsetBytes | (long)destination.Length) % BlockBytes == 0
+            ? ReadBlocksAsync(sums, new(offsetBytes, destination))
+            : ReadPartsAsync(sums, offsetBytes, destination);
+    }
+
+    /// <summary>The checksums are not synced. The extents that they lag behind in are logged instead.</summary>
+    public ValueTask<BlockStatus> FlushAsync() => disk.FlushAsync();
+
+    public ValueTask<BlockStatus> DropCacheAsync(BlockRange range) => disk.DropCacheAsync(range);
+
+    /// <summary>A hole that should have data counts as data. Otherwise a backup or a resync would skip it without a check.</summary>
+    public async ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue)
+    {
+        int first = extents.Count;
+        BlockStatus status = await disk.GetExtentsAsync(range, extents, maxExtents);
+        for (int i = first; i < extents.Count && status == BlockStatus.Ok && table is { } sums; i++)
+        {
+            if ((extents[i].Kind & ExtentKind.Zero) != 0 && await CheckHoleAsync(sums, extents[i]) is var part && part != extents[i])
+            {
+                while (extents.Count > i)
+                {
+                    extents.RemoveAt(extents.Count - 1);
+                }
+
+                extents.Add(part);
+            }
+        }
+
+        return status;
+    }
+
+    /// <summary>Returns the hole, or the extent with which it begins.</summary>
+    private async ValueTask<BlockExtent> CheckHoleAsync(ChecksumTable sums, BlockExtent hole)
+    {
+        if (!sums.HasEntries(hole.Range))
+        {
+            return hole;
+        }
+
+        BlockRange range = new(hole.Range.Offset, Math.Min(hole.Range.Length, MaxHoleBytes));
+        long data = await sums.FindAsync(range.ExpandTo(BlockBytes, LengthBytes), 0, static (_, _, entry) => entry != BlockSum.OfZeroes);
+        return data < 0 ? hole with { Range = range }
+            : data > range.Offset ? hole with { Range = BlockRange.FromTo(range.Offset, data) }
+            : new(new(range.Offset, Math.Min(range.Length, CoverStepBytes)), ExtentKind.Data);
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<BlockStatus> ReadPartsAsync(ChecksumTable sums, long offsetBytes, Memory<byte> destination)
+    {
+        using Scratch whole = new(new BlockRange(offsetBytes, destination.Length).ExpandTo(BlockBytes, LengthBytes));
+        BlockStatus status = await ReadBlocksAsync(sums, whole.Blocks);
+        if (status == BlockStatus.Ok)
+        {
+            whole.Blocks.Bytes.Slice((int)(offsetBytes - whole.Blocks.Offset), destination.Length).CopyTo(destination);
+        }
+
+        return status;
+    }
+
+    /// <summary>Takes no lock unless it finds a mismatch, which a write in flight causes too.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<BlockStatus> ReadBlocksAsync(ChecksumTable sums, Blocks read)
+    {
+        ValueTask<BlockStatus> reading = disk.ReadAsync(read.Offset, read.Bytes);
+        await (reading.IsCompleted ? ValueTask.CompletedTask : sums.PrefetchAsync(read.Offset));
+        BlockStatus status = NoteRead(read.Range, await reading);
+        if (status != BlockStatus.Ok || await sums.FindAsync(read.Range, (this, read), Contradicts) < 0)
+        {
+            return status;
+        }
+
+        using RangeLock.Held held = await locks.AcquireAsync(read.Range);
+        return await ReadLockedAsync(sums, read);
+    }
+
+    private async ValueTask<BlockStatus> ReadLockedAsync(ChecksumTable sums, Blocks read)
+    {
+        BlockStatus status = NoteRead(read.Range, await disk.ReadAsync(read.Offset, read.Bytes));
+        if (status != BlockStatus.Ok || await sums.FindAsync(read.Range, (this, read), Contradicts) < 0)
+        {
+            return status;
+        }
+
+        if (await sums.FindAsync(read.Range, (this, read), static (s, at, entry) => !entry.IsDamaged && Contradicts(s, at, entry)) >= 0)
+        {
+            // After a failed writeback, Linux returns older content of either file, and reports that only to a flush.
+            if (await disk.FlushAsync() is not BlockStatus.Ok and var failure)
+            {
+                return failure == BlockStatus.Shutdown ? failure : BlockStatus.IoError;
+            }
+
+            if (await file!.FlushAsync() is not BlockStatus.Ok and var ofFile)
+            {
+                return await TurnOffAsync(ofFile);
+            }
+
+            await disk.DropCacheAsync(read.Range);
+            status = NoteRead(read.Range, await disk.ReadAsync(read.Offset, read.Bytes));
+        }
+
+        return status == BlockStatus.Ok ? await JudgeAsync(sums, read) : status;
+    }
+
+    /// <summary>Marks the blocks that contradict their entries as damaged, and unmarks those that are right again.</summary>
+    private async ValueTask<BlockStatus> JudgeAsync(ChecksumTable sums, Blocks read)
+    {
+        DamageChanges changes = await sums.UpdateAsync(
+            read.Range,
+            (Owner: this, Read: read),
+            static (s, at, entry) => entry.Expected == s.Read.SumAt(at) ? entry.Expected
+                : entry != BlockSum.None && s.Owner.IsCovered(at) ? entry.Damaged
+                : entry,
+            createsPages: false);
+        if (changes.Count > changes.Repaired)
+        {
+            options.Log.BlocksDamaged(options.Uid, changes.Count - changes.Repaired, read.Range);
+        }
+
+        // The answer does not depend on the file.
+        _ = await StoreDamageAsync(sums, read.Range, changes);
+        return sums.Damaged.IsAnySet(read.Range) ? BlockStatus.IoError : BlockStatus.Ok;
+    }
+
+    private static bool Contradicts((CheckedDisk Owner, Blocks Read) state, long at, BlockSum entry) =>
+        entry.IsDamaged || (entry != state.Read.SumAt(at) && state.Owner.IsCovered(at));
+
+    private bool IsCovered(long offsetBytes) => !uncovered.IsSet(offsetBytes / extentBytes);
+
+    /// <summary>A longer read does not show which block is bad. Its caller repeats it block by block.</summary>
+    private BlockStatus NoteRead(BlockRange range, BlockStatus status)
+    {
+        _ = status == BlockStatus.IoError && range.Length == BlockBytes ? unreadable.Set(range)
+            : status == BlockStatus.Ok && unreadable.CountSet > 0 ? unreadable.Clear(range)
+            : 0;
+        return status;
+    }
+
+    /// <summary>Whole blocks, with their place on the disk.</summary>
+    private readonly record struct Blocks(long Offset, Memory<byte> Bytes)
+    {
+        public BlockRange Range => new(Offset, Bytes.Length);
+
+        public BlockSum SumAt(long offsetBytes) => BlockSum.Of(Bytes.Span.Slice((int)(offsetBytes - Offset), BlockBytes));
+    }
+
+    /// <summary>Not from the <see cref="BufferPool"/>, because the caller may hold its last buffer.</summary>
+    private readonly struct Scratch(BlockRange range) : IDisposable
+    {
+        private readonly byte[] buffer = System.Buffers.ArrayPool<byte>.Shared.Rent((int)range.Length);
+
+        public Blocks Blocks => new(range.Offset, buffer.AsMemory(0, (int)range.Length));
+
+        public void Dispose() => System.Buffers.ArrayPool<byte>.Shared.Return(buffer);
+    }
+}
+
+/// <param name="Uid">The volume's, for the log.</param>
+public sealed record CheckedDiskOptions(IChecksumFile File, IChecksumState State, TimeProvider Time, ILogger Log, string Uid);
