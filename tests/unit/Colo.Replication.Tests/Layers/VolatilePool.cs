@@ -26,10 +26,18 @@ internal sealed class VolatilePool : ILayerFiles, ILayerList
 
     public int Flushes { get; private set; }
 
-    public Task<LayeredDisk> OpenAsync() => LayeredDisk.OpenAsync(new OpenFile(this, Disk, process), this, this, TimeProvider.System);
+    public Task<LayeredDisk> OpenAsync() => LayeredDisk.OpenAsync(Open(Disk), this, this, TimeProvider.System);
+
+    public ILocalDisk Open(Medium medium) => new OpenFile(this, medium, process);
 
     /// <param name="powerCut">Decides which unflushed sectors survive. Null if only the process ends.</param>
     public async Task<LayeredDisk> RestartAsync(LayeredDisk former, Random? powerCut = null)
+    {
+        await KillAsync(former, powerCut);
+        return await OpenAsync();
+    }
+
+    public async Task KillAsync(ILocalDisk former, Random? powerCut = null)
     {
         lock (gate)
         {
@@ -44,7 +52,6 @@ internal sealed class VolatilePool : ILayerFiles, ILayerList
         }
 
         ChangesLeft = int.MaxValue;
-        return await OpenAsync();
     }
 
     public Task StoreAsync(IReadOnlyList<StoredLayer> layers) => Task.FromResult(Require(() => Layers = layers));
