@@ -51,8 +51,11 @@ internal readonly record struct BlockSum(uint Bits)
     /// <summary>Any content is accepted.</summary>
     public static BlockSum None => default;
 
-    /// <summary>Damaged, and the right content is unknown.</summary>
+    /// <summary>Damaged on the copy that it came from. The right content is unknown.</summary>
     public static BlockSum Lost => new(DamagedBit);
+
+    /// <summary>Damaged on this disk, and partly written since. So the right content is unknown.</summary>
+    public static BlockSum Spoiled => new(DamagedBit | 1);
 
     public bool IsDamaged => Bits >= DamagedBit;
 
@@ -61,7 +64,7 @@ internal readonly record struct BlockSum(uint Bits)
     /// <summary>The checksum of the right content.</summary>
     public BlockSum Expected => new(Bits & ~DamagedBit);
 
-    public static BlockSum Of(ReadOnlySpan<byte> block) => new(Math.Max(Crc32C.OfBlock(block) & ~DamagedBit, 1));
+    public static BlockSum Of(ReadOnlySpan<byte> block) => new(Math.Max(Crc32C.OfBlock(block) & ~DamagedBit, Spoiled.Expected.Bits + 1));
 }
 
 /// <param name="Uncovered">The extents of an <see cref="ActivityLog"/> whose checksums may be missing or outdated.</param>
