@@ -39,6 +39,15 @@ public static class ConditionReason
     /// <summary>SpecApplied is True.</summary>
     public const string AsSpecified = "AsSpecified";
 
+    /// <summary>DataDamaged is True. The other copy has these blocks, and repairs them.</summary>
+    public const string OneCopyDamaged = "OneCopyDamaged";
+
+    /// <summary>DataDamaged is True. No copy in sync has these blocks, so reads of them fail. The message names the ranges.</summary>
+    public const string NoGoodCopy = "NoGoodCopy";
+
+    /// <summary>DataDamaged is False. No read has found a block that is still damaged.</summary>
+    public const string NoKnownDamage = "NoKnownDamage";
+
     /// <summary>BufferFull is True. The message names the node and the buffer's size.</summary>
     public const string BufferPressure = "BufferPressure";
 

@@ -117,8 +117,8 @@ public sealed record ReplicatedVolumeStatus
     public IReadOnlyList<VolumeError> Errors { get; init; } = [];
 
     /// <summary>
-    /// The conditions Ready, Protected, Degraded, Resyncing, FailoverInProgress, SpecApplied, BufferFull, MountDead, SnapshotsProtected and
-    /// ControlPlaneSurvives.
+    /// The conditions Ready, Protected, Degraded, Resyncing, FailoverInProgress, SpecApplied, BufferFull, DataDamaged, MountDead,
+    /// SnapshotsProtected and ControlPlaneSurvives.
     /// </summary>
     public IReadOnlyList<VolumeCondition> Conditions { get; init; } = [];
 
@@ -193,6 +193,9 @@ public sealed record ReplicaStatus
 
     /// <summary>Description of the replica's fault.</summary>
     public string? Error { get; init; }
+
+    /// <summary>What the checksums of its blocks cover and have found. While the replica is unavailable, this is its last report.</summary>
+    public ChecksumStatus? Checksums { get; init; }
 }
 
 public sealed record WaitingConsumer
@@ -383,6 +386,9 @@ public static class ConditionType
 
     /// <summary>True if a checkpoint buffer is close to <c>spec.buffer.sizeLimit</c>.</summary>
     public const string BufferFull = "BufferFull";
+
+    /// <summary>True if a copy has blocks that are unreadable or do not match their checksums. It does not change the phase.</summary>
+    public const string DataDamaged = "DataDamaged";
 
     /// <summary>True while a pod has a device or filesystem of the volume that has failed for good. Only in Kubernetes.</summary>
     public const string MountDead = "MountDead";

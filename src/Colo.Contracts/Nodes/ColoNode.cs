@@ -73,6 +73,9 @@ public sealed record NodePool(
 
     public long? MinFreeBytes { get; init; }
 
+    /// <summary>Null if the agent does not report it.</summary>
+    public long? RepairedBlocks { get; init; }
+
     public bool IsBelowMinimum() => FreeBytes < MinFreeBytes;
 }
 
