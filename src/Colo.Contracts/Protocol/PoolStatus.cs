@@ -2,10 +2,19 @@ namespace Colo.Contracts;
 
 public sealed partial class PoolStatus
 {
+    /// <summary>A disk has 4 bytes of checksums for each 4 KiB. So they take this part of the space of both.</summary>
+    private const int ChecksumDivisor = 1025;
+
     public bool IsThin => CapacityBytes > 0;
 
-    /// <summary>The sum of the sizes that new and growing copies may still get. It can be negative.</summary>
+    /// <summary>The sum of the sizes that new and growing copies may still get, beside all checksums. It can be negative.</summary>
     /// <param name="takenBytes">At least <see cref="ProvisionedBytes"/>.</param>
     public long RoomAfter(long takenBytes) =>
-        FreeBytes < MinFreeBytes ? 0 : IsThin ? CapacityBytes - takenBytes : Math.Min(FreeBytes, TotalBytes - takenBytes);
+        RoomAfter(takenBytes, FreeBytes - (FreeBytes / ChecksumDivisor), TotalBytes - (TotalBytes / ChecksumDivisor));
+
+    /// <summary>The space that <see cref="RoomAfter(long)"/> keeps for checksums.</summary>
+    public long ChecksumRoomAfter(long takenBytes) => RoomAfter(takenBytes, FreeBytes, TotalBytes) - RoomAfter(takenBytes);
+
+    private long RoomAfter(long takenBytes, long freeBytes, long totalBytes) =>
+        FreeBytes < MinFreeBytes ? 0 : IsThin ? CapacityBytes - takenBytes : Math.Min(freeBytes, totalBytes - takenBytes);
 }

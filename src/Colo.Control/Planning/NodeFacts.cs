@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <param name="FreeBytes">Space for new replicas, see <see cref="PoolStatus.RoomAfter"/>.</param>
+/// <param name="FreeBytes">Space for new replicas, see <see cref="PoolStatus.RoomAfter(long)"/>.</param>
 public sealed record PoolFacts(long FreeBytes, bool Healthy = true)
 {
     /// <summary>The limit of the pool's file system. A copy is one file.</summary>
@@ -10,6 +10,12 @@ public sealed record PoolFacts(long FreeBytes, bool Healthy = true)
 
     /// <summary>The free space above the minimum, less the data that copies are about to receive. A moved copy must fit.</summary>
     public long SpareBytes { get; init; } = long.MaxValue;
+
+    /// <summary>
+    /// The space for checksums that <see cref="FreeBytes"/> lacks. A copy of an existing volume may take it. Otherwise volumes that filled
+    /// a pool before they had checksums could not be rebuilt in an equal one.
+    /// </summary>
+    public long ChecksumBytes { get; init; }
 }
 
 /// <summary>Placement's input for one node. A node that is not listed counts as removed.</summary>
@@ -62,8 +68,8 @@ public sealed record NodeFacts(string Name)
     public int Secondaries { get; init; }
 
     public bool HasRoomFor(ReplicatedVolumeSpec spec) =>
-        FreeVolumes is not <= 0 && Pools.GetValueOrDefault(spec.StoragePool) is { } pool && pool.FreeBytes >= NeededBytes(spec)
-        && pool.SpareBytes >= IncomingBytes;
+        FreeVolumes is not <= 0 && Pools.GetValueOrDefault(spec.StoragePool) is { } pool
+        && pool.FreeBytes >= NeededBytes(spec) - pool.ChecksumBytes && pool.SpareBytes >= IncomingBytes;
 
     /// <summary>
     /// The pool space that a replica may need. Either node may become the secondary, whose buffer is in the pool if the spec requests that
@@ -90,6 +96,12 @@ public sealed record NodeFacts(string Name)
                 ? p.Value with { FreeBytes = p.Value.FreeBytes - NeededBytes(spec), SpareBytes = p.Value.SpareBytes - dataBytes }
                 : p.Value,
             StringComparer.Ordinal),
+    };
+
+    /// <summary>A new volume must leave the space of the checksums.</summary>
+    internal NodeFacts ForNewVolume() => this with
+    {
+        Pools = Pools.ToDictionary(p => p.Key, p => p.Value with { ChecksumBytes = 0 }, StringComparer.Ordinal),
     };
 
     internal string? Label(string key) => Labels.GetValueOrDefault(key);

@@ -30,6 +30,7 @@ public static class Placement
     /// <exception cref="PlacementException">No pair of nodes fits. The message gives the reason for each node.</exception>
     public static (string Primary, string Secondary) Choose(string uid, ReplicatedVolumeSpec spec, IReadOnlyList<NodeFacts> nodes)
     {
+        nodes = [.. nodes.Select(n => n.ForNewVolume())];
         string[] names = [.. nodes.Select(n => n.Name)];
         Known(spec.Placement.PrimaryNode, "placement.primaryNode", names);
         Known(spec.Placement.SecondaryNode, "placement.secondaryNode", names);
@@ -99,7 +100,7 @@ public static class Placement
         NodeFilter filter = new();
         PoolFacts[][] domains =
         [
-            .. nodes.Where(n => filter.Admits(n, spec))
+            .. nodes.Where(n => filter.Admits(n.ForNewVolume(), spec))
                 .GroupBy(n => NodeFilter.Domain(n, spec.Placement.TopologyKey), StringComparer.Ordinal)
                 .Select(domain => domain.Select(n => n.Pools[spec.StoragePool]).ToArray()),
         ];

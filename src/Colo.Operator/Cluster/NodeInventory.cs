@@ -205,6 +205,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
         return new(pool.RoomAfter(takenBytes), pool.Healthy)
         {
             MaxFileBytes = pool.MaxFileBytes > 0 ? pool.MaxFileBytes : long.MaxValue,
+            ChecksumBytes = pool.ChecksumRoomAfter(takenBytes),
         };
     }
 }
