@@ -6,12 +6,14 @@ namespace Colo.Control;
 internal sealed class ReportBytes(Func<int> agents)
 {
     private const int StringOverheadBytes = 32;
+    private const int RangeOverheadBytes = 48;
 
     private long all;
 
     public static long Of(VolumeStatus status) =>
         status.CalculateSize() + ReportLimits.StatusOverheadBytes
-        + ((status.FormerContents.Count + (3 * status.FormerPeers.Count)) * StringOverheadBytes);
+        + ((status.FormerContents.Count + (3 * status.FormerPeers.Count)) * StringOverheadBytes)
+        + ((status.Checksums?.Damaged.Count ?? 0) * RangeOverheadBytes);
 
     /// <exception cref="InvalidDataException">A limit would be exceeded. The total is unchanged.</exception>
     public void Change(long before, long after)

@@ -99,6 +99,11 @@ internal static class ReportCheck
             throw Impossible(VolumeStatus.Descriptor.Fields[VolumeStatus.SizeBytesFieldNumber], volume.SizeBytes);
         }
 
+        while (volume.Checksums?.Damaged is { Count: > ChecksumReport.MaxRanges } ranges)
+        {
+            ranges.RemoveAt(ranges.Count - 1);
+        }
+
         if (volume.Endpoints is { } endpoints)
         {
             string unix = $"nbd+unix:///{volume.Uid}?socket=";

@@ -30,6 +30,7 @@ internal static class ReportDiff
             LastPause = null,
         };
         rest.Fill?.DoneBytes = 0;
+        rest.Checksums?.CoveredBytes = report.Checksums.CoveredPercentOf(report.SizeBytes) / 100;
         if ((rest.Resync ?? rest.Move?.Progress) is { } resync)
         {
             (resync.DoneBytes, resync.TotalBytes, resync.BytesPerSecond) = (0, 0, 0);
@@ -57,6 +58,7 @@ internal static class ReportDiff
             (pool.FreeBytes, pool.TotalBytes, pool.ProvisionedBytes, pool.ProbeLatency) = (0, 0, 0, null);
             (pool.SnapshotBytes, pool.LacksSnapshotRoom, pool.Overcommitted) = (0, false, false);
             (pool.CapacityBytes, pool.MinFreeBytes) = (0, 0);
+            pool.ClearRepairedBlocks();
         }
 
         return rest;

@@ -66,6 +66,12 @@ public sealed record VolumeEvent(string Reason, string Message, bool IsWarning =
     /// Warning on a volume. A replica that may have writes of its own was set aside on its node instead of being deleted.
     /// </summary>
     public const string ReplicaSetAside = "ReplicaSetAside";
+
+    /// <summary>Warning on a volume. Blocks are damaged and have no good copy, so reads of them fail. The message names them.</summary>
+    public const string DataDamaged = "DataDamaged";
+
+    /// <summary>Warning on a volume and on a Node. Damaged blocks were repaired, so a disk may be failing.</summary>
+    public const string BlocksRepaired = "BlocksRepaired";
 }
 
 /// <summary>The result of planning. Nothing has been changed yet.</summary>

@@ -101,6 +101,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         }
 
         ReplicatedVolumeStatus status = VolumeStatusBuilder.Build(plan, input, seen, request.GuestSocket) with { Message = Message(plan) };
+        status = DataDamage.AddTo(status, seen, request.Volume.Status);
         if (options.GuestAddress is { } address)
         {
             string uri = $"{address}/{request.Volume.Metadata.Namespace}/{request.Volume.Metadata.Name}/{input.Uid}";
