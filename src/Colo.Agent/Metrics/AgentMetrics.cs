@@ -24,6 +24,8 @@ public sealed class AgentMetrics
     private readonly Gauge term;
     private readonly Gauge suspended;
     private readonly Gauge bytesOutOfSync;
+    private readonly Gauge covered;
+    private readonly Gauge damaged;
     private readonly Counter requests;
     private readonly Counter bytes;
     private readonly Counter ioErrors;
@@ -57,6 +59,8 @@ public sealed class AgentMetrics
         term = make.CreateGauge("colo_volume_term", "current term of the replica", Labels);
         suspended = make.CreateGauge("colo_volume_suspended", "1 while acknowledgements of writes are held", Labels);
         bytesOutOfSync = make.CreateGauge("colo_volume_bytes_out_of_sync", "bytes that the secondary lacks, if known", Labels);
+        covered = make.CreateGauge("colo_checksum_coverage_ratio", "share of the replica's disk in which damage is detected", Labels);
+        damaged = make.CreateGauge("colo_damaged_bytes", "bytes of the replica that are damaged and not repaired yet", Labels);
         requests = make.CreateCounter("colo_io_requests_total", "requests of the guest", OpLabels);
         bytes = make.CreateCounter("colo_io_bytes_total", "bytes that the guest's requests covered", OpLabels);
         latency = new(
@@ -123,6 +127,12 @@ public sealed class AgentMetrics
         else
         {
             bytesOutOfSync.RemoveLabelled(labels);
+        }
+
+        if (status is { Checksums: { } checksums, SizeBytes: > 0 })
+        {
+            covered.WithLabels(labels).Set((double)checksums.CoveredBytes / status.SizeBytes);
+            damaged.WithLabels(labels).Set(checksums.DamagedBytes);
         }
 
         checkpoints.WithLabels(labels).IncTo(status.CheckpointSequence);
@@ -199,7 +209,7 @@ public sealed class AgentMetrics
         checkpointPause.Forget(labels);
         foreach (Gauge gauge in new[]
         {
-            inSync, connected, primary, term, suspended, bytesOutOfSync, checkpointAge, bufferBytes, bufferLimit,
+            inSync, connected, primary, term, suspended, bytesOutOfSync, covered, damaged, checkpointAge, bufferBytes, bufferLimit,
             resyncRatio, resyncRemaining, resyncRate, verifyRatio, promotionDuration,
         })
         {

@@ -28,6 +28,7 @@ public sealed class NodeMetrics
     private readonly Gauge snapshotHeadroom;
     private readonly Gauge leaseHeld;
     private readonly Gauge certificateEnd;
+    private readonly Counter repaired;
     private readonly Counter refused;
 
     public NodeMetrics(
@@ -47,6 +48,8 @@ public sealed class NodeMetrics
         snapshotRoom = make.CreateGauge(
             "colo_pool_snapshot_room_bytes", "space by which snapshots can still grow, or 0 if the pool has none. Can be negative", pool);
         snapshotHeadroom = make.CreateGauge("colo_pool_snapshot_headroom_bytes", "room below which new snapshots are refused", pool);
+        repaired = make.CreateCounter(
+            "colo_pool_repaired_blocks_total", "damaged blocks that were repaired on the pool's disk. Only a new disk resets it", pool);
         leaseHeld = make.CreateGauge("colo_agent_lease_held", "1 if the node's Lease was renewed at the last attempt", Node);
         certificateEnd = make.CreateGauge("colo_certificate_expiry_timestamp_seconds", "when the agent's certificate expires", Node);
         refused = make.CreateCounter(
@@ -62,6 +65,7 @@ public sealed class NodeMetrics
         {
             Gauge[] gauges = [poolHealthy, poolFree, poolTotal, poolMinFree, poolCapacity, poolReserved, snapshots, snapshotRoom];
             Array.ForEach([.. gauges, snapshotHeadroom], gauge => gauge.RemoveLabelled(options.NodeName, name));
+            repaired.RemoveLabelled(options.NodeName, name);
         }
 
         foreach (PoolHealth pool in needed)
@@ -77,6 +81,15 @@ public sealed class NodeMetrics
             snapshots.WithLabels(labels).Set(pool.Snapshots.UsedBytes);
             snapshotRoom.WithLabels(labels).Set(pool.Snapshots.RoomBytes);
             snapshotHeadroom.WithLabels(labels).Set(pool.Snapshots.HeadroomBytes);
+            if (pool.RepairedBlocks is { } count)
+            {
+                if (count < repaired.WithLabels(labels).Value)
+                {
+                    repaired.RemoveLabelled(labels);
+                }
+
+                repaired.WithLabels(labels).IncTo(count);
+            }
         }
 
         if (lease.State != NodeLeaseState.None)

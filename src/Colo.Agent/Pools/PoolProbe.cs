@@ -12,7 +12,8 @@ public sealed record PoolHealth(
     string Name, string Directory, bool IsHealthy, string Message, TimeSpan Latency, long FreeBytes, long TotalBytes,
     long MaxFileBytes = 0,
     bool HasTimedOut = false,
-    SnapshotSpace Snapshots = default);
+    SnapshotSpace Snapshots = default,
+    long? RepairedBlocks = null);
 
 /// <summary>
 /// Periodically writes and syncs a few bytes in each pool, with a timeout, so that hung storage does not look healthy. A pool has at most
@@ -41,6 +42,9 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log, IHos
     /// <summary>By the name of the pool. Each probe measures it again.</summary>
     internal IReadOnlyDictionary<string, PoolSpace> Spaces { get; } = options.Pools.ToDictionary(
         pool => pool.Key, pool => new PoolSpace(pool.Key, pool.Value, options.LimitsOf(pool.Key).IsThin), StringComparer.Ordinal);
+
+    /// <summary>Returns the repaired blocks of a pool's open replicas, by UID. Does no I/O.</summary>
+    internal Func<string, IEnumerable<KeyValuePair<string, long>>> RepairsIn { get; set; } = _ => [];
 
     /// <summary>Set by the operator. A pool without copies then does not count for reports, metrics and readiness.</summary>
     public bool IsWithoutStorage { get; set; }
@@ -111,7 +115,7 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log, IHos
     private void Report(PoolHealth now)
     {
         bool wasHealthy = !health.TryGetValue(now.Name, out PoolHealth? before) || before.IsHealthy;
-        health[now.Name] = now;
+        health[now.Name] = now with { RepairedBlocks = now.RepairedBlocks ?? before?.RepairedBlocks };
         if (!now.IsHealthy && now.Message != before?.Message)
         {
             log.PoolFailed(now.Name, now.Directory, now.Message);
@@ -228,7 +232,8 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log, IHos
             DriveInfo drive = new(directory);
             return new(
                 name, directory, true, "", Stopwatch.GetElapsedTime(start), drive.AvailableFreeSpace, drive.TotalSize,
-                FileSizeLimit.Of(Path.Combine(directory, FileName)), Snapshots: Spaces[name].Measure());
+                FileSizeLimit.Of(Path.Combine(directory, FileName)), Snapshots: Spaces[name].Measure(),
+                RepairedBlocks: PoolRepairs.Count(directory, RepairsIn(name)));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

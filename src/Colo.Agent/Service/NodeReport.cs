@@ -58,7 +58,13 @@ public sealed class NodeReport(
         node.GuestVolumes.AddRange(volumes.VolumesThatMustStay().Take(2 * (NodeStatus.MaxFronts - node.Fronts.Count)));
         int unusedFronts = NodeStatus.MaxFronts - node.Fronts.Count - (node.GuestVolumes.Count / 2);
         node.DeadMounts.AddRange(fronts.DeadMounts().Take(MinDeadMounts + unusedFronts));
-        node.Pools.AddRange(pools.All.Select(p => new PoolStatus
+        node.Pools.AddRange(pools.All.Select(StatusOf));
+        return node;
+    }
+
+    private PoolStatus StatusOf(PoolHealth p)
+    {
+        PoolStatus status = new()
         {
             Name = p.Name,
             Directory = p.Directory,
@@ -75,7 +81,12 @@ public sealed class NodeReport(
             Overcommitted = p.Snapshots.IsOvercommitted,
             CapacityBytes = options.LimitsOf(p.Name).CapacityOf(p.TotalBytes),
             MinFreeBytes = options.LimitsOf(p.Name).MinFreeOf(p.TotalBytes),
-        }));
-        return node;
+        };
+        if (p.RepairedBlocks is { } repaired)
+        {
+            status.RepairedBlocks = repaired;
+        }
+
+        return status;
     }
 }

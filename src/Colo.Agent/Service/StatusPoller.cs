@@ -35,10 +35,16 @@ public sealed class StatusPoller(IReplicaRegistry replicas, StatusBroadcaster br
     private bool HasChanged(VolumeStatus status) =>
         broadcaster.Latest(status.Uid) is not { } last || !EqualsWithoutCounters(status, last);
 
-    /// <summary>I/O counters change with every guest request, so they are only sent along with other changes.</summary>
+    /// <summary>I/O counters and small steps of the checksums' coverage are only sent along with other changes.</summary>
     /// <param name="polled">No other thread has it yet, so it can be modified instead of cloned.</param>
     private static bool EqualsWithoutCounters(VolumeStatus polled, VolumeStatus last)
     {
+        if (polled.Checksums is { } now && last.Checksums is { } sent
+            && now.CoveredPercentOf(polled.SizeBytes) == sent.CoveredPercentOf(polled.SizeBytes))
+        {
+            now.CoveredBytes = sent.CoveredBytes;
+        }
+
         IoCounters counters = polled.Io;
         polled.Io = last.Io;
         bool isEqual = polled.Equals(last);

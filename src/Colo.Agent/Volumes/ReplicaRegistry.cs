@@ -50,6 +50,7 @@ public sealed class ReplicaRegistry(
             space.Reservations = () => ReservationsIn(name);
         }
 
+        probe.RepairsIn = RepairsIn;
         await listeners.StartAsync(guests.OverTcp, FindForSnapshots, cancellationToken);
         await guests.StartAsync(Find, cancellationToken);
         listings = options.Pools.ToDictionary(pool => pool.Key, pool => ListAsync(pool.Value), StringComparer.Ordinal);
@@ -194,6 +195,27 @@ public sealed class ReplicaRegistry(
             IsGrowingTemporary = r.GrowingLayer.IsTemporary,
         }),
     ];
+
+    private IEnumerable<KeyValuePair<string, long>> RepairsIn(string pool) =>
+        from replica in Replicas()
+        where replica.Pool == pool
+        let checksums = TryStatus(replica)?.Checksums
+        where checksums is not null
+        select KeyValuePair.Create(replica.Uid, checksums.RepairedBlocks);
+
+    /// <summary>Null while the replica is being closed, promoted or fenced.</summary>
+    private static VolumeStatus? TryStatus(Replica replica)
+    {
+        try
+        {
+            return replica.Status();
+        }
+        catch (Exception e)
+            when (e is ReplicationException or StaleTermException or VolumeFaultException or ObjectDisposedException or IOException)
+        {
+            return null;
+        }
+    }
 
     /// <summary>Does no I/O, so that a hung pool cannot block the agent's reports.</summary>
     private long BufferOnDisk(Replica replica) =>
