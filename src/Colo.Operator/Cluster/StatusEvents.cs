@@ -22,6 +22,7 @@ public static class StatusEvents
             .. Protection(before, now),
             .. Replicas(before, now),
             .. Errors(before, now),
+            .. DataDamage.EventsBetween(before, now),
             .. (now.WaitingConsumers ?? []).Except(before.WaitingConsumers ?? [])
                 .Select(waiting => new VolumeEvent(EventReason.ConsumerWaits, waiting.Message, IsWarning: true)),
             .. Verify(before.Verify, now),

@@ -86,11 +86,15 @@ internal sealed class NodeDescriber(ClusterWatch cluster, CopyLists lists, Orpha
         {
             CapacityBytes = pool.IsThin ? pool.CapacityBytes : null,
             MinFreeBytes = pool.MinFreeBytes > 0 ? pool.MinFreeBytes : null,
+            RepairedBlocks = pool.HasRepairedBlocks
+                ? pool.RepairedBlocks
+                : before.Pools.FirstOrDefault(old => old.Name == pool.Name)?.RepairedBlocks,
         };
         bool IsClose(long left, long right) => Math.Abs(left - right) <= now.TotalBytes * MinChangeRatio;
         return before.Pools.FirstOrDefault(old => (old.Name, old.Copies, old.Fault) == (now.Name, now.Copies, now.Fault)
             && IsClose(old.TotalBytes, now.TotalBytes) && IsClose(old.FreeBytes, now.FreeBytes) && IsClose(old.RoomBytes, now.RoomBytes)
-            && IsClose(old.SnapshotBytes, now.SnapshotBytes) && old.Overcommitted == now.Overcommitted
+            && IsClose(old.SnapshotBytes, now.SnapshotBytes)
+            && (old.Overcommitted, old.RepairedBlocks) == (now.Overcommitted, now.RepairedBlocks)
             && (old.CapacityBytes, old.MinFreeBytes, old.IsBelowMinimum()) == (now.CapacityBytes, now.MinFreeBytes, now.IsBelowMinimum()))
             ?? now;
     }

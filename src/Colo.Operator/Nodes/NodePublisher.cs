@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Options;
@@ -14,6 +15,7 @@ internal sealed class NodePublisher(
     ClusterWatch cluster,
     NodeDescriber describer,
     Orphans orphans,
+    EventRecorder events,
     OperatorOptions options,
     TimeProvider time,
     ILogger<NodePublisher> log) : IControllerSource, IReconciler
@@ -132,6 +134,22 @@ internal sealed class NodePublisher(
         else if (!JsonNode.DeepEquals(document, ToJson(before)))
         {
             await objects.ReplaceAsync(key, document, subresource: null, token);
+        }
+
+        ReportRepairs(key.Name, node.Status, status);
+    }
+
+    private void ReportRepairs(string name, ColoNodeStatus before, ColoNodeStatus now)
+    {
+        foreach (NodePool pool in now.Pools)
+        {
+            long known = before.Pools.FirstOrDefault(old => old.Name == pool.Name)?.RepairedBlocks ?? 0;
+            if (pool.RepairedBlocks > known && cluster.Node(name) is { } node)
+            {
+                events.Record(
+                    ResourceTypes.Nodes.ReferenceTo(node), EventType.Warning, VolumeEvent.BlocksRepaired,
+                    $"Damaged blocks that were repaired in the pool {pool.Name} so far: {pool.RepairedBlocks}. Its disk may be failing");
+            }
         }
     }
 

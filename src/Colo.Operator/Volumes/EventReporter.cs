@@ -44,6 +44,7 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
             }
         }
 
+        metrics.ShowDamage(session.Volume.Key, outcome.Status);
         ReportConsumers(session, outcome);
         ReportMove(session, outcome);
         ReportRollback(session, outcome);

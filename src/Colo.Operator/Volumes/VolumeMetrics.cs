@@ -15,6 +15,7 @@ internal sealed class VolumeMetrics
     private readonly ObjectSeries info;
     private readonly ObjectSeries replicas;
     private readonly ObjectSeries wantedCopies;
+    private readonly ObjectSeries unreadable;
     private readonly Counter failovers;
     private readonly Counter switchovers;
     private readonly Counter failedFailovers;
@@ -33,6 +34,7 @@ internal sealed class VolumeMetrics
         replicas = new(make.CreateGauge(
             "colo_replica_reachable", "1 if the operator reaches the agent of the replica", [.. VolumeLabels, "node", "pool", "role"]));
         wantedCopies = new(make.CreateGauge("colo_volume_spec_replicas", "number of copies that the volume should have", VolumeLabels));
+        unreadable = new(make.CreateGauge("colo_volume_unreadable", "1 if damaged blocks have no good copy, so reads fail", VolumeLabels));
         failovers = make.CreateCounter("colo_failover_total", "failovers that were completed", VolumeLabels);
         switchovers = make.CreateCounter("colo_switchover_total", "planned changes of primary that were completed", VolumeLabels);
         failedFailovers = make.CreateCounter("colo_failover_failed_total", "attempts of a failover that failed", VolumeLabels);
@@ -54,6 +56,7 @@ internal sealed class VolumeMetrics
         info.Forget(key);
         replicas.Forget(key);
         wantedCopies.Forget(key);
+        unreadable.Forget(key);
         failovers.RemoveLabelled(key.Namespace, key.Name);
         switchovers.RemoveLabelled(key.Namespace, key.Name);
         failedFailovers.RemoveLabelled(key.Namespace, key.Name);
@@ -85,6 +88,9 @@ internal sealed class VolumeMetrics
             durations.Observe(time.GetElapsedTime(began).TotalSeconds);
         }
     }
+
+    public void ShowDamage(ObjectKey key, ReplicatedVolumeStatus status) =>
+        unreadable.Show(key, ([], DataDamage.FailsReads(status) ? 1 : 0));
 
     public void SwitchedOver(ObjectKey key) => switchovers.WithLabels(key.Namespace, key.Name).Inc();
 

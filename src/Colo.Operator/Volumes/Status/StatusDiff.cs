@@ -17,7 +17,7 @@ public static class StatusDiff
     {
         // Messages contain counters. Their meaning is also in a phase, state or reason.
         Message = "",
-        Replicas = [.. status.Replicas.Select(r => r with { LastSeen = null })],
+        Replicas = [.. status.Replicas.Select(r => r with { LastSeen = null, Checksums = WithoutCounters(r.Checksums) })],
         Checkpoint = null,
         Buffer = null,
         Resync = status.Resync is { } resync
@@ -51,6 +51,14 @@ public static class StatusDiff
         // The writer sets this field, and the publisher compares it separately.
         ObservedGeneration = null,
     });
+
+    /// <summary>Each crash uncovers a part of every volume of its node, so only complete coverage counts.</summary>
+    private static ChecksumStatus? WithoutCounters(ChecksumStatus? checksums) => checksums is null ? null : new()
+    {
+        CoveredPercent = checksums.CoveredPercent / 100,
+        DamagedBytes = Math.Sign(checksums.DamagedBytes),
+        RepairedBlocks = long.LeadingZeroCount(checksums.RepairedBlocks),
+    };
 
     /// <summary>LastSeen of an online agent changes constantly, so it never causes a write by itself.</summary>
     private static ReplicatedVolumeStatus WithoutTimestamps(ReplicatedVolumeStatus status) => status with
