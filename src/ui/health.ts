@@ -6,6 +6,7 @@ const TONES: Record<string, Tone> = {
     Protected: "good",
     Ready: "good",
     Faulted: "bad",
+    Damaged: "bad",
     Offline: "bad",
     Unavailable: "bad",
     SingleCopy: "idle",
@@ -22,12 +23,18 @@ const ORDER: Tone[] = ["bad", "warn", "idle", "good"];
 /** An unknown phase counts as a warning. */
 export const toneOf = (phase: string): Tone => TONES[phase] ?? "warn";
 
-export const needsAttention = (workload: Workload): boolean => ["bad", "warn"].includes(toneOf(workload.phase));
+/** The phase does not show that reads fail. */
+export const stateOf = ({ phase, damage }: Workload): string => (damage && !["Faulted", "Deleting"].includes(phase) ? "Damaged" : phase);
 
-export const toneOfCopy = (copy: Copy): Tone => (!copy.online || copy.state === "Faulted" ? "bad" : copy.inSync ? "good" : "warn");
+export const needsAttention = (workload: Workload): boolean => ["bad", "warn"].includes(toneOf(stateOf(workload)));
+
+export const isDamaged = (copy: Copy): boolean => Boolean(copy.checksums?.damagedBytes);
+
+export const toneOfCopy = (copy: Copy): Tone =>
+    !copy.online || copy.state === "Faulted" ? "bad" : copy.inSync && !isDamaged(copy) ? "good" : "warn";
 
 export function worstFirst<T extends Workload>(workloads: T[]): T[] {
-    const rank = (workload: T): number => 2 * ORDER.indexOf(toneOf(workload.phase)) + Number(NEW.includes(workload.phase));
+    const rank = (workload: T): number => 2 * ORDER.indexOf(toneOf(stateOf(workload))) + Number(NEW.includes(workload.phase));
     return workloads.toSorted((a, b) => rank(a) - rank(b) || a.namespace.localeCompare(b.namespace) || a.name.localeCompare(b.name));
 }
 

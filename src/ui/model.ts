@@ -19,6 +19,8 @@ export interface Workload {
     phase: string;
     message: string;
     warnings: string[];
+    /** Why reads of a volume fail. */
+    damage?: string;
     next: string;
     actions: Action[];
 }
@@ -45,6 +47,7 @@ export interface Copy {
     state: string;
     online: boolean;
     inSync: boolean;
+    checksums?: { coveredPercent: number; damagedBytes: number; repairedBlocks: number };
 }
 
 export interface Action {
@@ -67,6 +70,7 @@ export interface Pool {
     freeBytes: number;
     roomBytes: number;
     minFreeBytes?: number;
+    repairedBlocks?: number;
     fault?: string;
 }
 

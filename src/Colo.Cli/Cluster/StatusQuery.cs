@@ -80,7 +80,7 @@ internal sealed record StatusQuery(VolumeClient Client, string? Name, bool AllNa
     }
 
     /// <summary>The details of one volume contain their own warning.</summary>
-    public string WarningsOfList(IReadOnlyList<ClusterVolume> volumes) => ControlPlaneWarning.Of(
+    public string WarningsOfList(IReadOnlyList<ClusterVolume> volumes) => ListWarnings.Of(
         Name is null ? volumes : [], v => (Claims.NamespaceOf(v) == Scope ? "" : $"{Claims.NamespaceOf(v)}/") + Claims.NameOf(v));
 
     public void Render(

@@ -55,7 +55,7 @@ internal static class VolumeTable
 
     private static Column[] StateColumns(DateTimeOffset now) =>
     [
-        new("PHASE", v => Phase(v)?.ToString() ?? "Unreadable", v => StatusView.PhaseStyle(Phase(v) ?? VolumePhase.Faulted)),
+        new("PHASE", v => Phase(v)?.ToString() ?? "Unreadable", v => ChecksumsView.PhaseStyle(Phase(v) ?? VolumePhase.Faulted, v.Status)),
         new("PRIMARY", v => Primary(v.Status)),
         new("SECONDARY", v => v.Status.CurrentSecondary),
         new("SYNC", v => v.Volume is null ? "" : Sync(v.Status),

@@ -54,6 +54,7 @@ internal sealed record Diagnosis(string? Namespace, CheckResult Result, IReadOnl
             .. Run(AgentChecks.Certificates, checks.OperatorCertificate),
             .. OnNodes(AgentChecks.KubeletDirectory, node => node.OfAgent(AgentChecks.KubeletDirectory)),
             .. OnNodes(AgentChecks.KubeletDirectory, node => node.Registration()),
+            .. Run("data", () => DamageCheck.Of(installation)),
             .. Run("schedules", () => ScheduleCheck.Of(installation)),
             .. Run("backups", () => BackupsCheck.Of(installation)),
         ];

@@ -57,6 +57,8 @@ internal sealed class Installation
 
     public required Reading<ReplicatedVolumeSnapshot[]> Snapshots { get; init; }
 
+    public required Reading<DamageCheck.Volume[]> Volumes { get; init; }
+
     public bool IsAbsent => Deployments.OrNull?.Any(d => d.Is(Workloads.Operator)) == false
         && DaemonSets.OrNull?.Any(d => d.Is(Workloads.Agent)) == false;
 
@@ -108,6 +110,7 @@ internal sealed class Installation
             Classes = await All<V1StorageClass>(new(Storage, "v1", "storageclasses"), new()),
             Schedules = await All(ScheduleCheck.Type, new()),
             Snapshots = await All(SnapshotClient.Type, new()),
+            Volumes = await All(DamageCheck.Type, new()),
         };
 
         string Space() => space ?? throw new NotCheckedException("The operator's namespace is unknown.", "Name it with -n.");

@@ -50,7 +50,7 @@ internal sealed class NodeChecks(Installation installation, PodAnswers answers, 
     {
         RequireAgent();
         return Status is { Online: true, WithoutStorage: true, Pools: [] } ? []
-            : Status is { Online: true, Pools.Count: > 0 } status ? status.Pools.Select(Pool)
+            : Status is { Online: true, Pools.Count: > 0 } status ? status.Pools.Select(Pool).Concat(status.Pools.SelectMany(Repairs))
             : throw new NotCheckedException("The operator has no report from the agent.", NotCheckedException.NeedsRepair);
     }
 
@@ -110,6 +110,14 @@ internal sealed class NodeChecks(Installation installation, PodAnswers answers, 
             throw installation.IsOnDeadNode(agent) ? DeadNode : new("The agent does not run.", NotCheckedException.NeedsRepair);
         }
     }
+
+    private static IEnumerable<Finding> Repairs(NodePool pool) => pool.RepairedBlocks is not > 0 ? [] :
+    [
+        Finding.Warning(
+            $"The disk of the pool {pool.Name} has had damaged blocks. Repaired so far: {pool.RepairedBlocks}.",
+            "Replace the disk if the count grows. The runbook ColoDiskFailing has the steps.",
+            $"{CalledAs.Command} nodes"),
+    ];
 
     private static Finding Pool(NodePool pool)
     {

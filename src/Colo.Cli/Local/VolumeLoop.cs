@@ -210,6 +210,7 @@ public sealed class VolumeLoop
 
     private void Publish(ReplicatedVolumeStatus status, VolumeObservation seen, IEnumerable<VolumeEvent> events)
     {
+        events = [.. events, .. DataDamage.EventsBetween(Latest.Status!, status)];
         Latest = Describe(status);
         if (seen.Record is { } record && seen.StatusOf(record.Primary) is { Role: Role.Primary } primary
             && VolumeStatusBuilder.GuestOf(primary) is { } guest)

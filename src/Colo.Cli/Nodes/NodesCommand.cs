@@ -20,6 +20,7 @@ internal static class NodesCommand
         new("COPIES", row => row.Pool.Copies.ToString(CultureInfo.InvariantCulture)),
         new("ORPHANS", row => row.Node.Status.Orphans.Count(o => o.Pool == row.Pool.Name).ToString(CultureInfo.InvariantCulture)),
         new("SNAPSHOTS", row => NodeOutput.Size(row.Pool.SnapshotBytes)),
+        new("REPAIRED", row => row.Pool.RepairedBlocks?.ToString(CultureInfo.InvariantCulture) ?? "-"),
     ];
 
     private static readonly TextColumn<Row>[] WideColumns =

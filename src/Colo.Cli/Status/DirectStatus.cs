@@ -27,7 +27,8 @@ public static class DirectStatus
                     volume.Manifest with
                     {
                         Metadata = volume.Manifest.Metadata with { Uid = volume.Uid },
-                        Status = VolumeStatusBuilder.Build(plan, input, seen, layout.GuestSocket(volume.Name)),
+                        Status = DataDamage.AddTo(
+                            VolumeStatusBuilder.Build(plan, input, seen, layout.GuestSocket(volume.Name)), seen, before: null),
                     },
                     []));
             }

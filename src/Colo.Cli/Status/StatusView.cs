@@ -1,6 +1,7 @@
 using System.Globalization;
 using Colo.Cli.Local;
 using Colo.Contracts;
+using Colo.Control;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 
@@ -25,6 +26,11 @@ public static class StatusView
 
         Section(console, "Volume", VolumeGrid(volume, status, now));
         Section(console, "Replicas", Replicas(status, now), wrap: false);
+        if (ChecksumsView.Of(status) is { } checksums)
+        {
+            Section(console, "Checksums", checksums);
+        }
+
         if (status.Consumers?.Count > 0 || status.WaitingConsumers?.Count > 0)
         {
             Section(console, "Consumers", Consumers(status));
@@ -112,7 +118,7 @@ public static class StatusView
         Grid grid = Pairs();
         Pair(grid, "Name", $"{volume.Metadata.Namespace}/{volume.Metadata.Name}");
         Pair(grid, "UID", volume.DataUid);
-        grid.AddRow(SafeText.Of("Phase:"), SafeText.Of(status.Phase.ToString(), PhaseStyle(status.Phase)));
+        grid.AddRow(SafeText.Of("Phase:"), SafeText.Of(status.Phase.ToString(), ChecksumsView.PhaseStyle(status.Phase, status)));
         Pair(grid, "Reason", status.Message);
         if (ControlPlaneWarning(status) is { } warning)
         {
@@ -211,12 +217,18 @@ public static class StatusView
 
     private static IRenderable Errors(ReplicatedVolumeStatus status)
     {
-        if (status.Errors.Count == 0)
+        VolumeCondition? damage = DataDamage.In(status);
+        if (status.Errors.Count == 0 && damage is null)
         {
             return SafeText.Of("none", new Style(Color.Grey));
         }
 
         Grid grid = Pairs();
+        if (damage is not null)
+        {
+            grid.AddRow(SafeText.Of(damage.Type + ":"), SafeText.Of(damage.Message, new Style(Color.Red)));
+        }
+
         foreach (VolumeError error in status.Errors)
         {
             string number = error.Number > 0 ? $"{error.Number} " : "";

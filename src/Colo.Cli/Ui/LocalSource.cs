@@ -75,5 +75,8 @@ internal sealed class LocalSource(LocalLayout layout, string[] sameDirectory) : 
     }
 
     private static NodePool PoolOf(PoolStatus pool) => new(
-        pool.Name, pool.TotalBytes, pool.FreeBytes, pool.RoomAfter(pool.ProvisionedBytes), Copies: 0, pool.Healthy ? null : pool.Message);
+        pool.Name, pool.TotalBytes, pool.FreeBytes, pool.RoomAfter(pool.ProvisionedBytes), Copies: 0, pool.Healthy ? null : pool.Message)
+    {
+        RepairedBlocks = pool.HasRepairedBlocks ? pool.RepairedBlocks : null,
+    };
 }

@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Colo.Control;
 
 namespace Colo.Cli.Ui;
 
@@ -37,7 +38,10 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
             volume.Metadata, @namespace, name, vm, phase, status.Message, [.. status.Conditions.Where(IsRisk).Select(c => c.Message)],
             (status.Size ?? volume.Spec.Size).Bytes, volume.Spec.StoragePool, CopiesOf(status),
             status.Resync is { } resync ? new(resync.Percent, resync.BytesRemaining.Bytes, resync.EstimatedFinish) : null,
-            ActionView.CommandOf(complete(["status", name], @namespace)), actions);
+            ActionView.CommandOf(complete(["status", name], @namespace)), actions)
+        {
+            Damage = DataDamage.FailsReads(status) ? DataDamage.In(status)!.Message : null,
+        };
     }
 
     public VmView Of(ProtectedVirtualMachine vm)
@@ -58,9 +62,10 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
         ActionView Action(string label, string verb) => new(label, complete(["vm", verb, vm.Metadata.Name], vm.Metadata.Namespace));
     }
 
-    private static bool IsRisk(VolumeCondition condition) => condition.Type is ConditionType.MountDead or ConditionType.BufferFull
-        ? condition.Status == "True"
-        : condition.Status == "False" && Risks.Contains(condition.Type);
+    private static bool IsRisk(VolumeCondition condition) =>
+        condition.Type is ConditionType.MountDead or ConditionType.BufferFull or ConditionType.DataDamaged
+            ? condition.Status == "True"
+            : condition.Status == "False" && Risks.Contains(condition.Type);
 
     /// <summary>The record gives the roles, because a silent copy reports none, and a replaced one may report its former role.</summary>
     private static CopyView[] CopiesOf(ReplicatedVolumeStatus status) =>
@@ -71,7 +76,7 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
                : Role.None
            where role != Role.None || replica.Node == status.NextSecondary
            orderby role == Role.None, role != Role.Primary
-           select new CopyView(replica.Node, role, replica.State, replica.Online, replica.InSync),
+           select new CopyView(replica.Node, role, replica.State, replica.Online, replica.InSync, replica.Checksums),
     ];
 
     private static IEnumerable<string> VolumesOf(ProtectedVirtualMachine vm) =>

@@ -30,9 +30,12 @@ internal sealed record VolumeView(
     IReadOnlyList<ActionView> Actions)
 {
     public string Id => ViewBuilder.IdOf(Metadata);
+
+    /// <summary>The message of the condition DataDamaged, if reads fail.</summary>
+    public string? Damage { get; init; }
 }
 
-internal sealed record CopyView(string Node, Role Role, string State, bool Online, bool InSync);
+internal sealed record CopyView(string Node, Role Role, string State, bool Online, bool InSync, ChecksumStatus? Checksums);
 
 internal sealed record ResyncView(double Percent, long RemainingBytes, DateTimeOffset? Finish);
 

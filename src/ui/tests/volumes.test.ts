@@ -125,3 +125,15 @@ test("without its command, the page says that it is old, and no longer that all 
     await page.getByText(/Last updated \d+ s ago/).waitFor();
     await headline(page, "The present state is unknown");
 });
+
+test("a Protected volume whose reads fail is not called safe", async () => {
+    const damage = "reads of damaged blocks fail";
+    const page = await site.open(
+        "/",
+        changing((overview) => Object.assign(overview.volumes[0] ?? {}, { damage })),
+    );
+
+    await headline(page, "1 volume is damaged");
+    await page.getByRole("listitem").filter({ hasText: damage }).waitFor();
+    await page.close();
+});

@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { count } from "../format";
-import { faultOfNode, needsAttention, type Tone, toneOf, worstFirst } from "../health";
+import { faultOfNode, needsAttention, stateOf, type Tone, toneOf, worstFirst } from "../health";
 import type { Overview, Workload } from "../model";
 import { Badge, Command, Empty, linkTo, Message, Section } from "../parts/basics";
 import { NodeCards } from "./nodes";
@@ -38,7 +38,7 @@ export function Home({ overview, isOutdated }: { overview: Overview; isOutdated:
                 <h1 aria-live="polite">{headline}</h1>
                 {detail && <p class="muted">{detail}</p>}
                 <div class="tallies">
-                    <Tally link="#/volumes" title="Protected volumes" all={overview.volumes.map((one) => toneOf(one.phase))} />
+                    <Tally link="#/volumes" title="Protected volumes" all={overview.volumes.map((one) => toneOf(stateOf(one)))} />
                     <Tally link="#/vms" title="Protected VMs" all={overview.vms.map((one) => toneOf(one.phase))} />
                     <Tally
                         link="#/nodes"
@@ -69,6 +69,8 @@ function verdictOf(overview: Overview, volumes: Workload[], vms: Workload[], oth
     const down = volumes.filter((volume) => toneOf(volume.phase) === "bad").length;
     const others = namesOf(volumes.length - down, vms.length);
     if (down > 0) return ["bad", `${namesOf(down, 0)} down`, others && `Besides, ${others} not Protected.`];
+    const damaged = volumes.filter((volume) => stateOf(volume) === "Damaged").length;
+    if (damaged > 0) return ["bad", `${namesOf(damaged, 0)} damaged`, "Some blocks have no good copy, so reads of them fail."];
     if (others) return ["warn", `${others} not Protected`];
     if (otherProblems > 0) return ["warn", `${count(otherProblems, "risk")} to look at`];
     if (overview.hiddenClaims.length > 0) return ["idle", `You may not read the state of ${count(overview.hiddenClaims.length, "claim")}`];
@@ -86,8 +88,10 @@ function namesOf(volumes: number, vms: number): string {
 }
 
 function problemOf(kind: "volumes" | "vms", workload: Workload): Problem {
-    const { id, namespace, name, phase, message, next } = workload;
-    return { link: linkTo(kind, id), name: `${namespace}/${name}`, badge: phase, tone: toneOf(phase), message, next };
+    const { id, namespace, name, next } = workload;
+    const badge = stateOf(workload);
+    const message = (badge === "Damaged" && workload.damage) || workload.message;
+    return { link: linkTo(kind, id), name: `${namespace}/${name}`, badge, tone: toneOf(badge), message, next };
 }
 
 /** The risks of what is not Protected mostly follow from that, and its own page has them. */

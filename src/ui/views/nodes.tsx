@@ -58,6 +58,7 @@ function PoolBar({ pool }: { pool: Pool }): JSX.Element {
                 <i class="reserved" style={{ width: width(pool.freeBytes - pool.roomBytes) }} />
             </span>
             <p class="muted">{fault ? <Message text={fault} /> : `${size(used)} used, ${size(pool.roomBytes)} left for volumes`}</p>
+            {pool.repairedBlocks ? <p class="dot warn">{count(pool.repairedBlocks, "damaged block")} repaired</p> : null}
         </div>
     );
 }

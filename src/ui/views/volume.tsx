@@ -1,7 +1,7 @@
 import type { JSX } from "preact";
 import { usePolled } from "../api";
-import { ago, size, span } from "../format";
-import { toneOfCopy } from "../health";
+import { ago, count, size, span } from "../format";
+import { isDamaged, toneOfCopy } from "../health";
 import type { Copy, History, Snapshot, Volume } from "../model";
 import { Heading } from "../parts/actions";
 import { Badge, Empty, Message, Section, Table } from "../parts/basics";
@@ -36,7 +36,8 @@ export function VolumePage({ volume }: { volume: Volume }): JSX.Element {
 
 function CopyCard({ copy, pool }: { copy: Copy; pool: string }): JSX.Element {
     const tone = toneOfCopy(copy);
-    const state = !copy.online ? "Offline" : tone === "bad" ? copy.state : copy.inSync ? "In sync" : "Behind";
+    const content = isDamaged(copy) ? "Damaged" : copy.inSync ? "In sync" : "Behind";
+    const state = !copy.online ? "Offline" : tone === "bad" ? copy.state : content;
     return (
         <div class={`card copy ${tone}`}>
             <i class={`square ${copy.role}`} />
@@ -45,6 +46,12 @@ function CopyCard({ copy, pool }: { copy: Copy; pool: string }): JSX.Element {
                 <p class="muted">
                     on {copy.node}, pool {pool}
                 </p>
+                {copy.checksums && (
+                    <p class="muted">
+                        Checksums cover {copy.checksums.coveredPercent} %
+                        {copy.checksums.repairedBlocks > 0 && `, ${count(copy.checksums.repairedBlocks, "block")} repaired`}
+                    </p>
+                )}
             </div>
             <Badge text={state} tone={tone} />
         </div>

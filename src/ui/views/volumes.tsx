@@ -1,7 +1,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { count, size } from "../format";
-import { toneOfCopy, worstFirst } from "../health";
+import { isDamaged, stateOf, toneOfCopy, worstFirst } from "../health";
 import type { Volume } from "../model";
 import { Badge, Empty, linkTo, Table } from "../parts/basics";
 
@@ -9,7 +9,7 @@ export function Volumes({ volumes }: { volumes: Volume[] }): JSX.Element {
     const [filter, setFilter] = useState("");
     const words = filter.toLowerCase().split(/\s+/);
     const found = volumes.filter((volume) => {
-        const text = [volume.id, volume.namespace, volume.name, volume.vm, volume.phase, ...volume.copies.map((copy) => copy.node)];
+        const text = [volume.id, volume.namespace, volume.name, volume.vm, stateOf(volume), ...volume.copies.map((copy) => copy.node)];
         return words.every((word) => text.join(" ").toLowerCase().includes(word));
     });
     return (
@@ -31,7 +31,7 @@ export function Volumes({ volumes }: { volumes: Volume[] }): JSX.Element {
 export function VolumeTable({ volumes }: { volumes: Volume[] }): JSX.Element {
     const nodeOf = (volume: Volume, role: string): JSX.Element | string => {
         const copy = volume.copies.find((one) => one.role === role);
-        const fault = !copy?.online ? " (offline)" : copy.inSync ? "" : " (behind)";
+        const fault = !copy?.online ? " (offline)" : !copy.inSync ? " (behind)" : isDamaged(copy) ? " (damaged)" : "";
         return copy ? <span class={`dot ${toneOfCopy(copy)}`}>{copy.node + fault}</span> : "–";
     };
     return (
@@ -44,7 +44,7 @@ export function VolumeTable({ volumes }: { volumes: Volume[] }): JSX.Element {
                 VM: ({ vm, namespace }) => (vm ? <a href={linkTo("vms", `${namespace}/${vm}`)}>{vm}</a> : "–"),
                 Phase: (volume) => (
                     <>
-                        <Badge text={volume.phase} /> {volume.resync && `${Math.floor(volume.resync.percent)} %`}
+                        <Badge text={stateOf(volume)} /> {volume.resync && `${Math.floor(volume.resync.percent)} %`}
                     </>
                 ),
                 Primary: (volume) => nodeOf(volume, "Primary"),

@@ -35,6 +35,24 @@ public sealed class StatusViewTests
     }
 
     [Fact]
+    public void Damage_is_an_error_and_its_ranges_are_listed()
+    {
+        ChecksumStatus checksums = new()
+        {
+            CoveredPercent = 40, DamagedBytes = 4096, Damaged = [new() { OffsetBytes = 8192, LengthBytes = 4096 }], RepairedBlocks = 2,
+        };
+        string text = Render(Report(Status() with
+        {
+            Replicas = [new() { Node = "node-a", Checksums = checksums }],
+            Conditions = [new() { Type = ConditionType.DataDamaged, Status = "True", Reason = "NoGoodCopy", Message = "reads fail" }],
+        }));
+
+        text.ShouldContain("node-a:  40 % covered, repaired blocks: 2, 4.0 KiB damaged");
+        text.ShouldContain("4096 bytes at offset 8192");
+        text.ShouldContain("DataDamaged:  reads fail");
+    }
+
+    [Fact]
     public void Online_and_in_sync_are_shown_apart()
     {
         string row = Render(Report(Status())).Split('\n')
