@@ -94,6 +94,18 @@ groups:
             Unless the pool is thin, snapshots cannot use the space that volumes have reserved.
           runbook: Grow the pool's filesystem, delete snapshots or unused claims, or remove the files of other programs.
           runbook_url: http://localhost:4173/runbooks/ColoPoolNearlyFull.html
+      # The count survives a restart of the agent, whose new pod has another series. So increase() would miss repairs around it.
+      - alert: ColoDiskFailing
+        expr: |-
+          max by (node, pool) (colo_pool_repaired_blocks_total)
+          > min by (node, pool) (min_over_time(colo_pool_repaired_blocks_total[1d]))
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The disk of pool {{ $labels.pool }} on {{ $labels.node }} has had damaged blocks. Repaired so far: {{ $value }}
+          description: Blocks were unreadable or did not match their checksums within the last day. The disk may be failing.
+          runbook: Read the kernel's log and the disk's SMART data on that node, and replace the disk if the count grows.
+          runbook_url: http://localhost:4173/runbooks/ColoDiskFailing.html
       # A cut cable affects the nodes at both ends, so all links share one alert.
       - alert: ColoReplicationNetworkDown
         expr: |-
@@ -177,6 +189,20 @@ groups:
           description: The pod's device is lost, or its filesystem has stopped. A restart of the container does not help.
           runbook: Remove the cause that the volume's condition MountDead names, and delete the pod.
           runbook_url: http://localhost:4173/runbooks/ColoMountDead.html
+      - alert: ColoVolumeDamaged
+        expr: |-
+          (max by (namespace, volume) (colo_volume_unreadable) == 1)
+          * on (namespace, volume) group_left (claim) colo:volume:claim
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ with $labels.claim }}Claim {{ . }}{{ else }}Volume {{ $labels.namespace }}/{{ $labels.volume }}{{ end }}
+            has damaged blocks without a good copy
+          description: Reads of these blocks fail until they are overwritten. The rest of the volume works.
+          runbook: >-
+            Run `kubectl colo status -n {{ $labels.namespace }} {{ $labels.volume }}`, which names the ranges, and restore their files.
+          runbook_url: http://localhost:4173/runbooks/ColoVolumeDamaged.html
       # Every restart of a secondary causes Forward errors, so they count only if they recur. Older agents export a counter only after its
       # first error.
       - record: colo:replica:failing

@@ -20,6 +20,7 @@ public sealed partial class AlertTests
         "ColoVmDown", "ColoVmNotProtected", "ColoCertificateExpiresSoon", "ColoMountDead", "ColoPoolNearlyFull",
         "ColoBackupFailing", "ColoBackupLate", "ColoReconcileFailing",
         "ColoBackupPruneFailing", "ColoBackupDamaged", "ColoBackupCheckFailing", "ColoReplicationNetworkDown",
+        "ColoVolumeDamaged", "ColoDiskFailing",
     ];
 
     [Fact]

@@ -752,6 +752,59 @@ tests:
         eval_time: 3m
         exp_samples: []
 
+  - name: ColoVolumeDamaged fires until the blocks are overwritten
+    interval: 1m
+    input_series:
+      - *operator
+      - *volume
+      - {series: 'colo_volume_unreadable{namespace="vms",volume="db"}', values: '0x4 1x10 0x5'}
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoVolumeDamaged",alertstate="firing"}
+        eval_time: 6m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoVolumeDamaged",alertstate="firing",namespace="vms",volume="db",severity="critical"}'
+            value: 1
+      - expr: ALERTS{alertname="ColoVolumeDamaged"}
+        eval_time: 17m
+        exp_samples: []
+  - name: ColoVolumeDamaged does not fire for damage that the other copy repairs
+    interval: 1m
+    input_series:
+      - *operator
+      - *volume
+      - {series: 'colo_volume_unreadable{namespace="vms",volume="db"}', values: '0x10'}
+      - {series: 'colo_damaged_bytes{namespace="vms",volume="db",node="a"}', values: '4096x10'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoVolumeDamaged"}[10m])
+        eval_time: 10m
+        exp_samples: []
+
+  - name: ColoDiskFailing fires for a repair, also in a new pod of the agent, until the disk is replaced
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'colo_pool_repaired_blocks_total{node="a",pool="default",pod="old"}', values: '2x5 stale'}
+      - {series: 'colo_pool_repaired_blocks_total{node="a",pool="default",pod="new"}', values: '_x7 3x10 0x5'}
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoDiskFailing",alertstate="firing"}
+        eval_time: 9m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoDiskFailing",alertstate="firing",node="a",pool="default",severity="warning"}'
+            value: 1
+      - expr: ALERTS{alertname="ColoDiskFailing"}
+        eval_time: 20m
+        exp_samples: []
+  - name: ColoDiskFailing does not fire for a count that stays across a restart of the agent
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'colo_pool_repaired_blocks_total{node="a",pool="default",pod="old"}', values: '2x5 stale'}
+      - {series: 'colo_pool_repaired_blocks_total{node="a",pool="default",pod="new"}', values: '_x7 2x10'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoDiskFailing"}[15m])
+        eval_time: 15m
+        exp_samples: []
+
   - name: ColoBackupCheckFailing fires after an hour, until a check succeeds
     interval: 1m
     input_series:
