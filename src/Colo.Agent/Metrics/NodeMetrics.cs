@@ -43,7 +43,7 @@ public sealed class NodeMetrics
         poolTotal = make.CreateGauge("colo_pool_total_bytes", "size of the pool's file system", pool);
         poolMinFree = make.CreateGauge("colo_pool_min_free_bytes", "free space below which the pool gets no new copy", pool);
         poolCapacity = make.CreateGauge("colo_pool_capacity_bytes", "size of the pool times its ratio of overcommitment", pool);
-        poolReserved = make.CreateGauge("colo_pool_reserved_bytes", "sum of the sizes of the pool's copies and their buffers", pool);
+        poolReserved = make.CreateGauge("colo_pool_reserved_bytes", "space of the pool's copies, their checksums and their buffers", pool);
         snapshots = make.CreateGauge("colo_pool_snapshot_bytes", "space that snapshots take in the pool", pool);
         snapshotRoom = make.CreateGauge(
             "colo_pool_snapshot_room_bytes", "space by which snapshots can still grow, or 0 if the pool has none. Can be negative", pool);
@@ -77,7 +77,7 @@ public sealed class NodeMetrics
             poolTotal.WithLabels(labels).Set(pool.TotalBytes);
             poolMinFree.WithLabels(labels).Set(limits.MinFreeOf(pool.TotalBytes));
             poolCapacity.WithLabels(labels).Set(Math.Max(pool.TotalBytes, limits.CapacityOf(pool.TotalBytes)));
-            poolReserved.WithLabels(labels).Set(pools.Spaces[pool.Name].Reservations().Sum(copy => copy.DiskBytes + copy.BufferBytes));
+            poolReserved.WithLabels(labels).Set(pools.Spaces[pool.Name].Reservations().Sum(copy => copy.ReservedBytes));
             snapshots.WithLabels(labels).Set(pool.Snapshots.UsedBytes);
             snapshotRoom.WithLabels(labels).Set(pool.Snapshots.RoomBytes);
             snapshotHeadroom.WithLabels(labels).Set(pool.Snapshots.HeadroomBytes);

@@ -88,6 +88,7 @@ internal sealed class PoolSpace(string name, string directory, bool isThin = fal
             return copy with
             {
                 DataBytes = Paths.AllocatedBytes(ReplicaFiles.DiskIn(replica)),
+                UsedChecksumBytes = Paths.AllocatedBytes(ChecksumFile.PathIn(replica)),
                 BufferedBytes = copy.BufferBytes > 0 ? BytesIn(ReplicaFiles.BufferIn(replica)) : 0,
 
                 // Layers that are not open must not count as other programs' files.
@@ -97,7 +98,7 @@ internal sealed class PoolSpace(string name, string directory, bool isThin = fal
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             // A damaged replica does not grow, and must not stop the writes of the others.
-            return copy with { DataBytes = copy.DiskBytes, BufferedBytes = copy.BufferBytes };
+            return copy with { DataBytes = copy.DiskBytes, BufferedBytes = copy.BufferBytes, UsedChecksumBytes = copy.ChecksumBytes };
         }
     }
 

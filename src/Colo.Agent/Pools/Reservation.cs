@@ -15,5 +15,13 @@ internal sealed record Reservation(string Uid, long DiskBytes, long BufferBytes,
 
     public long BufferedBytes { get; init; }
 
-    public long UnwrittenBytes => Math.Max(0, DiskBytes - DataBytes) + Math.Max(0, BufferBytes - BufferedBytes);
+    /// <summary>The largest size of disk.sums.</summary>
+    public long ChecksumBytes { get; init; }
+
+    public long UsedChecksumBytes { get; init; }
+
+    public long ReservedBytes => DiskBytes + BufferBytes + ChecksumBytes;
+
+    public long UnwrittenBytes =>
+        Math.Max(0, DiskBytes - DataBytes) + Math.Max(0, BufferBytes - BufferedBytes) + Math.Max(0, ChecksumBytes - UsedChecksumBytes);
 }

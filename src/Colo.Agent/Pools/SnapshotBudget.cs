@@ -28,7 +28,7 @@ internal sealed class SnapshotBudget
     {
         Reservation[] layered = [.. copies.Where(copy => copy.HasLayers)];
         long used = copies.Sum(copy => copy.SnapshotBytes), data = layered.Sum(copy => copy.DataBytes);
-        long reserved = copies.Sum(copy => copy.DiskBytes + copy.BufferBytes), unwritten = copies.Sum(copy => copy.UnwrittenBytes);
+        long reserved = copies.Sum(copy => copy.ReservedBytes), unwritten = copies.Sum(copy => copy.UnwrittenBytes);
         long other = Math.Max(0, occupiedBytes - expiringBytes - used - (reserved - unwritten));
         UsableBytes = freeBytes - Math.Min(MaxMarginBytes, totalBytes / MarginDivisor);
         long uncovered = isThin ? 0 : Math.Max(0, unwritten - expiringBytes);

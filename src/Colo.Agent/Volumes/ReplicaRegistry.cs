@@ -191,6 +191,7 @@ public sealed class ReplicaRegistry(
     [
         .. Replicas().Where(r => r.Pool == pool).Select(r => new Reservation(r.Uid, r.SizeBytes, BufferOnDisk(r), r.HasLayers)
         {
+            ChecksumBytes = ChecksumFormat.FileBytes(r.SizeBytes),
             GrowingBytes = r.GrowingLayer.UsedBytes,
             IsGrowingTemporary = r.GrowingLayer.IsTemporary,
         }),

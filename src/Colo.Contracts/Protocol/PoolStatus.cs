@@ -2,8 +2,8 @@ namespace Colo.Contracts;
 
 public sealed partial class PoolStatus
 {
-    /// <summary>A disk has 4 bytes of checksums for each 4 KiB. So they take this part of the space of both.</summary>
-    private const int ChecksumDivisor = 1025;
+    /// <summary>A disk has one block of checksums for each 1,023 blocks. So they take this part of the space of both.</summary>
+    private const int ChecksumDivisor = 1024;
 
     public bool IsThin => CapacityBytes > 0;
 

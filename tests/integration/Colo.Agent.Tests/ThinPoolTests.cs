@@ -31,6 +31,15 @@ public sealed class ThinPoolTests
             .Message.ShouldContain(cause);
 
     [Fact]
+    public void Snapshots_cannot_take_the_space_of_checksums_that_are_not_written_yet()
+    {
+        Reservation copy = new("a", DiskBytes: 1024 * Gi, BufferBytes: 0, HasLayers: true);
+        static long RoomBeside(Reservation one) => new SnapshotBudget([one], 2048 * Gi, 2048 * Gi, 0).Space.RoomBytes;
+
+        (RoomBeside(copy) - RoomBeside(copy with { ChecksumBytes = Gi, UsedChecksumBytes = Gi / 4 })).ShouldBe(Gi / 4 * 3);
+    }
+
+    [Fact]
     public void Snapshots_in_a_thin_pool_can_use_all_free_space_above_the_margin()
     {
         Reservation copy = new("a", DiskBytes: 250 * Gi, BufferBytes: 0, HasLayers: true) { DataBytes = 20 * Gi };

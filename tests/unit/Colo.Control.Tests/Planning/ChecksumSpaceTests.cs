@@ -6,19 +6,19 @@ public sealed class ChecksumSpaceTests
 {
     private const long Gi = 1L << 30;
 
-    private static readonly PoolStatus Empty = new() { TotalBytes = 1025 * Gi, FreeBytes = 1025 * Gi };
+    private static readonly PoolStatus Empty = new() { TotalBytes = 1024 * Gi, FreeBytes = 1024 * Gi };
 
     [Fact]
     public void The_room_of_a_pool_excludes_the_checksums_of_all_its_copies()
     {
-        Empty.RoomAfter(0).ShouldBe(1024 * Gi);
-        Empty.RoomAfter(1000 * Gi).ShouldBe(24 * Gi);
+        Empty.RoomAfter(0).ShouldBe(1023 * Gi);
+        Empty.RoomAfter(1000 * Gi).ShouldBe(23 * Gi);
     }
 
     [Fact]
     public void The_space_of_the_checksums_takes_a_rebuilt_copy_but_no_new_volume()
     {
-        PoolFacts pool = new(Empty.RoomAfter(1024 * Gi)) { ChecksumBytes = Empty.ChecksumRoomAfter(1024 * Gi) };
+        PoolFacts pool = new(Empty.RoomAfter(1023 * Gi)) { ChecksumBytes = Empty.ChecksumRoomAfter(1023 * Gi) };
         NodeFacts full = PlacementTests.Node("c") with { Pools = new Dictionary<string, PoolFacts> { ["default"] = pool } };
         NodeFacts[] nodes = [PlacementTests.Node("a"), full];
         ReplicatedVolumeSpec spec = new() { Size = new(Gi) };
