@@ -1,9 +1,11 @@
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
+using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Nbd.Client;
 using Colo.Testing;
 using Colo.Testing.Kube;
+using Microsoft.Win32.SafeHandles;
 
 namespace Colo.KubectlTests;
 
@@ -63,7 +65,7 @@ public sealed class NodeTests(ColoCluster kube) : IAsyncLifetime
         (await cluster.StatusAsync("v", "secondaryState")).ShouldBe("InSync");
         await guest.VerifyAsync();
         (await RunAsync("nodes")).EnsureSuccess()
-            .ShouldMatch($"{A} +Excluded +default .* 0 +0 +0 B\n{B} +Ready +default .*iB +1 +0 +0 B\n");
+            .ShouldMatch($"{A} +Excluded +default .* 0 +0 +0 B +0\n{B} +Ready +default .*iB +1 +0 +0 B +0\n");
         (await RunAsync("evacuate", A, "--undo")).EnsureSuccess();
         (await kube.Server.SendAsync(HttpMethod.Get, $"/api/v1/nodes/{A}")).Body["metadata"]!["labels"]!["colo.dev/excluded"]
             .ShouldBeNull();
@@ -191,6 +193,50 @@ public sealed class NodeTests(ColoCluster kube) : IAsyncLifetime
         await Eventually.TrueAsync(async () => !await HasLeaseAsync(B), "the Lease is deleted");
         (await FinalizersAsync()).ShouldBe(["colo.dev/operator", $"colo.dev/node.{A}", $"colo.dev/node.{added}"], ignoreOrder: true);
         await ShowsAsync(text => text.Length > 0 && !text.Contains(B, StringComparison.Ordinal), "nodes");
+    }
+
+    [Fact]
+    public async Task A_repair_is_counted_for_its_pool_and_a_block_without_a_good_copy_is_named_until_it_is_written()
+    {
+        const int Block = 4096;
+        string uid = await VolumeAsync("v");
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(cluster["a"].GuestUri(uid));
+        byte[] content = [.. Enumerable.Repeat((byte)7, 3 * Block)], read = new byte[Block];
+        await Eventually.TrueAsync(
+            async () => (await cluster.VolumeAsync("v"))["status"]!["replicas"]!.AsArray()
+                .All(copy => (int?)copy!["checksums"]?["coveredPercent"] == 100),
+            "both copies are covered");
+        (await guest.WriteAsync(0, content, default)).ShouldBe(BlockStatus.Ok);
+
+        Flip("a", Block);
+        (await guest.ReadAsync(Block, read)).ShouldBe(BlockStatus.Ok);
+
+        await ShowsAsync(text => Regex.IsMatch(text, $"{A} .* 1\n{B} .* 0\n"), "nodes");
+        (await cluster["a"].ScrapeAsync()).ShouldContain($"colo_pool_repaired_blocks_total{{node=\"{A}\",pool=\"default\"}} 1\n");
+        await cluster.EventAsync("v", "BlocksRepaired");
+        await Eventually.TrueAsync(
+            async () => (await cluster.Admin.OutputAsync("get", "events", "-A", "--field-selector", "reason=BlocksRepaired"))
+                .Contains($"node/{A}", StringComparison.Ordinal),
+            "the Node has an Event");
+
+        Flip("a", 2 * Block);
+        Flip("b", 2 * Block);
+        (await guest.ReadAsync(2 * Block, read)).ShouldBe(BlockStatus.IoError);
+
+        await cluster.EventAsync("v", "DataDamaged");
+        Coloctl coloctl = new(kube.Server.AdminKubeconfig, cluster.Namespace);
+        (await coloctl.RunAsync("status", "v")).EnsureSuccess().ShouldContain("4096 bytes at offset 8192");
+        (await coloctl.RunAsync("status")).Error.ShouldContain("Warning for v: reads of damaged blocks fail");
+        (await running.GetAsync("/metrics")).ShouldContain($"colo_volume_unreadable{{namespace=\"{cluster.Namespace}\",volume=\"v\"}} 1");
+
+        (await guest.WriteAsync(0, content, default)).ShouldBe(BlockStatus.Ok);
+        await Eventually.TrueAsync(async () => await cluster.ConditionAsync("v", "DataDamaged") == "False", "the damage is gone");
+
+        void Flip(string node, long offsetBytes)
+        {
+            using SafeFileHandle disk = File.OpenHandle(cluster[node].DiskPath(uid), FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+            RandomAccess.Write(disk, [6], offsetBytes);
+        }
     }
 
     private async Task<string> VolumeAsync(string name)

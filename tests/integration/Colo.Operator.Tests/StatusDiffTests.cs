@@ -33,6 +33,18 @@ public sealed class StatusDiffTests
     }
 
     [Fact]
+    public void Steps_of_the_coverage_are_not_significant_and_its_end_or_a_first_repair_is()
+    {
+        StatusDiff.Differs(With(1), With(99)).ShouldBeFalse();
+        StatusDiff.Differs(With(99), With(100)).ShouldBeTrue();
+        StatusDiff.Differs(With(100), With(100, repaired: 1)).ShouldBeTrue();
+        StatusDiff.Differs(With(100, repaired: 100), With(100, repaired: 101)).ShouldBeFalse();
+
+        static ReplicatedVolumeStatus With(int percent, long repaired = 0) =>
+            Made with { Replicas = [Made.Replicas[0] with { Checksums = new() { CoveredPercent = percent, RepairedBlocks = repaired } }] };
+    }
+
+    [Fact]
     public void Counters_and_sentences_are_not_significant_and_a_phase_or_a_reason_is()
     {
         ReplicatedVolumeStatus later =
