@@ -556,6 +556,36 @@ spec:
                     error:
                       description: Description of the replica's fault.
                       type: string
+                    checksums:
+                      description: What the checksums of its blocks cover and have found. While the replica is unavailable, this is its last report.
+                      type: object
+                      properties:
+                        coveredPercent:
+                          description: Share of the disk in which damage is detected, from 0 to 100. It is 0 with an older agent.
+                          type: integer
+                          format: int32
+                        damagedBytes:
+                          description: Size of the blocks (4Ki each) that this copy is known to be unable to read.
+                          type: integer
+                          format: int64
+                        damaged:
+                          description: The first 16 ranges of those blocks. Absent if there are none.
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              offsetBytes:
+                                description: Distance from the start of the volume.
+                                type: integer
+                                format: int64
+                              lengthBytes:
+                                description: Length of the range.
+                                type: integer
+                                format: int64
+                        repairedBlocks:
+                          description: Number of damaged blocks of this copy that were repaired or overwritten.
+                          type: integer
+                          format: int64
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - node
@@ -772,7 +802,7 @@ spec:
                       type: string
                 x-kubernetes-list-type: atomic
               conditions:
-                description: The conditions Ready, Protected, Degraded, Resyncing, FailoverInProgress, SpecApplied, BufferFull, MountDead, SnapshotsProtected and ControlPlaneSurvives.
+                description: The conditions Ready, Protected, Degraded, Resyncing, FailoverInProgress, SpecApplied, BufferFull, DataDamaged, MountDead, SnapshotsProtected and ControlPlaneSurvives.
                 type: array
                 items:
                   type: object

@@ -103,6 +103,20 @@ spec:
           for: 1m
           labels:
             severity: warning
+        - alert: ColoDiskFailing
+          annotations:
+            description: Blocks were unreadable or did not match their checksums within the
+              last day. The disk may be failing.
+            runbook: Read the kernel's log and the disk's SMART data on that node, and replace
+              the disk if the count grows.
+            runbook_url: http://localhost:4173/runbooks/ColoDiskFailing.html
+            summary: 'The disk of pool {{ $labels.pool }} on {{ $labels.node }} has had damaged
+              blocks. Repaired so far: {{ $value }}'
+          expr: |-
+            max by (node, pool) (colo_pool_repaired_blocks_total)
+            > min by (node, pool) (min_over_time(colo_pool_repaired_blocks_total[1d]))
+          labels:
+            severity: warning
         - alert: ColoReplicationNetworkDown
           annotations:
             description: These nodes replicate on their usual network, which may be slower.
@@ -186,6 +200,21 @@ spec:
             * on (namespace, volume) group_left (claim) colo:volume:claim
             unless on (namespace, volume) ALERTS{alertname="ColoFailoverFailed", alertstate="firing"}
           for: 2m
+          labels:
+            severity: critical
+        - alert: ColoVolumeDamaged
+          annotations:
+            description: Reads of these blocks fail until they are overwritten. The rest of
+              the volume works.
+            runbook: Run `kubectl colo status -n {{ $labels.namespace }} {{ $labels.volume
+              }}`, which names the ranges, and restore their files.
+            runbook_url: http://localhost:4173/runbooks/ColoVolumeDamaged.html
+            summary: '{{ with $labels.claim }}Claim {{ . }}{{ else }}Volume {{ $labels.namespace
+              }}/{{ $labels.volume }}{{ end }} has damaged blocks without a good copy'
+          expr: |-
+            (max by (namespace, volume) (colo_volume_unreadable) == 1)
+            * on (namespace, volume) group_left (claim) colo:volume:claim
+          for: 1m
           labels:
             severity: critical
         - expr: |-

@@ -92,6 +92,7 @@ spec:
                     snapshotBytes: {type: integer, format: int64, description: Space that snapshots take.}
                     overcommitted: {type: boolean, description: The reserved space would not fit even without snapshots.}
                     copies: {type: integer, format: int32, description: Number of all copies in the pool.}
+                    repairedBlocks: {type: integer, format: int64, description: Number of damaged blocks that were repaired on this disk.}
                     fault: {type: string, description: The reason why the pool cannot be used.}
               orphans:
                 description: The copies that belong to no volume. At most 1000 are listed.
