@@ -4,7 +4,7 @@ using System.Text.Json.Nodes;
 
 namespace Colo.Contracts;
 
-/// <summary>A complete backup in a target.</summary>
+/// <summary>A backup in a target.</summary>
 /// <param name="Reference">REPOSITORY/ID, for spec.backup.</param>
 /// <param name="Time">When the snapshot was taken.</param>
 public sealed record CatalogEntry(string Reference, DateTimeOffset Time, long SizeBytes)
@@ -48,6 +48,9 @@ public sealed record CatalogEntry(string Reference, DateTimeOffset Time, long Si
 
     /// <summary>When the deleted backup will be removed. Null if only an administrator removes it.</summary>
     public DateTimeOffset? PurgeAt { get; init; }
+
+    /// <summary>The blocks that it lacks, because no copy of its snapshot could read them.</summary>
+    public BackupLoss? Unreadable { get; init; }
 }
 
 /// <summary>The operator's answer to one request.</summary>

@@ -40,7 +40,7 @@ public sealed record BackupCheck
 
 public sealed record BackupLoss
 {
-    /// <summary>DamagedRepository, MixedRepository or NoSuchBackup.</summary>
+    /// <summary>DamagedRepository, MixedRepository, NoSuchBackup, or UnreadableBlocks if no copy of the snapshot could read them.</summary>
     public string Reason { get; init; } = "";
 
     /// <summary>Explanation of the reason.</summary>

@@ -148,7 +148,7 @@ public enum SnapshotPhase
     /// <summary>It can be restored.</summary>
     Ready,
 
-    /// <summary>No node that answers holds it, and it has no complete backup.</summary>
+    /// <summary>No node that answers holds it, or no copy can read some of its blocks. It has no complete backup.</summary>
     Unavailable,
 
     /// <summary>It is being removed.</summary>
@@ -172,7 +172,7 @@ public sealed record BackupStatus
     /// <summary>The target that this state describes.</summary>
     public string? Target { get; init; }
 
-    /// <summary>The complete backup as REPOSITORY/ID. The repository is relative to the target, and the ID is restic's.</summary>
+    /// <summary>The stored backup as REPOSITORY/ID. The repository is relative to the target, and the ID is restic's.</summary>
     public string? Reference { get; init; }
 
     /// <summary>Share of the upload that is done.</summary>
@@ -199,6 +199,6 @@ public sealed record BackupStatus
     /// <summary>The last check of the backup's repository.</summary>
     public BackupCheck? Check { get; init; }
 
-    /// <summary>Set if the backup has lost data. It is uploaded again if a node has the snapshot.</summary>
+    /// <summary>Set if the backup lacks data. It is uploaded again if a node has that data.</summary>
     public BackupLoss? Damage { get; init; }
 }

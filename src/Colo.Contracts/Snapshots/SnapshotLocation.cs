@@ -9,6 +9,15 @@ public sealed partial class SnapshotLocation
 
     /// <summary>The location to give to a reader. Only that reader can use it, unless the server is too old for that.</summary>
     /// <param name="reader">A node, or <see cref="ExportTicket.BackupReader"/>.</param>
-    public SnapshotLocation For(string reader) =>
-        CanBind ? new(this) { Export = ExportTicket.Bind(Export, reader), CanBind = false } : this;
+    public SnapshotLocation For(string reader)
+    {
+        SnapshotLocation bound = new(this) { Export = CanBind ? ExportTicket.Bind(Export, reader) : Export, CanBind = false };
+        bound.Others.Clear();
+        bound.Others.Add(Others.Select(other => other.For(reader)));
+        return bound;
+    }
+
+    /// <summary>Returns this location, with the other copies from which a reader gets the blocks that this one cannot read.</summary>
+    /// <param name="all">May include this one.</param>
+    public SnapshotLocation Among(IEnumerable<SnapshotLocation> all) => new(this) { Others = { all.Where(other => other.Node != Node) } };
 }
