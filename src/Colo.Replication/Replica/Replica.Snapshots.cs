@@ -86,7 +86,7 @@ public sealed partial class Replica
         IReadOnlyList<SnapshotReport> reports = Disk?.List() ?? [];
         if (reports.Count + known.Layers.Count > 0)
         {
-            string state = string.Join(' ', reports.Select(r => $"{r.Snapshot.Id}{r.Stage}{r.Damaged}{r.Failure}"));
+            string state = string.Join(' ', reports.Select(r => $"{r.Snapshot.Id}{r.Stage}{r.Damaged}{r.LackingNodes.Count}{r.Failure}"));
             status.SnapshotsVersion = FormattableString.Invariant($"{known.Layers.Count}-{Crc32C.Of(Encoding.UTF8.GetBytes(state)):x8}");
             status.LacksSnapshotRoom = Disk is { LacksRoom: true };
             status.SnapshotsUsedBytes = reports.Sum(report => report.UsedBytes);
