@@ -11,11 +11,20 @@ internal sealed record SnapshotCopy(string Node, string Address, IReadOnlyList<S
 
     public bool KeepsDefinitions { get; init; }
 
+    /// <summary>Its agent can fetch a snapshot from copies that cannot read all of it.</summary>
+    public bool CarriesDamage { get; init; }
+
     public IEnumerable<SnapshotReport> Complete => Reports.Where(report => report.Stage == SnapshotStage.Complete);
 
     public SnapshotReport? Find(string id) => Complete.FirstOrDefault(report => report.Snapshot.Id == id);
 
     public bool HoldsUndamaged(string id) => Find(id) is { Damaged: false };
+
+    /// <summary>True if the source may have blocks of the snapshot that this copy lacks.</summary>
+    public bool MayGainFrom(SnapshotCopy source, string id) => source.Node != Node && !HoldsUndamaged(id) && source.Find(id) is { } offered
+        && (!offered.Damaged || Find(id)?.LackingNodes.Contains(source.Node) != true);
+
+    public bool CanFetchFrom(SnapshotCopy source, string id) => MayGainFrom(source, id) && (CarriesDamage || source.HoldsUndamaged(id));
 
     public bool HasDefinition(string id) => Find(id) is { HasVmDefinition: true };
 
@@ -30,11 +39,21 @@ internal sealed record SnapshotInput(VolumeRecord Record, IReadOnlyList<WantedSn
     /// <summary>The nodes that should hold every snapshot.</summary>
     public IReadOnlyList<string> CurrentNodes => Record.Secondary.Length > 0 ? [Record.Primary, Record.Secondary] : [Record.Primary];
 
+    private bool AllNodesAnswer => CurrentNodes.All(node => CopyOn(node) is not null);
+
     public SnapshotCopy? CopyOn(string node) => Copies.FirstOrDefault(copy => copy.Node == node);
 
     /// <summary>A reader should spare the primary. A former copy comes last, because it is about to be deleted.</summary>
     public IEnumerable<SnapshotCopy> HoldersOf(string id) => Copies.Where(copy => copy.Find(id) is not null)
         .OrderBy(copy => (!copy.HoldsUndamaged(id), copy.Node != Record.Secondary, copy.Node != Record.Primary));
+
+    public IReadOnlyList<SnapshotLocation> LocationsOf(string id) =>
+        [.. HoldersOf(id).Select(copy => new SnapshotLocation(copy.LocationOf(id)) { AllNodesAnswer = AllNodesAnswer })];
+
+    /// <summary>The first ranges that no copy can read. Empty as long as a repair may get them.</summary>
+    public IReadOnlyList<DiskRange> UnreadableRangesOf(string id) => !AllNodesAnswer ? [] : HoldersOf(id)
+        .Where(copy => !Copies.Any(source => copy.MayGainFrom(source, id)))
+        .Select(copy => copy.Find(id)!.DamagedRanges).FirstOrDefault(ranges => ranges.Count > 0) ?? [];
 
     public IReadOnlyList<string> DefinitionNodesOf(string id) =>
         [.. HoldersOf(id).Where(copy => copy.HasDefinition(id)).Select(copy => copy.Node)];

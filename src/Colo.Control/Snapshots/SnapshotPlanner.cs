@@ -81,10 +81,17 @@ internal static class SnapshotPlanner
     private static bool IsAlsoWanted(SnapshotInput input, SnapshotIdentity snapshot) =>
         input.Objects.Any(wanted => wanted.Id == snapshot.Id && !wanted.IsDeleted);
 
+    private static string? LossOf(SnapshotInput input, string id) => input.UnreadableRangesOf(id) is [_, ..] lost
+        ? $"no copy can read {UnreadableBlocks.Name(lost.Select(range => (range.OffsetBytes, range.LengthBytes)))}. "
+            + UnreadableBlocks.Remedy
+        : null;
+
     private static ObservedSnapshot Observe(SnapshotInput input, SnapshotIdentity snapshot, long usedBytes) =>
-        new(snapshot, usedBytes, [.. input.HoldersOf(snapshot.Id).Select(copy => copy.LocationOf(snapshot.Id))])
+        new(snapshot, usedBytes, input.LocationsOf(snapshot.Id))
         {
-            Unprotected = input.CurrentNodes.Select(node => input.CopyOn(node) switch
+            Loss = LossOf(input, snapshot.Id),
+            HasUndamagedCopy = input.Copies.Any(copy => copy.HoldsUndamaged(snapshot.Id)),
+            Unprotected = LossOf(input, snapshot.Id) ?? input.CurrentNodes.Select(node => input.CopyOn(node) switch
             {
                 null => $"{node} does not report its snapshots",
                 { IsTooOld: true } => $"the agent of {node} is too old for snapshots. Upgrade it",
@@ -114,7 +121,8 @@ internal static class SnapshotPlanner
         return isFormer && input.CurrentNodes.Select(input.CopyOn).All(current => current is not null && IsEnough(current));
 
         bool IsEnough(SnapshotCopy current) => !input.IsKept(report.Snapshot)
-            || (current.HoldsUndamaged(report.Snapshot.Id) && !LacksDefinition(input, current, report.Snapshot.Id));
+            || (current.Find(report.Snapshot.Id) is not null && !current.MayGainFrom(copy, report.Snapshot.Id)
+                && !LacksDefinition(input, current, report.Snapshot.Id));
     }
 
     /// <summary>The newest comes first, so that each later fetch has a close neighbour. A repeated call changes nothing.</summary>
@@ -126,15 +134,15 @@ internal static class SnapshotPlanner
             return null;
         }
 
-        SnapshotIdentity? missing = input.Copies.SelectMany(copy => copy.Complete).Where(report => !report.Damaged)
-            .Select(report => report.Snapshot).Where(snapshot => input.IsKept(snapshot) && !target.HoldsUndamaged(snapshot.Id))
-            .MaxBy(snapshot => snapshot.Order);
+        SnapshotIdentity? missing = input.Copies
+            .SelectMany(copy => copy.Complete.Select(report => report.Snapshot).Where(snapshot => target.CanFetchFrom(copy, snapshot.Id)))
+            .Where(input.IsKept).MaxBy(snapshot => snapshot.Order);
         if (missing is null)
         {
             return null;
         }
 
-        SnapshotCopy source = input.HoldersOf(missing.Id).First();
+        SnapshotCopy source = input.HoldersOf(missing.Id).First(copy => target.CanFetchFrom(copy, missing.Id));
         SnapshotIdentity[] own = [.. target.Complete.Select(report => report.Snapshot).OrderBy(snapshot => snapshot.Order)];
         SnapshotIdentity[] common = [.. own.Where(snapshot => source.Find(snapshot.Id) is not null)];
         bool canCutBoth = isInSync && input.CurrentNodes.Contains(source.Node, StringComparer.Ordinal);

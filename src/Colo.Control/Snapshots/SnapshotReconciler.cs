@@ -160,6 +160,7 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
             {
                 IsTooOld = !node.CanSnapshot,
                 KeepsDefinitions = reply.KeepsVmDefinitions,
+                CarriesDamage = reply.CarriesDamage,
             };
         }
         catch (Exception e) when (e is RpcException or ObjectDisposedException && !token.IsCancellationRequested)
@@ -173,18 +174,19 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
     private Task DoAsync(SnapshotAction action, SnapshotInput input, CancellationToken token) => action switch
     {
         SnapshotAction.Remove remove => RemoveAsync(remove, token),
-        SnapshotAction.Fetch fetch => FetchAsync(fetch, token),
+        SnapshotAction.Fetch fetch => FetchAsync(fetch, input, token),
         SnapshotAction.CopyDefinition copy => CopyDefinitionAsync(copy, input, token),
         _ => CutAsync([new(this, input, owner: "", definition: null)], cut => cut(), token),
     };
 
-    private Task<FetchSnapshotReply> FetchAsync(SnapshotAction.Fetch fetch, CancellationToken token)
+    private Task<FetchSnapshotReply> FetchAsync(SnapshotAction.Fetch fetch, SnapshotInput input, CancellationToken token)
     {
+        IEnumerable<SnapshotLocation> all = input.LocationsOf(fetch.Snapshot.Id).Where(location => location.Node != fetch.Node);
         FetchSnapshotRequest request = new()
         {
             Uid = uid,
             Snapshot = fetch.Snapshot,
-            Source = fetch.Source.LocationOf(fetch.Snapshot.Id).For(fetch.Node),
+            Source = fetch.Source.LocationOf(fetch.Snapshot.Id).Among(all).For(fetch.Node),
             CommonId = fetch.CommonId,
         };
         return CallAsync(fetch.Node, (agent, options) => agent.FetchSnapshotAsync(request, options), token);

@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Google.Protobuf;
 
 namespace Colo.Control;
 
@@ -24,6 +25,11 @@ public sealed record ObservedSnapshot(SnapshotIdentity Identity, long UsedBytes,
 
     /// <summary>Why the primary or the recorded secondary lacks an undamaged copy. Null if neither does.</summary>
     public string? Unprotected { get; init; }
+
+    /// <summary>Names the ranges that no copy can read, and the remedy. Null if none is known.</summary>
+    public string? Loss { get; init; }
+
+    public bool HasUndamagedCopy { get; init; } = true;
 
     /// <summary>Those of its nodes that hold the definition of its VM.</summary>
     public IReadOnlyList<string> DefinitionNodes { get; init; } = [];
@@ -76,5 +82,5 @@ public sealed record SourceSnapshot(SnapshotLocation? Location, string? Fault = 
 
     /// <summary>Its version changes with the location, so that a running fill gets the new one.</summary>
     internal SourceSecret? SecretFor(string node) => Location?.For(node) is not { } bound ? null
-        : new(new FillAccess { Snapshot = bound, Version = VolumeFill.IdOf(bound.Address, bound.Export) });
+        : new(new FillAccess { Snapshot = bound, Version = VolumeFill.IdOf(bound.ToByteString().ToBase64()) });
 }

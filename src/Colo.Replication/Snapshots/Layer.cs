@@ -21,5 +21,10 @@ internal sealed class Layer(SnapshotIdentity snapshot, SnapshotStage stage)
     /// <summary>Why it cannot be opened, fetched, repaired or removed now. Empty if nothing has failed.</summary>
     public string Failure { get; set; } = "";
 
+    /// <summary>The grains that the last repair could not get, and the nodes that it has asked.</summary>
+    public UnrepairedGrains? Unrepaired { get; set; }
+
     public StoredLayer ToStored(bool isComplete) => new(Id, Snapshot.Owner, Snapshot.TimeUnixMilliseconds, LengthBytes, isComplete);
 }
+
+internal sealed record UnrepairedGrains(HashSet<long> Grains, IReadOnlyList<string> Nodes);

@@ -4,7 +4,10 @@ using static Colo.Replication.LayerLayout;
 
 namespace Colo.Replication;
 
-/// <summary>Opens a snapshot of another copy. The device's requests must fail when the token is cancelled.</summary>
+/// <summary>
+/// Opens a snapshot of other copies. The device's requests must fail when the token is cancelled. A read may fail with IoError only if no
+/// copy can read one of its blocks.
+/// </summary>
 /// <param name="changesSince">If it is not null, the device lists the differences from that snapshot instead.</param>
 public delegate Task<IBlockDevice> SnapshotSource(string? changesSince, CancellationToken token);
 
@@ -23,7 +26,8 @@ public sealed partial class LayeredDisk
 
     /// <summary>Fetches the snapshot in the background, or its bad grains if this copy has it. Does nothing while a fetch runs.</summary>
     /// <param name="commonId">A snapshot that both copies have, or null.</param>
-    public void StartFetch(SnapshotIdentity snapshot, string? commonId, SnapshotSource source)
+    /// <param name="nodes">Those of the source. The snapshot's report names them if they cannot repair it.</param>
+    public void StartFetch(SnapshotIdentity snapshot, string? commonId, SnapshotSource source, IReadOnlyList<string> nodes)
     {
         lock (guard)
         {
@@ -31,7 +35,7 @@ public sealed partial class LayeredDisk
             {
                 Layer layer = fetched = Find(snapshot.Id) ?? new(snapshot, SnapshotStage.Fetching);
                 CancellationTokenSource stop = fetchStop = CancellationTokenSource.CreateLinkedTokenSource(closing.Token);
-                fetching = Task.Run(() => FetchOrPauseAsync(layer, commonId, source, stop), CancellationToken.None);
+                fetching = Task.Run(() => FetchOrPauseAsync(layer, commonId, source, nodes, stop), CancellationToken.None);
             }
         }
     }
@@ -62,13 +66,14 @@ public sealed partial class LayeredDisk
     }
 
     /// <summary>The control plane sees a failure during the pause, and starts the fetch again after it.</summary>
-    private async Task FetchOrPauseAsync(Layer layer, string? commonId, SnapshotSource source, CancellationTokenSource stop)
+    private async Task FetchOrPauseAsync(
+        Layer layer, string? commonId, SnapshotSource source, IReadOnlyList<string> nodes, CancellationTokenSource stop)
     {
         try
         {
             await (layer.Stage == SnapshotStage.Fetching
                 ? FetchAsync(layer, commonId, source, stop.Token)
-                : RepairAsync(await RequireCompleteAsync(layer.Id), source, stop.Token));
+                : RepairAsync(await RequireCompleteAsync(layer.Id), source, nodes, stop.Token));
         }
         catch (Exception e)
         {
@@ -152,16 +157,30 @@ public sealed partial class LayeredDisk
     private async Task CopyDifferencesAsync(LayerFile file, Layer newer, IBlockDevice remote, BlockRange range)
     {
         using Run theirs = new(range), ours = new(range);
-        (await remote.ReadAsync(range.Offset, theirs.Exact(0, theirs.Count))).Require("a read from the other copy");
+        await ReadRemoteAsync(remote, theirs);
         (await ReadSnapshotAsync(newer, ours)).Require($"a read of the snapshot {newer.Id}");
         ulong different = 0;
         for (int i = 0; i < theirs.Count; i++)
         {
-            different |= ours.IsReadable(i) && ours.Exact(i, i + 1).Span.SequenceEqual(theirs.Exact(i, i + 1).Span) ? 0 : 1UL << i;
+            bool isSame =
+                ours.IsReadable(i) && theirs.IsReadable(i) && ours.Exact(i, i + 1).Span.SequenceEqual(theirs.Exact(i, i + 1).Span);
+            different |= isSame ? 0 : 1UL << i;
         }
 
         (await SaveAsync(file, theirs, different, room)).Require("saving blocks in the new layer");
         (file.UnflushedGrains >= GrainsPerFlush ? await file.FlushAsync() : BlockStatus.Ok).Require("a flush of the new layer");
+    }
+
+    /// <summary>Marks the grains that no copy can read. A layer stores them as unreadable, so that its fetch ends.</summary>
+    private static async Task ReadRemoteAsync(IBlockDevice remote, Run run)
+    {
+        BlockStatus whole = await remote.ReadAsync(run.Range.Offset, run.Exact(0, run.Count));
+        for (int i = 0; i < run.Count && whole != BlockStatus.Ok; i++)
+        {
+            BlockStatus status = whole == BlockStatus.IoError ? await remote.ReadAsync(run.OffsetOf(i), run.Exact(i, i + 1)) : whole;
+            (status == BlockStatus.IoError ? BlockStatus.Ok : status).Require("a read from the other copy");
+            run.Unreadable |= status == BlockStatus.Ok ? 0 : 1UL << i;
+        }
     }
 
     private async Task InsertAsync(Layer layer, Layer newer, CancellationToken token)
@@ -196,20 +215,27 @@ public sealed partial class LayeredDisk
         }
     }
 
-    private async Task RepairAsync(Layer layer, SnapshotSource source, CancellationToken token)
+    private async Task RepairAsync(Layer layer, SnapshotSource source, IReadOnlyList<string> nodes, CancellationToken token)
     {
-        DirtyBitmap bad = new(layer.LengthBytes, GrainBytes);
-        AddWithin(bad, DamageOf(layer).Select(grain => new BlockRange(grain * GrainBytes, 1)));
-        await using IBlockDevice remote = await OpenSourceAsync(source, layer, changesSince: null, token);
+        await RecheckAsync();
+        DirtyBitmap bad = BitmapOf(layer, DamageOf(layer));
+        IBlockDevice remote = await OpenSourceAsync(source, layer, changesSince: null, token);
+        await using RedundantDevice both = new(remote, [_ => Task.FromResult<IBlockDevice?>(new SnapshotDevice(this, layer))], token);
+        List<long> lost = [];
         for (long at = 0; bad.TryFindSet(at, out BlockRange range, RunBytes); at = range.End)
         {
+            token.ThrowIfCancellationRequested();
             using Run run = new(range);
-            (await remote.ReadAsync(range.Offset, run.Exact(0, run.Count))).Require("a read from the other copy");
+            await ReadRemoteAsync(both, run);
             (await ReplaceAsync(layer, run)).Require("the repair of the layer");
+            lost.AddRange(Enumerable.Range(0, run.Count).Where(i => !run.IsReadable(i)).Select(i => run.FirstGrain + i));
         }
+
+        layer.Unrepaired = new([.. lost], nodes);
     }
 
     /// <summary>Durably stores other content for these grains. The older snapshots that lack them read it too.</summary>
+    /// <remarks>The run's unreadable grains stay as they are.</remarks>
     private async ValueTask<BlockStatus> ReplaceAsync(Layer layer, Run run)
     {
         await users.EnterAsync();
@@ -217,7 +243,7 @@ public sealed partial class LayeredDisk
         {
             using RangeLock.Held held = await grains.AcquireAsync(run.Range);
             BlockStatus status = layer.Stage == SnapshotStage.Complete && !closing.IsCancellationRequested
-                ? await SaveAsync(layer.File!, run, ulong.MaxValue, room, replaces: true)
+                ? await SaveAsync(layer.File!, run, ~run.Unreadable, room, replaces: true)
                 : BlockStatus.Shutdown;
             return status == BlockStatus.Ok ? await FlushAsync(layer.File!) : status;
         }

@@ -7,6 +7,11 @@ namespace Colo.Replication;
 // The snapshots as their readers see them.
 public sealed partial class LayeredDisk
 {
+    private const int MaxReportedRanges = 16;
+
+    private Task rechecking = Task.CompletedTask;
+    private long? recheckedAt;
+
     /// <summary>Does no I/O. A report has no export yet.</summary>
     public IReadOnlyList<SnapshotReport> List()
     {
@@ -16,12 +21,27 @@ public sealed partial class LayeredDisk
         for (int i = layers.Length - 1; i >= 0; i--)
         {
             damaged = DamageOf(layers[i], damaged);
-            reports[i] = ReportOf(layers[i], damaged.Length > 0);
+            reports[i] = ReportOf(layers[i], damaged);
         }
 
         IEnumerable<Layer> unlisted = new[] { fetched, unfinishedFetch?.Layer }.OfType<Layer>()
             .ExceptBy(layers.Select(layer => layer.Id), layer => layer.Id, StringComparer.Ordinal);
-        return [.. reports, .. unlisted.Select(layer => ReportOf(layer, isDamaged: false))];
+        return [.. reports, .. unlisted.Select(layer => ReportOf(layer, damaged: []))];
+    }
+
+    /// <summary>Reads the damaged grains again, because a repair of the disk heals them too. Frequent calls share a pass.</summary>
+    public Task RecheckDamage()
+    {
+        lock (guard)
+        {
+            if (rechecking.IsCompleted && (recheckedAt is not { } last || time.GetElapsedTime(last) >= RetryPause)
+                && Array.Exists(chain, layer => BorrowedDamageOf(layer).Length > 0))
+            {
+                (rechecking, recheckedAt) = (Task.Run(RecheckAsync, CancellationToken.None), time.GetTimestamp());
+            }
+
+            return rechecking;
+        }
     }
 
     /// <summary>Returns the snapshot as a read-only disk. Its reads fail once the snapshot is removed, or this disk is closed.</summary>
@@ -61,14 +81,47 @@ public sealed partial class LayeredDisk
         }
     }
 
-    private static SnapshotReport ReportOf(Layer layer, bool isDamaged) => new()
+    private static SnapshotReport ReportOf(Layer layer, long[] damaged) => new()
     {
         Snapshot = layer.Snapshot,
         Stage = layer.Stage,
         UsedBytes = layer.File?.UsedBytes ?? 0,
-        Damaged = isDamaged,
+        Damaged = damaged.Length > 0,
+        DamagedRanges =
+        {
+            BlockRange.Join(damaged.Select(grain => Within(layer, new(grain * GrainBytes, GrainBytes)))).Take(MaxReportedRanges)
+                .Select(range => new DiskRange { OffsetBytes = range.Offset, LengthBytes = range.Length }),
+        },
+        LackingNodes =
+        {
+            layer.Unrepaired is { } left && damaged.Length > 0 && left.Grains.IsSupersetOf(damaged) ? left.Nodes : [],
+        },
         Failure = layer.Failure,
     };
+
+    private async Task RecheckAsync()
+    {
+        foreach (Layer layer in chain.Where(each => BorrowedDamageOf(each).Length > 0))
+        {
+            DirtyBitmap damaged = BitmapOf(layer, BorrowedDamageOf(layer));
+            for (long at = 0; !closing.IsCancellationRequested && damaged.TryFindSet(at, out BlockRange range, RunBytes); at = range.End)
+            {
+                using Run run = new(range);
+                await ReadSnapshotAsync(layer, run);
+            }
+        }
+    }
+
+    /// <summary>The damaged grains that the snapshot reads from the disk or from a newer layer.</summary>
+    private static long[] BorrowedDamageOf(Layer layer) =>
+        layer is { Stage: SnapshotStage.Complete, File: { } file } ? Array.FindAll(file.Damaged, grain => !file.Has(grain)) : [];
+
+    private static DirtyBitmap BitmapOf(Layer layer, IEnumerable<long> grains)
+    {
+        DirtyBitmap bitmap = new(layer.LengthBytes, GrainBytes);
+        AddWithin(bitmap, grains.Select(grain => new BlockRange(grain * GrainBytes, 1)));
+        return bitmap;
+    }
 
     /// <summary>A snapshot inherits the bad grains of the next newer one, unless it has its own content for them.</summary>
     private static long[] DamageOf(Layer layer, long[] ofNewer) => layer.File is not { } file ? ofNewer
@@ -87,19 +140,22 @@ public sealed partial class LayeredDisk
     private static VolumeFaultException Missing(string id) => new(VolumeFaultKind.NotFound, $"this copy has no snapshot {id}");
 
     /// <summary>Fails with Shutdown if the snapshot was given up, because its layer may then miss writes.</summary>
-    private async ValueTask<BlockStatus> ReadSnapshotAsync(Layer layer, Run run)
+    /// <param name="wanted">If it is given, a grain counts as readable if its part within this range is.</param>
+    private async ValueTask<BlockStatus> ReadSnapshotAsync(Layer layer, Run run, BlockRange? wanted = null)
     {
         await users.EnterAsync();
         try
         {
             using RangeLock.Held held = await grains.AcquireAsync(run.Range);
             BlockStatus status = layer.Stage == SnapshotStage.Complete ? await ReadRunAsync(layer, run) : BlockStatus.Shutdown;
+            ulong damaged = run.Unreadable;
+            await (damaged != 0 && wanted is { } part ? ReadPartsAsync(layer, run, part) : Task.CompletedTask);
 
             // The next instance may have overwritten the disk during a slow read.
             status = closing.IsCancellationRequested ? BlockStatus.Shutdown : status;
             for (int i = 0; i < run.Count && status == BlockStatus.Ok; i++)
             {
-                layer.File!.NoteRead(run.FirstGrain + i, run.IsReadable(i));
+                layer.File!.NoteRead(run.FirstGrain + i, isReadable: (damaged >> i & 1) == 0);
             }
 
             return status;
@@ -107,6 +163,22 @@ public sealed partial class LayeredDisk
         finally
         {
             users.Exit();
+        }
+    }
+
+    /// <summary>The disk is damaged block by block. So two copies that are damaged in the same grain may still have all of it.</summary>
+    private async Task ReadPartsAsync(Layer layer, Run run, BlockRange wanted)
+    {
+        Layer[] layers = chain;
+        for (int i = 0; i < run.Count; i++)
+        {
+            Memory<byte> grain = run.Exact(i, i + 1);
+            long start = run.OffsetOf(i), from = Math.Max(start, wanted.Offset), to = Math.Min(start + grain.Length, wanted.End);
+            if (!run.IsReadable(i) && to - from < grain.Length && HolderOf(layers, Array.IndexOf(layers, layer), run.FirstGrain + i) is null
+                && await deferred.ReadAsync(from, grain[(int)(from - start)..(int)(to - start)]) == BlockStatus.Ok)
+            {
+                run.Unreadable &= ~(1UL << i);
+            }
         }
     }
 
@@ -124,7 +196,7 @@ public sealed partial class LayeredDisk
             foreach (BlockRange part in RunsOf(new BlockRange(offsetBytes, destination.Length).ExpandTo(GrainBytes, LengthBytes)))
             {
                 using Run run = new(part);
-                BlockStatus status = await owner.ReadSnapshotAsync(layer, run);
+                BlockStatus status = await owner.ReadSnapshotAsync(layer, run, new(offsetBytes, destination.Length));
                 if (status != BlockStatus.Ok || run.Unreadable != 0)
                 {
                     return status == BlockStatus.Ok ? BlockStatus.IoError : status;

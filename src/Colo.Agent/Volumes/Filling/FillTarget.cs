@@ -177,28 +177,33 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
     }
 
     /// <summary>Copies some ranges over the present content. Those past the end of the source become zeroes.</summary>
+    /// <remarks>It continues after a damaged chunk. So one attempt finds all damage, and the next one follows its repair.</remarks>
     public async Task OverwriteAsync(IBlockDevice source, DirtyBitmap ranges, CancellationToken token)
     {
         await SaveAsync(saved with { Version = request.RevertTo }, token);
         byte[] buffer = new byte[ChunkBytes];
         long doneBytes = 0;
+        BlockRange? damaged = null;
         for (long at = 0; at < source.LengthBytes && ranges.TryFindSet(at, out BlockRange run, ChunkBytes); at = run.End)
         {
             token.ThrowIfCancellationRequested();
             Memory<byte> chunk = buffer.AsMemory(0, (int)Math.Clamp(source.LengthBytes - run.Offset, 0, run.Length));
-            if (!chunk.IsEmpty && await source.ReadAsync(run.Offset, chunk) != BlockStatus.Ok)
+            BlockStatus status = chunk.IsEmpty ? BlockStatus.Ok : await source.ReadAsync(run.Offset, chunk);
+            if (status == BlockStatus.IoError)
             {
-                throw new FillException(
-                    $"The snapshot cannot be read at offset {run.Offset}. Unless another copy repairs it, revert to another snapshot.");
+                damaged ??= run;
+                continue;
             }
 
+            Require(status);
             Require(await (chunk.Span.IsAllZero()
                 ? disk.WriteZeroesAsync(new(run.Offset, chunk.Length), RequestFlags.MayUnmap)
                 : disk.WriteAsync(run.Offset, chunk)));
             Show(FillStep.Copying, doneBytes += run.Length, ranges.SetBytes);
         }
 
-        await EraseFromAsync(source.LengthBytes, token);
+        await (damaged is not { } first ? EraseFromAsync(source.LengthBytes, token) : throw new FillException(
+            $"The snapshot is damaged within {SnapshotFills.Name([first])}. Unless another copy repairs it, revert to another snapshot."));
     }
 
     /// <summary>Reads the disk back, so the checksum also covers what was copied before an interruption.</summary>

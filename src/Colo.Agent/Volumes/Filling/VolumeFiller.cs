@@ -165,12 +165,18 @@ public sealed class VolumeFiller(
         await using NbdClientDevice source = await OpenVolumeAsync(own, request, token);
         await using CancellationTokenRegistration stopping = token.Register(source.Abort);
         FillException changed = FillException.Waiting("The source was used or moved during the copy, so the copy starts again.");
-        await target.CopyAsync(source, VolumeFill.IdOf(source.Export.Description), _ => changed, token);
+        await target.CopyAsync(source, VolumeFill.IdOf(source.Export.Description), Unreadable, token);
         await using NbdClientDevice afterwards = await OpenVolumeAsync(own, request, token);
         if (afterwards.Export.Description != source.Export.Description)
         {
             throw changed;
         }
+
+        // The use or the end of the source's primary closes the connection.
+        FillException Unreadable(long offset) => source.State != NbdClientState.Connected ? changed : new(
+            $"The source volume {request.SourceName} cannot read a block within "
+            + $"{SnapshotFills.Name([new(offset, Math.Min(FillTarget.ChunkBytes, source.LengthBytes - offset))])}. "
+            + "Its status names the remedy. The copy resumes.");
     }
 
     private async Task<NbdClientDevice> OpenVolumeAsync(ReplicaSpec own, FillRequest request, CancellationToken token)

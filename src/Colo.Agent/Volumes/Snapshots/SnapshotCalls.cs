@@ -15,12 +15,17 @@ public sealed class SnapshotCalls(
     /// <summary>The failures of all layers must fit into a reply.</summary>
     private const int MaxFailureLength = 300;
 
+    /// <summary>A bad sector may take longer than the control plane waits for a list.</summary>
+    private static readonly TimeSpan RecheckPatience = TimeSpan.FromMilliseconds(500);
+
     /// <summary>The calls for one volume share a running read, so a pool that hangs blocks one thread.</summary>
     private readonly ConcurrentDictionary<string, Lazy<Task<IReadOnlyDictionary<string, string>>>> reading = new(StringComparer.Ordinal);
 
     public async Task<ListSnapshotsReply> ListAsync(ListSnapshotsRequest request, CancellationToken token)
     {
-        ListSnapshotsReply reply = new() { Snapshots = { (await DiskOfAsync(request.Uid, token)).List() } };
+        LayeredDisk disk = await DiskOfAsync(request.Uid, token);
+        await disk.RecheckDamage().WaitAsync(RecheckPatience, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        ListSnapshotsReply reply = new() { Snapshots = { disk.List() }, CarriesDamage = true };
         reply.KeepsVmDefinitions = replicaOf(request.Uid).Definitions is not null;
         IReadOnlyDictionary<string, string> definitions =
             reply.Snapshots.Count > 0 ? await DefinitionsOfAsync(request.Uid, token) : ReadOnlyDictionary<string, string>.Empty;
@@ -52,7 +57,8 @@ public sealed class SnapshotCalls(
         (await DiskOfAsync(request.Uid, token)).StartFetch(
             request.Snapshot,
             request.CommonId.Length > 0 ? request.CommonId : null,
-            (changesSince, stop) => request.Source.OpenAsync(changesSince, optionsFor, stop));
+            (changesSince, stop) => request.Source.OpenAsync(changesSince, optionsFor, stop),
+            [request.Source.Node, .. request.Source.Others.Select(other => other.Node)]);
         return new();
     }
 

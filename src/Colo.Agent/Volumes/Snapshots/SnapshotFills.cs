@@ -13,11 +13,13 @@ internal static class SnapshotFills
         SnapshotLocation location = target.Access?.Snapshot ?? throw FillException.Waiting("The snapshot has no location.");
         await using IBlockDevice source = await OpenAsync(location, clients, token);
         string server = location.Node.Length > 0 ? location.Node : "its backup";
-        await target.CopyAsync(
-            source,
-            VolumeFill.IdOf(location.Id),
-            offset => new($"The snapshot cannot be read from {server} at offset {offset}. Check its status. The restore resumes."),
-            token);
+        await target.CopyAsync(source, VolumeFill.IdOf(location.Id), Unreadable, token);
+
+        FillException Unreadable(long offset) =>
+            source is not RedundantDevice { LastUnreadable: [_, ..] lost }
+                ? new($"The snapshot cannot be read from {server} at offset {offset}. Check its status. The restore resumes.")
+            : location.AllNodesAnswer ? new($"No copy of the snapshot can read {lost.Name()}. {UnreadableBlocks.Remedy}.")
+            : FillException.Waiting($"The restore waits for the snapshot's other copy, because {server} cannot read {lost.Name()}.");
     }
 
     /// <summary>Writes the grains that have changed since a snapshot of the volume itself. A second attempt finds the rest.</summary>
@@ -34,6 +36,9 @@ internal static class SnapshotFills
             throw FillException.Waiting($"The primary waits for the snapshot {id} from the other copy.", e);
         }
     }
+
+    public static string Name(this IEnumerable<BlockRange> ranges) =>
+        UnreadableBlocks.Name(BlockRange.Join(ranges).Select(range => (range.Offset, range.Length)));
 
     private static async Task<IBlockDevice> OpenAsync(SnapshotLocation location, PeerClients clients, CancellationToken token)
     {

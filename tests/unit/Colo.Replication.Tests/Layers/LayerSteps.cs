@@ -55,9 +55,11 @@ internal static class LayerSteps
 
     public static Task FetchAsync(this LayeredDisk disk, SnapshotIdentity snapshot, string? commonId, LayeredDisk source)
     {
-        disk.StartFetch(snapshot, commonId, async (since, _) =>
-            since is null ? await source.OpenSnapshotAsync(snapshot.Id) : new BitmapDevice(await source.ChangesAsync(snapshot.Id, since)));
+        disk.StartFetch(snapshot, commonId, OpenAsync, ["source"]);
         return disk.Fetched;
+
+        async Task<IBlockDevice> OpenAsync(string? since, CancellationToken token) =>
+            since is null ? await source.OpenSnapshotAsync(snapshot.Id) : new BitmapDevice(await source.ChangesAsync(snapshot.Id, since));
     }
 
     public static async Task PutAsync(this LayeredDisk disk, long offset, byte[] data) =>
