@@ -18,6 +18,7 @@ internal enum FailureReason
     NoSuchBackup,
     OtherNamespace,
     SourceUnavailable,
+    UnreadableBlocks,
     VolumeTooLarge,
     InvalidTarget,
     InternalError,

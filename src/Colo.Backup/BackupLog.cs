@@ -33,6 +33,9 @@ internal static partial class BackupLog
     [LoggerMessage(7022, LogLevel.Warning, "the restore of {Reference} skips {LengthBytes} bytes at offset {OffsetBytes}")]
     public static partial void Skipped(this ILogger log, string reference, long offsetBytes, long lengthBytes);
 
+    [LoggerMessage(7023, LogLevel.Warning, "backup {Reference} lacks {LostBytes} bytes that no copy of its snapshot could read")]
+    public static partial void StoredWithGaps(this ILogger log, string reference, long lostBytes);
+
     public static Contracts.BackupFailure Report(this ILogger log, string operation, Exception e)
     {
         Contracts.BackupFailure failure = BackupException.Describe(e);

@@ -39,17 +39,17 @@ internal sealed class RepositoryHealth
     {
         lock (gate)
         {
-            doubts += verdict?.Backups.GetValueOrDefault(backup) is null ? 1 : 0;
+            doubts += verdict?.Backups.GetValueOrDefault(backup) is null or { Cause.Reason: UnreadableBlocks.Reason } ? 1 : 0;
         }
     }
 
     /// <summary>An upload has ended. It may have healed other backups too.</summary>
-    public void Stored(string backup)
+    public void Stored(string backup, BackupDamage? gaps)
     {
         lock (gate)
         {
             doubts += verdict is { IsClean: false } ? 1 : 0;
-            verdict?.Backups[backup] = null;
+            verdict?.Backups[backup] = gaps;
         }
     }
 

@@ -59,7 +59,7 @@ internal sealed class Verdict
             if ((backup = await files.TryReadAgainAsync(repository, file, token)) is not null)
             {
                 DiskContent content = await DiskContent.RecoverAsync(repository, index, backup, token);
-                Backups[file.Name] = LostBlocks.Describe(content, content.MissingPositions());
+                Backups[file.Name] = LostBlocks.Describe(backup.Stored, content, content.MissingPositions());
                 if (Defects.Count == 0 && content.DependsOn([.. index.Inventory.Unlisted]))
                 {
                     Defects.Add("the index lacks packs that a backup needs");

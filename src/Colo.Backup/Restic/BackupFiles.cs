@@ -6,7 +6,7 @@ using Google.Protobuf.Reflection;
 
 namespace Colo.Backup.Restic;
 
-/// <summary>A complete backup. restic calls it a snapshot.</summary>
+/// <summary>A stored backup. restic calls it a snapshot.</summary>
 internal sealed record BackupFile(string Name, BlobId Tree, StoredBackup Stored)
 {
     /// <summary>A former release has stored the definition of the VM in a tag, instead of in the tree.</summary>
@@ -18,6 +18,9 @@ internal sealed class BackupFiles
 {
     private const string IdTag = "snapshot-id", SizeTag = "size", StoredTag = "stored", CompletedTag = "completed";
     private const string DefinitionTag = "vm-definition";
+
+    /// <summary>A backup with gaps has the first instead of <see cref="IdTag"/>. So a release that knows no gaps ignores it.</summary>
+    private const string IncompleteIdTag = "incomplete-snapshot-id", GapTag = "unreadable";
 
     /// <summary>About 30 MiB.</summary>
     private const int MaxCached = 30_000;
@@ -34,18 +37,20 @@ internal sealed class BackupFiles
 
     public static async Task<BackupFile> WriteAsync(Repository repository, BlobId tree, StoredBackup backup, CancellationToken token)
     {
+        bool hasGaps = backup.Unreadable is not null;
         SnapshotFile file = new(DateTimeOffset.FromUnixTimeMilliseconds(backup.Snapshot.TimeUnixMilliseconds), tree.ToString())
         {
-            Paths = ["/" + DiskContent.FileName],
+            Paths = ["/" + DiskContent.FileName(hasGaps)],
 
             // restic's retention rules group by host, so it must not vary within a repository.
             Hostname = "colo",
             Tags =
             [
-                $"{IdTag}={backup.Snapshot.Id}", $"{SizeTag}={backup.Snapshot.SizeBytes}",
+                $"{(hasGaps ? IncompleteIdTag : IdTag)}={backup.Snapshot.Id}", $"{SizeTag}={backup.Snapshot.SizeBytes}",
                 $"{StoredTag}={backup.StoredBytes}", $"{CompletedTag}={backup.CompletedUnixMilliseconds}",
                 .. TagFields.Where(field => field.Accessor.GetValue(backup.Tags) is not "")
                     .Select(field => $"{TagOf(field)}={field.Accessor.GetValue(backup.Tags)}"),
+                .. Gaps.Of(backup).Select(gap => $"{GapTag}={Gaps.ToText(gap)}"),
             ],
         };
         BlobId id = await repository.WriteAsync(Repository.Snapshots, repository.SealDocument(ResticJson.Write(file)), token);
@@ -164,6 +169,12 @@ internal sealed class BackupFiles
             StoredBytes = Number(StoredTag),
             CompletedUnixMilliseconds = Number(CompletedTag),
         };
+        if (Text(IncompleteIdTag) is [_, ..] id)
+        {
+            backup.Snapshot.Id = id;
+            backup.Unreadable = Gaps.Describe(file.All(GapTag).DefaultIfEmpty("").Select(text => Gaps.Parse(text, Number(SizeTag))));
+        }
+
         foreach (FieldDescriptor field in TagFields)
         {
             field.Accessor.SetValue(backup.Tags, Text(TagOf(field)));
@@ -182,7 +193,9 @@ internal sealed class BackupFiles
 
         public string[]? Tags { get; init; }
 
-        public string Tag(string name) =>
-            Tags?.FirstOrDefault(tag => tag.StartsWith(name + "=", StringComparison.Ordinal))?[(name.Length + 1)..] ?? "";
+        public string Tag(string name) => All(name).FirstOrDefault("");
+
+        public IEnumerable<string> All(string name) =>
+            (Tags ?? []).Where(tag => tag.StartsWith(name + "=", StringComparison.Ordinal)).Select(tag => tag[(name.Length + 1)..]);
     }
 }

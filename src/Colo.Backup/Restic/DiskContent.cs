@@ -7,8 +7,6 @@ namespace Colo.Backup.Restic;
 /// <summary>The blobs of a disk, stored as a tree with one file. Its JSON is streamed, because it has 134 MiB for each TiB.</summary>
 internal sealed class DiskContent
 {
-    public const string FileName = "disk.raw";
-
     /// <summary>`restic restore --sparse` recognizes a blob of zeroes only at this size.</summary>
     public const int BlobBytes = 512 << 10;
 
@@ -45,9 +43,15 @@ internal sealed class DiskContent
     /// <summary>In Base64, or empty. It is a field of the file's node, which restic keeps and does not list.</summary>
     public string VmDefinition { get; set; } = "";
 
+    /// <summary>Chooses the name of the file in a new tree.</summary>
+    public bool HasGaps { get; set; }
+
     private BlobId TreePack { get; init; }
 
     private static ReadOnlySpan<byte> ListStart => "\"content\":["u8;
+
+    /// <summary>restic knows no <see cref="Gaps"/>. The other name keeps its users from taking their zeroes for data.</summary>
+    public static string FileName(bool hasGaps) => hasGaps ? "incomplete-disk.raw" : "disk.raw";
 
     public static async Task<DiskContent> LoadAsync(Repository repository, BlobIndex index, BackupFile backup, CancellationToken token)
     {
@@ -125,7 +129,7 @@ internal sealed class DiskContent
 
         const int OwnerMayReadAndWrite = 0b110_000_000;
         Append(Encoding.UTF8.GetBytes(
-            $"{{\"nodes\":[{{\"name\":\"{FileName}\",\"type\":\"file\",\"mode\":{OwnerMayReadAndWrite},"
+            $"{{\"nodes\":[{{\"name\":\"{FileName(HasGaps)}\",\"type\":\"file\",\"mode\":{OwnerMayReadAndWrite},"
             + $"\"mtime\":\"{time:O}\",\"atime\":\"{time:O}\",\"ctime\":\"{time:O}\",\"uid\":0,\"gid\":0,\"size\":{SizeBytes},"));
         Append(ListStart);
         byte[] batch = new byte[BatchItems * ItemBytes];

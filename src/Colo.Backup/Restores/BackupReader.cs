@@ -31,7 +31,7 @@ internal sealed class BackupReader
 
     public bool SkipsDamaged { get; }
 
-    public BackupDamage? Skipped => skipped.IsEmpty ? null : LostBlocks.Describe(layout.Content, skipped.Keys.Order());
+    public BackupDamage? Skipped => LostBlocks.Describe(Backup.Stored, layout.Content, skipped.Keys.Order());
 
     public static async Task<BackupReader> OpenAsync(
         Repositories repositories, BackupFiles files, BackupReference reference, OpenBackupRequest request, CancellationToken token)
@@ -118,8 +118,13 @@ internal sealed class BackupReader
 
     private async Task LoadAsync(CancellationToken token)
     {
+        if (!SkipsDamaged && Backup.Stored.Unreadable is { } gaps)
+        {
+            throw new BackupException(FailureReason.UnreadableBlocks, gaps.Cause.Message);
+        }
+
         DiskContent content = await LoadContentAsync(token);
-        if (!SkipsDamaged && LostBlocks.Describe(content, content.MissingPositions()) is { } lost)
+        if (!SkipsDamaged && LostBlocks.Describe(Backup.Stored, content, content.MissingPositions()) is { } lost)
         {
             throw new BackupException(FailureReason.DamagedRepository, lost.Cause.Message);
         }

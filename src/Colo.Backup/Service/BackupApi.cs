@@ -47,13 +47,14 @@ internal sealed class BackupApi(
             UploadProgress progress = new(TimeProvider.System);
             running.State = progress;
             StoredBackup backup = await uploader.RunAsync(() => (UploadBackupRequest)running.Request, running.Scan, progress, token);
-            checker.Find(request.Repository)?.Stored(Parse(backup.Reference).Name);
+            checker.Find(request.Repository)?.Stored(Parse(backup.Reference).Name, backup.Unreadable);
             await exports.CloseDamagedAsync(request.Repository);
             running.State = new UploadBackupReply(progress.Report())
             {
                 Reference = backup.Reference,
                 StoredBytes = backup.StoredBytes,
                 CompletedUnixMilliseconds = backup.CompletedUnixMilliseconds,
+                Unreadable = backup.Unreadable,
             };
         });
         return job.State switch

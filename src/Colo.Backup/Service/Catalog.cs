@@ -12,7 +12,7 @@ internal sealed class Catalog(Repositories repositories, BackupFiles files, Dele
     private const int MaxRepositories = 16;
 
     /// <summary>A page stays below gRPC's limit of 4 MiB.</summary>
-    private const int MaxBackups = 1000;
+    private const int MaxBackups = 1000, MaxGaps = 32;
 
     public async Task<ListBackupsReply> ListAsync(string prefix, string pageToken, CancellationToken token)
     {
@@ -29,7 +29,7 @@ internal sealed class Catalog(Repositories repositories, BackupFiles files, Dele
 
             foreach (BackupFile backup in backups.Where(b => path != first || string.CompareOrdinal(BackupFiles.OrderOf(b), after) > 0))
             {
-                page.Backups.Add(backup.Stored);
+                page.Backups.Add(Shortened(backup.Stored));
                 if (page.Backups.Count == MaxBackups)
                 {
                     page.NextPageToken = $"{path}:{BackupFiles.OrderOf(backup)}";
@@ -40,6 +40,11 @@ internal sealed class Catalog(Repositories repositories, BackupFiles files, Dele
 
         return page;
     }
+
+    private static StoredBackup Shortened(StoredBackup backup) => backup.Unreadable is not { } gaps ? backup : new(backup)
+    {
+        Unreadable = new() { Cause = gaps.Cause, LostBytes = gaps.LostBytes, Ranges = { gaps.Ranges.Take(MaxGaps) } },
+    };
 
     private async Task<(string Path, List<BackupFile> Backups, Exception? Failure)> ReadAsync(string path, CancellationToken token)
     {

@@ -36,6 +36,7 @@ internal static class ReadPlan
                     content.Blobs[position] = isSame ? former.Blobs[position] : BlobIndex.Missing;
                 }
 
+                Gaps.Forget(content, backup.Stored);
                 return;
             }
             catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository)

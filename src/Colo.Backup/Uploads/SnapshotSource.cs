@@ -1,10 +1,11 @@
+using Colo.Backup.Restic;
 using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Nbd.Client;
 
 namespace Colo.Backup.Uploads;
 
-/// <summary>Reads a snapshot from any of its copies. If one fails, it continues with the next. Thread-safe.</summary>
+/// <summary>Reads each block of a snapshot from any copy that can read it, and reconnects after a failure. Thread-safe.</summary>
 /// <param name="locations">Returns the copies that the caller has named last.</param>
 internal sealed class SnapshotSource(AgentConnections agents, Func<IReadOnlyList<SnapshotLocation>> locations, TimeProvider time)
     : IAsyncDisposable
@@ -17,10 +18,26 @@ internal sealed class SnapshotSource(AgentConnections agents, Func<IReadOnlyList
     private static readonly TimeSpan ReconnectPause = TimeSpan.FromSeconds(2);
 
     private readonly SemaphoreSlim connecting = new(1, 1);
+    private readonly List<BlockRange> unreadable = [];
+
+    /// <summary>Ends all connections. The first cancelled request does that, because the upload then ends.</summary>
+    private readonly CancellationTokenSource aborted = new();
     private Connection? current;
     private BackupException? lost;
 
     public long SizeBytes { get; private set; }
+
+    /// <summary>The ranges that were read as zeroes, because no copy can read them.</summary>
+    public List<BlockRange> Unreadable
+    {
+        get
+        {
+            lock (unreadable)
+            {
+                return BlockRange.Join(unreadable);
+            }
+        }
+    }
 
     /// <param name="sizeBytes">The size that the snapshot must have, or 0.</param>
     public async Task OpenAsync(long sizeBytes, CancellationToken token)
@@ -30,20 +47,37 @@ internal sealed class SnapshotSource(AgentConnections agents, Func<IReadOnlyList
         SizeBytes = current.Device.LengthBytes;
     }
 
-    public Task ReadAsync(long offsetBytes, Memory<byte> destination, CancellationToken token) =>
-        RequestAsync(offsetBytes, device => device.ReadAsync(offsetBytes, destination), token);
+    public Task ReadAsync(long offsetBytes, Memory<byte> destination, CancellationToken token) => RequestAsync(
+        async used =>
+        {
+            List<BlockRange> missing = [];
+            if (!await used.Device.TryReadAsync(offsetBytes, destination, missing))
+            {
+                return $"no node that answers can read the snapshot at offset {offsetBytes}";
+            }
+
+            if (missing.Count > 0 && !used.HasAllCopies)
+            {
+                return $"it waits for another copy, because {used.Location.Node} cannot read {Gaps.Name(BlockRange.Join(missing))}";
+            }
+
+            lock (unreadable)
+            {
+                unreadable.AddRange(BlockRange.Join(missing));
+            }
+
+            return null;
+        },
+        token);
 
     /// <summary>Returns the extents at the start of the range.</summary>
     public async Task<List<BlockExtent>> GetExtentsAsync(BlockRange range, CancellationToken token)
     {
         List<BlockExtent> extents = [];
         await RequestAsync(
-            range.Offset,
-            device =>
-            {
-                extents.Clear();
-                return device.GetExtentsAsync(range, extents);
-            },
+            async used => await used.Device.GetExtentsAsync(range, extents) == BlockStatus.Ok
+                ? null
+                : $"no node that answers can list the snapshot's extents at offset {range.Offset}",
             token);
         return extents;
     }
@@ -83,32 +117,36 @@ internal sealed class SnapshotSource(AgentConnections agents, Func<IReadOnlyList
         return false;
     }
 
-    public ValueTask DisposeAsync() => current?.Device.DisposeAsync() ?? default;
+    public async ValueTask DisposeAsync()
+    {
+        await (current?.Device.DisposeAsync() ?? default);
+        aborted.Dispose();
+    }
 
-    private async Task RequestAsync(long offsetBytes, Func<NbdClientDevice, ValueTask<BlockStatus>> request, CancellationToken token)
+    /// <param name="request">Returns why it has failed, or null.</param>
+    private async Task RequestAsync(Func<Connection, Task<string?>> request, CancellationToken token)
     {
         for (int attempt = 1; ; attempt++)
         {
             Connection used = Volatile.Read(ref current)!;
-            BlockStatus status;
-            using (token.Register(used.Device.Abort))
+            string? fault;
+            using (token.Register(aborted.Cancel))
             {
-                status = await request(used.Device);
+                fault = await request(used);
 
                 // Leave the connection's thread.
                 await Task.Yield();
             }
 
             token.ThrowIfCancellationRequested();
-            if (status == BlockStatus.Ok)
+            if (fault is null)
             {
                 return;
             }
 
             if (attempt == RequestAttempts)
             {
-                throw new BackupException(
-                    FailureReason.SourceUnavailable, $"{used.Location.Node} cannot read the snapshot at offset {offsetBytes}: {status}");
+                throw new BackupException(FailureReason.SourceUnavailable, fault);
             }
 
             await ReplaceAsync(used, token);
@@ -143,14 +181,17 @@ internal sealed class SnapshotSource(AgentConnections agents, Func<IReadOnlyList
     private async Task<Connection> ConnectAsync(string? avoided, CancellationToken token)
     {
         List<string> faults = [];
-        foreach (SnapshotLocation location in locations().OrderBy(location => location.Address == avoided))
+        SnapshotLocation[] all = [.. locations()];
+        foreach (SnapshotLocation location in all.OrderBy(location => location.Address == avoided))
         {
             try
             {
                 NbdClientDevice device = await agents.ConnectAsync(location, location.Export, token);
                 if (device.LengthBytes > 0 && (SizeBytes == 0 || device.LengthBytes == SizeBytes))
                 {
-                    return new(location, device);
+                    IEnumerable<SnapshotLocation> others = all.Where(other => !ReferenceEquals(other, location));
+                    RedundantDevice copies = new(new RemoteCopy(device, aborted.Token), others.Select(Opener), aborted.Token);
+                    return new(location, copies, HasAllCopies: Array.TrueForAll(all, each => each.AllNodesAnswer));
                 }
 
                 faults.Add($"{location.Node}: it has {device.LengthBytes} bytes instead of {SizeBytes}");
@@ -169,5 +210,18 @@ internal sealed class SnapshotSource(AgentConnections agents, Func<IReadOnlyList
                 : $"cannot read the snapshot from {string.Join("; ", faults)}");
     }
 
-    private sealed record Connection(SnapshotLocation Location, NbdClientDevice Device);
+    private Func<CancellationToken, Task<IBlockDevice?>> Opener(SnapshotLocation location) => async stop =>
+    {
+        try
+        {
+            return new RemoteCopy(await agents.ConnectAsync(location, location.Export, stop), stop);
+        }
+        catch (NbdClientException)
+        {
+            return null;
+        }
+    };
+
+    /// <param name="Location">The copy that is read first.</param>
+    private sealed record Connection(SnapshotLocation Location, RedundantDevice Device, bool HasAllCopies);
 }

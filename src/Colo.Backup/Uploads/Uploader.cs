@@ -1,14 +1,22 @@
 using Colo.Backup.Checks;
 using Colo.Backup.Hosting;
 using Colo.Backup.Restic;
+using Colo.Backup.Retention;
 using Colo.Backup.Stores;
+using Colo.Blocks;
 using Colo.Contracts;
 
 namespace Colo.Backup.Uploads;
 
-/// <summary>Stores snapshots. The order is packs, index, snapshot file, so a backup is complete or does not exist. Thread-safe.</summary>
+/// <summary>Stores snapshots. The order is packs, index, snapshot file, so a backup is finished or does not exist. Thread-safe.</summary>
 internal sealed class Uploader(
-    Repositories repositories, BackupFiles files, AgentConnections agents, BackupOptions options, TimeProvider time, ILogger<Uploader> log)
+    Repositories repositories,
+    BackupFiles files,
+    AgentConnections agents,
+    Pruner pruner,
+    BackupOptions options,
+    TimeProvider time,
+    ILogger<Uploader> log)
 {
     private static readonly TimeSpan CleanUpTimeout = TimeSpan.FromSeconds(5);
 
@@ -26,13 +34,14 @@ internal sealed class Uploader(
 
         // A complete backup is reported without waiting for other uploads.
         if (await repositories.TryOpenAsync(request.Repository, token) is { } existing
-            && Find((await ListOwnAsync(existing, request, token)).Backups, request) is { } complete
+            && Find((await ListOwnAsync(existing, request, token)).Backups, request) is [var complete, ..] all
+            && Array.TrueForAll(all, each => each.Stored.Unreadable is null)
             && await IsWholeAsync(existing, complete, token))
         {
             return complete.Stored;
         }
 
-        return await repositories.AsOnlyWriterAsync(
+        (Repository written, (StoredBackup stored, BackupFile[] former)) = await repositories.AsOnlyWriterAsync(
             request.Repository,
             async () =>
             {
@@ -44,7 +53,7 @@ internal sealed class Uploader(
                     RequireSize(source.SizeBytes);
                     Repository repository = await repositories.OpenOrCreateAsync(request.Repository, token);
                     await (request.Full ? scan.RunAsync(repository, _ => true, progress, token) : Task.CompletedTask);
-                    return await StoreAsync(repository, request, source, progress, token);
+                    return (repository, await StoreAsync(repository, request, source, progress, token));
                 }
                 finally
                 {
@@ -52,6 +61,14 @@ internal sealed class Uploader(
                 }
             },
             token);
+
+        // This may prune, so it follows the release of the upload's lock.
+        foreach (BackupFile replaced in former.Where(each => each.Stored.Unreadable?.LostBytes > (stored.Unreadable?.LostBytes ?? 0)))
+        {
+            await TryMaintainAsync(written, pruner.ForgetAsync(written, replaced.Name, token));
+        }
+
+        return stored;
 
         // A caller that knows no source may not know the definition of the VM either.
         IReadOnlyList<SnapshotLocation> Sources()
@@ -71,8 +88,9 @@ internal sealed class Uploader(
         }
     }
 
-    private static BackupFile? Find(List<BackupFile> backups, UploadBackupRequest request) =>
-        backups.Find(backup => backup.Stored.Snapshot.Id == request.Snapshot.Id);
+    /// <summary>The backups of the snapshot, the one with the fewest gaps first.</summary>
+    private static BackupFile[] Find(List<BackupFile> backups, UploadBackupRequest request) =>
+        [.. backups.Where(each => each.Stored.Snapshot.Id == request.Snapshot.Id).OrderBy(each => each.Stored.Unreadable?.LostBytes ?? 0)];
 
     /// <summary>The repository may be a copy of another namespace's. Such a backup must become neither the result nor its base.</summary>
     private async Task<(List<BackupFile> Backups, StoredFile[] Damaged)> ListOwnAsync(
@@ -99,7 +117,8 @@ internal sealed class Uploader(
         }
     }
 
-    private async Task<StoredBackup> StoreAsync(
+    /// <returns>Also the backups that the snapshot had before.</returns>
+    private async Task<(StoredBackup Backup, BackupFile[] Former)> StoreAsync(
         Repository repository, UploadBackupRequest request, SnapshotSource source, UploadProgress progress, CancellationToken token)
     {
         await using RepositoryLock held = await RepositoryLock.TakeAsync(repository, time, token);
@@ -108,11 +127,13 @@ internal sealed class Uploader(
         DiskContent content = new(await PrepareAsync(repository, held, token), source.SizeBytes);
 
         // The same snapshot gives the same tree, so storing the lost blobs makes an incomplete backup whole.
-        BackupFile? incomplete = Find(backups, request);
+        BackupFile[] former = Find(backups, request);
+        BackupFile? incomplete = former.FirstOrDefault();
         content.VmDefinition = incomplete is { HasDefinitionTag: true } ? "" : request.VmDefinition;
         if (incomplete is not null && content.Index.FindTree(incomplete.Tree) is not null)
         {
             content = await DiskContent.LoadAsync(repository, content.Index, incomplete, token);
+            Gaps.Forget(content, incomplete.Stored);
         }
         else if (!request.Full)
         {
@@ -123,11 +144,14 @@ internal sealed class Uploader(
         content.FreeGarbageIfLarge();
         PackWriter packs = new(repository, held, progress, time);
         BlobId tree;
+        List<BlockRange> unreadable;
         using CancellationTokenSource attempt = CancellationTokenSource.CreateLinkedTokenSource(token);
         try
         {
             using DiskCopy copy = new(source, content, packs, repository.Key);
             await copy.RunAsync(progress, attempt.Token);
+            unreadable = source.Unreadable;
+            content.HasGaps = unreadable.Count > 0;
             long taken = (incomplete?.Stored.Snapshot ?? request.Snapshot).TimeUnixMilliseconds;
             tree = await packs.CompleteAsync(content, DateTimeOffset.FromUnixTimeMilliseconds(taken), attempt.Token);
         }
@@ -144,10 +168,14 @@ internal sealed class Uploader(
                 FailureReason.DamagedRepository, "a pack was found damaged during the upload. The next attempt replaces it");
         }
 
-        if (incomplete is not null)
+        BackupDamage? gaps = Gaps.Describe(unreadable);
+        if (incomplete is not null && !Gaps.AreFewer(gaps, incomplete.Stored))
         {
-            return tree == incomplete.Tree ? incomplete.Stored : throw new BackupException(
-                FailureReason.DamagedRepository, "the snapshot on the node differs from its backup, so it cannot repair it");
+            return tree == incomplete.Tree ? (incomplete.Stored, former) : throw new BackupException(
+                FailureReason.DamagedRepository,
+                gaps is null
+                    ? "the snapshot on the node differs from its backup, so it cannot repair it"
+                    : $"the snapshot cannot repair its backup, because no copy can read {Gaps.Name(unreadable)}");
         }
 
         StoredBackup backup = new()
@@ -156,10 +184,16 @@ internal sealed class Uploader(
             Tags = request.Tags ?? new(),
             StoredBytes = progress.StoredBytes,
             CompletedUnixMilliseconds = time.GetUtcNow().ToUnixTimeMilliseconds(),
+            Unreadable = gaps,
         };
         backup = await CommitAsync(repository, held, tree, backup, token);
         log.Uploaded(backup.Snapshot.Id, backup.Reference, progress.DoneBytes, backup.StoredBytes);
-        return backup;
+        if (gaps is not null)
+        {
+            log.StoredWithGaps(backup.Reference, gaps.LostBytes);
+        }
+
+        return (backup, former);
     }
 
     /// <summary>Repairs the known damage, so that the upload neither reuses it nor leaves a prune the choice between two copies.</summary>
