@@ -33,6 +33,10 @@ internal static class BackupTable
         }
 
         Terminal.Output.Write(Of(backups, format == ClusterOutput.Wide));
+        foreach (CatalogEntry backup in backups.Where(backup => backup.Unreadable is not null))
+        {
+            Console.Error.WriteLine(Printable.Of($"{backup.ShortId()}: {backup.Unreadable!.Message}", maxLength: 800));
+        }
     }
 
     private static IRenderable Of(IReadOnlyList<CatalogEntry> backups, bool wide)
@@ -45,6 +49,7 @@ internal static class BackupTable
             new("SIZE", backup => new ByteQuantity(backup.SizeBytes).ToString()),
             new("SNAPSHOT", backup => backup.SnapshotName() ?? ""),
             .. backups.Any(backup => backup.DeletedAt is not null) ? [new("DELETED", Deletion)] : Array.Empty<TextColumn<CatalogEntry>>(),
+            .. backups.Any(backup => backup.Unreadable is not null) ? [new("LACKS", Lack)] : Array.Empty<TextColumn<CatalogEntry>>(),
         ];
         return TextTable.Of(
             backups,
@@ -52,6 +57,8 @@ internal static class BackupTable
                 ? [.. columns, new("GROUP", backup => backup.GroupName() ?? ""), new("REFERENCE", backup => backup.Reference)]
                 : TextTable.Fitting(backups, columns, ["SNAPSHOT", "SIZE"]));
     }
+
+    private static string Lack(CatalogEntry backup) => backup.Unreadable is { } gaps ? NodeOutput.Size(gaps.LostBytes) : "";
 
     private static string Deletion(CatalogEntry backup) => backup switch
     {

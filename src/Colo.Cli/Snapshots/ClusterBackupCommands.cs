@@ -157,10 +157,16 @@ internal static class ClusterBackupCommands
                 if (parsed.GetValue(ClusterOptions.Wait))
                 {
                     await client.UntilAsync(
-                        row, s => s?.Phase == SnapshotPhase.Ready, parsed.TimeoutOfRequest(), "Its object exists", token);
+                        row,
+                        s => s is { Phase: SnapshotPhase.Ready } or { Backup.Damage.Reason: UnreadableBlocks.Reason },
+                        parsed.TimeoutOfRequest(),
+                        "Its object exists",
+                        token);
                 }
 
-                Console.WriteLine(Printable.Of($"backup {backup.ShortId()} is the snapshot {row.Namespace}/{row.Name}"));
+                string gaps = backup.Unreadable is { } lost ? $", but {lost.Message}" : "";
+                Console.WriteLine(
+                    Printable.Of($"backup {backup.ShortId()} is the snapshot {row.Namespace}/{row.Name}{gaps}", maxLength: 800));
             });
         }
 

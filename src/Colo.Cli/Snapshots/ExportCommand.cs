@@ -19,13 +19,17 @@ internal static class ExportCommand
         command.SetAction(async (parsed, token) =>
         {
             using ClusterConnection cluster = parsed.Connect(parsed.TimeoutOfRequest());
+            SnapshotClient client = new(cluster);
             string name = parsed.GetValue(snapshot)!;
             ExportedDisk[] disks = name.StartsWith(StandardPrefix, StringComparison.OrdinalIgnoreCase)
                 ? [Disk(name.Split('/')[^1], cluster.Namespace, VmAccessApi.VolumeSnapshots, name[StandardPrefix.Length..])]
                 :
                 [
-                    .. (await new SnapshotClient(cluster).NamedAsync(name, token))
-                        .Select(row => Disk(row.Name, row.Key.Namespace, ReplicatedVolumeSnapshot.Plural, row.Key.Name)),
+                    .. from row in await client.NamedAsync(name, token)
+                       select Disk(row.Name, row.Key.Namespace, ReplicatedVolumeSnapshot.Plural, row.Key.Name) with
+                       {
+                           ReadStatus = async () => (await client.FindAsync(row.Key, token))?.Status,
+                       },
                 ];
             await ExportSockets.RunAsync(parsed, disks, token);
 

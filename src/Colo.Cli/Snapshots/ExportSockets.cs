@@ -6,12 +6,18 @@ using Colo.Contracts;
 namespace Colo.Cli.Snapshots;
 
 /// <param name="Connect">Returns a connection to an NBD server whose default export is the disk.</param>
-internal sealed record ExportedDisk(string Name, Func<Task<Stream>> Connect);
+internal sealed record ExportedDisk(string Name, Func<Task<Stream>> Connect)
+{
+    /// <summary>Returns the status of its snapshot, or null.</summary>
+    public Func<Task<SnapshotStatus?>>? ReadStatus { get; init; }
+}
 
 /// <summary>Offers disks on unix sockets that only the user can open.</summary>
 internal static class ExportSockets
 {
     public const string Description = "Offer it read-only over NBD on this machine, to read single files. Ctrl-C ends";
+
+    private static readonly TimeSpan StatusInterval = TimeSpan.FromSeconds(2);
 
     public static readonly Option<string?> Directory = new("--socket-directory")
     {
@@ -41,13 +47,31 @@ internal static class ExportSockets
             }
 
             await Console.Error.WriteLineAsync("The export is read-only. Ctrl-C ends it.");
-            await Task.WhenAll(disks.Zip(listeners, (disk, listener) => SessionProxy.AcceptAsync(listener, disk.Connect, token)));
+            Task serving = Task.WhenAll(disks.Zip(listeners, (disk, each) => SessionProxy.AcceptAsync(each, disk.Connect, token)));
+            await Task.WhenAll([serving, .. disks.Select(disk => ExplainLossAsync(disk, serving))]);
         }
         finally
         {
             // Closing a socket deletes its file.
             listeners.ForEach(listener => listener.Dispose());
             temporary?.Delete(recursive: true);
+        }
+    }
+
+    /// <summary>An NBD client shows only EIO for a block that no copy can read. The snapshot's status names it soon afterwards.</summary>
+    private static async Task ExplainLossAsync(ExportedDisk disk, Task serving)
+    {
+        for (string? shown = null; disk.ReadStatus is not null && !serving.IsCompleted;)
+        {
+            Task<SnapshotStatus?> read = disk.ReadStatus();
+            await Task.WhenAny(read, serving);
+            if (read.IsCompletedSuccessfully && await read is { } status && status.Message != shown
+                && status.Conditions.Any(each => each is { Type: ConditionType.Ready, Reason: UnreadableBlocks.Reason }))
+            {
+                await Console.Error.WriteLineAsync(Printable.Of($"{disk.Name}: {shown = status.Message}", maxLength: 800));
+            }
+
+            await Task.WhenAny(Task.Delay(StatusInterval), serving);
         }
     }
 

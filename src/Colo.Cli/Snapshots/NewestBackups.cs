@@ -31,14 +31,18 @@ internal static class NewestBackups
         CatalogEntry NewestOf(IEnumerable<CatalogEntry> ofVolume)
         {
             CatalogEntry newest = ofVolume.Last();
-            CatalogEntry? whole = ofVolume.LastOrDefault(backup => !(groups[(backup.Group, backup.Time)].Count() < backup.GroupSize));
+            CatalogEntry? whole = ofVolume.LastOrDefault(IsWhole);
             if (whole != newest)
             {
                 string choice = whole is null ? "No older one is complete" : $"{whole.ShortId()} is imported instead";
-                warn($"the group of the backup {newest.ShortId()} of {newest.Claim ?? newest.Volume} is incomplete. {choice}");
+                string subject = newest.Unreadable is null ? "the group of the backup" : "the backup";
+                warn($"{subject} {newest.ShortId()} of {newest.Claim ?? newest.Volume} is incomplete. {choice}");
             }
 
             return whole ?? newest;
         }
+
+        bool IsWhole(CatalogEntry backup) => backup.Unreadable is null
+            && !(groups[(backup.Group, backup.Time)].Count(member => member.Unreadable is null) < backup.GroupSize);
     }
 }

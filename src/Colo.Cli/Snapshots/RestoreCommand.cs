@@ -61,7 +61,9 @@ internal static class RestoreCommand
 
         if (sources.Find(row => row.Phase is not (SnapshotPhase.Ready or SnapshotPhase.Uploading)) is { } unready)
         {
-            string hint = unready.Status.Backup?.Damage?.LostBytes > 0 ? ". --skip-damaged restores the rest" : "";
+            string hint = unready.Status.Backup?.Damage is { LostBytes: > 0, Reason: not UnreadableBlocks.Reason }
+                ? ". --skip-damaged restores the rest"
+                : "";
             throw new CommandException(
                 ExitCode.Failed, $"the snapshot {unready.Name} is {unready.Phase}. {unready.Status.Message}{hint}".TrimEnd());
         }
@@ -78,7 +80,8 @@ internal static class RestoreCommand
             begun.Add((row.Claim is null ? name : Claims.Prefix + name, volume));
             if (skips || source.Snapshot.Spec.SkipDamaged == true)
             {
-                CheckReport.WriteSkipped(begun[^1].Shown, source.Status.Nodes.Count > 0 ? null : source.Status.Backup?.Damage);
+                CheckReport.WriteSkipped(
+                    begun[^1].Shown, SalvagedSnapshots.IsReadFromBackup(source.Status) ? source.Status.Backup?.Damage : null);
             }
         }
 

@@ -11,7 +11,7 @@ internal static class SalvagedSnapshots
     /// <returns>The snapshot to restore. Its status lists what is lost.</returns>
     public static async Task<SnapshotRow> PrepareAsync(ParseResult parsed, SnapshotClient client, SnapshotRow row, CancellationToken token)
     {
-        if (row.Status is not { Nodes.Count: 0, Backup.Reference: { } reference })
+        if (row.Status.Backup?.Reference is not { } reference || !IsReadFromBackup(row.Status))
         {
             return row;
         }
@@ -44,6 +44,10 @@ internal static class SalvagedSnapshots
         return await CheckAsync(
             parsed, client, salvaged with { Snapshot = imported with { Status = found } }, row.Status.Backup.Check!.Request!, token);
     }
+
+    /// <summary>The nodes cannot supply the blocks that they could not read for the backup.</summary>
+    public static bool IsReadFromBackup(SnapshotStatus status) =>
+        status is { Nodes.Count: 0 } or { Backup.Damage.Reason: UnreadableBlocks.Reason };
 
     private static async Task<SnapshotRow> CheckAsync(
         ParseResult parsed, SnapshotClient client, SnapshotRow row, string request, CancellationToken token) =>

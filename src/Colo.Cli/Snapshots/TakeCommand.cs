@@ -162,7 +162,12 @@ internal static class TakeCommand
             parsed.TimeoutOfCopy(),
             "The snapshot is taken, and its upload continues",
             token);
-        return ended!.Backup is { Reference: not null } backup
+        if (ended!.Backup?.Damage is { } loss)
+        {
+            throw new CommandException(ExitCode.Failed, $"{row.Name} is taken and uploaded, but {loss.Message}");
+        }
+
+        return ended.Backup is { Reference: not null } backup
             ? $"is taken. Its backup has added {NodeOutput.Size(backup.StoredBytes)} to {target}"
             : throw new CommandException(
                 ExitCode.Failed,

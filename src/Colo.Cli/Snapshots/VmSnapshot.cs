@@ -60,12 +60,14 @@ internal sealed record VmSnapshot(string Name, VmDefinition Definition, IReadOnl
             .GroupBy(backup => (backup.Group, backup.Time))
             .Select(members => members.DistinctBy(member => member.Volume, StringComparer.Ordinal).ToArray()).Reverse())
         {
-            if (group.Length >= (group[0].GroupSize ?? 1))
+            int whole = group.Count(member => member.Unreadable is null);
+            if (whole >= (group[0].GroupSize ?? 1))
             {
                 return group;
             }
 
-            warn($"the backup {group[0].Group} has {group.Length} of its {group[0].GroupSize} disks, so it is skipped");
+            string which = whole < group.Length ? " without gaps" : "";
+            warn($"the backup {group[0].Group} has {whole} of its {group[0].GroupSize} disks{which}, so it is skipped");
         }
 
         return null;

@@ -70,6 +70,7 @@ internal static class CatalogPages
         DateTimeOffset taken = DateTimeOffset.FromUnixTimeMilliseconds(backup.Snapshot.TimeUnixMilliseconds);
         return new(backup.Reference, taken, backup.Snapshot.SizeBytes)
         {
+            Unreadable = backup.Unreadable is { } gaps ? BackupLoss.Of(gaps) : null,
             Snapshot = TextOrNull(tags.SnapshotName),
             Volume = TextOrNull(tags.Volume),
             Claim = tags.ClaimName.Length == 0 ? null : Printable.Of($"{tags.ClaimNamespace}/{tags.ClaimName}"),

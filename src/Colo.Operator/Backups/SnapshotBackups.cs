@@ -114,13 +114,14 @@ internal sealed class SnapshotBackups(
 
         // The damage is published before the upload, so that it has its Event and a deletion knows of the upload.
         BackupStatus status = await target!.Checks.UpdateAsync(snapshot, stored, token);
-        if (status.Damage is null || stored.Damage is null || local is null)
+        if (status.Damage is null || stored.Damage is null || local is null || (status.HasGaps() && !local.HasUndamagedCopy))
         {
             return status with { Percent = 100, BytesPerSecond = 0, Remaining = null, Reason = null, Message = null };
         }
 
         BackupStatus upload = (await UploadAsync(target, snapshot, volume, local, token)).Status;
-        return upload is { Reference: not null, Damage: null } ? upload with { Check = status.Check } : status with
+        bool isBetter = upload.Reference is not null && (upload.Damage is null || upload.Reference != stored.Reference);
+        return isBetter ? upload with { Check = status.Check } : status with
         {
             Percent = upload.Percent,
             BytesPerSecond = upload.BytesPerSecond,
@@ -190,7 +191,7 @@ internal sealed class SnapshotBackups(
         }
 
         return BackupOwners.RefusalOf(found) is { } foreign ? Failed(foreign) : new(
-            Complete(reference, found.StoredBytes, found.CompletedUnixMilliseconds),
+            Complete(reference, found.StoredBytes, found.CompletedUnixMilliseconds, found.Unreadable),
             DateTimeOffset.FromUnixTimeMilliseconds(found.Snapshot.TimeUnixMilliseconds),
             found.Snapshot.SizeBytes)
         {
@@ -251,7 +252,7 @@ internal sealed class SnapshotBackups(
             : null;
 
     private static BackupStatus StatusOf(UploadBackupReply reply) => reply.Reference.Length > 0
-        ? Complete(reply.Reference, reply.StoredBytes, reply.CompletedUnixMilliseconds)
+        ? Complete(reply.Reference, reply.StoredBytes, reply.CompletedUnixMilliseconds, reply.Unreadable)
         : new()
         {
             Percent = reply.TotalBytes > 0 ? Math.Clamp(Math.Floor(1000.0 * reply.DoneBytes / reply.TotalBytes) / 10, 0, 99.9) : 0,
@@ -262,12 +263,13 @@ internal sealed class SnapshotBackups(
             Message = reply.Failure is { } failure ? BackupConnection.TextOf(failure) : null,
         };
 
-    private static BackupStatus Complete(string reference, long storedBytes, long completedUnixMilliseconds) => new()
+    private static BackupStatus Complete(string reference, long storedBytes, long completedUnixMilliseconds, BackupDamage? gaps) => new()
     {
         Reference = reference,
         Percent = 100,
         StoredBytes = storedBytes,
         CompletedAt = DateTimeOffset.FromUnixTimeSeconds(completedUnixMilliseconds / 1000),
+        Damage = gaps is null ? null : BackupLoss.Of(gaps),
     };
 
     private static BackupProgress Failed(BackupFailure failure) => new(StatusOf(new() { Failure = failure }));

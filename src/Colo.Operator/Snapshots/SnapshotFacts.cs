@@ -43,10 +43,11 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
     private bool AllHaveAnswered => Seen.SilentNodes.Count == 0 && (Seen.All.Count > 0 || Seen.Failures.Count == 0);
 
     /// <summary>True if keepLocal lets the nodes give up the snapshot. Times in the future are compared only with each other.</summary>
+    /// <remarks>A block that stays unreadable is a gap in each later backup. That must not fill the nodes with snapshots.</remarks>
     public static bool IsSuperseded(
         Resource<ReplicatedVolumeSnapshot> snapshot, IEnumerable<Resource<ReplicatedVolumeSnapshot>> ofVolume, DateTimeOffset now) =>
-        !snapshot.Value.Spec.KeepLocal && snapshot.HasCompleteBackup() && ofVolume.Any(
-            other => other.HasCompleteBackup() && !other.IsBeingDeleted && other.Value.Spec.BackupTarget == snapshot.Value.Spec.BackupTarget
+        !snapshot.Value.Spec.KeepLocal && IsUploaded(snapshot) && ofVolume.Any(
+            other => IsUploaded(other) && !other.IsBeingDeleted && other.Value.Spec.BackupTarget == snapshot.Value.Spec.BackupTarget
                 && other.Value.Status!.Time > snapshot.Value.Status!.Time
                 && StoredTime.IsAhead(other.Value.Status.Time, now) == StoredTime.IsAhead(snapshot.Value.Status.Time, now));
 
@@ -73,6 +74,9 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
         };
     }
 
+    private static bool IsUploaded(Resource<ReplicatedVolumeSnapshot> snapshot) =>
+        snapshot.HasCompleteBackup() || (!snapshot.HasChangedTarget() && snapshot.Value.Status is { } status && status.Backup.HasGaps());
+
     private static SnapshotConsistency? ConsistencyIn(string? text) =>
         Enum.GetValues<SnapshotConsistency>().Cast<SnapshotConsistency?>().FirstOrDefault(known => $"{known}" == text);
 
@@ -92,6 +96,11 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
             return (SnapshotPhase.Pending, obstacle.Reason, obstacle.Message);
         }
 
+        if (Local?.Loss is { } loss && Spec.BackupTarget is null)
+        {
+            return (SnapshotPhase.Unavailable, UnreadableBlocks.Reason, loss);
+        }
+
         if (IsInBackup || (Local is not null && Spec.BackupTarget is null))
         {
             return Plain(SnapshotPhase.Ready, $"it is {Places()}");
@@ -100,7 +109,8 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
         if (Backup?.Damage is { } damage)
         {
             string lost = $"its backup in {Spec.BackupTarget} is incomplete";
-            return Local is not null ? (SnapshotPhase.Uploading, damage.Reason, $"{lost}, and is being uploaded again")
+            return Local is not null && !Backup.HasGaps()
+                    ? (SnapshotPhase.Uploading, damage.Reason, $"{lost}, and is being uploaded again")
                 : Spec.IsSalvaged(Backup) ? Plain(SnapshotPhase.Ready, $"{lost}, so {new ByteQuantity(damage.LostBytes)} read as zeroes")
                 : (SnapshotPhase.Unavailable, damage.Reason, $"{lost} ({damage.Reason}): {damage.Message}");
         }
@@ -127,6 +137,7 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
             _ when !IsTaken || Spec.Backup is not null => (false, SnapshotReason.NotTaken, "it has no content yet"),
             null => (false, AllHaveAnswered ? SnapshotReason.NotOnNodes : SnapshotReason.CopyMissing, WhyNotLocal()),
             { Unprotected: null } when Volume?.Spec.Replicas == 1 => (false, SnapshotReason.SingleCopy, "its volume has one copy"),
+            { Loss: { } loss } => (false, UnreadableBlocks.Reason, loss),
             { } local => (false, SnapshotReason.CopyMissing, local.Unprotected ?? "its volume has no secondary"),
         };
         return Condition(ConditionType.Protected, holds, reason, message);

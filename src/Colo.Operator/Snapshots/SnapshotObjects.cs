@@ -27,6 +27,9 @@ internal static class SnapshotObjects
 
     public static bool IsWhole(this BackupStatus? backup) => backup is { Reference: not null, Damage: null };
 
+    /// <summary>The backup lacks only the blocks that no copy of its snapshot could read.</summary>
+    public static bool HasGaps(this BackupStatus? backup) => backup is { Damage.Reason: UnreadableBlocks.Reason };
+
     /// <summary>The backup has lost a part, and the spec accepts the rest.</summary>
     public static bool IsSalvaged(this SnapshotSpec spec, BackupStatus? backup) =>
         spec.SkipDamaged == true && backup is { Damage.LostBytes: > 0 } && backup.Target == spec.BackupTarget;

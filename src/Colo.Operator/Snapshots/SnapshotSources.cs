@@ -40,7 +40,9 @@ internal sealed class SnapshotSources : IVolumeInput
 
     /// <summary>The place from which a user's export reads.</summary>
     public async Task<SourceSnapshot> LocateForExportAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token) =>
-        await FindAsync(snapshot, token) is { } local ? new(local.Locations[0]) : await LocateBackupAsync(snapshot, isRandom: true, token);
+        await FindAsync(snapshot, token) is { } local
+            ? new(local.Locations[0].Among(local.Locations))
+            : await LocateBackupAsync(snapshot, isRandom: true, token);
 
     private async Task<string?> ClaimOrVolumeOfAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token) =>
         restores is not null && await restores.ClaimOfAsync(snapshot, token) is { } claim ? $"the claim {claim}" : ReaderOf(snapshot);
@@ -87,7 +89,7 @@ internal sealed class SnapshotSources : IVolumeInput
             SnapshotLocation location =
                 local.Locations.FirstOrDefault(one => one.Node == session.SourceNode && local.Unprotected is null) ?? local.Locations[0];
             session.SourceNode = location.Node;
-            return new(location);
+            return new(location.Among(local.Locations));
         }
 
         return await LocateBackupAsync(snapshot, isRandom: false, token);
@@ -113,9 +115,16 @@ internal sealed class SnapshotSources : IVolumeInput
     private static string Explain(SnapshotStatus? status) =>
         status is { Phase: SnapshotPhase.Pending or SnapshotPhase.Unavailable } ? status.Message : "no node that has it answers";
 
-    /// <summary>The status has the ID from the same write as the size.</summary>
+    /// <summary>True if the backup has blocks that the nodes have lost, or if the spec accepts its gaps.</summary>
+    private static bool PrefersBackup(Resource<ReplicatedVolumeSnapshot> snapshot, ObservedSnapshot local) =>
+        snapshot.Value.Status!.Backup is var backup && backup.HasGaps()
+            ? snapshot.Value.Spec.IsSalvaged(backup)
+            : local.Loss is not null && snapshot.HasCompleteBackup();
+
+    /// <summary>Null if it must be read from its backup. The status has the ID from the same write as the size.</summary>
     private async Task<ObservedSnapshot?> FindAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token) =>
         snapshot.Value.Status?.Id is { } id && snapshot.KeyOfVolume() is { } key && volumes.Find(key) is { } source
-            ? (await source.Reconciler.ObserveAsync([], source.Holders, token)).Find(id)
+        && (await source.Reconciler.ObserveAsync([], source.Holders, token)).Find(id) is { } local && !PrefersBackup(snapshot, local)
+            ? local
             : null;
 }

@@ -97,7 +97,7 @@ public sealed class LocalExportTests
     private static RunningTool Start(LocalInstallation local, string[] arguments) =>
         RunningTool.Start(Built.Program("Colo.Cli", "coloctl"), ["local", .. arguments, "--dir", local.State]);
 
-    private static async Task<string> UriOfAsync(RunningTool export)
+    internal static async Task<string> UriOfAsync(RunningTool export)
     {
         await Eventually.TrueAsync(() => export.Output.EndsWith('\n') || export.Process.HasExited, "the export listens");
         export.Output.ShouldContain(" is at ", customMessage: export.Error);

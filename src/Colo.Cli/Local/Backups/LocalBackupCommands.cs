@@ -63,13 +63,15 @@ internal static class LocalBackupCommands
 
             await using BackupProcess backups =
                 await BackupProcess.StartAsync(request.BackupDirectory, BackupPassword.ReadForNewBackup(parsed), token);
-            await TakeAsync(parsed.Layout(), request, backups, parsed.GetValue(CheckReport.Full), token);
+            bool isComplete = await TakeAsync(parsed.Layout(), request, backups, parsed.GetValue(CheckReport.Full), token);
+            return isComplete ? ExitCode.Ok : ExitCode.Failed;
         });
         return command;
     }
 
     /// <summary>Keeps the new snapshot, because the next backup reads only the differences from it.</summary>
-    public static async Task TakeAsync(
+    /// <returns>False if a backup lacks blocks that no copy could read.</returns>
+    public static async Task<bool> TakeAsync(
         LocalLayout layout, SnapshotRequest request, BackupProcess backups, bool isFull, CancellationToken token)
     {
         string directory = request.BackupDirectory!;
@@ -77,6 +79,7 @@ internal static class LocalBackupCommands
         IReadOnlyList<LocalSnapshot> former = SnapshotStore.Load(layout, state);
         IReadOnlyList<LocalSnapshot>? named = request.Name is null ? null : SnapshotStore.Named(former, request.Name);
         Queue<LocalSnapshot> pending = new(named ?? (await request.SendAsync(layout, LocalSnapshotCommands.RequestTimeout, token)).Taken);
+        bool isComplete = true;
         try
         {
             while (pending.TryPeek(out LocalSnapshot? snapshot))
@@ -85,7 +88,10 @@ internal static class LocalBackupCommands
                 UploadBackupReply done = await UploadAsync(layout, backups, volume, snapshot, isFull, token);
                 pending.Dequeue();
                 string id = new CatalogEntry(done.Reference, snapshot.Time!.Value, snapshot.SizeBytes).ShortId();
-                Console.WriteLine($"backup {id} of {volume.Name} is complete. It has added {NodeOutput.Size(done.StoredBytes)}");
+                isComplete &= done.Unreadable is null;
+                Console.WriteLine(done.Unreadable is { } gaps
+                    ? $"backup {id} of {volume.Name} is incomplete: {gaps.Cause.Message}"
+                    : $"backup {id} of {volume.Name} is complete. It has added {NodeOutput.Size(done.StoredBytes)}");
                 await DeleteAsync(former.Where(s => s.IsUsable && s.VolumeUid == volume.Uid && s.BackupDirectory == directory));
             }
         }
@@ -94,6 +100,8 @@ internal static class LocalBackupCommands
             await DeleteAsync(pending);
             throw;
         }
+
+        return isComplete;
 
         async Task DeleteAsync(IEnumerable<LocalSnapshot> unneeded)
         {
@@ -272,6 +280,7 @@ internal static class LocalBackupCommands
             Group = backup.Tags is { Vm: [_, ..], Group: var group } ? group : null,
             GroupSize = int.TryParse(backup.Tags?.GroupSize, CultureInfo.InvariantCulture, out int size) ? size : null,
             DeletedAt = backup.DeletedAt,
+            Unreadable = backup.Unreadable is { } gaps ? BackupLoss.Of(gaps) : null,
         };
 
     /// <summary>Does not create it, because a missing directory may be a disk that is not mounted.</summary>

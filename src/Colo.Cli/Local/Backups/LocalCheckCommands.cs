@@ -43,7 +43,13 @@ internal static class LocalCheckCommands
                 if (found.TrueForAll(one => one.Failure is null) && (repository.HasBadFile || found.Exists(one => one.Damage is not null)))
                 {
                     await TryHealAsync(parsed, process, repository, token);
-                    found = await CheckAsync(process, repository, CheckReport.Request(BackupCheck.QuickPrefix), token);
+
+                    // An upload replaces a backup whose gaps it fills.
+                    HashSet<string> listed = [.. (await process.ListAsync(token)).Select(backup => backup.Reference)];
+                    StoredBackup[] left =
+                        Array.FindAll(repository.Backups, one => one.Unreadable is null || listed.Contains(one.Reference));
+                    found = await CheckAsync(
+                        process, repository with { Backups = left }, CheckReport.Request(BackupCheck.QuickPrefix), token);
                 }
 
                 results.AddRange(found);

@@ -19,8 +19,9 @@ internal static class LocalExportCommands
             LocalLayout layout = parsed.Layout();
             IReadOnlyList<LocalSnapshot> snapshots = SnapshotStore.Named(
                 SnapshotStore.Load(layout, LocalState.LoadRequired(layout)), parsed.GetValue(SnapshotOptions.Snapshot)!);
-            await ExportSockets.RunAsync(
-                parsed, [.. snapshots.Select(s => new ExportedDisk(s.Name, () => ConnectAsync(layout, s, token)))], token);
+            IEnumerable<ExportedDisk> disks = snapshots.Select(
+                s => new ExportedDisk(s.Name, () => ConnectAsync(layout, s, token)) { ReadStatus = () => StatusAsync(layout, s, token) });
+            await ExportSockets.RunAsync(parsed, [.. disks], token);
         });
         return command;
     }
@@ -49,6 +50,10 @@ internal static class LocalExportCommands
         return command;
     }
 
+    private static async Task<SnapshotStatus?> StatusAsync(LocalLayout layout, LocalSnapshot snapshot, CancellationToken token) =>
+        (await new SnapshotRequest(SnapshotVerb.List).SendAsync(layout, LocalSnapshotCommands.RequestTimeout, token)).Listed
+            .FirstOrDefault(listed => listed.Metadata.Uid == snapshot.Uid)?.Status;
+
     private static async Task<Stream> ConnectAsync(LocalLayout layout, LocalSnapshot snapshot, CancellationToken token)
     {
         SnapshotReply reply =
@@ -59,7 +64,7 @@ internal static class LocalExportCommands
         AsyncDuplexStreamingCall<VmChunk, VmChunk> call = agent.Client.ServeSnapshot(cancellationToken: token);
         try
         {
-            await ByteRelay.StartAsync(call, new() { Snapshot = location.For(location.Node) }, token);
+            await ByteRelay.StartAsync(call, new() { Snapshot = location.Among(reply.Locations).For(location.Node) }, token);
         }
         catch (RpcException e)
         {

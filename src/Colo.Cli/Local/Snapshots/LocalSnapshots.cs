@@ -71,7 +71,7 @@ internal sealed partial class LocalSnapshots(
         return snapshot is null ? new(null, $"The snapshot {name} does not exist. Name another source.")
             : snapshot.SizeBytes > volume.Spec.Size.Bytes
                 ? new(null, $"The snapshot {name} needs a size of {new ByteQuantity(snapshot.SizeBytes)}. Raise spec.size.")
-            : (await LocateAsync(snapshot, token)).Locations is [var best, ..] ? new(best)
+            : (await LocateAsync(snapshot, token)).Locations is [var best, ..] all ? new(best.Among(all))
             : new(null, $"No node that answers holds the snapshot {name}.");
     }
 

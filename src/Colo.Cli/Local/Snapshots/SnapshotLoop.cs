@@ -75,6 +75,7 @@ internal sealed class SnapshotLoop(LocalLayout layout, VolumeLoop volume, Snapsh
             { IsDeleted: true } => (SnapshotPhase.Deleting, "it is listed until every copy has removed it"),
             { Id: null } => (SnapshotPhase.Pending, "it is being taken"),
             _ when seen is null => (SnapshotPhase.Unavailable, "no node that answers holds it"),
+            _ when seen.Loss is { } loss => (SnapshotPhase.Unavailable, loss),
             _ => (SnapshotPhase.Ready, seen.Unprotected ?? ""),
         };
         return new()
@@ -97,6 +98,9 @@ internal sealed class SnapshotLoop(LocalLayout layout, VolumeLoop volume, Snapsh
                 Size = snapshot.Id is null ? null : new ByteQuantity(snapshot.SizeBytes),
                 Nodes = seen?.Nodes ?? [],
                 UsedBytes = seen?.UsedBytes ?? 0,
+                Conditions = seen?.Loss is null
+                    ? []
+                    : [new() { Type = ConditionType.Ready, Status = "False", Reason = UnreadableBlocks.Reason, Message = seen.Loss }],
             },
         };
     }

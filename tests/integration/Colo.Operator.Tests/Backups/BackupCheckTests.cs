@@ -102,11 +102,4 @@ public sealed class BackupCheckTests(KubeApiServerFixture kube) : BackupClusterT
         await StatusAsync("old", status => status.Nodes.Count == 0);
         await DeleteAsync("new");
     }
-
-    private async Task ShouldHoldExpectedAsync(string volume)
-    {
-        await Cluster.PhaseAsync(volume, "Protected");
-        string uri = (await Cluster.StatusAsync(volume, "endpoint.uri"))!;
-        (await Tool.RunAsync("qemu-img", "compare", "-f", "raw", "-F", "raw", Expected, uri)).EnsureSuccess();
-    }
 }

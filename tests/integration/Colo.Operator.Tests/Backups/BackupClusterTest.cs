@@ -123,6 +123,13 @@ public abstract class BackupClusterTest(KubeApiServerFixture kube) : ClusterTest
         }
     }
 
+    protected async Task ShouldHoldExpectedAsync(string volume)
+    {
+        await Cluster.PhaseAsync(volume, "Protected");
+        string uri = (await Cluster.StatusAsync(volume, "endpoint.uri"))!;
+        (await Tool.RunAsync("qemu-img", "compare", "-f", "raw", "-F", "raw", Expected, uri)).EnsureSuccess();
+    }
+
     protected Task CreateAsync(string name, string spec, string? inNamespace = null) => Cluster.Admin.ApplyAsync(
         $$"""
         apiVersion: colo.dev/v1alpha1
