@@ -62,6 +62,9 @@ public sealed class AgentPair : IAsyncDisposable
         return pair;
     }
 
+    /// <summary>Starts an agent c, which the caller disposes.</summary>
+    public Task<AgentUnderTest> StartThirdAsync() => AgentUnderTest.StartInAsync(Hosted.Agent, "c", group.Root, ArbiterDirectory);
+
     public VolumeRecord Record(string uid) => new VolumeRecordFile(ArbiterDirectory, uid).Read().ShouldNotBeNull();
 
     public void CreateRecord(string uid, SecondaryState state = SecondaryState.Syncing) =>
