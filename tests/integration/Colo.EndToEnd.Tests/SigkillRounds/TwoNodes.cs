@@ -3,6 +3,7 @@ using System.Text.RegularExpressions;
 using Colo.Cli.Local;
 using Colo.Contracts;
 using Colo.Testing;
+using Colo.Testing.Disks;
 using Colo.Testing.Local;
 
 namespace Colo.EndToEnd.Tests.SigkillRounds;
@@ -71,6 +72,13 @@ internal sealed partial class TwoNodes
         [.. from node in state.Nodes
             from Match told in CompletedResync().Matches(File.ReadAllText(layout.AgentLog(node)))
             select (told.Groups[1].Value, long.Parse(told.Groups[2].ValueSpan, CultureInfo.InvariantCulture))];
+
+    /// <summary>The lines in which an agent has reported damaged blocks.</summary>
+    public IReadOnlyList<(string Node, string Line)> Alarms() =>
+        [.. from node in state.Nodes
+            from line in File.ReadLines(layout.AgentLog(node))
+            where line.Contains(SilentDamage.Alarm, StringComparison.Ordinal)
+            select (node, line)];
 
     /// <summary>Keeps the logs for diagnosing a failure.</summary>
     public void SaveLogs(string directory)
