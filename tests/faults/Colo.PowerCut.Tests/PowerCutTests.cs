@@ -134,7 +134,7 @@ public sealed class PowerCutTests(ITestOutputHelper output)
 
     internal static async Task<RecordedRun> RecordOutageAsync(string root, int seed)
     {
-        RecordedRun run = new(root, 6 * ExtentBytes);
+        RecordedRun run = new(root, 8 * ExtentBytes);
         await using TracedPair pair = await TracedPair.StartAsync(root);
         await new PairWorkload(run, pair, BufferMedium.Memory, RecoveryPoint.LatestWrite, seed).RunOutageAsync();
         run.Take(await pair.EndAsync());

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using Colo.Cluster.Lab;
 using Colo.Contracts;
 using Colo.Testing;
+using Colo.Testing.Disks;
 
 namespace Colo.Cluster.Scenarios;
 
@@ -142,7 +143,13 @@ public sealed class MachineTests(KubeCluster cluster) : Scenario(cluster)
         if (await claim.FieldAsync("spec.replicas") != "1")
         {
             await claim.WaitProtectedAsync();
-            await KubeCluster.ColoctlAsync("verify", await claim.FieldAsync("metadata.name"), "-n", ClusterSettings.Namespace);
+        }
+
+        // The verify reads each copy through its checksums.
+        await KubeCluster.ColoctlAsync("verify", await claim.FieldAsync("metadata.name"), "-n", ClusterSettings.Namespace);
+        foreach (Pod agent in await Cluster.PodsAsync("agent"))
+        {
+            (await Cluster.Kubectl.OutputAsync("-n", ClusterSettings.Namespace, "logs", agent.Name)).ShouldNotContain(SilentDamage.Alarm);
         }
     }
 }

@@ -1,8 +1,10 @@
+using System.Diagnostics;
 using System.Globalization;
 using Colo.Blocks;
 using Colo.Chaos.World;
 using Colo.Nbd.Client;
 using Colo.Testing;
+using Colo.Testing.Disks;
 
 namespace Colo.Chaos.Checks;
 
@@ -19,11 +21,14 @@ internal sealed class RoundChecks(Testbed testbed, Guests guests)
     /// <summary>A read waits for a failover. Without a limit, a primary that hangs would stop the run without a report.</summary>
     private static readonly TimeSpan ReadTimeout = TimeSpan.FromSeconds(60);
 
+    /// <summary>The operator rejects the request if another verify runs, or if a failover has begun.</summary>
+    private static readonly TimeSpan VerifyTimeout = TimeSpan.FromSeconds(15);
+
     public static IReadOnlyList<string> Names { get; } =
     [
         "no acknowledged write lost, no torn or foreign slot", "reads show the newest acknowledged write", "one node answers in a term",
         "terms never decrease", "both disks byte-equal", "qemu-img check of the overlays", "memory and descriptors bounded",
-        "no process crashed",
+        "no process crashed", "no false alarm of the checksums",
     ];
 
     public int OverlaysChecked { get; private set; }
@@ -46,7 +51,33 @@ internal sealed class RoundChecks(Testbed testbed, Guests guests)
         }
 
         found.Unsettled.AddRange(await OverlaysAsync());
+
+        // A verify would repair a difference, so it comes last. Nothing else reads the secondary through its checksums.
+        if (found is { Wrong: [], Unsettled: [] } && !await TryVerifyAsync())
+        {
+            found.Unsettled.Add("no verify has completed");
+        }
+
+        // No fault changes a block silently. The count of repairs would include the blocks that a failing disk could not read.
+        found.Wrong.AddRange(testbed.Agents.Values.SelectMany(agent => agent.Log.Split('\n')
+            .Where(line => line.Contains(SilentDamage.Alarm, StringComparison.Ordinal)).Take(5).Select(line => $"{agent.Place}: {line}")));
         return found;
+    }
+
+    private async Task<bool> TryVerifyAsync()
+    {
+        string id = Guid.NewGuid().ToString("N");
+        await testbed.RequestAsync("verify", id);
+        for (long start = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(start) < VerifyTimeout; await Task.Delay(100))
+        {
+            if ((await testbed.ReadAsync())?["status"]?["verify"] is { } verify && (string?)verify["id"] == id
+                && (string?)verify["state"] is not "Running" and var state)
+            {
+                return state == "Completed";
+            }
+        }
+
+        return false;
     }
 
     private async Task CheckWritesAsync(ObservedStatus record, RoundFindings found)

@@ -20,6 +20,9 @@ internal sealed class SupervisedProcess(Links links, string place, string progra
     public string? Crash => life is { Process.HasExited: true } ended
         ? string.Create(CultureInfo.InvariantCulture, $"{place} exited unexpectedly with status {ended.Process.ExitCode}") : null;
 
+    /// <summary>The output of all its lives.</summary>
+    public string Log => (File.Exists(logPath) ? File.ReadAllText(logPath) : "") + life?.Output + life?.Error;
+
     public async Task EnsureStartedAsync()
     {
         await changing.WaitAsync();

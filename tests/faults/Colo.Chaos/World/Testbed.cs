@@ -85,9 +85,11 @@ internal sealed class Testbed : IAsyncDisposable
         }
     }
 
-    public Task RequestSwitchoverAsync(string node)
+    public Task RequestSwitchoverAsync(string node) => RequestAsync("switchover", node);
+
+    public Task RequestAsync(string verb, string value)
     {
-        JsonNode patch = JsonNode.Parse($$"""{"metadata": {"annotations": {"colo.dev/switchover": "{{node}}"} } }""")!;
+        JsonNode patch = JsonNode.Parse($$"""{"metadata": {"annotations": {"colo.dev/{{verb}}": "{{value}}"} } }""")!;
         return TrySendAsync(api!.SendAsync(HttpMethod.Patch, VolumePath, patch, "application/merge-patch+json"));
     }
 

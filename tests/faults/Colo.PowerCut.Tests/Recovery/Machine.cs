@@ -68,13 +68,26 @@ public sealed class Machine : IDisposable
             await using (FileStream content = new(path, FileMode.OpenOrCreate, FileAccess.Write))
             {
                 content.SetLength(0);
-                await content.WriteAsync(image.Content(file));
+                await WriteAsync(content, image.Content(file), keepsHoles: path.EndsWith("/disk.sums", StringComparison.Ordinal));
             }
 
             if (image.ChangedTime(file) is { } nanoseconds)
             {
                 File.SetLastWriteTimeUtc(path, DateTime.UnixEpoch.AddTicks(nanoseconds / TimeSpan.NanosecondsPerTick));
             }
+        }
+    }
+
+    /// <param name="keepsHoles">A written page of zeroes would count as lost checksums, and could hide a false alarm.</param>
+    private static async Task WriteAsync(FileStream file, ReadOnlyMemory<byte> content, bool keepsHoles)
+    {
+        const int PageBytes = 4096;
+        file.SetLength(content.Length);
+        for (int at = 0, step = keepsHoles ? PageBytes : content.Length; at < content.Length; at += step)
+        {
+            ReadOnlyMemory<byte> part = content[at..Math.Min(at + step, content.Length)];
+            file.Position = at;
+            await file.WriteAsync(!keepsHoles || part.Span.ContainsAnyExcept((byte)0) ? part : default);
         }
     }
 

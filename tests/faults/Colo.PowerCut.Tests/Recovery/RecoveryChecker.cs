@@ -10,8 +10,8 @@ namespace Colo.PowerCut.Tests;
 public sealed record Cut(string Node, int Step, CutKind Kind, int Seed);
 
 /// <summary>
-/// Recovers a node with the agent's own code. Reports lost flushed data, foreign bytes, a decreased term, a torn state file or a wrong
-/// checkpoint view.
+/// Recovers a node with the agent's own code. Reports lost flushed data, foreign bytes, a decreased term, a torn state file, a wrong
+/// checkpoint view or a false alarm of the checksums.
 /// </summary>
 public sealed partial class RecoveryChecker(RecordedRun run, Machine machine)
 {
@@ -24,20 +24,11 @@ public sealed partial class RecoveryChecker(RecordedRun run, Machine machine)
     public int OverlaysChecked { get; private set; }
 
     /// <summary>Returns what is wrong after the cut, or null.</summary>
-    public async Task<string?> FaultAsync(Cut cut)
-    {
-        (long certain, long possible) = await RestoreAsync(cut, [cut.Node]);
-        await using RecoveredNode node = await RecoveredNode.StartAsync(run.Root, cut.Node);
-        if (node.Status is not { } status)
-        {
-            return run.Prepared[cut.Node] <= certain ? "its replica is gone" : null;
-        }
+    public async Task<string?> FaultAsync(Cut cut) => await RecoveryFaultAsync(cut) ?? await FalseAlarmAsync(cut, cut.Node);
 
-        string? fault = status.Role == Role.Primary
-            ? await PrimaryFaultAsync(cut, node, certain, possible)
-            : await SecondaryFaultAsync(cut, node, certain, possible);
-        return fault is null ? null : $"{cut}: {fault}\n{status}\n{node.Log}";
-    }
+    /// <summary>If both machines lose power, a resync must leave both disks equal and correct.</summary>
+    public async Task<string?> PairFaultAsync(Cut cut, ResyncMode resync) =>
+        await ResyncFaultAsync(cut, resync) ?? await FalseAlarmAsync(cut, "a") ?? await FalseAlarmAsync(cut, "b");
 
     /// <summary>If only the processes die, the current overlays must be valid and read as the last checkpoint.</summary>
     public async Task<string?> OverlayFaultAsync(Cut cut, BufferMedium medium)
@@ -74,8 +65,22 @@ public sealed partial class RecoveryChecker(RecordedRun run, Machine machine)
         return fault is null ? null : $"{cut}: {active} is not the checkpoint that ended with change {checkpoint!.LastChange}: {fault}";
     }
 
-    /// <summary>If both machines lose power, a resync must leave both disks equal and correct.</summary>
-    public async Task<string?> PairFaultAsync(Cut cut, ResyncMode resync)
+    private async Task<string?> RecoveryFaultAsync(Cut cut)
+    {
+        (long certain, long possible) = await RestoreAsync(cut, [cut.Node]);
+        await using RecoveredNode node = await RecoveredNode.StartAsync(run.Root, cut.Node);
+        if (node.Status is not { } status)
+        {
+            return run.Prepared[cut.Node] <= certain ? "its replica is gone" : null;
+        }
+
+        string? fault = status.Role == Role.Primary
+            ? await PrimaryFaultAsync(cut, node, certain, possible)
+            : await SecondaryFaultAsync(cut, node, certain, possible);
+        return fault is null ? null : $"{cut}: {fault}\n{status}\n{node.Log}";
+    }
+
+    private async Task<string?> ResyncFaultAsync(Cut cut, ResyncMode resync)
     {
         (long certain, long possible) = await RestoreAsync(cut, ["a", "b"]);
         await using RecoveredNode a = await RecoveredNode.StartAsync(run.Root, "a", hasPeer: true);
@@ -91,6 +96,10 @@ public sealed partial class RecoveryChecker(RecordedRun run, Machine machine)
         ToolResult compare = await Tool.RunAsync("qemu-img", "compare", "--image-opts", Unlocked("a"), Unlocked("b"));
         return fault is null && compare.ExitCode == 0 ? null : $"{cut}: {fault}\n{compare.Output}{compare.Error}\n{a.Log}\n{b.Log}";
     }
+
+    /// <summary>The recovered agent has stopped. What it has found or repaired is stored by now.</summary>
+    private async Task<string?> FalseAlarmAsync(Cut cut, string node) =>
+        await new StoredChecksums(machine.DiskOf(node)).FalseAlarmAsync() is { } alarm ? $"{cut}: {node} has {alarm}" : null;
 
     private async Task<(long Certain, long Possible)> RestoreAsync(Cut cut, string[] nodes)
     {

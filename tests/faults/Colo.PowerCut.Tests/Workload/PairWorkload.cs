@@ -57,9 +57,10 @@ public sealed class PairWorkload(RecordedRun run, TracedPair pair, BufferMedium 
     public async Task RunOutageAsync()
     {
         await MakeAsync();
-        long part = run.History.Sectors / 3;
+        long part = run.History.Sectors / 4;
         await using (NbdClientDevice guest = await NbdClient.ConnectAsync(pair.GuestUri("a", Uid)))
         {
+            await WriteSameBlocksAsync(guest);
             Task writing = writers.WriteAsync(guest, 0, ChangesARound * 2, 0, part);
             await writers.WhenUnderWayAsync(ChangesARound);
             await pair.KillAsync("b");
@@ -70,11 +71,15 @@ public sealed class PairWorkload(RecordedRun run, TracedPair pair, BufferMedium 
         await pair.RestartAsync("a");
         await using (NbdClientDevice guest = await NbdClient.ConnectAsync(pair.GuestUri("a", Uid)))
         {
+            await WriteSameBlocksAsync(guest);
             Task writing = writers.WriteAsync(guest, 2, ChangesARound * 4, part * 2, part);
             await writers.WhenUnderWayAsync(ChangesARound);
             await pair.KillAsync("a");
             await writing;
         }
+
+        // The restart stores the checksums of these blocks, and the second call outdates them.
+        Task WriteSameBlocksAsync(NbdClientDevice guest) => writers.WriteAsync(guest, 3, ChangesARound / 2, part * 3, part);
     }
 
     private async Task MakeAsync()

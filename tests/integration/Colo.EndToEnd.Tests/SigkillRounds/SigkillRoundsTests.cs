@@ -51,11 +51,11 @@ public sealed class SigkillRoundsTests : IDisposable
                 report.Rounds++;
                 if (report.Rounds % RoundsBetweenComparisons == 0)
                 {
-                    await CompareAsync(nodes, writer);
+                    await CompareAsync(colo, nodes, writer);
                 }
             }
 
-            await CompareAsync(nodes, writer);
+            await CompareAsync(colo, nodes, writer);
             report.Resyncs = nodes.Resyncs();
             report.Resyncs.Count(resync => resync.Mode == "Full").ShouldBe(1, "only the first resync copies everything");
             report.Resyncs.Count(resync => resync.Mode == "Bitmap").ShouldBeGreaterThan(0);
@@ -96,7 +96,7 @@ public sealed class SigkillRoundsTests : IDisposable
         return slots;
     }
 
-    private async Task CompareAsync(TwoNodes nodes, GuestWriter writer)
+    private async Task CompareAsync(ColoLocal colo, TwoNodes nodes, GuestWriter writer)
     {
         await writer.PauseAsync();
         await nodes.UntilProtectedAsync();
@@ -104,6 +104,10 @@ public sealed class SigkillRoundsTests : IDisposable
         ToolResult compare = await Tool.RunAsync(
             "qemu-img", "compare", "--image-opts", Unlocked(nodes.Disk(record.Primary)), Unlocked(nodes.Disk(record.Secondary)));
         compare.EnsureSuccess().ShouldContain("identical");
+
+        // Nothing else reads the secondary through its checksums.
+        await colo.CtlAsync("verify");
+        nodes.Alarms().ShouldBeEmpty();
         report.Comparisons++;
         writer.Resume();
     }
