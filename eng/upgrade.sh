@@ -9,7 +9,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 readonly new=$PWD/src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl size=256M timed_out=3
-read -ra states <<<"${STATES:-clean killed degraded degraded-killed checkpoint checkpoint-killed checkpoint-alone snapshot mixed vm}"
+read -ra states <<<"${STATES:-clean killed degraded degraded-killed checkpoint checkpoint-killed checkpoint-alone snapshot mixed checksums vm}"
 releases=(tests/integration/Colo.Compatibility.Tests/Releases/*.txt)
 (($# > 0)) || mapfile -t commits < <(basename --suffix .txt "${releases[@]}")
 (($# == 0)) || commits=("$@")
@@ -92,6 +92,7 @@ adopt_volume() {
     local_ switchover
     expect expected
   fi
+  if [[ $state == clean ]]; then expect_checksums; else no_alarm; fi
   local_ down --delete-data
 }
 
@@ -168,8 +169,47 @@ EOF
     cmp "$directory"/state/node-?/pools/*/*/disk.raw
   done
   if grep 'term [23]: .*resync Full' "$directory"/state/node-?/agent.log; then return 1; fi
+  local_ verify
+  no_alarm
   coloctl=$new local_ down --delete-data
   unset COLO_AGENT
+}
+
+no_alarm() { if grep 'do not match their checksums' "$directory"/state/node-?/agent.log; then return 1; fi; }
+
+is_covered() { local_ status -o json | jq -e '[.status.replicas[].checksums.coveredPercent] == [100, 100]' >/dev/null; }
+
+# The copies get their checksums while they run. Then the guest does not see a damaged block of the primary.
+expect_checksums() {
+  local disk
+  no_alarm
+  eventually is_covered
+  disk=$(echo "$directory/state/$(local_ status -o json | jq -r .status.currentPrimary)"/pools/*/*/disk.raw)
+  dd if=/dev/zero of="$disk" bs=4k seek=1 count=1 conv=notrunc status=none
+  expect expected
+}
+
+# The release writes without updating the checksums, after this version was stopped or killed.
+alternate_with_release() {
+  local end pattern=0x41
+  for end in stopped killed; do
+    coloctl=$new
+    local_ up --timeout 2m -f "$(manifest)"
+    expect expected
+    write $((pattern++)) 0 8M
+    [[ $end == stopped ]] || kill_agents node-b node-a
+    local_ down --keep-data
+    coloctl=$old
+    local_ up --timeout 2m -f "$(manifest)"
+    write $((pattern++)) 4M 40M
+    local_ down --keep-data
+  done
+  coloctl=$new
+  local_ up --timeout 2m -f "$(manifest)"
+  expect expected
+  local_ verify
+  expect_checksums
+  local_ down --delete-data
 }
 
 vm_holds() { local_ vm status -o json | jq -e "$1" >/dev/null; }
@@ -238,6 +278,8 @@ for commit in "${commits[@]}"; do
   build_old "$commit"
   for state in "${states[@]}"; do
     [[ $state != vm || -d artifacts/upgrade/$commit/src/Colo.VmKeeper ]] || continue
+    # The oldest release cannot read this version's state.json.
+    [[ $state != checksums || $commit != 320686eb* ]] || continue
     directory=$work/$passed
     mkdir "$directory"
     {
@@ -246,6 +288,7 @@ for commit in "${commits[@]}"; do
         vm) migrate_vm_of_release ;;
         mixed) crash_mixed_pair ;;
         *alone) adopt_checkpoint ;;
+        checksums) alternate_with_release ;;
         snapshot) adopt_for_snapshot ;;
         *) adopt_volume ;;
       esac
