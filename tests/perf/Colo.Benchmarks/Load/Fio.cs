@@ -42,6 +42,7 @@ internal static class Fio
         // fio's NBD engine has no fdatasync.
         arguments.AddRange(job.IsFlushed ? [stack is INbdStack ? "--fsync=1" : "--fdatasync=1"] : []);
         arguments.AddRange(job.IsBuffered ? ["--direct=0"] : []);
+        arguments.AddRange(job.AlignmentBytes is { } alignment ? [Number("blockalign", alignment)] : []);
         arguments.AddRange(extent.HasFinalFlush ? ["--end_fsync=1"] : []);
         arguments.AddRange(extent.HasNewOffsets ? ["--norandommap", "--randrepeat=0"] : []);
         if (job.ReadWrite == "randrw")

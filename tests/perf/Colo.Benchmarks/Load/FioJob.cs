@@ -9,6 +9,9 @@ internal sealed record FioJob(string Name, string ReadWrite, int BlockBytes, int
     /// <summary>The job uses the page cache, even on a stack that has direct I/O otherwise.</summary>
     public bool IsBuffered { get; init; }
 
+    /// <summary>Random offsets are multiples of this. By default, of the block size.</summary>
+    public long? AlignmentBytes { get; init; }
+
     public static IReadOnlyList<FioJob> All { get; } =
     [
         new("4k randwrite qd1", "randwrite", 4096, 1),

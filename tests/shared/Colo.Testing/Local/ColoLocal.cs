@@ -104,19 +104,22 @@ public sealed class ColoLocal : IAsyncDisposable
     public Task WaitAsync(params string[] arguments) => CtlAsync(["wait", .. arguments]);
 
     /// <summary>Runs `coloctl local` on this installation.</summary>
-    public async Task<string> CtlAsync(params string[] arguments)
-    {
-        await using RunningTool tool =
-            RunningTool.Start(Built.Program("Colo.Cli", "coloctl"), ["local", .. arguments, "--dir", directory], environment);
-        tool.Process.StandardInput.Close();
-        return (await tool.WaitAsync()).EnsureSuccess();
-    }
+    public Task<string> CtlAsync(params string[] arguments) => RunAsync(Built.ProgramsCheckout, arguments);
 
     public async ValueTask DisposeAsync()
     {
         if (Directory.Exists(directory))
         {
-            await CtlAsync("down", "--delete-data");
+            // The coloctl of a release lacks this option.
+            await RunAsync(Built.Repository, "down", "--delete-data");
         }
+    }
+
+    private async Task<string> RunAsync(string checkout, params string[] arguments)
+    {
+        await using RunningTool tool =
+            RunningTool.Start(Built.Program(checkout, "Colo.Cli", "coloctl"), ["local", .. arguments, "--dir", directory], environment);
+        tool.Process.StandardInput.Close();
+        return (await tool.WaitAsync()).EnsureSuccess();
     }
 }
