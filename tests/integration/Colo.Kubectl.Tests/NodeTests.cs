@@ -221,7 +221,10 @@ public sealed class NodeTests(ColoCluster kube) : IAsyncLifetime
 
         Flip("a", 2 * Block);
         Flip("b", 2 * Block);
-        (await guest.ReadAsync(2 * Block, read)).ShouldBe(BlockStatus.IoError);
+
+        // The agent holds the error back for 30 seconds, because a failover might cure it.
+        await using RunningTool failing =
+            RunningTool.Start("qemu-io", ["-r", "-f", "raw", "-c", "read 8k 4k", cluster["a"].GuestUri(uid)]);
 
         await cluster.EventAsync("v", "DataDamaged");
         Coloctl coloctl = new(kube.Server.AdminKubeconfig, cluster.Namespace);
