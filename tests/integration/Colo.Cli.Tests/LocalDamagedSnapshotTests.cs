@@ -52,15 +52,12 @@ public sealed class LocalDamagedSnapshotTests : IAsyncLifetime
             "both copies are repaired");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_revert_ends_although_both_layers_are_damaged_in_hundreds_of_different_grains()
     {
         // Each write is flushed before the next, so both layers have a grain in the same slot.
-        for (int at = 0; at < 8; at++)
-        {
-            await local.WriteAsync(2, $"{at}M", "1M");
-        }
-
+        IEnumerable<string> writes = Enumerable.Range(0, 8).SelectMany(at => (string[])["-c", $"write -P 2 {at}M 1M", "-c", "flush"]);
+        (await Tool.RunAsync("qemu-io", ["-f", "raw", .. writes, await local.GuestUriAsync()])).EnsureSuccess();
         Flip(FileOf("node-a", "snapshot-*.layer"), Enumerable.Range(0, 200).Select(i => MiB + (2L * i * Grain)));
         Flip(FileOf("node-b", "snapshot-*.layer"), Enumerable.Range(0, 200).Select(i => MiB + (((2L * i) + 1) * Grain)));
 

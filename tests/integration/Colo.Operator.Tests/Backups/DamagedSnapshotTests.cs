@@ -64,8 +64,9 @@ public sealed class DamagedSnapshotTests(KubeApiServerFixture kube) : BackupClus
         (await StatusAsync("first", status => status.Phase == SnapshotPhase.Unavailable)).Message.ShouldContain($"{Gap}+16384");
         await AddNodeAsync("c");
         string primary = (await Cluster.StatusAsync("v", "currentPrimary"))!;
+        string secondary = (await Cluster.StatusAsync("v", "currentSecondary"))!;
 
-        await Cluster.CreateVolumeAsync("v", $"size: 16Mi, placement: {{primaryNode: {primary}, secondaryNode: {Cluster.Node("c")}}}");
+        await Cluster.Admin.OutputAsync("label", "node", secondary, "colo.dev/excluded=true");
 
         await StatusAsync("first", status => status.Nodes.SequenceEqual([primary, Cluster.Node("c")]));
         await ShouldHoldExpectedAsync("v");
