@@ -228,7 +228,8 @@ public class HungDiskTests
             pair.DiskOfB.Heal();
         }
 
-        await Eventually.TrueAsync(async () => (await pair.B.StatusAsync(uid)).State == ReplicaState.Prepared, "the replica is open");
+        // It was stopped in order, so it is still in sync.
+        await Eventually.TrueAsync(async () => (await pair.B.StatusAsync(uid)).State == ReplicaState.Running, "the replica is open");
     }
 
     [Fact]
