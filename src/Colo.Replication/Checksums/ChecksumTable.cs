@@ -11,7 +11,7 @@ namespace Colo.Replication;
 /// caller must not update one block twice at the same time.
 /// </summary>
 /// <param name="lost">Gets the range of a page that is damaged. Its entries are none from then on.</param>
-internal sealed class ChecksumTable(ILocalDisk file, long diskBytes, ChecksumBudget budget, Action<BlockRange> lost)
+internal sealed class ChecksumTable(ILocalDisk file, long diskBytes, ChecksumBudget shared, Action<BlockRange> lost)
 {
     private readonly Lock gate = new();
     private readonly Dictionary<long, Page> cached = [];
@@ -22,6 +22,7 @@ internal sealed class ChecksumTable(ILocalDisk file, long diskBytes, ChecksumBud
     /// <summary>Otherwise an older image of a page could overtake a newer one.</summary>
     private readonly SemaphoreSlim writing = new(1);
     private readonly byte[] image = new byte[PageBytes];
+    private ChecksumBudget budget = shared;
 
     /// <summary>The damaged blocks of all pages that were read so far.</summary>
     public DirtyBitmap Damaged { get; } = new(diskBytes, BlockBytes);

@@ -148,10 +148,16 @@ public sealed partial class PrimaryReplica
     /// </summary>
     private async ValueTask<BlockStatus> ReadRemoteAsync(BlockStatus localStatus, long offsetBytes, Memory<byte> destination)
     {
-        errors.Report(
-            ReplicationError.PrimaryDisk,
-            localStatus,
-            $"a read of {destination.Length} bytes at {offsetBytes} of the primary disk: {localStatus}");
+        // Damage has its own report, which ends with the repair.
+        BlockRange range = new(offsetBytes, destination.Length);
+        if (options.Disk is not LayeredDisk { Checksums: { } checksums } || !checksums.HasDamage(range))
+        {
+            errors.Report(
+                ReplicationError.PrimaryDisk,
+                localStatus,
+                $"a read of {destination.Length} bytes at {offsetBytes} of the primary disk: {localStatus}");
+        }
+
         await gate.EnterAsync();
         try
         {
@@ -160,7 +166,6 @@ public sealed partial class PrimaryReplica
                 return localStatus;
             }
 
-            BlockRange range = new(offsetBytes, destination.Length);
             BlockStatus status = await remote.ReadAsync(offsetBytes, destination);
             if (status == BlockStatus.Ok)
             {
