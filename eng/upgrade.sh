@@ -9,7 +9,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 readonly new=$PWD/src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl size=256M timed_out=3
-read -ra states <<<"${STATES:-clean killed degraded degraded-killed checkpoint checkpoint-killed checkpoint-alone snapshot mixed checksums vm}"
+readonly all_states='clean killed degraded degraded-killed checkpoint checkpoint-killed checkpoint-alone snapshot mixed checksums vm'
+read -ra states <<<"${STATES:-$all_states}"
 releases=(tests/integration/Colo.Compatibility.Tests/Releases/*.txt)
 (($# > 0)) || mapfile -t commits < <(basename --suffix .txt "${releases[@]}")
 (($# == 0)) || commits=("$@")

@@ -59,14 +59,14 @@ public sealed class PlantedFaultsTests(PlantedFaultsTests.Recording recording) :
         // The restart stores the checksums. Later writes must name their extents in the header before they change a block.
         using TempDirectory directory = new(onTmpfs: true);
         RecordedRun run = await PowerCutTests.RecordOutageAsync(directory.Path, seed: 1);
-        FileChange[] changes =
-            [.. run.Files.Names.Single(name => name.Key.EndsWith("/a/pool/cut/disk.sums", StringComparison.Ordinal)).Value[^1].Target!.Changes];
+        List<FileChange> changes = run.Files.Names[Path.Combine(run.Root, "a/pool/cut/disk.sums")][^1].Target!.Changes;
         int stored = changes.Last(change => change.Offset > 0).End;
         FileChange emptied = changes.First(change => change.Offset == 0 && change.Begin > stored);
         run.Files.ForgetSyncs((_, change) => change.Begin > emptied.Begin && changes.Contains(change), _ => false);
         using Machine machine = new(run);
 
-        string? fault = await new RecoveryChecker(run, machine).FaultAsync(new("a", run.Log.StepTimes.Count - 1, CutKind.NothingMore, Seed: 1));
+        string? fault = await new RecoveryChecker(run, machine)
+            .FaultAsync(new("a", run.Log.StepTimes.Count - 1, CutKind.NothingMore, Seed: 1));
 
         fault.ShouldNotBeNull().ShouldContain(SilentDamage.Alarm);
     }

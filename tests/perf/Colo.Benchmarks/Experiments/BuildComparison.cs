@@ -21,6 +21,7 @@ internal sealed class BuildComparison(string other, int seconds, int rounds, Can
 
     private static readonly string[] Parts = ["nbd", "1t", "pgbench", "crash"];
     private static readonly FioJob RandomRead = new("4k-read", "randread", 4096, 32);
+    private static readonly FioJob SequentialRead = GoalJob.Sequential with { Name = "1m-read", ReadWrite = "read" };
 
     private readonly string[] builds = [Built.Repository, other];
 
@@ -33,8 +34,11 @@ internal sealed class BuildComparison(string other, int seconds, int rounds, Can
         only.AcceptOnlyFromAmong(Parts);
         Command command = new("compare", "Compare this build with another one, in turns") { checkout, seconds, rounds, only };
         command.SetAction((arguments, token) =>
-            new BuildComparison(Path.GetFullPath(arguments.GetValue(checkout)!), arguments.GetValue(seconds), arguments.GetValue(rounds), token)
-                .RunAsync(arguments.GetValue(only) is { Length: > 0 } chosen ? chosen : Parts));
+        {
+            string other = Path.GetFullPath(arguments.GetValue(checkout)!);
+            return new BuildComparison(other, arguments.GetValue(seconds), arguments.GetValue(rounds), token)
+                .RunAsync(arguments.GetValue(only) is { Length: > 0 } chosen ? chosen : Parts);
+        });
         return command;
     }
 
@@ -59,7 +63,7 @@ internal sealed class BuildComparison(string other, int seconds, int rounds, Can
 
         // No block is read twice, so each comes from the disk.
         await FioAsync(stacks, RandomRead, ReadGoal, _ => new(null, 2 * GiB, IoBytes: 128 << 20), workspace);
-        await FioAsync(stacks, GoalJob.Sequential with { Name = "1m-read", ReadWrite = "read" }, ReadGoal, _ => new(null, 2 * GiB), workspace);
+        await FioAsync(stacks, SequentialRead, ReadGoal, _ => new(null, 2 * GiB), workspace);
         await FioAsync(stacks, GoalJob.Sequential, WriteGoal, round => Writes(null, GiB) with { OffsetBytes = (3 + (round % 12)) * GiB });
         await FioAsync(stacks, GoalJob.Commit, WriteGoal, round => Writes(seconds, GiB) with { OffsetBytes = (16 + (round % 12)) * GiB });
         await FioAsync(stacks, GoalJob.Random1, WriteGoal, _ => Writes(seconds, GoalPlan.VolumeBytes));
@@ -142,7 +146,8 @@ internal sealed class BuildComparison(string other, int seconds, int rounds, Can
 
     /// <param name="extent">Gets the round.</param>
     /// <param name="evicted">Its disks and their checksums leave the page cache before each run.</param>
-    private Task FioAsync(IReadOnlyList<ColoTlsStack> stacks, FioJob job, double goal, Func<int, FioExtent> extent, Workspace? evicted = null) =>
+    private Task FioAsync(
+        IReadOnlyList<ColoTlsStack> stacks, FioJob job, double goal, Func<int, FioExtent> extent, Workspace? evicted = null) =>
         CompareAsync(job.Name, job.IsThroughput ? "MiB/s" : "IOPS", goal, rounds, async (build, round) =>
         {
             foreach (string file in evicted?.Find("disk.*") ?? [])
