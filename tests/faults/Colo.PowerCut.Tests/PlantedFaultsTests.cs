@@ -58,7 +58,7 @@ public sealed class PlantedFaultsTests(PlantedFaultsTests.Recording recording) :
     {
         // The restart stores the checksums. Later writes must name their extents in the header before they change a block.
         using TempDirectory directory = new(onTmpfs: true);
-        RecordedRun run = await PowerCutTests.RecordOutageAsync(directory.Path, seed: 1);
+        RecordedRun run = await PowerCutTests.RecordOutageAsync(directory.Path, seed: 1, overwrites: true);
         List<FileChange> changes = run.Files.Names[Path.Combine(run.Root, "a/pool/cut/disk.sums")][^1].Target!.Changes;
         int stored = changes.Last(change => change.Offset > 0).End;
         FileChange emptied = changes.First(change => change.Offset == 0 && change.Begin > stored);

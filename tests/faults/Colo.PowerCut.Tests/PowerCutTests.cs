@@ -87,13 +87,18 @@ public sealed class PowerCutTests(ITestOutputHelper output)
     }
 
     [Fact, Trait("Sample", "ci")]
-    public async Task After_an_outage_and_a_power_cut_what_differs_is_known_and_both_disks_become_equal()
+    public Task After_an_outage_and_a_power_cut_what_differs_is_known_and_both_disks_become_equal() => CutOutageAsync(overwrites: false);
+
+    [Fact]
+    public Task A_power_cut_causes_no_alarm_about_blocks_whose_stored_checksums_are_outdated() => CutOutageAsync(overwrites: true);
+
+    private async Task CutOutageAsync(bool overwrites)
     {
         int points = Number(PointsVariable, UsualPoints) / 3;
         int seed = Number(SeedVariable, Random.Shared.Next());
         string root = new TempDirectory(onTmpfs: true).Path;
         long start = Stopwatch.GetTimestamp();
-        RecordedRun run = await RecordOutageAsync(root, seed);
+        RecordedRun run = await RecordOutageAsync(root, seed, overwrites);
         CutPlan plan = new(run, new Random(seed), points, IsEveryFlushPointAsked, run.IsPair);
         Dictionary<string, int> resyncs;
         int made = 0;
@@ -132,11 +137,11 @@ public sealed class PowerCutTests(ITestOutputHelper output)
         return run;
     }
 
-    internal static async Task<RecordedRun> RecordOutageAsync(string root, int seed)
+    internal static async Task<RecordedRun> RecordOutageAsync(string root, int seed, bool overwrites = false)
     {
-        RecordedRun run = new(root, 8 * ExtentBytes);
+        RecordedRun run = new(root, 6 * ExtentBytes);
         await using TracedPair pair = await TracedPair.StartAsync(root);
-        await new PairWorkload(run, pair, BufferMedium.Memory, RecoveryPoint.LatestWrite, seed).RunOutageAsync();
+        await new PairWorkload(run, pair, BufferMedium.Memory, RecoveryPoint.LatestWrite, seed).RunOutageAsync(overwrites);
         run.Take(await pair.EndAsync());
         return run;
     }

@@ -48,7 +48,8 @@ public sealed class SilentDamageTests : IDisposable
         await ExpectAsync(colo.GuestUri, reference);
         await FioAsync(colo, "--rw=read", "--bs=256k");
 
-        await colo.CtlAsync("verify");
+        // A verify that has repaired something exits with a status of its own.
+        (await Should.ThrowAsync<InvalidOperationException>(() => colo.CtlAsync("verify"))).Message.ShouldContain("exit 5\n");
         foreach (string disk in disks)
         {
             (await File.ReadAllBytesAsync(disk)).ShouldBe(reference, disk);

@@ -54,13 +54,13 @@ public sealed class PairWorkload(RecordedRun run, TracedPair pair, BufferMedium 
     /// The secondary dies. The primary runs degraded, restarts and is killed. The phases write mostly to different extents, so the final
     /// resync needs the marks of each phase.
     /// </summary>
-    public async Task RunOutageAsync()
+    /// <param name="overwrites">The last phase repeats the first one instead. That outdates the checksums stored at the restart.</param>
+    public async Task RunOutageAsync(bool overwrites)
     {
         await MakeAsync();
-        long part = run.History.Sectors / 4;
+        long part = run.History.Sectors / 3;
         await using (NbdClientDevice guest = await NbdClient.ConnectAsync(pair.GuestUri("a", Uid)))
         {
-            await WriteSameBlocksAsync(guest);
             Task writing = writers.WriteAsync(guest, 0, ChangesARound * 2, 0, part);
             await writers.WhenUnderWayAsync(ChangesARound);
             await pair.KillAsync("b");
@@ -71,15 +71,12 @@ public sealed class PairWorkload(RecordedRun run, TracedPair pair, BufferMedium 
         await pair.RestartAsync("a");
         await using (NbdClientDevice guest = await NbdClient.ConnectAsync(pair.GuestUri("a", Uid)))
         {
-            await WriteSameBlocksAsync(guest);
-            Task writing = writers.WriteAsync(guest, 2, ChangesARound * 4, part * 2, part);
+            // The same round writes to the same sectors.
+            Task writing = writers.WriteAsync(guest, overwrites ? 0 : 2, ChangesARound * 4, overwrites ? 0 : part * 2, part);
             await writers.WhenUnderWayAsync(ChangesARound);
             await pair.KillAsync("a");
             await writing;
         }
-
-        // The restart stores the checksums of these blocks, and the second call outdates them.
-        Task WriteSameBlocksAsync(NbdClientDevice guest) => writers.WriteAsync(guest, 3, ChangesARound / 2, part * 3, part);
     }
 
     private async Task MakeAsync()
