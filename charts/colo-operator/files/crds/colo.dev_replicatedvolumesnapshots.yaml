@@ -157,7 +157,7 @@ spec:
             type: object
             properties:
               phase:
-                description: "Summary of the state. Pending: It has not been taken yet. The message says why. Uploading: It was taken, and its backup is not complete. Ready: It can be restored. Unavailable: No node that answers holds it, and it has no complete backup. Deleting: It is being removed."
+                description: "Summary of the state. Pending: It has not been taken yet. The message says why. Uploading: It was taken, and its backup is not complete. Ready: It can be restored. Unavailable: No node that answers holds it, or no copy can read some of its blocks. It has no complete backup. Deleting: It is being removed."
                 type: string
                 enum:
                 - Pending
@@ -224,7 +224,7 @@ spec:
                     description: The target that this state describes.
                     type: string
                   reference:
-                    description: The complete backup as REPOSITORY/ID. The repository is relative to the target, and the ID is restic's.
+                    description: The stored backup as REPOSITORY/ID. The repository is relative to the target, and the ID is restic's.
                     type: string
                   percent:
                     description: Share of the upload that is done.
@@ -273,11 +273,11 @@ spec:
                         description: Explanation of the reason.
                         type: string
                   damage:
-                    description: Set if the backup has lost data. It is uploaded again if a node has the snapshot.
+                    description: Set if the backup lacks data. It is uploaded again if a node has that data.
                     type: object
                     properties:
                       reason:
-                        description: DamagedRepository, MixedRepository or NoSuchBackup.
+                        description: DamagedRepository, MixedRepository, NoSuchBackup, or UnreadableBlocks if no copy of the snapshot could read them.
                         type: string
                       message:
                         description: Explanation of the reason.
