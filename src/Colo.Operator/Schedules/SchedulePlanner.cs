@@ -119,10 +119,10 @@ internal static class SchedulePlanner
         return oldest < now ? now - oldest : TimeSpan.Zero;
     }
 
-    /// <summary>Null if a selected claim has no ready snapshot.</summary>
+    /// <summary>Null if a selected claim has no snapshot that is ready and undamaged.</summary>
     public static DateTimeOffset? LastSuccess(ScheduleInput input)
     {
-        ILookup<string, DateTimeOffset> ready = input.Snapshots.Where(s => s.IsReady).ToLookup(s => s.Series, s => s.Due);
+        ILookup<string, DateTimeOffset> ready = input.Snapshots.Where(s => s.IsReady && !s.IsDamaged).ToLookup(s => s.Series, s => s.Due);
         return input.Series.Count > 0 && input.Series.All(ready.Contains) ? input.Series.Min(series => ready[series].Max()) : null;
     }
 

@@ -129,6 +129,7 @@ public sealed class SchedulePlannerTests
         SchedulePlanner.Overdue(healthy with { HandledUntil = Hour(3) }, Now).ShouldBe(Now - Hour(2));
         SchedulePlanner.Overdue(uploading, Now).ShouldBe(Now - Hour(1));
         SchedulePlanner.LastSuccess(uploading).ShouldBe(Hour(2));
+        SchedulePlanner.LastSuccess(healthy with { Snapshots = [Ready(0) with { IsDamaged = true }, Ready(1)] }).ShouldBe(Ready(1).Due);
     }
 
     [Theory]
