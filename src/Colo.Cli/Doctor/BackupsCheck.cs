@@ -34,8 +34,9 @@ internal static class BackupsCheck
         string message = $"The backup of {space}/{name} in {snapshot.Spec.BackupTarget} {fault.Verb} ({fault.Reason})"
             + $"{(others > 0 ? $", like {others} more" : "")}. {fault.Message}";
         string command = $"kubectl -n {space} describe rvsnap {name}";
+        string first = fault.Reason == UnreadableBlocks.Reason ? "Overwrite those blocks from the guest. Then take a" : "Take a full";
         return fault.IsLoss
-            ? Finding.Problem(message, "Take a full backup of the volume, and delete the damaged ones that you do not need.", command)
+            ? Finding.Problem(message, $"{first} backup of the volume, and delete the damaged ones that you do not need.", command)
             : Finding.Warning(message, "Remove that cause.", command);
     }
 

@@ -126,7 +126,7 @@ public static class EventReason
     /// <summary>Warning on a snapshot. It cannot be taken now. The message names the cause.</summary>
     public const string SnapshotWaits = "SnapshotWaits";
 
-    /// <summary>Warning on a snapshot. No node that answers holds it, and it has no complete backup.</summary>
+    /// <summary>Warning on a snapshot. No node that answers can read all of it, and it has no complete backup.</summary>
     public const string SnapshotUnavailable = "SnapshotUnavailable";
 
     /// <summary>Normal on a snapshot. Its volume has begun to return to it. The message names the snapshot of the former content.</summary>
@@ -186,7 +186,7 @@ public static class EventReason
     /// </summary>
     public const string DrainGuardFailed = "DrainGuardFailed";
 
-    /// <summary>Warning on a snapshot. Its backup has lost data or is gone. It is uploaded again if a node has the snapshot.</summary>
+    /// <summary>Warning on a snapshot. Its backup lacks data or is gone. It is uploaded again if a node has that data.</summary>
     public const string BackupDamaged = "BackupDamaged";
 
     /// <summary>Normal on a snapshot. Its damaged backup is complete again.</summary>
