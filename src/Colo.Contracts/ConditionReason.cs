@@ -9,6 +9,12 @@ public static class ConditionReason
     /// <summary>Ready is False. The primary holds the guest's writes, and the message says why.</summary>
     public const string WritesHeld = "WritesHeld";
 
+    /// <summary>CopiesDiffered is True. Both versions are saved until a user chooses one.</summary>
+    public const string BlocksSaved = "BlocksSaved";
+
+    /// <summary>CopiesDiffered is True. The blocks could not be saved, so the copies still differ.</summary>
+    public const string BlocksNotSaved = "BlocksNotSaved";
+
     /// <summary>Ready and Protected are False. The content of <c>spec.source</c> is being copied.</summary>
     public const string Filling = "Filling";
 

@@ -44,7 +44,7 @@ public sealed record ReplicatedVolumeSpec
     /// <summary>A resync copies the blocks that the secondary lacks from the primary.</summary>
     public ResyncSpec Resync { get; init; } = new();
 
-    /// <summary>A verify compares the two replicas while the guest runs. It copies blocks that differ from the primary.</summary>
+    /// <summary>A verify compares the two replicas while the guest runs. It repairs damage, and saves blocks that differ.</summary>
     public VerifySpec Verify { get; init; } = new();
 
     /// <summary>Limits for the volume's snapshots. Beyond them, new snapshots wait.</summary>

@@ -281,8 +281,14 @@ public sealed record VerifyStatus
     /// <summary>Progress from 0 to 100.</summary>
     public double Percent { get; init; }
 
-    /// <summary>Size of the blocks (64Ki each) that differed. They were copied from the primary.</summary>
+    /// <summary>Size of the blocks (64Ki each) that differed although both copies could read them.</summary>
     public ByteQuantity DifferentBytes { get; init; }
+
+    /// <summary>Size of the blocks that were damaged or unreadable on one copy, and were repaired from the other.</summary>
+    public ByteQuantity? RepairedBytes { get; init; }
+
+    /// <summary>True if the volume had only one copy, which was read.</summary>
+    public bool? SingleCopy { get; init; }
 
     /// <summary>Start time.</summary>
     public DateTimeOffset? Started { get; init; }
@@ -290,7 +296,7 @@ public sealed record VerifyStatus
     /// <summary>End time. Absent while the verify runs.</summary>
     public DateTimeOffset? Ended { get; init; }
 
-    /// <summary>The reason why the verify did not complete, or the damage in snapshots that it has repaired.</summary>
+    /// <summary>The reason why the verify did not complete, what it found in snapshots, or the result of a choice.</summary>
     public string Message { get; init; } = "";
 
     /// <summary>End time of the last complete verify.</summary>
@@ -380,6 +386,9 @@ public static class ConditionType
 
     /// <summary>True during a failover or a switchover.</summary>
     public const string FailoverInProgress = "FailoverInProgress";
+
+    /// <summary>True from a verify that found different blocks until a user chooses one version. Otherwise absent.</summary>
+    public const string CopiesDiffered = "CopiesDiffered";
 
     /// <summary>True if a checkpoint buffer is close to <c>spec.buffer.sizeLimit</c>.</summary>
     public const string BufferFull = "BufferFull";
