@@ -80,9 +80,17 @@ public sealed partial class Replica
         }
     }
 
+    /// <summary>True if this copy may have saved a block that the primary lacks.</summary>
+    private async Task<bool> HasOwnSavedBlocksAsync(DeleteRequest request)
+    {
+        SavedBlocks saved = new(files.Layers.SavedBlocks);
+        return !await saved.TryLoadAsync() || (!saved.IsEmpty && saved.Report!.Version != request.SavedBlocksVersion);
+    }
+
     private void DescribeSnapshots(StoredReplica known, VolumeStatus status)
     {
         status.Snapshots = CountSnapshots(known);
+        status.SavedBlocks = Disk?.SavedBlocks.Report;
         IReadOnlyList<SnapshotReport> reports = Disk?.List() ?? [];
         if (reports.Count + known.Layers.Count > 0)
         {
