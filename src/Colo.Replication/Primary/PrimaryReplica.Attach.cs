@@ -299,5 +299,6 @@ public sealed partial class PrimaryReplica
         tasks.Assert(isAdded, "the former secondary is disconnected before an attach");
         outOfSync.Forget();
         outOfSync.InDoubt = added.InDoubt;
+        verifies.ShareSavedBlocks(added);
     }
 }

@@ -30,6 +30,9 @@ public sealed partial class PrimaryReplica
 
     public long VerifyDifferentBytes => verifies.DifferentBytes;
 
+    /// <inheritdoc cref="Verifies.UnsavedBytes"/>
+    public long UnsavedBytes => verifies.UnsavedBytes;
+
     internal LostWrites Losses { get; }
 
     /// <summary>The link for guest reads and read repair. Null unless the secondary has every acknowledged write.</summary>
@@ -67,8 +70,30 @@ public sealed partial class PrimaryReplica
     public async ValueTask StartVerifyAsync(Term term, string id, long bytesPerSecond)
     {
         await CheckTermAsync(term);
+        if (WantsSingleCopy && serve.State == ServeState.Degraded)
+        {
+            // The control plane may just have removed the secondary from the record.
+            await PollRecordAsync();
+            await StopTrackingIfSingleAsync();
+        }
+
         bool isInSync = serve.State == ServeState.Replicating && outOfSync.InDoubt is null;
-        verifies.Start(id, bytesPerSecond, isInSync && Attached is { IsReadable: true } secondary ? secondary : null);
+        PeerReplica? secondary = isInSync && Attached is { IsReadable: true } attached ? attached : null;
+        verifies.Start(id, bytesPerSecond, secondary, IsSingleCopy, RequireUnused);
+
+        // A choice writes past the guests' caches, the dirty map, and the peer of a move.
+        void RequireUnused()
+        {
+            bool isSettled = peers.Next is null && outOfSync.HasAllContent && (secondary is null
+                ? IsSingleCopy && lineage is not { IsTracking: true }
+                : serve.State == ServeState.Replicating);
+            if (IsInUse() || !isSettled)
+            {
+                throw Refused(IsInUse()
+                    ? "the volume is in use, and its guest may have cached the primary's version. Stop the pod or VM first"
+                    : "a copy is being moved, added, removed or repaired. Try again after that");
+            }
+        }
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]

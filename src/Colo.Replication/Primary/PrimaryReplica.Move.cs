@@ -152,6 +152,7 @@ public sealed partial class PrimaryReplica
         await ChangePeersAsync(secondary, () => RequireMovable() == secondary && peers.TryAdd(next, secondary), token);
         pacer.Reset();
         tasks.Own(WatchLinkAsync(next));
+        verifies.ShareSavedBlocks(next);
         tasks.Own(Task.Run(() => CopyToNextAsync(next, next.Resync), CancellationToken.None));
         return next;
     }

@@ -28,6 +28,9 @@ public sealed record PrimaryReplicaOptions
     /// <summary>The file under the replica's device. After a failed flush it may return older content without an error.</summary>
     public ILocalDisk? Disk { get; init; }
 
+    /// <summary>By default nothing can be saved, so a verify overwrites no block that differs.</summary>
+    public SavedBlocks SavedBlocks { get; init; } = new(null);
+
     /// <summary>A flush failed before the last reopen. The guest's next flush fails, unless the secondary has the writes.</summary>
     public bool HasUnreportedLoss { get; init; }
 

@@ -43,6 +43,8 @@ internal static class ProtoMapping
             CheckedBytes = progress.CheckedBytes,
             TotalBytes = progress.TotalBytes,
             DifferentBytes = progress.DifferentBytes,
+            RepairedBytes = progress.RepairedBytes,
+            SingleCopy = progress.IsOfSingleCopy,
             Started = progress.Started.ToTimestamp(),
             Ended = progress.Ended is { } ended ? ended.ToTimestamp() : null,
             Message = progress.Failure ?? "",

@@ -60,7 +60,9 @@ public sealed partial class Replica
                 // Without its lineage, nothing shows that a former primary has no writes of its own.
                 bool hasOwnWrites = request.SetAside
                     || (lineage?.Record.ServedAlone ?? (files.HasDisk && known is { Spec.Role: Role.Primary, Released: false }));
+                bool hasSavedBlocks = record is not null && await HasOwnSavedBlocksAsync(request);
                 string? reason = record is null ? null
+                    : hasSavedBlocks ? "it may be the only copy with blocks that a verify has saved"
                     : record.Secondary == environment.NodeName ? Fault ?? "a new copy takes its place"
                     : hasOwnWrites ? "it may be the only copy with some acknowledged writes"
                     : Fault ?? (lineage is null && files.HasDisk ? "it is closed, so its content was not compared" : null);
@@ -73,7 +75,7 @@ public sealed partial class Replica
                         reason += ". Its disk is inconsistent, because a resync was interrupted";
                     }
 
-                    await SetAsideAsync(reason, isForGood: hasOwnWrites);
+                    await SetAsideAsync(reason, isForGood: hasOwnWrites || hasSavedBlocks);
                     return;
                 }
             }

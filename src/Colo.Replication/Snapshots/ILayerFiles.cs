@@ -23,6 +23,9 @@ public interface ILayerFiles
 
     /// <summary>Null if these files keep no definitions of VMs. The deletion of a layer also deletes its definition.</summary>
     IDefinitionFiles? Definitions => null;
+
+    /// <summary>Without this file, a verify overwrites no block that differs.</summary>
+    ISavedBlockFile? SavedBlocks => null;
 }
 
 /// <summary>The definitions of the VMs whose snapshots the layers hold, by the layer's ID. A damaged one counts as missing.</summary>

@@ -9,6 +9,9 @@ namespace Colo.Replication;
 // A snapshot as a verify sees it.
 public sealed partial class LayeredDisk
 {
+    /// <summary>The open of a role loads them.</summary>
+    public SavedBlocks SavedBlocks => LazyInitializer.EnsureInitialized(ref field, () => new(files.SavedBlocks));
+
     /// <summary>Returns a device with the <see cref="SnapshotCheckLayout"/>, or null if this copy lacks the snapshot.</summary>
     /// <param name="isAllowed">Requests fail when it returns false.</param>
     internal async Task<IBlockDevice?> OpenCheckAsync(string id, Func<bool> isAllowed)
@@ -34,14 +37,6 @@ public sealed partial class LayeredDisk
         {
             users.Exit();
         }
-    }
-
-    /// <summary>True if the snapshot still reads the grain at this offset from the disk.</summary>
-    internal bool IsUnchangedSince(string id, long offsetBytes)
-    {
-        Layer[] layers = chain;
-        int position = Array.FindIndex(layers, layer => layer.Id == id);
-        return position >= 0 && HolderOf(layers, position, offsetBytes / GrainBytes) is null;
     }
 
     private sealed class CheckDevice(LayeredDisk owner, Layer layer, DirtyBitmap held, Func<bool> isAllowed) : ComputedDevice

@@ -10,16 +10,21 @@ namespace Colo.Replication;
 /// the next newer snapshot or of the disk, which were compared before.
 /// </summary>
 /// <param name="disk">The primary's.</param>
-/// <param name="openRemote">Opens the snapshot with this ID on the secondary. If it returns null, only the primary's layer is read.</param>
-internal sealed class SnapshotComparison(
-    LayeredDisk disk, Func<string, CancellationToken, ValueTask<IBlockDevice?>> openRemote, ResyncThrottle throttle, TimeProvider time)
+/// <param name="secondary">Without it, or if it lacks a snapshot, only the primary's layer is read.</param>
+internal sealed class SnapshotComparison(LayeredDisk disk, SnapshotComparison.Peer? secondary, ResyncThrottle throttle, TimeProvider time)
 {
     private const int BitmapPieceBytes = 64 << 10;
 
+    /// <summary>An older snapshot may share such a grain, so it is compared there too.</summary>
+    private readonly HashSet<long> differentGrains = [];
+    private readonly RangeList ofFirstFault = new();
+    private long differentBytes;
     private long repairedOnPrimaryBytes;
     private long repairedOnSecondaryBytes;
     private long unrepairedBytes;
-    private string? firstFault;
+    private (string Id, string Text)? firstFault;
+
+    public sealed record Peer(IReplicationLink Link, BlockSaver Saver);
 
     private sealed record Pair(string Id, SnapshotCheckLayout Layout, IBlockDevice Own, IBlockDevice? Remote);
 
@@ -28,10 +33,13 @@ internal sealed class SnapshotComparison(
         : $"damaged snapshots were repaired from the other copy: {Size(repairedOnPrimaryBytes)} on the primary, "
             + $"{Size(repairedOnSecondaryBytes)} on the secondary";
 
-    /// <summary>Null if no damage or difference remains.</summary>
-    public string? Failure => firstFault is null ? null
-        : $"{Size(unrepairedBytes)} of snapshots cannot be repaired. {firstFault}. Older snapshots may share this block. "
-            + "Take a new snapshot, and delete the affected ones";
+    /// <summary>Null if the snapshots are equal.</summary>
+    public string? Differences => differentBytes == 0 ? null : $"{Size(differentBytes)} of snapshots differ, and both versions are saved";
+
+    /// <summary>Null if no damage remains.</summary>
+    public string? Failure => firstFault is not { } first ? null
+        : $"{Size(unrepairedBytes)} of snapshots cannot be repaired. The snapshot {first.Id} {first.Text} in {ofFirstFault}. "
+            + "Older snapshots may share these blocks. Take a new snapshot, and delete the affected ones";
 
     public async Task RunAsync(CancellationToken token)
     {
@@ -42,7 +50,7 @@ internal sealed class SnapshotComparison(
                 continue;
             }
 
-            await using IBlockDevice? remote = await openRemote(snapshot.Id, token);
+            await using IBlockDevice? remote = secondary is null ? null : await secondary.Link.OpenSnapshotCheckAsync(snapshot.Id, token);
             try
             {
                 await CompareAsync(new(snapshot.Id, new(snapshot.SizeBytes), own, remote), token);
@@ -57,6 +65,11 @@ internal sealed class SnapshotComparison(
     private async Task CompareAsync(Pair pair, CancellationToken token)
     {
         DirtyBitmap held = await ReadBitmapsAsync(pair, token);
+        foreach (long offset in differentGrains.Where(offset => offset < held.LengthBytes))
+        {
+            held.Set(new(offset, 1));
+        }
+
         for (long at = 0; held.TryFindSet(at, out BlockRange run, RunBytes); at = run.End)
         {
             long began = time.GetTimestamp();
@@ -96,13 +109,11 @@ internal sealed class SnapshotComparison(
                     repairedOnPrimaryBytes += await CopyAsync(pair.Remote!, pair.Own, grain, token);
                     break;
 
-                // The repair of the secondary's disk saves the wrong content in its layer. So the rule for disks also decides that grain.
-                case (true, true) when disk.IsUnchangedSince(pair.Id, grain.Offset):
                 case (true, false):
                     repairedOnSecondaryBytes += await CopyAsync(pair.Own, pair.Remote!, grain, token);
                     break;
                 case (true, true):
-                    NoteFault(pair, grain, "differs between the copies, and either may be right");
+                    await SaveAsync(pair, grain, token);
                     break;
                 default:
                     NoteFault(pair, grain, pair.Remote is null ? "is damaged on the primary" : "is damaged on both copies");
@@ -114,17 +125,46 @@ internal sealed class SnapshotComparison(
     private void NoteFault(Pair pair, BlockRange grain, string fault)
     {
         unrepairedBytes += grain.Length;
-        firstFault ??= $"At offset {grain.Offset}, the snapshot {pair.Id} {fault}";
+        firstFault ??= (pair.Id, fault);
+        if (firstFault.Value.Id == pair.Id)
+        {
+            ofFirstFault.Add(grain);
+        }
+    }
+
+    /// <summary>Either copy may be right, so neither changes. The saved blocks outlast a move or a rebuild of the right one.</summary>
+    private async Task SaveAsync(Pair pair, BlockRange grain, CancellationToken token)
+    {
+        BlockSaver saver = secondary!.Saver;
+        if (saver.SkipsAtLimit(grain.Length))
+        {
+            return;
+        }
+
+        byte[][] both = await Task.WhenAll(ReadAsync(pair.Own, grain, token), ReadAsync(pair.Remote, grain, token));
+        SavedBlock[] blocks = [.. SavedBlock.Differences(both[0], both[1])
+            .Select(at => SavedBlock.OfSnapshot(grain.Offset + at, pair.Id, both[0].AsSpan(at), both[1].AsSpan(at)))];
+        await saver.OpenAsync();
+        differentBytes += await saver.TrySaveAsync(blocks) ? blocks.Length * SavedBlock.BlockBytes : 0;
+        differentGrains.Add(grain.Offset);
     }
 
     private static async Task<long> CopyAsync(IBlockDevice source, IBlockDevice target, BlockRange grain, CancellationToken token)
     {
-        BlockStatus status = await target.WriteAsync(grain.Offset, await ReadAsync(source, grain, token)).AsTask().WaitAsync(token);
-        return status == BlockStatus.Ok ? grain.Length : throw new BlockIoException(status, "the repair of a snapshot", grain);
+        await WriteAsync(target, grain, await ReadAsync(source, grain, token), token);
+        return grain.Length;
+    }
+
+    public static async Task WriteAsync(IBlockDevice target, BlockRange grain, byte[] content, CancellationToken token)
+    {
+        if (await target.WriteAsync(grain.Offset, content).AsTask().WaitAsync(token) is not BlockStatus.Ok and var status)
+        {
+            throw new BlockIoException(status, "the repair of a snapshot", grain);
+        }
     }
 
     /// <summary>Returns zeroes without a device. The buffer is not pooled, because a cancelled read may still write to it.</summary>
-    private static async Task<byte[]> ReadAsync(IBlockDevice? device, BlockRange range, CancellationToken token)
+    public static async Task<byte[]> ReadAsync(IBlockDevice? device, BlockRange range, CancellationToken token)
     {
         byte[] bytes = new byte[range.Length];
         BlockStatus status = device is null ? BlockStatus.Ok : await device.ReadAsync(range.Offset, bytes).AsTask().WaitAsync(token);

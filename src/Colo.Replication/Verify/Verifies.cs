@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Contracts;
 
 namespace Colo.Replication;
@@ -5,11 +6,14 @@ namespace Colo.Replication;
 /// <summary>Runs the verifies of one primary, one at a time.</summary>
 internal sealed class Verifies(PrimaryContext context, OwnDisk disk, ReadRepair repair)
 {
+    private static readonly TimeSpan ShareRetry = TimeSpan.FromSeconds(5);
+
     private readonly Lock starting = new();
-    private volatile VerifyRun? last;
+    private volatile VerifyJob? last;
+    private volatile VerifyJob? lastCheck;
     private long formerDifferentBytes;
 
-    public VerifyRun? Last => last;
+    public VerifyJob? Last => last;
 
     /// <summary>
     /// Either copy came back from a power loss. It looks the same if its machine was reverted to a snapshot, but then it also lacks
@@ -29,8 +33,13 @@ internal sealed class Verifies(PrimaryContext context, OwnDisk disk, ReadRepair 
         }
     }
 
+    /// <summary>Bytes that the last verify has left different. A choice does not change them.</summary>
+    public long UnsavedBytes => lastCheck?.UnsavedBytes ?? 0;
+
     /// <param name="secondary">Null unless it is in sync.</param>
-    public void Start(string id, long bytesPerSecond, PeerReplica? secondary)
+    /// <param name="isAlone">The volume has no other copy.</param>
+    /// <param name="requireUnused">Throws if a choice must not change the disk now.</param>
+    public void Start(string id, long bytesPerSecond, PeerReplica? secondary, bool isAlone, Action requireUnused)
     {
         lock (starting)
         {
@@ -48,27 +57,73 @@ internal sealed class Verifies(PrimaryContext context, OwnDisk disk, ReadRepair 
                 return;
             }
 
-            if (secondary is null)
+            BlockChoice? choice = VerifyId.ChoiceOf(id);
+            if (secondary is null && !isAlone)
             {
-                throw new ReplicationException(
-                    ReplicationFault.WrongState, "the secondary is not in sync, so there is nothing to compare with");
+                string need = choice is null ? "so there is nothing to compare with" : "and a choice must reach both copies";
+                throw new ReplicationException(ReplicationFault.WrongState, $"the secondary is not in sync, {need}");
             }
 
-            context.Tasks.Assert(secondary.IsReadable, "a verify compares only with a complete copy");
-            (bool wasWanted, IsWanted) = (IsWanted, false);
+            if (choice == BlockChoice.Other)
+            {
+                requireUnused();
+            }
+
+            context.Tasks.Assert(secondary is not { IsReadable: false }, "a verify compares only with a complete copy");
+            ResyncLimit limit = new(bytesPerSecond);
+            VerifyJob job = choice is not null
+                ? new ChoiceRun(id, secondary, context, disk, repair) { Limit = limit, RequireUnused = requireUnused }
+                : secondary is null ? new SingleCopyScan(id, context, disk) { Limit = limit }
+                : new VerifyRun(id, secondary, context, disk, repair) { Limit = limit };
+            bool wasWanted = IsWanted && choice is null;
+            IsWanted &= !wasWanted;
             formerDifferentBytes = DifferentBytes;
-            VerifyRun run = last = new(id, secondary, context, disk, repair) { Limit = new(bytesPerSecond) };
-            context.Tasks.Own(Task.Run(() => RunAsync(run, secondary, wasWanted)));
+            (last, lastCheck) = (job, choice is null ? job : lastCheck);
+            context.Tasks.Own(Task.Run(() => RunAsync(job, secondary, wasWanted)));
         }
     }
 
-    private async Task RunAsync(VerifyRun run, PeerReplica secondary, bool wasWanted)
+    /// <summary>Copies the saved blocks to a peer that was just attached, in the background.</summary>
+    public void ShareSavedBlocks(PeerReplica peer)
     {
-        bool hasEnded = await run.RunAsync(interrupted: () => IsWanted |= wasWanted);
-        context.Observer.VerifyEnded(run.Progress);
+        if (!context.Options.SavedBlocks.IsEmpty)
+        {
+            context.Tasks.Own(Task.Run(() => ShareAsync(peer)));
+        }
+    }
+
+    private async Task ShareAsync(PeerReplica peer)
+    {
+        using CancellationTokenSource stop = CancellationTokenSource.CreateLinkedTokenSource(peer.Stopped, context.Tasks.Closing);
+        while (!stop.IsCancellationRequested && !await TryShareAsync(peer, stop.Token))
+        {
+            await Task.Delay(ShareRetry, context.Time, stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    private async Task<bool> TryShareAsync(PeerReplica peer, CancellationToken token)
+    {
         try
         {
-            await (wasWanted && hasEnded ? disk.Lineage!.VerifiedAsync(secondary.Number) : ValueTask.CompletedTask);
+            List<SavedBlock> blocks = await context.Options.SavedBlocks.ReadAllAsync();
+            await using IBlockDevice? remote =
+                blocks.Count == 0 ? null : await peer.Link.OpenSnapshotCheckAsync(SavedBlockDevice.Id, token);
+            return remote is null
+                || await SavedBlockDevice.AddToAsync(remote, blocks).WaitAsync(token) is BlockStatus.Ok or BlockStatus.NoSpace;
+        }
+        catch (Exception e) when (e is ReplicationException or IOException or OperationCanceledException)
+        {
+            return false;
+        }
+    }
+
+    private async Task RunAsync(VerifyJob job, PeerReplica? secondary, bool wasWanted)
+    {
+        bool hasEnded = await job.RunAsync(interrupted: () => IsWanted |= wasWanted);
+        context.Observer.VerifyEnded(job.Progress);
+        try
+        {
+            await (wasWanted && hasEnded && secondary is not null ? disk.Lineage!.VerifiedAsync(secondary.Number) : default);
         }
         catch (IOException)
         {

@@ -4,8 +4,8 @@ namespace Colo.Replication;
 
 /// <summary>
 /// DifferentBytes counts whole blocks (<see cref="ChecksumDevice.BlockBytes"/>). RepairedBytes counts the sectors that only one disk could
-/// read. FirstDifference is an offset. Ended is null while the verify runs. After a completed one, Failure describes damage in snapshots
-/// that it has repaired.
+/// read. FirstDifference is an offset. Ended is null while the verify runs. After a completed one, Failure describes what it found in
+/// snapshots, or the result of a choice.
 /// </summary>
 public sealed record VerifyProgress(
     string Id,
@@ -17,4 +17,7 @@ public sealed record VerifyProgress(
     DateTimeOffset Started,
     DateTimeOffset? Ended = null,
     string? Failure = null,
-    long RepairedBytes = 0);
+    long RepairedBytes = 0)
+{
+    public bool IsOfSingleCopy { get; init; }
+}

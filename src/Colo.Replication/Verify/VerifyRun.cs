@@ -8,6 +8,7 @@ namespace Colo.Replication;
 /// write waits. A write in flight may make the checksums differ, so such a block is compared again under its range lock.
 /// </summary>
 internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext context, OwnDisk disk, ReadRepair repair)
+    : VerifyJob(id, context, disk.Device.LengthBytes, secondary.Stopped)
 {
     /// <summary>The largest range whose checksums the secondary returns in one read.</summary>
     private const int StepBytes = ChecksumDevice.MaxReadBytes / ChecksumDevice.ChecksumBytes * ChecksumDevice.BlockBytes;
@@ -15,77 +16,51 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
     /// <summary>An unreadable block is read in such pieces, so that only the bad ones are taken from the other disk.</summary>
     private const int GrainBytes = 4096;
 
-    /// <summary>A broken connection may end a read of checksums before the replica notices that the secondary is lost.</summary>
-    private static readonly TimeSpan LossIsNoticedWithin = TimeSpan.FromSeconds(1);
+    /// <summary>The verify fails if the repair of the primary's disk makes no progress for so long.</summary>
+    private static readonly TimeSpan RepairTimeout = TimeSpan.FromSeconds(20);
+
+    private static readonly TimeSpan RepairPoll = TimeSpan.FromMilliseconds(100);
 
     private readonly TimeProvider time = context.Time;
-    private readonly DateTimeOffset started = context.Time.GetUtcNow();
     private readonly ChecksumDevice ours = new(disk.Device);
-    private readonly Connections theirs = new(secondary);
-    private long checkedBytes;
-    private long repairedBytes;
-    private long lostBytes;
-    private long? firstDifference;
-    private long? firstLost;
+    private readonly Connections theirs = new(secondary, new(context, disk, secondary));
+    private readonly RangeList lost = new();
     private bool hasNotedRepair;
     private bool hasReported;
-    private VerifyProgress? ended;
     private volatile Step? awaited;
 
     private sealed record Step(BlockRange Range, long Since);
 
-    public string Id => id;
-
-    public required ResyncLimit Limit { get; init; }
-
-    public long DifferentBytes { get; private set; }
-
-    public VerifyProgress Progress => Volatile.Read(ref ended) ?? Measure(VerifyState.Running, null, null);
+    public override long UnsavedBytes => theirs.Saver.UnsavedBytes;
 
     /// <summary>
     /// A range that the primary has read, but the secondary is late with. A bad sector can block its disk until it is detached. The
     /// resync must then overwrite this range, or every verify would end there.
     /// </summary>
-    public BlockRange? LateRange =>
+    public override BlockRange? LateRange =>
         awaited is { } last && time.GetElapsedTime(last.Since) >= PrimaryReplica.SlowDiskCall ? last.Range : null;
 
     private long LengthBytes => disk.Device.LengthBytes;
 
-    /// <summary>Returns false if it has ended before it has compared all that it can.</summary>
-    /// <param name="interrupted">Called before the progress shows that.</param>
-    public async Task<bool> RunAsync(Action interrupted)
+    protected override async Task<(VerifyState State, string? Message)> WorkAsync()
     {
-        try
+        if (!await CompareAllAsync())
         {
-            if (!await CompareAllAsync())
-            {
-                End(
-                    VerifyState.NotSupported,
-                    $"{secondary.Link.PeerNode} offers no checksums of its disk. It is not an agent, or an older one");
-                return true;
-            }
-
-            SnapshotComparison? snapshots = await CompareSnapshotsAsync();
-            string? failure = firstLost is not { } lost ? snapshots?.Failure
-                : $"neither disk can read {lostBytes} bytes, the first at offset {lost}. Everything else was compared. "
-                    + "Write to this place in the guest (restore the file that it belongs to)";
-            End(failure is null ? VerifyState.Completed : VerifyState.Failed, failure ?? snapshots?.Repairs);
-            return true;
-        }
-        catch (OperationCanceledException)
-        {
-            interrupted();
-            End(VerifyState.Interrupted, $"the secondary is no longer attached: {context.Serve.Reason}");
-        }
-        catch (Exception e)
-        {
-            // Catch everything. A verify that stays Running would block the next one.
-            await Task.Delay(LossIsNoticedWithin, time, secondary.Stopped).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            interrupted();
-            End(secondary.Stopped.IsCancellationRequested ? VerifyState.Interrupted : VerifyState.Failed, e.Message);
+            return (VerifyState.NotSupported,
+                $"{secondary.Link.PeerNode} offers no checksums of its disk. It is not an agent, or an older one");
         }
 
-        return false;
+        // The snapshots read the unchanged blocks from the disk.
+        await UntilPrimaryIsRepairedAsync();
+        SnapshotComparison? snapshots = await CompareSnapshotsAsync();
+        string? failure = Sentences(
+            lost.Bytes == 0 ? null
+                : $"neither disk can read {lost}. Everything else was compared. Write to these places in the guest (restore their files)",
+            theirs.Saver.Failure,
+            snapshots?.Failure);
+        return failure is null
+            ? (VerifyState.Completed, Sentences(snapshots?.Repairs, snapshots?.Differences))
+            : (VerifyState.Failed, failure);
     }
 
     private async Task<bool> CompareAllAsync()
@@ -95,7 +70,7 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
         ResyncThrottle throttle = new(() => disk.GuestRequests, Limit, time);
         CommonHoles holes = new(
             LengthBytes,
-            context.Options.MinSkippedHoleBytes,
+            Context.Options.MinSkippedHoleBytes,
             (range, extents) => disk.Device.GetExtentsAsync(range, extents, maxExtents: 1),
             async (range, extents) =>
                 await AnswerInTimeAsync(secondary.Link.GetExtentsAsync(range, extents, maxExtents: 1).AsTask())
@@ -121,9 +96,11 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
                 await RepairIfDifferentAsync(block);
             }
 
-            checkedBytes = step.End;
+            CheckedBytes = step.End;
             awaited = null;
-            await NoteRepairAsync(isPending: false);
+
+            // A restart forgets the blocks that were not saved. The note makes a verify find them again.
+            await NoteRepairAsync(isPending: UnsavedBytes > 0);
             await throttle.PauseAsync(ours.BytesRead - throttled, time.GetElapsedTime(began), stopped);
             throttled = ours.BytesRead;
             stopped.ThrowIfCancellationRequested();
@@ -132,15 +109,42 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
         return true;
     }
 
+    private async Task UntilPrimaryIsRepairedAsync()
+    {
+        (long least, long since) = (long.MaxValue, time.GetTimestamp());
+        while (hasReported && disk.OutOfSync.ToRepair is { CountSet: > 0, SetBytes: var left })
+        {
+            (least, since) = left < least ? (left, time.GetTimestamp()) : (least, since);
+            if (time.GetElapsedTime(since) >= RepairTimeout)
+            {
+                throw new ReplicationException(
+                    ReplicationFault.Failed, $"the primary's disk does not accept the repair of {left} bytes. Switch over, and replace it");
+            }
+
+            await Task.Delay(RepairPoll, time, Stopped);
+        }
+
+        // The primary forgets its repairs when it loses the secondary.
+        RequireReplicating();
+    }
+
+    private void RequireReplicating()
+    {
+        if (Context.Serve.State != ServeState.Replicating || Stopped.IsCancellationRequested)
+        {
+            throw new OperationCanceledException();
+        }
+    }
+
     private async Task<SnapshotComparison?> CompareSnapshotsAsync()
     {
-        if (context.Options.Disk is not LayeredDisk layers)
+        if (Context.Options.Disk is not LayeredDisk layers)
         {
             return null;
         }
 
-        SnapshotComparison comparison =
-            new(layers, secondary.Link.OpenSnapshotCheckAsync, new(() => disk.GuestRequests, Limit, time), time);
+        await using BlockSaver saver = theirs.Saver;
+        SnapshotComparison comparison = new(layers, new(secondary.Link, saver), new(() => disk.GuestRequests, Limit, time), time);
         await comparison.RunAsync(secondary.Stopped);
         return comparison;
     }
@@ -201,7 +205,7 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
     {
         try
         {
-            return await remoteRead.WaitAsync(context.Options.PeerTimeout, time, secondary.Stopped);
+            return await remoteRead.WaitAsync(Context.Options.PeerTimeout, time, secondary.Stopped);
         }
         catch (TimeoutException)
         {
@@ -222,11 +226,7 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
         }
 
         // When a forward fails, its range is unlocked before the secondary is detached. Such a difference is not damage.
-        if (context.Serve.State != ServeState.Replicating || secondary.Stopped.IsCancellationRequested)
-        {
-            throw new OperationCanceledException();
-        }
-
+        RequireReplicating();
         if (disk.OutOfSync.LocalFailed?.IsAnySet(block) == true)
         {
             // Only the secondary has it, and ReadRepair copies it back.
@@ -240,7 +240,32 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
         }
 
         AddDifference(block);
-        await NoteAndRepairAsync(block);
+        if (theirs.Saver.SkipsAtLimit(block.Length))
+        {
+            return;
+        }
+
+        await NoteRepairAsync(isPending: true);
+        (byte[] own, byte[] remote) = (new byte[block.Length], new byte[block.Length]);
+        (await disk.Watched.WaitAsync(disk.Device.ReadAsync(block.Offset, own))).Require($"a read of {block} of the primary disk");
+        (await AnswerInTimeAsync(theirs.Repairs.ReadAsync(block.Offset, remote).AsTask()) ?? BlockStatus.IoError)
+            .Require($"a read of {block} of the secondary disk");
+        await SaveAndRepairAsync(block, own, remote);
+    }
+
+    /// <summary>Nothing proves that the primary's content is right. So the secondary's is overwritten only after it was saved.</summary>
+    private async Task SaveAndRepairAsync(BlockRange range, byte[] own, byte[] remote)
+    {
+        // Linux returns older content after a failed writeback, and reports that only to a flush.
+        (await disk.Watched.WaitAsync(disk.Device.FlushAsync())).Require("a flush of the primary disk");
+        long newest = (Context.Options.Disk as LayeredDisk)?.List().Where(report => report.Stage == SnapshotStage.Complete)
+            .Max(report => (long?)report.Snapshot.TimeUnixMilliseconds) ?? 0;
+        SavedBlock[] blocks = [.. SavedBlock.Differences(own, remote)
+            .Select(at => SavedBlock.OfDisk(range.Offset + at, newest, own.AsSpan(at), remote.AsSpan(at)))];
+        if (await theirs.Saver.TrySaveAsync(blocks))
+        {
+            await NoteAndRepairAsync(range);
+        }
     }
 
     /// <summary>Compares a block without checksums, grain by grain.</summary>
@@ -268,19 +293,19 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
                         AddDifference(block);
                     }
 
-                    await NoteAndRepairAsync(grain);
+                    await SaveAndRepairAsync(grain, ownContent, remoteContent);
                     break;
                 case (BlockStatus.Ok, _):
                     await NoteAndRepairAsync(grain);
-                    repairedBytes += grain.Length;
+                    RepairedBytes += grain.Length;
                     break;
                 case (_, BlockStatus.Ok):
                     ReportOnce(grain, own);
                     repair.RepairFailedRead(grain);
-                    repairedBytes += grain.Length;
+                    RepairedBytes += grain.Length;
                     break;
                 default:
-                    (firstLost, lostBytes) = (firstLost ?? grain.Offset, lostBytes + grain.Length);
+                    lost.Add(grain);
                     break;
             }
         }
@@ -295,7 +320,7 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
 
     private void AddDifference(BlockRange block)
     {
-        firstDifference ??= block.Offset;
+        FirstDifference ??= block.Offset;
         DifferentBytes += block.Length;
     }
 
@@ -334,13 +359,8 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
         }
     }
 
-    private void End(VerifyState state, string? failure) => Volatile.Write(ref ended, Measure(state, time.GetUtcNow(), failure));
-
-    private VerifyProgress Measure(VerifyState state, DateTimeOffset? end, string? failure) =>
-        new(id, state, checkedBytes, LengthBytes, DifferentBytes, firstDifference, started, end, failure, repairedBytes);
-
     /// <summary>The connections that a verify uses beside the link.</summary>
-    private sealed class Connections(PeerReplica secondary) : IAsyncDisposable
+    private sealed class Connections(PeerReplica secondary, BlockSaver saver) : IAsyncDisposable
     {
         private IBlockDevice? repairs;
 
@@ -348,6 +368,8 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
 
         /// <summary>The result of the last read of checksums. Null if it timed out.</summary>
         public BlockStatus? LastRead { get; set; }
+
+        public BlockSaver Saver => saver;
 
         public IBlockDevice Repairs => repairs ?? secondary.Link;
 
@@ -370,11 +392,13 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
             }
 
             repairs ??= withRepairs ? await secondary.Link.OpenRepairsAsync(secondary.Stopped) : null;
+            await (withRepairs ? saver.OpenAsync() : saver.DisposeAsync().AsTask());
             return Checksums is not null;
         }
 
         public async ValueTask DisposeAsync()
         {
+            await saver.DisposeAsync();
             await (repairs?.DisposeAsync() ?? ValueTask.CompletedTask);
             await (Checksums?.DisposeAsync() ?? ValueTask.CompletedTask);
         }

@@ -157,7 +157,8 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
         VerifyReport done = await VerifyAsync(uid, "first");
 
         done.State.ShouldBe(VerifyState.Completed, done.Message);
-        done.Message.ShouldMatch("repaired.*16.* on the primary, 32.* on the secondary");
+        done.Message.ShouldMatch("repaired.*16.* on the primary, 16.* on the secondary.*12.* of snapshots differ");
+        await ChooseAsync(uid, BlockChoice.Primary);
         foreach (AgentUnderTest agent in new[] { A, Pair.B })
         {
             await Guest.ExpectAsync(await agent.SnapshotUriAsync(uid, 1), 16, "0", "1M");
@@ -168,23 +169,90 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task A_snapshot_whose_right_content_is_unknown_fails_the_verify_until_it_is_deleted()
+    public async Task A_snapshot_that_is_damaged_on_both_copies_fails_the_verify_until_it_is_deleted()
     {
         string uid = await Pair.CreateAsync("unknown");
         await Guest.WriteAsync(A.GuestUri(uid), 16, "0", "16k");
         await Pair.CutAsync(uid, 1);
-        await ChangeBehindAsync(A.DiskPath(uid), 0, 1);
         await Guest.WriteAsync(A.GuestUri(uid), 32, "0", "16k");
+        await Task.WhenAll(A.FlipInLayerAsync(uid, 1, 16), Pair.B.FlipInLayerAsync(uid, 1, 16));
 
-        VerifyReport done = await VerifyAsync(uid, "differs");
+        VerifyReport done = await VerifyAsync(uid, "damaged");
 
         done.State.ShouldBe(VerifyState.Failed);
-        done.Message.ShouldContain($"{SnapshotIdentity.IdOf(1)} differs");
-        await Guest.ExpectAsync(await Pair.B.SnapshotUriAsync(uid, 1), 16, "0", "16k");
-        await Task.WhenAll(A.FlipInLayerAsync(uid, 1, 16), Pair.B.FlipInLayerAsync(uid, 1, 16));
-        (await VerifyAsync(uid, "damaged")).Message.ShouldContain("damaged on both copies");
+        done.Message.ShouldContain($"{SnapshotIdentity.IdOf(1)} is damaged on both copies in 16.0 KiB (offset+length: 0+16384)");
         await Task.WhenAll(A.RemoveSnapshotAsync(uid, 1), Pair.B.RemoveSnapshotAsync(uid, 1));
         (await VerifyAsync(uid, "deleted")).State.ShouldBe(VerifyState.Completed);
+    }
+
+    [Fact]
+    public async Task The_other_version_returns_to_the_disk_and_to_exactly_the_snapshots_that_share_the_block()
+    {
+        string uid = await Pair.CreateAsync("chosen");
+        await Pair.CutAsync(uid, 1);
+        await Guest.WriteAsync(A.GuestUri(uid), 16, "0", "8k");
+        await Pair.CutAsync(uid, 2);
+        await Pair.CutAsync(uid, 3);
+
+        // The first snapshot really has zeroes there.
+        await DivergeAsync(uid, A, new byte[8192]);
+        (await VerifyAsync(uid, "first")).State.ShouldBe(VerifyState.Completed);
+        await Guest.ExpectAsync(await Pair.B.SnapshotUriAsync(uid, 2), 16, "0", "8k");
+        await Pair.CutAsync(uid, 4);
+        await Guest.WriteAsync(A.GuestUri(uid), 32, "4k", "4k");
+        await using (await NbdClient.ConnectAsync(new NbdClientOptions { Endpoint = NbdEndpoint.Unix(A.GuestSocket(uid), uid) }))
+        {
+            (await Should.ThrowAsync<RpcException>(() => VerifyAsync(uid, VerifyId.New(BlockChoice.Other)))).Status.Detail
+                .ShouldContain("in use");
+        }
+
+        (await ChooseAsync(uid, BlockChoice.Other)).ShouldContain("4.0 KiB were written since");
+
+        foreach (AgentUnderTest agent in new[] { A, Pair.B })
+        {
+            await Guest.ExpectDiskAsync(agent.DiskPath(uid), 16, "0", "4k");
+            await Guest.ExpectDiskAsync(agent.DiskPath(uid), 32, "4k", "4k");
+            for (int snapshot = 1; snapshot <= 4; snapshot++)
+            {
+                await Guest.ExpectAsync(await agent.SnapshotUriAsync(uid, snapshot), (byte)(snapshot == 1 ? 0 : 16), "0", "8k");
+            }
+
+            (await agent.StatusAsync(uid)).SavedBlocks.Blocks.ShouldBe(0);
+        }
+    }
+
+    [Fact]
+    public async Task A_copy_that_alone_has_a_saved_block_is_set_aside_instead_of_deleted()
+    {
+        string uid = await Pair.CreateAsync("only-saved");
+        await DivergeAsync(uid, Pair.B, [.. Enumerable.Repeat((byte)16, 4096)]);
+        await VerifyAsync(uid, "first");
+        await A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
+        VolumeRecord before = Pair.Record(uid);
+        new VolumeRecordFile(Pair.ArbiterDirectory, uid)
+            .TryReplace(before, before with { Secondary = "", SecondaryState = SecondaryState.None }).Done.ShouldBeTrue();
+
+        VolumeRecord record = Pair.Record(uid);
+        await Pair.B.Client.DeleteAsync(
+            new DeleteRequest { Volume = Ref(uid, 1), RecordId = record.RecordId, RecordRevision = record.Revision });
+
+        await Pair.B.LoggedAsync("blocks that a verify has saved");
+        Directory.GetFiles(Pair.B.PoolDirectory, "verify.saved", SearchOption.AllDirectories).ShouldContain(path => path.Contains(uid));
+    }
+
+    /// <summary>Gives one copy other content at offset 0.</summary>
+    private static async Task DivergeAsync(string uid, AgentUnderTest changed, byte[] content)
+    {
+        await using FileStream disk = new(changed.DiskPath(uid), FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+        await disk.WriteAsync(content);
+    }
+
+    private async Task<string> ChooseAsync(string uid, BlockChoice choice)
+    {
+        await Eventually.TrueAsync(async () => (await A.StatusAsync(uid)).GuestConnections == 0, "the guest has left");
+        VerifyReport done = await VerifyAsync(uid, VerifyId.New(choice));
+        done.State.ShouldBe(VerifyState.Completed, done.Message);
+        return done.Message;
     }
 
     private async Task<VerifyReport> VerifyAsync(string uid, string id, AgentUnderTest? primary = null)

@@ -52,6 +52,50 @@ public sealed class VerifyTests
     }
 
     [Fact]
+    public async Task A_block_that_cannot_be_saved_is_not_overwritten()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        pair.B.Disk.Content[4096] = 1;
+        pair.A.Saved.IsFailing = true;
+
+        VerifyProgress done = await VerifyAsync(pair);
+
+        done.State.ShouldBe(VerifyState.Failed);
+        done.Failure.ShouldNotBeNull().ShouldContain("could not save them");
+        (pair.B.Disk.Content[4096], pair.A.Primary.UnsavedBytes).ShouldBe(((byte)1, 4096));
+    }
+
+    [Fact]
+    public async Task Blocks_beyond_the_limit_are_overwritten_only_after_a_choice_has_made_room()
+    {
+        const int limitBytes = SavedBlocks.MaxBlocks * SavedBlock.BlockBytes;
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        pair.B.Disk.Content[..(limitBytes + BlockBytes)].Fill(1);
+
+        (await VerifyAsync(pair)).Failure.ShouldNotBeNull().ShouldContain("64.0 KiB differ and were left as they are");
+        pair.B.Disk.Content.IndexOf((byte)1).ShouldBe(limitBytes);
+
+        (await VerifyAsync(pair, VerifyId.New(BlockChoice.Primary))).State.ShouldBe(VerifyState.Completed);
+        pair.A.Primary.UnsavedBytes.ShouldBe(BlockBytes);
+        (await VerifyAsync(pair, "again")).State.ShouldBe(VerifyState.Completed);
+        pair.ShouldBeEqual();
+    }
+
+    [Fact]
+    public async Task A_damaged_or_torn_record_costs_no_other_saved_block()
+    {
+        MemorySavedBlockFile file = new();
+        SavedBlock[] blocks = [.. Enumerable.Range(0, 3).Select(i => SavedBlock.OfDisk(i * 4096, 0, new byte[4096], new byte[4096]))];
+        await new SavedBlocks(file).AddAsync(blocks[..2]);
+        await file.WriteAsync(100, new byte[] { 1 });
+        await file.WriteAsync(2 * SavedBlock.RecordBytes, blocks[2].Record[..100]);
+
+        (await new SavedBlocks(file).AddAsync(blocks[1..])).ShouldBe(BlockStatus.Ok);
+
+        (await new SavedBlocks(file).ReadAllAsync()).Select(block => block.Range.Offset).ShouldBe([4096, 8192]);
+    }
+
+    [Fact]
     public async Task Losing_the_secondary_ends_a_verify_and_its_missing_writes_count_as_no_difference()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
@@ -103,6 +147,11 @@ public sealed class VerifyTests
         TaskCompletionSource reached = new();
         pair.Link.Gate = (op, _) =>
         {
+            if (op == "read")
+            {
+                return Task.CompletedTask;
+            }
+
             reached.TrySetResult();
             return Task.Delay(Timeout.InfiniteTimeSpan);
         };
@@ -132,7 +181,7 @@ public sealed class VerifyTests
         done.RepairedBytes.ShouldBe(4096);
         done.DifferentBytes.ShouldBe(2 * BlockBytes);
         done.FirstDifference.ShouldBe(sector);
-        await Eventually.TrueAsync(() => spoiled.Content[sector + 4095] == 0x33, "the sector is written again");
+        spoiled.Content[sector + 4095].ShouldBe((byte)0x33, "the repair ends before the verify does");
         pair.ShouldBeEqual();
         pair.A.Primary.ServeState.ShouldBe(ServeState.Replicating);
     }
@@ -314,7 +363,7 @@ public sealed class VerifyTests
 
         VerifyProgress done = await VerifyAsync(pair);
         done.State.ShouldBe(VerifyState.Failed);
-        done.Failure.ShouldNotBeNull().ShouldContain($"neither disk can read 4096 bytes, the first at offset {sector}");
+        done.Failure.ShouldNotBeNull().ShouldContain($"neither disk can read 4.0 KiB (offset+length: {sector}+4096)");
         done.CheckedBytes.ShouldBe(LineagePair.LengthBytes);
         done.DifferentBytes.ShouldBe(BlockBytes);
         pair.B.Disk.Content[20 << 20].ShouldBe((byte)0);

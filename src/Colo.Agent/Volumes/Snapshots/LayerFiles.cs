@@ -18,6 +18,8 @@ internal sealed class LayerFiles(string replicaDirectory, string memoryDirectory
 
     public IDefinitionFiles Definitions => definitions;
 
+    public ISavedBlockFile SavedBlocks => new SavedBlockFile(replicaDirectory);
+
     private string LogPath => Path.Combine(memoryDirectory, "deferred.log");
 
     /// <summary>A crashed process has left writes that are not in the disk's page cache yet.</summary>

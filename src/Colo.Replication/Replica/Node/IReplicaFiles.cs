@@ -104,9 +104,11 @@ internal static class LayeredOpen
         this IReplicaFiles files, ReplicaMetadata metadata, IReplicaEnvironment environment)
     {
         ReplicaSpec spec = metadata.Current.Spec;
-        return await LayeredDisk.OpenAsync(
+        LayeredDisk disk = await LayeredDisk.OpenAsync(
             files.OpenDisk(spec), files.Layers, metadata, environment.Time,
             lost => environment.Logs.CreateLogger<LayeredDisk>().SnapshotsLost(spec.Uid, lost));
+        await disk.SavedBlocks.TryLoadAsync();
+        return disk;
     }
 }
 

@@ -98,6 +98,7 @@ public sealed partial class PrimaryRole
                 IsOnOneMachine = !spec.ArbiterKubernetes,
                 AcceptsOlderCopy = record => metadata.Current.IsAcceptedFor(record),
                 Disk = storage.File,
+                SavedBlocks = storage.File.SavedBlocks,
                 HasUnreportedLoss = metadata.Current.HasUnreportedLoss,
                 ForgetLossAsync = () => metadata.TryUpdateAsync(known => known with { HasUnreportedLoss = false }),
                 Reopens = start.Reopens,
@@ -263,7 +264,7 @@ public sealed partial class PrimaryRole
         status.Move = replica.Move;
         status.ResyncMaxBytesPerSecond = replica.ResyncSettings.MaxBytesPerSecond;
         status.Verify = ProtoMapping.ToProto(replica.VerifyProgress, replica.VerifyBytesPerSecond);
-        status.Verify.Wanted = replica.WantsVerify;
+        (status.Verify.Wanted, status.Verify.SavesBlocks, status.Verify.UnsavedBytes) = (replica.WantsVerify, true, replica.UnsavedBytes);
         if (status.SecondaryState == SecondaryState.InSync)
         {
             status.BytesOutOfSync = 0;

@@ -46,6 +46,8 @@ public sealed class LineagePair : IAsyncDisposable
 
         public MemoryLineageStore Store { get; set; } = new();
 
+        public MemorySavedBlockFile Saved { get; } = new();
+
         public MemoryTermStore Terms { get; } = new();
 
         public MemoryEpochStore Epochs { get; set; } = new(LengthBytes);
@@ -79,7 +81,7 @@ public sealed class LineagePair : IAsyncDisposable
             new PrimaryReplicaOptions
             {
                 Uid = Uid, Node = node.Name, Term = ArbiterTerm, ForcedTerm = node.ForcedTerm, ResyncChunkBytes = 64 << 10,
-                PeerTimeout = PeerTimeout, Reopens = Reopens,
+                PeerTimeout = PeerTimeout, Reopens = Reopens, SavedBlocks = new(node.Saved),
             },
             node.Device,
             Arbiter,

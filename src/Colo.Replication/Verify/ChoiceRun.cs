@@ -1,0 +1,95 @@
+using Colo.Blocks;
+using Colo.Contracts;
+
+namespace Colo.Replication;
+
+/// <summary>
+/// Gives both copies the chosen version of each saved block, and then deletes the saved blocks. It replaces only the rejected version, so
+/// it undoes no later write, and can be repeated after an interruption.
+/// </summary>
+/// <param name="secondary">Null for an only copy.</param>
+internal sealed class ChoiceRun(string id, PeerReplica? secondary, PrimaryContext context, OwnDisk disk, ReadRepair repair)
+    : VerifyJob(id, context, disk.Device.LengthBytes, secondary?.Stopped ?? context.Tasks.Closing)
+{
+    private readonly BlockChoice choice = VerifyId.ChoiceOf(id)!.Value;
+
+    /// <summary>Throws if the disk must not be changed now.</summary>
+    public required Action RequireUnused { private get; init; }
+
+    protected override async Task<(VerifyState State, string? Message)> WorkAsync()
+    {
+        SavedBlocks saved = Context.Options.SavedBlocks;
+        await using IBlockDevice? remote = await OpenRemoteAsync(SavedBlockDevice.Id);
+
+        // The secondary has more if it was the primary while this copy had an older agent.
+        IEnumerable<SavedBlock> theirs = remote is null ? [] : await SavedBlockDevice.ReadFromAsync(remote).WaitAsync(Stopped);
+        SavedBlock[] blocks = [.. (await saved.ReadAllAsync()).UnionBy(theirs, block => block.Key, StringComparer.Ordinal)];
+        if (blocks.Length == 0)
+        {
+            return (VerifyState.Completed, "no blocks are saved, so nothing was changed");
+        }
+
+        if (Context.Options.Disk is LayeredDisk layers)
+        {
+            SnapshotIdentity[] snapshots = [.. layers.List().Where(r => r.Stage == SnapshotStage.Complete).Select(r => r.Snapshot)];
+            SnapshotChoice ofSnapshots = new(snapshots, blocks, choice);
+            await ofSnapshots.ApplyAsync(snapshot => layers.OpenCheckAsync(snapshot, () => !Stopped.IsCancellationRequested), Stopped);
+            await ofSnapshots.ApplyAsync(OpenRemoteAsync, Stopped);
+        }
+
+        int rewritten = choice == BlockChoice.Other ? await RestoreAllAsync(blocks.Where(block => block.SnapshotId is null)) : 0;
+
+        // The secondary comes first, because the primary's blocks let the user repeat this.
+        (remote is null ? BlockStatus.Ok : await SavedBlockDevice.ClearAsync(remote).WaitAsync(Stopped))
+            .Require("the deletion of the secondary's saved blocks");
+        (await saved.ClearAsync()).Require("the deletion of the saved blocks");
+        CheckedBytes = disk.Device.LengthBytes;
+        string kept = $"kept the {(choice == BlockChoice.Primary ? "primary's" : "other")} version of {Size(blocks.Length - rewritten)}";
+        return (VerifyState.Completed, rewritten == 0 ? kept : $"{kept}. {Size(rewritten)} were written since, and stay as they are");
+    }
+
+    private static string Size(long blocks) => new ByteQuantity(blocks * SavedBlock.BlockBytes).ToDisplayString();
+
+    private async Task<IBlockDevice?> OpenRemoteAsync(string checkId) =>
+        secondary is null ? null : await secondary.Link.OpenSnapshotCheckAsync(checkId, Stopped);
+
+    /// <summary>Returns the number of blocks that the guest has written since.</summary>
+    private async Task<int> RestoreAllAsync(IEnumerable<SavedBlock> blocks)
+    {
+        await using IBlockDevice? repairs = secondary is null ? null : await secondary.Link.OpenRepairsAsync(Stopped);
+
+        // No map names these writes. After a crash between the two disks, only a verify finds the difference.
+        await (secondary is null ? default : disk.Lineage?.NoteRepairAsync(true) ?? default);
+        int rewritten = 0;
+        foreach (SavedBlock block in blocks)
+        {
+            rewritten += await TryRestoreAsync(block, repairs) ? 0 : 1;
+        }
+
+        (await disk.Watched.WaitAsync(disk.Device.FlushAsync())).Require("a flush of the primary disk");
+        await (secondary is null ? default : disk.Lineage?.NoteRepairAsync(false) ?? default);
+        return rewritten;
+    }
+
+    private async Task<bool> TryRestoreAsync(SavedBlock block, IBlockDevice? repairs)
+    {
+        byte[] present = new byte[SavedBlock.BlockBytes];
+        using OwnDisk.Locked locked = await disk.LockAsync(block.Range);
+        Stopped.ThrowIfCancellationRequested();
+        RequireUnused();
+        (await disk.Watched.WaitAsync(disk.Device.ReadAsync(block.Range.Offset, present))).Require($"a read of {block.Range}");
+        if (block.Is(BlockChoice.Primary, present))
+        {
+            (await disk.Watched.WaitAsync(disk.Device.WriteAsync(block.Range.Offset, block.Content(BlockChoice.Other))))
+                .Require($"a write of {block.Range}");
+        }
+        else if (!block.Is(BlockChoice.Other, present))
+        {
+            return false;
+        }
+
+        await (secondary is null ? Task.CompletedTask
+            : repair.RepairSecondaryAsync(secondary.Link, repairs ?? secondary.Link, block.Range));
+        return true;
+    }
+}
