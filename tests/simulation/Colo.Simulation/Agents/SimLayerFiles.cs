@@ -21,6 +21,8 @@ internal sealed class SimLayerFiles(AgentParts parts, Medium disk) : ILayerFiles
     public Task DeleteAllExceptAsync(IReadOnlyCollection<string> ids) =>
         Task.WhenAll(disk.Layers.Keys.Except(ids).ToArray().Select(DeleteAsync));
 
+    public ISavedBlockFile SavedBlocks => new SavedFile(this, disk);
+
     public IWriteLog OpenLog() => new Log(parts, disk);
 
     private T Change<T>(Func<T> change) => parts.Process.IsDead ? throw new ProcessKilledException() : change();
@@ -33,6 +35,28 @@ internal sealed class SimLayerFiles(AgentParts parts, Medium disk) : ILayerFiles
             IsSparse = parts.Profile.HasSparseDisks,
         };
         return new SimFiles.OpenedDisk(parts.Mutant.WrapLayer(file), file, Mutant.None);
+    }
+
+    private sealed class SavedFile(SimLayerFiles owner, Medium disk) : ISavedBlockFile
+    {
+        public Task<int> ReadAsync(long offsetBytes, Memory<byte> destination)
+        {
+            disk.SavedBlocks.Position = offsetBytes;
+            return Task.FromResult(disk.SavedBlocks.Read(destination.Span));
+        }
+
+        public Task WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source) => owner.Change(() =>
+        {
+            disk.SavedBlocks.Position = offsetBytes;
+            disk.SavedBlocks.Write(source.Span);
+            return Task.CompletedTask;
+        });
+
+        public Task DeleteAsync() => owner.Change(() =>
+        {
+            disk.SavedBlocks.SetLength(0);
+            return Task.CompletedTask;
+        });
     }
 
     private sealed class Log(AgentParts parts, Medium disk) : IWriteLog

@@ -48,6 +48,9 @@ internal sealed class Medium
         Generations = [.. other.Generations];
     }
 
+    /// <summary>The blocks that verifies have saved. Each write is durable at once.</summary>
+    public MemoryStream SavedBlocks { get; } = new();
+
     /// <summary>The files of its snapshots.</summary>
     public SortedDictionary<string, Medium> Layers { get; } = new(StringComparer.Ordinal);
 
