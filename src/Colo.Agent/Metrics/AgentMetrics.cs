@@ -38,6 +38,7 @@ public sealed class AgentMetrics
     private readonly Gauge resyncRemaining;
     private readonly Gauge resyncRate;
     private readonly Gauge verifyRatio;
+    private readonly Gauge verifyUndecided;
     private readonly Counter verifyDifferent;
 
     private readonly ConditionalWeakTable<object, StrongBox<long>> verifyCopied = [];
@@ -74,6 +75,8 @@ public sealed class AgentMetrics
         resyncRemaining = make.CreateGauge("colo_resync_bytes_remaining", "bytes left of the running resync", Labels);
         resyncRate = make.CreateGauge("colo_resync_bytes_per_second", "rate of the running resync", Labels);
         verifyRatio = make.CreateGauge("colo_verify_ratio", "share of the running verify that is done, or 1 if none runs", Labels);
+        verifyUndecided = make.CreateGauge(
+            "colo_verify_undecided_bytes", "bytes that differed between the copies, and for which no user has chosen a version", Labels);
         verifyDifferent = make.CreateCounter(
             "colo_verify_different_bytes_total", "bytes in blocks that a verify found different on the two disks", Labels);
         promotions = make.CreateCounter("colo_promotion_total", "promotions of this node's replica", Labels);
@@ -142,6 +145,7 @@ public sealed class AgentMetrics
         resyncRatio.WithLabels(labels).Set(resync is { TotalBytes: > 0 } ? (double)resync.DoneBytes / resync.TotalBytes : 1);
         resyncRemaining.WithLabels(labels).Set(resync is null ? 0 : resync.TotalBytes - resync.DoneBytes);
         resyncRate.WithLabels(labels).Set(resync?.BytesPerSecond ?? 0);
+        verifyUndecided.WithLabels(labels).Set(((status.SavedBlocks?.Blocks ?? 0) * 4096L) + (status.Verify?.UnsavedBytes ?? 0));
         verifyRatio.WithLabels(labels).Set(
             status.Verify is { State: Contracts.VerifyState.Running, TotalBytes: > 0 } verify
                 ? (double)verify.CheckedBytes / verify.TotalBytes
@@ -200,7 +204,7 @@ public sealed class AgentMetrics
         foreach (Gauge gauge in new[]
         {
             inSync, connected, primary, term, suspended, bytesOutOfSync, checkpointAge, bufferBytes, bufferLimit,
-            resyncRatio, resyncRemaining, resyncRate, verifyRatio, promotionDuration,
+            resyncRatio, resyncRemaining, resyncRate, verifyRatio, verifyUndecided, promotionDuration,
         })
         {
             gauge.RemoveLabelled(labels);

@@ -59,6 +59,7 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
     }
 
     private static bool IsRisk(VolumeCondition condition) => condition.Type is ConditionType.MountDead or ConditionType.BufferFull
+        or ConditionType.CopiesDiffered
         ? condition.Status == "True"
         : condition.Status == "False" && Risks.Contains(condition.Type);
 

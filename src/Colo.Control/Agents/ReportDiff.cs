@@ -30,6 +30,7 @@ internal static class ReportDiff
             LastPause = null,
         };
         rest.Fill?.DoneBytes = 0;
+        rest.SavedBlocks = report.SavedBlocks is { } saved ? new() { Blocks = Math.Sign(saved.Blocks) } : null;
         if ((rest.Resync ?? rest.Move?.Progress) is { } resync)
         {
             (resync.DoneBytes, resync.TotalBytes, resync.BytesPerSecond) = (0, 0, 0);
@@ -38,6 +39,7 @@ internal static class ReportDiff
         if (rest.Verify is { } verify)
         {
             (verify.CheckedBytes, verify.DifferentBytes) = (0, Math.Sign(verify.DifferentBytes));
+            (verify.RepairedBytes, verify.UnsavedBytes) = (0, Math.Sign(verify.UnsavedBytes));
         }
 
         return rest;

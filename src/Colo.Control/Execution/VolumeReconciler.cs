@@ -36,6 +36,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
 
     private readonly VolumeObserver observer = new(uid, agents, store, time);
     private readonly MoveFailures moveFailures = new(time);
+    private readonly DamageWatch damage = new(time);
     private readonly GuestHold guest = new(time);
     private readonly long observedSince = time.GetTimestamp();
     private (string Actions, TimeSpan Wait, long Since)? backoff;
@@ -150,6 +151,9 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     private VolumeInput ToInput(ReconcileRequest request, VolumeObservation seen)
     {
         VolumeStatus? primary = seen.Record is { } record ? seen.StatusOf(record.Primary) : null;
+        VerifyStatus? verify = VerifySchedule.WithoutFutureEnd(
+            VolumeStatusBuilder.Verify(request.Volume.Status?.Verify, primary, time.GetUtcNow()), request.Volume.Status?.Verify,
+            time.GetUtcNow());
         return new VolumeInput(uid, request.Volume.Spec, seen.Record, seen.Replicas, request.Intent)
         {
             Metadata = request.Volume.Metadata,
@@ -180,9 +184,9 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             IsRecordConfirmed = observer.IsRecordConfirmed,
             TrustedNodes = ReportTrust.Parse(
                 request.Volume.Metadata.Annotations?.GetValueOrDefault(ReportTrust.Annotation), observer.NewestRecord),
-            Verify = VerifySchedule.WithoutFutureEnd(
-                VolumeStatusBuilder.Verify(request.Volume.Status?.Verify, primary, time.GetUtcNow()), request.Volume.Status?.Verify,
-                time.GetUtcNow()),
+            Verify = verify,
+            DifferedBefore = request.Volume.Status?.Conditions.FirstOrDefault(c => c.Type == ConditionType.CopiesDiffered),
+            Damage = damage.Update(primary, seen.StatusOf(seen.Record?.Secondary ?? ""), verify),
             Now = time.GetUtcNow(),
             ObservedSince = time.GetUtcNow() - time.GetElapsedTime(observedSince),
         };

@@ -93,7 +93,7 @@ public static class EventReason
     /// <summary>Warning on a volume or a snapshot. The guest could not be frozen or thawed for a checkpoint or a snapshot.</summary>
     public const string QuiesceFailed = "QuiesceFailed";
 
-    /// <summary>Warning on a volume. A verify found different blocks. They are copied from the primary.</summary>
+    /// <summary>Warning on a volume. A verify found different blocks. Both versions are saved until a user chooses one.</summary>
     public const string CopiesDiffered = "CopiesDiffered";
 
     /// <summary>Warning on a volume. A verify has ended with an error.</summary>

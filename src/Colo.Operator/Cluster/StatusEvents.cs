@@ -169,11 +169,11 @@ public static class StatusEvents
             yield return new(
                 EventReason.CopiesDiffered,
                 $"the second copy differed from the primary's in {verify.DifferentBytes.ToDisplayString()}{(hasEnded ? "" : " so far")}. "
-                + $"These blocks are copied from {now.CurrentPrimary}",
+                + "See the condition CopiesDiffered",
                 IsWarning: true);
         }
 
-        if (hasEnded && verify is { State: VerifyState.Completed, Message.Length: > 0 })
+        if (hasEnded && verify is { State: VerifyState.Completed, Message.Length: > 0 } && VerifyId.ChoiceOf(verify.Id) is null)
         {
             yield return new(EventReason.CopiesDiffered, verify.Message, IsWarning: true);
         }

@@ -29,6 +29,7 @@ public static class StatusDiff
             {
                 Percent = Math.Floor(verify.Percent / ProgressStep),
                 DifferentBytes = new(Math.Min(verify.DifferentBytes.Bytes, 1)),
+                RepairedBytes = null,
             }
             : null,
         Conditions = [.. status.Conditions.Select(c => c with { Message = "", LastTransitionTime = null, ObservedGeneration = null })],
