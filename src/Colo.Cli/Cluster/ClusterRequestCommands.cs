@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Diagnostics;
 using System.Text.Json.Nodes;
 using Colo.Cli.Commands;
+using Colo.Cli.Status;
 using Colo.Contracts;
 
 namespace Colo.Cli.Cluster;
@@ -53,13 +54,11 @@ internal static class ClusterRequestCommands
 
     public static Command Verify()
     {
-        Command command = new(
-            "verify", "Compare both copies while the guest runs, and repair differences. Exits with 5 if they differed")
-        {
-            Volume, ClusterOptions.Wait,
-        };
-        command.SetAction((parsed, token) => RequestAsync(parsed, _ => VolumeRequest.Verify(), token, (client, volume, request) =>
-            VerifyWatch.UntilEndedAsync(client, volume, request.Value, parsed.GetValue(ClusterOptions.Timeout)?.Value, token)));
+        Option<BlockChoice?> keep = VerifyOutcome.KeepOption();
+        Command command = new("verify", VerifyOutcome.Help) { Volume, keep, ClusterOptions.Wait };
+        command.SetAction((parsed, token) => RequestAsync(
+            parsed, _ => VolumeRequest.Verify(parsed.GetValue(keep)), token, (client, volume, request) =>
+                VerifyWatch.UntilEndedAsync(client, volume, request.Value, parsed.GetValue(ClusterOptions.Timeout)?.Value, token)));
         return command.OnCluster();
     }
 

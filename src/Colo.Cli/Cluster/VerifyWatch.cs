@@ -26,7 +26,7 @@ internal static class VerifyWatch
             VerifyStatus? latest = now.Status.Verify;
             if (line.HasEnded(latest, id))
             {
-                return VerifyOutcome.Report(name, latest!);
+                return VerifyOutcome.Report(name, now.Status);
             }
 
             TimeSpan waited = Stopwatch.GetElapsedTime(start);

@@ -16,7 +16,7 @@ internal sealed record VolumeRequest(string Verb, string Value)
     public static VolumeRequest Checkpoint() => new("checkpoint", Guid.NewGuid().ToString("N"));
 
     /// <summary>The value becomes the ID in status.verify.</summary>
-    public static VolumeRequest Verify() => new("verify", Guid.NewGuid().ToString("N"));
+    public static VolumeRequest Verify(BlockChoice? choice = null) => new("verify", VerifyId.New(choice));
 
     public static VolumeRequest SwitchOver(string node) => new("switchover", node);
 

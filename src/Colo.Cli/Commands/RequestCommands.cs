@@ -71,21 +71,18 @@ internal static class RequestCommands
     {
         Argument<string?> volume = CommonOptions.Volume();
         Option<Duration> timeout = CommonOptions.Timeout("How long to wait for the result", TimeSpan.FromDays(1).TotalSeconds);
-        Command command = new("verify",
-            "Compare both copies while the guest runs, and repair differences. Exits with 5 if they differed")
-        {
-            volume, timeout,
-        };
+        Option<BlockChoice?> keep = VerifyOutcome.KeepOption();
+        Command command = new("verify", VerifyOutcome.Help) { volume, keep, timeout };
         command.SetAction(async (parsed, token) =>
         {
-            ControlRequest request = new("verify", parsed.GetValue(volume)) { Id = Guid.NewGuid().ToString("N") };
+            ControlRequest request = new("verify", parsed.GetValue(volume)) { Id = VerifyId.New(parsed.GetValue(keep)) };
             TimeSpan bound = parsed.GetValue(timeout);
             ControlReply begun = await RequireAsync(parsed.Layout(), request, bound, token);
             string name = begun.Volumes.Single().Volume.Metadata.Name;
             VerifyProgressLine line = new(name, Console.Error);
             return await new VolumeWaiter(parsed.Layout(), Console.Error)
                 .UntilAsync(name, s => line.HasEnded(s.Verify, request.Id), bound, token) is { } ended
-                ? VerifyOutcome.Report(name, ended.Single().Volume.Status!.Verify!)
+                ? VerifyOutcome.Report(name, ended.Single().Volume.Status!)
                 : throw new CommandException(
                     ExitCode.TimedOut, $"verify: not complete within {new Duration(bound)}. It continues. See status");
         });

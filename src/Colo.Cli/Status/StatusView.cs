@@ -60,6 +60,11 @@ public static class StatusView
             Section(console, "Verify", SafeText.Of(VerifyOutcome.Describe(verify) + last));
         }
 
+        if (VerifyOutcome.Undecided(status) is { } undecided)
+        {
+            Section(console, "Differences", SafeText.Of(undecided, new Style(Color.Yellow)));
+        }
+
         if (report.Snapshots is { Newest: var newest } snapshots)
         {
             string taken = Age.Ago(now - newest.Time!.Value);

@@ -265,7 +265,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
     {
         VerifyRequest request = new() { Volume = Ref(action.Term), Id = action.Id, MaxBytesPerSecond = Spec.Verify.MaxBytesPerSecond };
         await Client(action.Node).VerifyAsync(request, Options(token));
-        return ActionOutcome.Success($"{action.Node} compares its disk with the secondary's");
+        return ActionOutcome.Success(
+            VerifyId.ChoiceOf(action.Id) is null ? $"{action.Node} verifies the volume" : $"{action.Node} applies the choice");
     }
 
     private async Task<ActionOutcome> FillAsync(VolumeAction.Fill action, CancellationToken token)
@@ -355,6 +356,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             RecordRevision = action.Record?.Revision ?? 0,
             VolumeDeleted = action.Record is null,
             SetAside = action.MayHaveOwnWrites,
+            SavedBlocksVersion = seen.StatusOf(action.Record?.Primary ?? "")?.SavedBlocks?.Version ?? "",
             Unreported = seen.StatusOf(action.Node) is null or { State: ReplicaState.Absent },
         };
         TimeSpan timeout = action.Record?.Names(action.Node) == false ? options.CleanupTimeout : options.CallTimeout;

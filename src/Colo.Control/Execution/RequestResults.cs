@@ -17,7 +17,8 @@ internal static class RequestResults
     {
         (_, VolumeAction.Checkpoint) when plan.IsInSync => new(RequestVerb.Checkpoint, outcome.Done, outcome.Message),
 
-        (_, VolumeAction.Verify { IsRequested: true }) when plan.IsInSync => new(RequestVerb.Verify, outcome.Done, outcome.Message),
+        (_, VolumeAction.Verify { IsRequested: true }) when plan.HasCompleteCopies =>
+            new(RequestVerb.Verify, outcome.Done, outcome.Message),
 
         // Report the failure to the user, so that the request is not retried forever.
         (VolumeState.SwitchingOver, _) when !outcome.Done && plan.Switchover is { } switchover
@@ -101,9 +102,9 @@ internal static class RequestResults
             return null;
         }
 
-        return !plan.IsInSync ? new(RequestVerb.Verify, false, $"{name} is {plan.Phase}: {plan.Message}")
-            : input.Replica(input.Record!.Primary) is not { VerifyBytesPerSecond: not null } ? new(
-                RequestVerb.Verify, false, $"{input.Record.Primary} runs an older agent, which cannot verify")
+        return !plan.HasCompleteCopies ? new(RequestVerb.Verify, false, $"{name} is {plan.Phase}: {plan.Message}")
+            : input.Replica(input.Record!.Primary) is not { } primary || !VerifySchedule.CanRun(id, input, primary) ? new(
+                RequestVerb.Verify, false, $"{input.Record.Primary} runs an older agent, which cannot verify in this way. Upgrade it")
             : input.Verify is not { State: VerifyState.Running } running ? null
             : running.Id == id ? new(RequestVerb.Verify, true, "it is running")
             : new(RequestVerb.Verify, false, $"another verify has been running since {running.Started:u} ({running.Percent:0} %)");

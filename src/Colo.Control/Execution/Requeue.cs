@@ -47,13 +47,14 @@ internal static class Requeue
             VolumeState.Syncing or VolumeState.Committing or VolumeState.LinkBroken or VolumeState.PrimaryWaiting
                 or VolumeState.Unrecorded or VolumeState.Unplaced or VolumeState.RecordLost or VolumeState.PrimaryLost
                     or VolumeState.SecondaryLost or VolumeState.Deleting => Progress,
+            VolumeState.SingleCopy when input.Verify is { State: VerifyState.Running } => VerifyProgress,
             VolumeState.SpecInvalid or VolumeState.SingleCopy => Rest,
             _ => plan.RecheckAfter,
         };
 
     private static TimeSpan UntilCheckpoint(VolumeInput input)
     {
-        TimeSpan rest = input.Verify is { State: VerifyState.Running } ? VerifyProgress : Rest;
+        TimeSpan rest = input.Verify is { State: VerifyState.Running } || input.Damage != DamageState.None ? VerifyProgress : Rest;
         if (input.Spec.EffectiveCheckpointInterval is not { } interval || interval <= TimeSpan.Zero || input.Record is not { } record
             || input.Replica(record.Primary) is not { } primary)
         {

@@ -18,7 +18,6 @@ internal static class SingleCopyRequests
         [
             intent.SwitchOverTo is { } node ? Move(name, node, input, record) : null,
             RefusedIf(intent.Checkpoint, RequestVerb.Checkpoint),
-            RefusedIf(isAlone && intent.Verify is not null, RequestVerb.Verify),
             RefusedIf(isAlone && intent.Resync is not null, RequestVerb.Resync),
             RefusedIf(isAlone && intent.Failover is { AcceptDataLoss: false }, RequestVerb.Failover),
         ];

@@ -38,7 +38,9 @@ public static class VolumeStatusBuilder
             Verify = input.Verify,
             Errors = [.. seen.Agents.Values.OrderBy(s => s.Node, StringComparer.Ordinal).Where(s => s.Volume is not null)
                 .SelectMany(s => Errors(s.Node, s.Volume!))],
-            Conditions = VolumeConditions.Of(plan, input),
+            Conditions = SavedDifferences.Condition(input, primary, secondary) is { } differed
+                ? [.. VolumeConditions.Of(plan, input), differed]
+                : VolumeConditions.Of(plan, input),
             ObservedPrimaryNode = record is null ? null : ObservedPrimaryNode(input, record),
             PrimaryChosenAtRevision = record is null ? input.PrimaryChosenAtRevision : FollowConsumer.ChosenAtRevision(input, record),
         };
@@ -74,10 +76,12 @@ public static class VolumeStatusBuilder
             State = Choice.Known(latest.State, VerifyState.Failed),
             Percent = latest.TotalBytes == 0 ? 100 : Math.Round(100.0 * latest.CheckedBytes / latest.TotalBytes, 1),
             DifferentBytes = new(latest.DifferentBytes),
+            RepairedBytes = latest.RepairedBytes > 0 ? new(latest.RepairedBytes) : null,
+            SingleCopy = latest.SingleCopy ? true : null,
             Started = latest.Started?.ToDateTimeOffset(),
             Ended = ended,
             Message = latest.Message,
-            LastCompleted = latest.State == VerifyState.Completed ? ended : before?.LastCompleted,
+            LastCompleted = latest.State == VerifyState.Completed && VerifyId.ChoiceOf(latest.Id) is null ? ended : before?.LastCompleted,
         };
     }
 

@@ -92,6 +92,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: either copy came back from a power loss, and no verify has completed since.</summary>
     public bool VerifyWanted { get; init; }
 
+    /// <summary>Primary: its agent is older, and overwrites a block that differs without saving it.</summary>
+    public bool VerifyOverwrites { get; init; }
+
     /// <summary>It lost power, failed a flush or was reverted since it was last attached. False for a serving primary.</summary>
     public bool MayMissWrites { get; init; }
 
@@ -334,6 +337,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         SettingsHash = status.HasSettingsHash ? status.SettingsHash : null,
         VerifyBytesPerSecond = status.Verify?.MaxBytesPerSecond,
         VerifyWanted = status.Verify is { Wanted: true },
+        VerifyOverwrites = status.Verify is { SavesBlocks: false },
         Pool = status.Pool,
         Error = status.Fault.Length > 0 ? status.Fault : status.Error?.Message,
     };

@@ -94,6 +94,11 @@ public sealed record VolumeInput(
 
     public VerifyStatus? Verify { get; init; }
 
+    /// <summary>The condition CopiesDiffered of the last status.</summary>
+    public VolumeCondition? DifferedBefore { get; init; }
+
+    public DamageState Damage { get; init; }
+
     public DateTimeOffset Now { get; init; }
 
     public DateTimeOffset ObservedSince { get; init; }
@@ -124,6 +129,8 @@ public sealed record VolumeInput(
     internal string FailoverCommand => Command("failover");
 
     internal string SwitchoverCommand => Command("switchover");
+
+    internal string VerifyCommand => Command("verify");
 
     internal string ForcedFailoverCommand => $"{FailoverCommand} --force --accept-data-loss {Uid}";
 

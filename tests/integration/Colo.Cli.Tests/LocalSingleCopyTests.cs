@@ -11,7 +11,8 @@ public sealed class LocalSingleCopyTests
         using TempDirectory directory = new();
         await UpAsync(replicas: 1, "SingleCopy");
         await local.WriteAsync(7, "0", "1M");
-        foreach (string verb in new[] { "checkpoint", "verify", "failover" })
+        (await local.LocalAsync("verify")).EnsureSuccess().ShouldContain("the only copy is intact");
+        foreach (string verb in new[] { "checkpoint", "failover" })
         {
             ToolResult refused = await local.LocalAsync(verb);
             refused.ExitCode.ShouldBe(1);

@@ -104,6 +104,12 @@ public sealed class SharedLocalTests(SharedLocalTests.Installation shared) : ICl
         different.ExitCode.ShouldBe(5, different.Output + different.Error);
         different.Output.ShouldContain("64.0 KiB differed and were copied from the primary");
         (await local.LocalAsync("status")).EnsureSuccess().ShouldContain("64.0 KiB differed");
+        different.Error.ShouldContain("(offset+length: 0+4096)");
+        (await local.LocalAsync("verify", "disk", "--keep", "primary")).EnsureSuccess()
+            .ShouldContain("kept the primary's version of 4.0 KiB");
+        await Eventually.TrueAsync(
+            async () => !(await local.LocalAsync("status")).EnsureSuccess().Contains("Differences", StringComparison.Ordinal),
+            "it is settled");
         (await local.LocalAsync("verify")).ExitCode.ShouldBe(0);
         (await local.LocalAsync("resync", "--node", "node-b")).EnsureSuccess().ShouldContain("full resync");
         await local.WaitAsync("--for", "Protected");

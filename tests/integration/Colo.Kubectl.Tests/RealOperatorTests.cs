@@ -35,6 +35,8 @@ public sealed class RealOperatorTests(ColoCluster kube)
         different.ExitCode.ShouldBe(5, different.Output + different.Error + running.Log);
         different.Output.ShouldBe($"verify of {cluster.Namespace}/v: 64.0 KiB differed and were copied from the primary\n");
         await cluster.EventAsync("v", "CopiesDiffered");
+        different.Error.ShouldContain($"kubectl colo verify -n {cluster.Namespace} v --keep primary");
+        (await coloctl.RunAsync("verify", "v", "--keep", "other")).EnsureSuccess().ShouldContain("kept the other version of 4.0 KiB");
 
         ToolResult switchover = await coloctl.RunAsync("switchover", "v");
         switchover.ExitCode.ShouldBe(0, switchover.Error + running.Log);

@@ -25,7 +25,10 @@ public static class RequestAnnotation
     /// <summary>Request on a volume. The node whose replica gets a full resync.</summary>
     public const string Resync = "colo.dev/resync";
 
-    /// <summary>Request on a volume. Any value requests an immediate verify, and becomes its ID in <c>status.verify</c>.</summary>
+    /// <summary>
+    /// Request on a volume. Any value requests an immediate verify, and becomes its ID in <c>status.verify</c>. A new value that starts
+    /// with <c>keep-primary:</c> or <c>keep-other:</c> chooses that version of the blocks that differed instead.
+    /// </summary>
     public const string Verify = "colo.dev/verify";
 
     /// <summary>

@@ -263,36 +263,34 @@ tests:
         eval_time: 40m
         exp_samples: []
 
-  - name: ColoCopiesDiffered fires when a verify has found a difference
+  - name: ColoCopiesDiffered fires until a user chooses, also while one node is away
     interval: 1m
     input_series:
       - *operator
       - *volume
-      - series: 'colo_verify_different_bytes_total{namespace="vms",volume="db",node="a"}'
-        values: '0x10 65536x100'
+      - series: 'colo_verify_undecided_bytes{namespace="vms",volume="db",node="a"}'
+        values: '0x10 4096x10 stale'
+      - series: 'colo_verify_undecided_bytes{namespace="vms",volume="db",node="b"}'
+        values: '0x10 4096x80 0x20'
     promql_expr_test:
       - expr: ALERTS{alertname="ColoCopiesDiffered",alertstate="firing"}
-        eval_time: 12m
+        eval_time: 85m
         exp_samples:
-          - labels: 'ALERTS{alertname="ColoCopiesDiffered",alertstate="firing",namespace="vms",volume="db",node="a",severity="warning"}'
+          - labels: 'ALERTS{alertname="ColoCopiesDiffered",alertstate="firing",namespace="vms",volume="db",severity="warning"}'
             value: 1
       - expr: ALERTS{alertname="ColoCopiesDiffered"}
         eval_time: 100m
         exp_samples: []
-  - name: ColoCopiesDiffered does not fire while verify finds both copies equal, nor after a restart of the agent
+  - name: ColoCopiesDiffered does not fire while verify finds both copies equal
     interval: 1m
     input_series:
       - *operator
       - *volume
-      - series: 'colo_volume_info{namespace="vms",volume="web"}'
-        values: '1x200'
-      - series: 'colo_verify_different_bytes_total{namespace="vms",volume="db",node="a"}'
+      - series: 'colo_verify_undecided_bytes{namespace="vms",volume="db",node="a"}'
         values: '0x90'
-      - series: 'colo_verify_different_bytes_total{namespace="vms",volume="web",node="a"}'
-        values: '65536x90 0x90'
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertname="ColoCopiesDiffered"}[90m])
-        eval_time: 170m
+        eval_time: 90m
         exp_samples: []
 
   - name: ColoFailoverFailed fires where the primary is gone and none takes its place

@@ -12,12 +12,7 @@ public sealed class VerifyTests
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x71);
-        await using (FileStream disk = new(
-            Path.Combine(volume[volume.Record.Secondary].PoolDirectory, VolumeFixture.Uid, "disk.raw"), FileMode.Open, FileAccess.Write,
-            FileShare.ReadWrite))
-        {
-            disk.WriteByte(0x72);
-        }
+        await DivergeAsync(volume, volume.Record.Secondary);
 
         volume.Intent = VolumeIntent.None with { Verify = "mine" };
         VerifyStatus done = (await volume.UntilAsync(r => r.Status.Verify is { Id: "mine", State: VerifyState.Completed }, "verified"))
@@ -32,6 +27,33 @@ public sealed class VerifyTests
         volume.RestartReconciler();
         (await volume.UntilAsync(r => r.Seen.Record!.Term == 2 && r.Status.Phase != VolumePhase.FailingOver, "the other node serves"))
             .Status.Verify.ShouldBe(done);
+    }
+
+    [Fact]
+    public async Task A_saved_block_outlasts_both_copies_that_differed_and_a_choice_restores_it()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);
+        await volume.UntilProtectedAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x71);
+        (string first, string second) = (volume.Record.Primary, volume.Record.Secondary);
+        await DivergeAsync(volume, first);
+        (await RequestAsync(volume, "mine")).DifferentBytes.Bytes.ShouldBe(64 << 10);
+
+        volume.Excluded.Add(second);
+        await volume.UntilAsync(r => r.Status.Phase == VolumePhase.Protected && IsGone(r, second), "the secondary has moved");
+        await volume[first].KillAsync();
+        await volume.UntilAsync(r => r.Status is { Term: > 1, Endpoint.Uri: not null }, "the third copy serves");
+        volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Replicas = 1 } };
+        VolumeOutcome alone = await volume.UntilAsync(r => r.Plan?.State == VolumeState.SingleCopy, "it is the only one");
+        Differed(alone).ShouldNotBeNull().Message.ShouldContain("4.0 KiB of the disk (offset+length: 0+4096)");
+
+        (await RequestAsync(volume, VerifyId.New(BlockChoice.Other))).Message.ShouldBe("kept the other version of 4.0 KiB");
+
+        await Guest.ExpectAsync(volume.GuestUri(), 0x71);
+        await volume.UntilAsync(r => Differed(r) is null, "the condition ends");
+
+        static bool IsGone(VolumeOutcome outcome, string node) =>
+            outcome.Status.CurrentSecondary != node && outcome.Status.NextSecondary is null;
     }
 
     [Fact, Trait("Run", "rare")]
@@ -69,5 +91,21 @@ public sealed class VerifyTests
         VolumeOutcome done = await volume.UntilAsync(
             r => r.Status.Verify is { Id: "slow", State: VerifyState.Completed }, "it is fast now");
         done.Status.Verify!.DifferentBytes.Bytes.ShouldBe(0);
+    }
+
+    private static VolumeCondition? Differed(VolumeOutcome outcome) =>
+        outcome.Status.Conditions.SingleOrDefault(c => c.Type == ConditionType.CopiesDiffered);
+
+    private static async Task<VerifyStatus> RequestAsync(VolumeFixture volume, string id)
+    {
+        volume.Intent = VolumeIntent.None with { Verify = id };
+        return (await volume.UntilAsync(r => r.Status.Verify is { State: not VerifyState.Running } ended && ended.Id == id, "it has ended"))
+            .Status.Verify!;
+    }
+
+    private static async Task DivergeAsync(VolumeFixture volume, string node)
+    {
+        await using FileStream disk = new(volume[node].DiskPath(VolumeFixture.Uid), FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+        disk.WriteByte(0x72);
     }
 }

@@ -105,6 +105,25 @@ public sealed class VerifyScheduleTests
     public void An_older_agent_gets_no_request() =>
         Plan(Last(Now - Week), Now, Spec(), new VolumeIntent { Verify = "mine" }, Given.Primary(), Given.Uid, Now).Actions.ShouldBeEmpty();
 
+    [Theory]
+    [InlineData(null, false)]
+    [InlineData("keep-other:1", false)]
+    [InlineData("mine", true)]
+    public void A_primary_that_saves_no_blocks_verifies_only_on_request(string? request, bool runs)
+    {
+        ObservedReplica older = Given.Primary() with { VerifyBytesPerSecond = Limit, VerifyOverwrites = true, VerifyWanted = true };
+
+        Plan(Last(Now - Week), Now, Spec(), new VolumeIntent { Verify = request }, older, Given.Uid, Now).Actions.Any().ShouldBe(runs);
+    }
+
+    [Fact]
+    public void Damage_that_lasts_starts_a_verify() =>
+        VolumePlanner.Plan(Input(Last(Now), Now, Spec(), VolumeIntent.None, Given.Primary() with { VerifyBytesPerSecond = Limit },
+            Given.Uid, Now) with
+        {
+            Damage = DamageState.NeedsVerify,
+        }).Actions.ShouldBe([new VolumeAction.Verify("node-a", 7)]);
+
     [Fact]
     public void Copies_that_are_not_in_sync_are_not_compared() =>
         VolumePlanner.Plan(Input(Last(Now - Week), Now, Spec(), VolumeIntent.None, Given.Primary() with { VerifyBytesPerSecond = Limit },

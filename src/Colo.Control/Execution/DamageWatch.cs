@@ -1,0 +1,63 @@
+using Colo.Contracts;
+
+namespace Colo.Control;
+
+public enum DamageState
+{
+    /// <summary>No copy reports damage that a verify may repair.</summary>
+    None,
+
+    /// <summary>The primary may still repair it by itself, or a verify has just run.</summary>
+    Watched,
+
+    NeedsVerify,
+}
+
+/// <summary>Decides when damaged blocks need a verify. The same damage gets only one, so a failed repair causes no loop.</summary>
+internal sealed class DamageWatch(TimeProvider time)
+{
+    /// <summary>The primary repairs what a guest reads within a second or two.</summary>
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+
+    /// <summary>A disk that keeps failing must not be read without a pause.</summary>
+    private static readonly TimeSpan Pause = TimeSpan.FromMinutes(1);
+
+    private long? since;
+    private (string Damage, string? FormerVerify)? requested;
+
+    public DamageState Update(VolumeStatus? primary, VolumeStatus? secondary, VerifyStatus? verify)
+    {
+        (string ofPrimary, string ofSecondary) = (Describe(primary), Describe(secondary));
+        if (primary is null || secondary is null || ofPrimary == ofSecondary)
+        {
+            (since, requested) = (null, null);
+            return DamageState.None;
+        }
+
+        string damage = $"{ofPrimary}/{ofSecondary}";
+        since ??= time.GetTimestamp();
+        if (verify is { State: VerifyState.Running } || time.GetElapsedTime(since.Value) < Patience)
+        {
+            return DamageState.Watched;
+        }
+
+        if (requested is { } last && verify is not null && verify.Id != last.FormerVerify)
+        {
+            if (last.Damage == damage && verify.State != VerifyState.Interrupted && VerifyId.ChoiceOf(verify.Id) is null)
+            {
+                return DamageState.None;
+            }
+
+            if (time.GetUtcNow() - verify.Ended < Pause)
+            {
+                return DamageState.Watched;
+            }
+        }
+
+        requested = (damage, verify?.Id);
+        return DamageState.NeedsVerify;
+    }
+
+    private static string Describe(VolumeStatus? copy) =>
+        copy?.Checksums is { DamagedBytes: > 0 } report ? $"{report.DamagedBytes} {report.Damaged}" : "";
+}
