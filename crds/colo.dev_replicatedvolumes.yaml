@@ -242,7 +242,7 @@ spec:
                     default: 0
                 default: {}
               verify:
-                description: A verify compares the two replicas while the guest runs. It copies blocks that differ from the primary.
+                description: A verify compares the two replicas while the guest runs. It repairs damage, and saves blocks that differ.
                 type: object
                 properties:
                   interval:
@@ -705,11 +705,20 @@ spec:
                     type: number
                     format: double
                   differentBytes:
-                    description: Size of the blocks (64Ki each) that differed. They were copied from the primary.
+                    description: Size of the blocks (64Ki each) that differed although both copies could read them.
                     anyOf:
                     - type: integer
                     - type: string
                     x-kubernetes-int-or-string: true
+                  repairedBytes:
+                    description: Size of the blocks that were damaged or unreadable on one copy, and were repaired from the other.
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    x-kubernetes-int-or-string: true
+                  singleCopy:
+                    description: True if the volume had only one copy, which was read.
+                    type: boolean
                   started:
                     description: Start time.
                     type: string
@@ -719,7 +728,7 @@ spec:
                     type: string
                     format: date-time
                   message:
-                    description: The reason why the verify did not complete, or the damage in snapshots that it has repaired.
+                    description: The reason why the verify did not complete, what it found in snapshots, or the result of a choice.
                     type: string
                   lastCompleted:
                     description: End time of the last complete verify.

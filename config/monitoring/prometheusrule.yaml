@@ -308,14 +308,15 @@ spec:
             severity: warning
         - alert: ColoCopiesDiffered
           annotations:
-            description: A verify has overwritten the differing blocks with those of the primary
-              on {{ $labels.node }}.
-            runbook: Check the disks and the memory of both nodes, and verify again.
+            description: A verify found blocks of which either version may be right. The guest
+              reads the primary's until a user chooses.
+            runbook: Check the disks and the memory of both nodes, and choose a version with
+              kubectl colo verify --keep.
             runbook_url: http://localhost:4173/runbooks/ColoCopiesDiffered.html
             summary: '{{ with $labels.claim }}Claim {{ . }}{{ else }}Volume {{ $labels.namespace
               }}/{{ $labels.volume }}{{ end }} had replicas that differed'
           expr: |-
-            (sum by (namespace, volume, node) (increase(colo_verify_different_bytes_total[1h])) > 0)
+            (max by (namespace, volume) (colo_verify_undecided_bytes) > 0)
             * on (namespace, volume) group_left (claim) colo:volume:claim
           labels:
             severity: warning
