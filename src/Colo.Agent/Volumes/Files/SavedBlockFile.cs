@@ -17,18 +17,9 @@ internal sealed class SavedBlockFile(string replicaDirectory) : ISavedBlockFile
 
     public Task WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source) => FileThread.RunAsync(() =>
     {
-        using (FileStream file = new(path, new FileStreamOptions
-        {
-            Mode = FileMode.OpenOrCreate,
-            Access = FileAccess.Write,
-            Share = FileShare.ReadWrite,
-            Options = FileOptions.WriteThrough,
-            UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
-        }))
-        {
-            RandomAccess.Write(file.SafeFileHandle, source.Span, offsetBytes);
-        }
-
+        using SafeFileHandle file =
+            File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite, FileOptions.WriteThrough);
+        RandomAccess.Write(file, source.Span, offsetBytes);
         Directories.RequireSync(replicaDirectory);
     });
 
