@@ -102,11 +102,15 @@ internal static class Links
     /// <summary>Drops the repair writes of a verify. They are recognized by their size, which no guest write has.</summary>
     public sealed class NoRepair(IReplicationLink inner, AgentParts parts) : WrappedLink(inner)
     {
-        public override ValueTask<IBlockDevice?> OpenRepairsAsync(CancellationToken token) => new((IBlockDevice?)null);
+        public override async ValueTask<IBlockDevice?> OpenRepairsAsync(CancellationToken token) =>
+            await base.OpenRepairsAsync(token) is { } repairs ? new DroppedRepairs(repairs, parts.World.Machine(PeerNode)) : null;
+    }
 
+    private sealed class DroppedRepairs(IBlockDevice inner, World.Machine peer) : WrappedDevice(inner)
+    {
         public override ValueTask<BlockStatus> WriteAsync(
             long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
-            source.Length == ChecksumDevice.BlockBytes && parts.World.Machine(PeerNode).Medium is { Rotten.Count: > 0 }
+            source.Length == ChecksumDevice.BlockBytes && peer.Medium is { Rotten.Count: > 0 }
                 ? new(BlockStatus.Ok)
                 : base.WriteAsync(offsetBytes, source, flags);
     }
