@@ -84,7 +84,9 @@ public sealed partial class AgentService(
             PrepareParser.ParseRef(request.Volume), request.Step, PrepareParser.ParsePeer(request.Peer), context.CancellationToken));
 
     public override Task<VolumeStatus> Verify(VerifyRequest request, ServerCallContext context) => HandleAsync(context, () =>
-        replicas.StartVerifyAsync(PrepareParser.ParseRef(request.Volume), PrepareParser.ParseVerifyId(request), request.MaxBytesPerSecond));
+        replicas.StartVerifyAsync(
+            PrepareParser.ParseRef(request.Volume), PrepareParser.ParseVerifyId(request), request.MaxBytesPerSecond,
+            PrepareParser.ParseFirstRanges(request)));
 
     public override Task<FillReply> Fill(FillRequest request, ServerCallContext context) => HandleAsync(context, () =>
     {

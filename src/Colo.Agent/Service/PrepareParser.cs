@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Colo.Agent.Cluster;
 using Colo.Agent.Options;
+using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Replication;
 
@@ -111,6 +112,14 @@ public sealed class PrepareParser(AgentOptions options, ClusterAccess cluster)
         Require(request.MaxBytesPerSecond >= 0, "max_bytes_per_second", "0 (no limit) or more", request.MaxBytesPerSecond);
         return request.Id;
     }
+
+    /// <summary>They come from the reports of agents and only change an order, so an impossible one is skipped.</summary>
+    public static BlockRange[] ParseFirstRanges(VerifyRequest request) =>
+    [
+        .. request.First
+            .Where(r => r is { OffsetBytes: >= 0 and <= VolumeRules.MaxSizeBytes, LengthBytes: > 0 and <= VolumeRules.MaxSizeBytes })
+            .Select(range => new BlockRange(range.OffsetBytes, range.LengthBytes)),
+    ];
 
     public static T Or<T>(T given, T unspecified, string field)
         where T : struct, Enum

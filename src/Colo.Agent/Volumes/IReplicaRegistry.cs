@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Replication;
 
@@ -16,7 +17,7 @@ public interface IReplicaRegistry
 
     Task<CheckpointReply> CheckpointAsync(VolumeRef volume, CancellationToken token);
 
-    Task<VolumeStatus> StartVerifyAsync(VolumeRef volume, string id, long bytesPerSecond);
+    Task<VolumeStatus> StartVerifyAsync(VolumeRef volume, string id, long bytesPerSecond, IReadOnlyList<BlockRange> first);
 
     ReplicaError? GetError(VolumeRef volume);
 

@@ -1,6 +1,7 @@
 using Colo.Agent.Options;
 using Colo.Agent.Pools;
 using Colo.Agent.Service;
+using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Linux;
 using Colo.Replication;
@@ -101,8 +102,8 @@ public sealed class ReplicaRegistry(
         return reply!;
     }
 
-    public Task<VolumeStatus> StartVerifyAsync(VolumeRef volume, string id, long bytesPerSecond) =>
-        ChangeAsync(volume, replica => replica.StartVerifyAsync(volume.Term, id, bytesPerSecond));
+    public Task<VolumeStatus> StartVerifyAsync(VolumeRef volume, string id, long bytesPerSecond, IReadOnlyList<BlockRange> first) =>
+        ChangeAsync(volume, replica => replica.StartVerifyAsync(volume.Term, id, bytesPerSecond, first));
 
     public ReplicaError? GetError(VolumeRef volume) => Require(volume.Uid).GetError(volume.Term);
 

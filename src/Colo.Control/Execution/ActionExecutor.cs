@@ -61,7 +61,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
                 VolumeAction.UpdatePeer update => await UpdatePeerAsync(update, seen, token),
                 VolumeAction.FindReplica find => await FindReplicaAsync(find, token),
                 VolumeAction.Checkpoint checkpoint => await CheckpointAsync(checkpoint, token),
-                VolumeAction.Verify verify => await VerifyAsync(verify, token),
+                VolumeAction.Verify verify => await VerifyAsync(verify, seen, token),
                 VolumeAction.Fill fill => await FillAsync(fill, token),
                 VolumeAction.Revert revert => await RevertAsync(revert, token),
                 VolumeAction.CheckCandidate check => await CheckAsync(check, seen, token),
@@ -261,9 +261,11 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             + $"Writes paused for {(reply.Pause?.ToTimeSpan() ?? TimeSpan.Zero).TotalMilliseconds:0.0} ms");
     }
 
-    private async Task<ActionOutcome> VerifyAsync(VolumeAction.Verify action, CancellationToken token)
+    private async Task<ActionOutcome> VerifyAsync(VolumeAction.Verify action, VolumeObservation seen, CancellationToken token)
     {
         VerifyRequest request = new() { Volume = Ref(action.Term), Id = action.Id, MaxBytesPerSecond = Spec.Verify.MaxBytesPerSecond };
+        request.First.AddRange(new[] { action.Node, seen.Record?.Secondary ?? "" }
+            .SelectMany(node => seen.StatusOf(node)?.Checksums?.Damaged ?? []));
         await Client(action.Node).VerifyAsync(request, Options(token));
         return ActionOutcome.Success(
             VerifyId.ChoiceOf(action.Id) is null ? $"{action.Node} verifies the volume" : $"{action.Node} applies the choice");

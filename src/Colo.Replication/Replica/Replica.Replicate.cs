@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Contracts;
 
 namespace Colo.Replication;
@@ -44,10 +45,10 @@ public sealed partial class Replica
     }
 
     /// <summary>Runs without the gate, like a checkpoint.</summary>
-    public Task StartVerifyAsync(long term, string id, long bytesPerSecond)
+    public Task StartVerifyAsync(long term, string id, long bytesPerSecond, IReadOnlyList<BlockRange>? first = null)
     {
         RequireTerm(term);
-        return RequirePrimary().StartVerifyAsync(id, bytesPerSecond);
+        return RequirePrimary().StartVerifyAsync(id, bytesPerSecond, first);
     }
 
     public Task DetachAsync(long term, CancellationToken token) => SerialAsync(

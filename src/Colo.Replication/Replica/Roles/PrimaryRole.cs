@@ -226,10 +226,10 @@ public sealed partial class PrimaryRole
     }
 
     /// <summary>An empty ID selects the running verify, or starts a new one. A rate of 0 means no limit.</summary>
-    public Task StartVerifyAsync(string id, long bytesPerSecond)
+    public Task StartVerifyAsync(string id, long bytesPerSecond, IReadOnlyList<BlockRange>? first)
     {
         string latest = replica.VerifyProgress is { State: VerifyState.Running } running ? running.Id : Guid.NewGuid().ToString("N");
-        return MapFaultsAsync(async () => await replica.StartVerifyAsync(term, id.Length > 0 ? id : latest, bytesPerSecond));
+        return MapFaultsAsync(async () => await replica.StartVerifyAsync(term, id.Length > 0 ? id : latest, bytesPerSecond, first));
     }
 
     public void PromotedIn(TimeSpan duration) => promotedIn = duration;

@@ -1,5 +1,6 @@
 using Colo.Agent.Options;
 using Colo.Agent.Volumes;
+using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Replication;
 
@@ -56,7 +57,7 @@ internal sealed class TrustingVolumes(AgentOptions options) : IReplicaRegistry
         return Task.FromResult(new CheckpointReply());
     }
 
-    public Task<VolumeStatus> StartVerifyAsync(VolumeRef volume, string id, long bytesPerSecond)
+    public Task<VolumeStatus> StartVerifyAsync(VolumeRef volume, string id, long bytesPerSecond, IReadOnlyList<BlockRange> first)
     {
         Require(id.Length <= MaxTextLength && bytesPerSecond >= 0, $"verify with {bytesPerSecond} bytes a second");
         return Answer(volume);
