@@ -67,7 +67,7 @@ public sealed partial class PrimaryReplica
     /// Returns at once. While a verify runs, a call with its ID only changes the limit, and any other call throws. The limit applies to
     /// each disk and ignores holes. 0 means no limit.
     /// </summary>
-    public async ValueTask StartVerifyAsync(Term term, string id, long bytesPerSecond)
+    public async ValueTask StartVerifyAsync(Term term, string id, long bytesPerSecond, IReadOnlyList<BlockRange>? first = null)
     {
         await CheckTermAsync(term);
         if (WantsSingleCopy && serve.State == ServeState.Degraded)
@@ -79,7 +79,7 @@ public sealed partial class PrimaryReplica
 
         bool isInSync = serve.State == ServeState.Replicating && outOfSync.InDoubt is null;
         PeerReplica? secondary = isInSync && Attached is { IsReadable: true } attached ? attached : null;
-        verifies.Start(id, bytesPerSecond, secondary, IsSingleCopy, RequireUnused);
+        verifies.Start(new(id, bytesPerSecond, first ?? []), secondary, IsSingleCopy, RequireUnused);
 
         // A choice writes past the guests' caches, the dirty map, and the peer of a move.
         void RequireUnused()

@@ -17,8 +17,7 @@ internal sealed class SingleCopyScan(string id, PrimaryContext context, OwnDisk 
         byte[] buffer = new byte[StepBytes];
         foreach (BlockRange window in new BlockRange(0, disk.Device.LengthBytes).Split(ChecksumDevice.DropCacheBytes))
         {
-            // The cache would hide damage on the medium.
-            await (Context.Options.Disk?.DropCacheAsync(window) ?? new(BlockStatus.Ok));
+            await ExposeMediumAsync(disk, window.Offset);
             await foreach (BlockRange data in disk.Device.DataRangesAsync(window))
             {
                 foreach (BlockRange step in data.ExpandTo(SavedBlock.BlockBytes, window.End).Split(StepBytes))

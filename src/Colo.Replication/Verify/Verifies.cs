@@ -3,6 +3,9 @@ using Colo.Contracts;
 
 namespace Colo.Replication;
 
+/// <param name="First">See <see cref="VerifyRun.First"/>.</param>
+internal sealed record VerifyOrder(string Id, long BytesPerSecond, IReadOnlyList<BlockRange> First);
+
 /// <summary>Runs the verifies of one primary, one at a time.</summary>
 internal sealed class Verifies(PrimaryContext context, OwnDisk disk, ReadRepair repair)
 {
@@ -39,8 +42,9 @@ internal sealed class Verifies(PrimaryContext context, OwnDisk disk, ReadRepair 
     /// <param name="secondary">Null unless it is in sync.</param>
     /// <param name="isAlone">The volume has no other copy.</param>
     /// <param name="requireUnused">Throws if a choice must not change the disk now.</param>
-    public void Start(string id, long bytesPerSecond, PeerReplica? secondary, bool isAlone, Action requireUnused)
+    public void Start(VerifyOrder order, PeerReplica? secondary, bool isAlone, Action requireUnused)
     {
+        (string id, long bytesPerSecond, IReadOnlyList<BlockRange> first) = order;
         lock (starting)
         {
             if (last is { Progress: { State: VerifyState.Running } running } latest)
@@ -74,7 +78,7 @@ internal sealed class Verifies(PrimaryContext context, OwnDisk disk, ReadRepair 
             VerifyJob job = choice is not null
                 ? new ChoiceRun(id, secondary, context, disk, repair) { Limit = limit, RequireUnused = requireUnused }
                 : secondary is null ? new SingleCopyScan(id, context, disk) { Limit = limit }
-                : new VerifyRun(id, secondary, context, disk, repair) { Limit = limit };
+                : new VerifyRun(id, secondary, context, disk, repair) { Limit = limit, First = first };
             bool wasWanted = IsWanted && choice is null;
             IsWanted &= !wasWanted;
             formerDifferentBytes = DifferentBytes;

@@ -64,6 +64,19 @@ internal abstract class VerifyJob(string id, PrimaryContext context, long totalB
 
     protected abstract Task<(VerifyState State, string? Message)> WorkAsync();
 
+    /// <summary>
+    /// The cache hides damage on the medium. It is dropped only if checksums cover the disk, because unnoticed damage would otherwise
+    /// replace the right content that the cache and the other copy have.
+    /// </summary>
+    protected static async Task ExposeMediumAsync(OwnDisk disk, long offsetBytes)
+    {
+        if (offsetBytes % ChecksumDevice.DropCacheBytes == 0
+            && disk.Checksums is { } sums && sums.Report().CoveredBytes == sums.LengthBytes)
+        {
+            await sums.DropCacheAsync(new BlockRange(offsetBytes, 1).ExpandTo(ChecksumDevice.DropCacheBytes, sums.LengthBytes));
+        }
+    }
+
     /// <summary>Null if all are null.</summary>
     protected static string? Sentences(params string?[] parts) =>
         string.Join(". Also, ", parts.OfType<string>()) is { Length: > 0 } text ? text : null;

@@ -16,6 +16,9 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
     /// <summary>An unreadable block is read in such pieces, so that only the bad ones are taken from the other disk.</summary>
     private const int GrainBytes = 4096;
 
+    /// <summary>These are repaired one by one, without the rate limit.</summary>
+    private const int MaxFirstGrains = 1024;
+
     /// <summary>The verify fails if the repair of the primary's disk makes no progress for so long.</summary>
     private static readonly TimeSpan RepairTimeout = TimeSpan.FromSeconds(20);
 
@@ -30,6 +33,9 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
     private volatile Step? awaited;
 
     private sealed record Step(BlockRange Range, long Since);
+
+    /// <summary>Ranges that a copy has reported as damaged. They would otherwise wait for hours on a large disk.</summary>
+    public IReadOnlyList<BlockRange> First { get; init; } = [];
 
     public override long UnsavedBytes => theirs.Saver.UnsavedBytes;
 
@@ -75,6 +81,7 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
             async (range, extents) =>
                 await AnswerInTimeAsync(secondary.Link.GetExtentsAsync(range, extents, maxExtents: 1).AsTask())
                 ?? BlockStatus.IoError);
+        await RepairFirstAsync();
         long throttled = 0;
         for (long offset = 0; offset < LengthBytes; offset += StepBytes)
         {
@@ -86,6 +93,7 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
             long began = time.GetTimestamp();
             offset = StepAfterHole(new(offset, await holes.LengthAtAsync(offset)));
             BlockRange step = BlockRange.FromTo(offset, Math.Min(offset + StepBytes, LengthBytes));
+            await ExposeMediumAsync(disk, offset);
             foreach (BlockRange block in await FindDifferencesAsync(step, isLocked: false) ?? BlocksOf(step))
             {
                 if (!await theirs.TryOpenAsync(withRepairs: true))
@@ -107,6 +115,25 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
         }
 
         return true;
+    }
+
+    /// <summary>Handles only what exactly one disk can read. The comparison reports the rest when it gets there.</summary>
+    private async Task RepairFirstAsync()
+    {
+        foreach (BlockRange grain in First.Where(range => range.End <= LengthBytes)
+            .SelectMany(range => range.ExpandTo(GrainBytes, LengthBytes).Split(GrainBytes)).Take(MaxFirstGrains))
+        {
+            await theirs.TryOpenAsync(withRepairs: true);
+            using OwnDisk.Locked locked = await disk.LockAsync(grain);
+            RequireReplicating();
+            if (disk.OutOfSync.ToRepair?.IsAnySet(grain) != true)
+            {
+                (BlockStatus own, BlockStatus? remote) = await ReadBothAsync(grain, new byte[grain.Length], new byte[grain.Length]);
+                await (own is BlockStatus.Ok ^ remote is BlockStatus.Ok ? RepairFromReadableAsync(grain, own) : Task.CompletedTask);
+            }
+        }
+
+        await UntilPrimaryIsRepairedAsync();
     }
 
     private async Task UntilPrimaryIsRepairedAsync()
@@ -278,9 +305,7 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
             // Not pooled, because a read that timed out may still write to it.
             byte[] remoteContent = new byte[grain.Length];
             byte[] ownContent = new byte[grain.Length];
-            Task<BlockStatus> remoteRead = secondary.Link.ReadAsync(grain.Offset, remoteContent).AsTask();
-            BlockStatus own = await disk.Watched.WaitAsync(disk.Device.ReadAsync(grain.Offset, ownContent));
-            BlockStatus? remote = await AnswerInTimeAsync(remoteRead);
+            (BlockStatus own, BlockStatus? remote) = await ReadBothAsync(grain, ownContent, remoteContent);
             isReadable &= own == BlockStatus.Ok && remote == BlockStatus.Ok;
             switch (own, remote)
             {
@@ -295,14 +320,8 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
 
                     await SaveAndRepairAsync(grain, ownContent, remoteContent);
                     break;
-                case (BlockStatus.Ok, _):
-                    await NoteAndRepairAsync(grain);
-                    RepairedBytes += grain.Length;
-                    break;
-                case (_, BlockStatus.Ok):
-                    ReportOnce(grain, own);
-                    repair.RepairFailedRead(grain);
-                    RepairedBytes += grain.Length;
+                case (BlockStatus.Ok, _) or (_, BlockStatus.Ok):
+                    await RepairFromReadableAsync(grain, own);
                     break;
                 default:
                     lost.Add(grain);
@@ -316,6 +335,27 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
             throw new ReplicationException(
                 ReplicationFault.Failed, $"the checksums of {block} could not be read, but both disks can read it");
         }
+    }
+
+    private async Task<(BlockStatus Own, BlockStatus? Remote)> ReadBothAsync(BlockRange grain, byte[] own, byte[] remote)
+    {
+        Task<BlockStatus> remoteRead = secondary.Link.ReadAsync(grain.Offset, remote).AsTask();
+        return (await disk.Watched.WaitAsync(disk.Device.ReadAsync(grain.Offset, own)), await AnswerInTimeAsync(remoteRead));
+    }
+
+    private async Task RepairFromReadableAsync(BlockRange grain, BlockStatus own)
+    {
+        if (own == BlockStatus.Ok)
+        {
+            await NoteAndRepairAsync(grain);
+        }
+        else
+        {
+            ReportOnce(grain, own);
+            repair.RepairFailedRead(grain);
+        }
+
+        RepairedBytes += grain.Length;
     }
 
     private void AddDifference(BlockRange block)

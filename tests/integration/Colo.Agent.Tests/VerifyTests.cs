@@ -21,11 +21,11 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
     {
         string uid = await Pair.CreateAsync("rotten");
         await Guest.WriteAsync(A.GuestUri(uid), 0x61, "8M", "4M");
-        await ChangeBehindAsync(Pair.B.DiskPath(uid), 9 << 20, 1);
-        await ChangeBehindAsync(Pair.B.DiskPath(uid), (11 << 20) + BlockBytes - 1, 2);
+        Divergence.Cause(Pair.B.DiskPath(uid), 9 << 20);
+        Divergence.Cause(Pair.B.DiskPath(uid), (11 << 20) + BlockBytes - 5);
 
         // A hole on the primary.
-        await ChangeBehindAsync(Pair.B.DiskPath(uid), SizeBytes - 1, 1);
+        Divergence.Cause(Pair.B.DiskPath(uid), SizeBytes - 5);
 
         await using BusyGuest guest = BusyGuest.Start(A.GuestUri(uid));
         VerifyReport done = await VerifyAsync(uid, "first");
@@ -43,16 +43,16 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
         (await A.StatusAsync(uid)).SecondaryState.ShouldBe(SecondaryState.InSync);
     }
 
-    [Fact, Trait("Run", "rare")]
-    public async Task Damage_on_the_secondarys_medium_is_repaired_although_its_page_cache_has_the_right_data()
+    [Theory, InlineData(true), InlineData(false), Trait("Run", "rare")]
+    public async Task Damage_on_a_medium_is_repaired_although_its_page_cache_has_the_right_data(bool isPrimary)
     {
         await using AgentPair pair = await StartOnForgetfulPoolsAsync();
         string uid = await pair.CreateAsync("cached");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x61, "8M", "64k");
-        pair.PoolOfB!.DamageMedium(0x61);
+        (isPrimary ? pair.PoolOfA : pair.PoolOfB)!.DamageMedium(0x61);
 
-        (await VerifyAsync(uid, "first", pair.A)).DifferentBytes.ShouldBe(BlockBytes);
-        (await VerifyAsync(uid, "second", pair.A)).DifferentBytes.ShouldBe(0);
+        (await VerifyAsync(uid, "first", pair.A)).RepairedBytes.ShouldBeGreaterThan(0);
+        (await VerifyAsync(uid, "second", pair.A)).RepairedBytes.ShouldBe(0);
     }
 
     [Fact]
@@ -62,9 +62,10 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
         await Guest.WriteAsync(A.GuestUri(uid), 0x61, "0", "128k");
         await A.Client.CheckpointAsync(new CheckpointRequest { Volume = Ref(uid, 1) });
         await Guest.WriteAsync(A.GuestUri(uid), 0x62, "64k", "4k");
-        await ChangeBehindAsync(Pair.B.DiskPath(uid), 17, 1);
+        Divergence.Cause(Pair.B.DiskPath(uid), 17);
         await ChangeBehindAsync(Pair.B.DiskPath(uid), (2 * BlockBytes) - 1, 1);
-        (await VerifyAsync(uid, "first")).DifferentBytes.ShouldBe(2 * BlockBytes);
+        VerifyReport done = await VerifyAsync(uid, "first");
+        (done.DifferentBytes, done.RepairedBytes).ShouldBe((BlockBytes, 4096));
 
         await Pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, Pair.RecordTakeover(uid)), Failover = true });
 
@@ -153,7 +154,7 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
         await Pair.B.FlipInLayerAsync(uid, 2, 32);
 
         // All snapshots share this block with the disk.
-        await ChangeBehindAsync(Pair.B.DiskPath(uid), 2 << 20, 1);
+        Divergence.Cause(Pair.B.DiskPath(uid), 2 << 20);
         VerifyReport done = await VerifyAsync(uid, "first");
 
         done.State.ShouldBe(VerifyState.Completed, done.Message);
@@ -190,12 +191,15 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
     {
         string uid = await Pair.CreateAsync("chosen");
         await Pair.CutAsync(uid, 1);
-        await Guest.WriteAsync(A.GuestUri(uid), 16, "0", "8k");
+
+        // The primary has lost this write. Its zeroes are right only for the first snapshot.
+        await using (NbdClientDevice secondary = await ConnectAsync($"{uid}@1/repairs"))
+        {
+            (await secondary.WriteAsync(0, Enumerable.Repeat((byte)16, 8192).ToArray())).ShouldBe(Blocks.BlockStatus.Ok);
+        }
+
         await Pair.CutAsync(uid, 2);
         await Pair.CutAsync(uid, 3);
-
-        // The first snapshot really has zeroes there.
-        await DivergeAsync(uid, A, new byte[8192]);
         (await VerifyAsync(uid, "first")).State.ShouldBe(VerifyState.Completed);
         await Guest.ExpectAsync(await Pair.B.SnapshotUriAsync(uid, 2), 16, "0", "8k");
         await Pair.CutAsync(uid, 4);
@@ -225,7 +229,7 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
     public async Task A_copy_that_alone_has_a_saved_block_is_set_aside_instead_of_deleted()
     {
         string uid = await Pair.CreateAsync("only-saved");
-        await DivergeAsync(uid, Pair.B, [.. Enumerable.Repeat((byte)16, 4096)]);
+        Divergence.Cause(Pair.B.DiskPath(uid));
         await VerifyAsync(uid, "first");
         await A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
         VolumeRecord before = Pair.Record(uid);
@@ -240,11 +244,25 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
         Directory.GetFiles(Pair.B.PoolDirectory, "verify.saved", SearchOption.AllDirectories).ShouldContain(path => path.Contains(uid));
     }
 
-    /// <summary>Gives one copy other content at offset 0.</summary>
-    private static async Task DivergeAsync(string uid, AgentUnderTest changed, byte[] content)
+    [Fact]
+    public async Task A_verify_completes_only_after_it_has_repaired_both_copies_and_their_snapshots_by_checksum()
     {
-        await using FileStream disk = new(changed.DiskPath(uid), FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
-        await disk.WriteAsync(content);
+        string uid = await Pair.CreateAsync("flipped");
+        await Guest.WriteAsync(A.GuestUri(uid), 16, "0", "16k");
+        await Pair.CutAsync(uid, 1);
+        await ChangeBehindAsync(A.DiskPath(uid), 9, 1);
+        await ChangeBehindAsync(Pair.B.DiskPath(uid), 8192, 1);
+
+        VerifyReport done = await VerifyAsync(uid, "first");
+
+        (done.State, done.RepairedBytes, done.DifferentBytes).ShouldBe((VerifyState.Completed, 8192, 0), done.Message);
+        foreach (AgentUnderTest agent in new[] { A, Pair.B })
+        {
+            VolumeStatus status = await agent.StatusAsync(uid);
+            (status.Checksums.DamagedBytes, status.SavedBlocks.Blocks).ShouldBe((0, 0));
+            await Guest.ExpectDiskAsync(agent.DiskPath(uid), 16, "0", "16k");
+            await Guest.ExpectAsync(await agent.SnapshotUriAsync(uid, 1), 16, "0", "16k");
+        }
     }
 
     private async Task<string> ChooseAsync(string uid, BlockChoice choice)

@@ -95,10 +95,7 @@ public sealed class SharedLocalTests(SharedLocalTests.Installation shared) : ICl
         equal.Output.ShouldContain("verify of disk: both copies are equal");
 
         string disk = Directory.EnumerateFiles(Path.Combine(local.State, "node-b"), "disk.raw", SearchOption.AllDirectories).Single();
-        await using (FileStream changed = new(disk, FileMode.Open, FileAccess.Write, FileShare.ReadWrite))
-        {
-            changed.WriteByte(0x62);
-        }
+        Divergence.Cause(disk);
 
         ToolResult different = await local.LocalAsync("verify", "disk");
         different.ExitCode.ShouldBe(5, different.Output + different.Error);

@@ -24,12 +24,7 @@ public sealed class RealOperatorTests(ColoCluster kube)
 
         (await coloctl.RunAsync("verify", "v")).EnsureSuccess().ShouldBe($"verify of {cluster.Namespace}/v: both copies are equal\n");
         string uid = (string)(await cluster.VolumeAsync("v"))["metadata"]!["uid"]!;
-        await using (FileStream disk = new(
-            Path.Combine(cluster.Agents[cluster.Node("b")].PoolDirectory, uid, "disk.raw"), FileMode.Open, FileAccess.Write,
-            FileShare.ReadWrite))
-        {
-            disk.WriteByte(1);
-        }
+        Divergence.Cause(Path.Combine(cluster.Agents[cluster.Node("b")].PoolDirectory, uid, "disk.raw"));
 
         ToolResult different = await coloctl.RunAsync("verify", "v");
         different.ExitCode.ShouldBe(5, different.Output + different.Error + running.Log);

@@ -90,8 +90,7 @@ public sealed class AlertVolumeTests(KubeCluster cluster) : Scenario(cluster)
         Volume volume = await VolumeAsync();
         await volume.WriteAsync("1M");
         await using OnCall onCall = await OnCall.StartAsync(speed: 50);
-        (await Tool.RunAsync("dd", "if=/dev/urandom", $"of={DiskOf(volume, volume.Secondary)}", "count=8", "conv=notrunc,fsync"))
-            .EnsureSuccess();
+        Divergence.Cause(DiskOf(volume, volume.Secondary));
         await KubeCluster.ColoctlAsync("verify", volume.Name, "--wait=false");
 
         (await onCall.CheckAsync("ColoCopiesDiffered", volume.Name)).ShouldContain("differed");

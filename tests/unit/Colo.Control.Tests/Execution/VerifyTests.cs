@@ -1,5 +1,6 @@
 using Colo.Contracts;
 using Colo.Control;
+using Colo.Testing;
 
 namespace Colo.Control.Tests.Execution;
 
@@ -12,7 +13,7 @@ public sealed class VerifyTests
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x71);
-        await DivergeAsync(volume, volume.Record.Secondary);
+        Divergence.Cause(volume[volume.Record.Secondary].DiskPath(VolumeFixture.Uid));
 
         volume.Intent = VolumeIntent.None with { Verify = "mine" };
         VerifyStatus done = (await volume.UntilAsync(r => r.Status.Verify is { Id: "mine", State: VerifyState.Completed }, "verified"))
@@ -36,14 +37,17 @@ public sealed class VerifyTests
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x71);
         (string first, string second) = (volume.Record.Primary, volume.Record.Secondary);
-        await DivergeAsync(volume, first);
+        Divergence.Cause(volume[first].DiskPath(VolumeFixture.Uid));
         (await RequestAsync(volume, "mine")).DifferentBytes.Bytes.ShouldBe(64 << 10);
 
         volume.Excluded.Add(second);
         await volume.UntilAsync(r => r.Status.Phase == VolumePhase.Protected && IsGone(r, second), "the secondary has moved");
         await volume[first].KillAsync();
         await volume.UntilAsync(r => r.Status is { Term: > 1, Endpoint.Uri: not null }, "the third copy serves");
-        volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Replicas = 1 } };
+
+        // The copy on the node of the NBD client would stay for this time.
+        FailoverSpec failover = volume.Volume.Spec.Failover with { ReplaceAfter = Duration.FromSeconds(0) };
+        volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Replicas = 1, Failover = failover } };
         VolumeOutcome alone = await volume.UntilAsync(r => r.Plan?.State == VolumeState.SingleCopy, "it is the only one");
         Differed(alone).ShouldNotBeNull().Message.ShouldContain("4.0 KiB of the disk (offset+length: 0+4096)");
 
@@ -54,6 +58,41 @@ public sealed class VerifyTests
 
         static bool IsGone(VolumeOutcome outcome, string node) =>
             outcome.Status.CurrentSecondary != node && outcome.Status.NextSecondary is null;
+    }
+
+    [Fact]
+    public async Task The_verify_of_an_only_copy_names_the_blocks_that_it_cannot_read()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        volume.Volume = volume.Volume with { Spec = new() { Size = volume.Volume.Spec.Size, Replicas = 1 } };
+        await volume.UntilAsync(r => r.Plan is { State: VolumeState.SingleCopy }, "the copy serves");
+        await Guest.WriteAsync(volume.GuestUri(), 0x71);
+        FlipAt(volume, volume.Record.Primary, 8192);
+
+        VerifyStatus failed = await RequestAsync(volume, "damaged");
+
+        failed.State.ShouldBe(VerifyState.Failed);
+        failed.Message.ShouldContain("(offset+length: 8192+4096)");
+        await Guest.WriteAsync(volume.GuestUri(), 0x72);
+        (await RequestAsync(volume, "healed")).State.ShouldBe(VerifyState.Completed);
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task Damage_that_the_secondary_reports_is_repaired_without_a_request_before_the_rest_is_compared()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Verify = new VerifySpec { MaxBytesPerSecond = 1 } } };
+        await volume.UntilProtectedAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x71, lengthMebibytes: 12);
+        string secondary = volume.Record.Secondary;
+        FlipAt(volume, secondary, 11 << 20);
+        string export = $"nbd://{volume[secondary].ReplicationAddress}/{VolumeFixture.Uid}@1/repairs";
+        (await Tool.RunAsync("qemu-io", "-r", "-f", "raw", "-c", "read 11M 4k", export)).Output.ShouldContain("read failed");
+
+        VolumeOutcome repaired = await volume.UntilAsync(r => r.Status.Verify?.RepairedBytes is not null, "the block is repaired");
+
+        repaired.Status.Verify!.Percent.ShouldBeLessThan(50);
+        (await volume[secondary].StatusAsync(VolumeFixture.Uid)).Checksums.DamagedBytes.ShouldBe(0);
     }
 
     [Fact, Trait("Run", "rare")]
@@ -103,9 +142,10 @@ public sealed class VerifyTests
             .Status.Verify!;
     }
 
-    private static async Task DivergeAsync(VolumeFixture volume, string node)
+    private static void FlipAt(VolumeFixture volume, string node, long offsetBytes)
     {
-        await using FileStream disk = new(volume[node].DiskPath(VolumeFixture.Uid), FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
-        disk.WriteByte(0x72);
+        using FileStream disk = new(volume[node].DiskPath(VolumeFixture.Uid), FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+        disk.Position = offsetBytes;
+        disk.WriteByte(0x70);
     }
 }
