@@ -28,6 +28,7 @@ public sealed class NodeMetrics
     private readonly Gauge snapshotHeadroom;
     private readonly Gauge leaseHeld;
     private readonly Gauge certificateEnd;
+    private readonly Counter repaired;
     private readonly Counter refused;
 
     public NodeMetrics(
@@ -42,11 +43,13 @@ public sealed class NodeMetrics
         poolTotal = make.CreateGauge("colo_pool_total_bytes", "size of the pool's file system", pool);
         poolMinFree = make.CreateGauge("colo_pool_min_free_bytes", "free space below which the pool gets no new copy", pool);
         poolCapacity = make.CreateGauge("colo_pool_capacity_bytes", "size of the pool times its ratio of overcommitment", pool);
-        poolReserved = make.CreateGauge("colo_pool_reserved_bytes", "sum of the sizes of the pool's copies and their buffers", pool);
+        poolReserved = make.CreateGauge("colo_pool_reserved_bytes", "space of the pool's copies, their checksums and their buffers", pool);
         snapshots = make.CreateGauge("colo_pool_snapshot_bytes", "space that snapshots take in the pool", pool);
         snapshotRoom = make.CreateGauge(
             "colo_pool_snapshot_room_bytes", "space by which snapshots can still grow, or 0 if the pool has none. Can be negative", pool);
         snapshotHeadroom = make.CreateGauge("colo_pool_snapshot_headroom_bytes", "room below which new snapshots are refused", pool);
+        repaired = make.CreateCounter(
+            "colo_pool_repaired_blocks_total", "damaged blocks that were repaired on the pool's disk. Only a new disk resets it", pool);
         leaseHeld = make.CreateGauge("colo_agent_lease_held", "1 if the node's Lease was renewed at the last attempt", Node);
         certificateEnd = make.CreateGauge("colo_certificate_expiry_timestamp_seconds", "when the agent's certificate expires", Node);
         refused = make.CreateCounter(
@@ -62,6 +65,7 @@ public sealed class NodeMetrics
         {
             Gauge[] gauges = [poolHealthy, poolFree, poolTotal, poolMinFree, poolCapacity, poolReserved, snapshots, snapshotRoom];
             Array.ForEach([.. gauges, snapshotHeadroom], gauge => gauge.RemoveLabelled(options.NodeName, name));
+            repaired.RemoveLabelled(options.NodeName, name);
         }
 
         foreach (PoolHealth pool in needed)
@@ -73,10 +77,19 @@ public sealed class NodeMetrics
             poolTotal.WithLabels(labels).Set(pool.TotalBytes);
             poolMinFree.WithLabels(labels).Set(limits.MinFreeOf(pool.TotalBytes));
             poolCapacity.WithLabels(labels).Set(Math.Max(pool.TotalBytes, limits.CapacityOf(pool.TotalBytes)));
-            poolReserved.WithLabels(labels).Set(pools.Spaces[pool.Name].Reservations().Sum(copy => copy.DiskBytes + copy.BufferBytes));
+            poolReserved.WithLabels(labels).Set(pools.Spaces[pool.Name].Reservations().Sum(copy => copy.ReservedBytes));
             snapshots.WithLabels(labels).Set(pool.Snapshots.UsedBytes);
             snapshotRoom.WithLabels(labels).Set(pool.Snapshots.RoomBytes);
             snapshotHeadroom.WithLabels(labels).Set(pool.Snapshots.HeadroomBytes);
+            if (pool.RepairedBlocks is { } count)
+            {
+                if (count < repaired.WithLabels(labels).Value)
+                {
+                    repaired.RemoveLabelled(labels);
+                }
+
+                repaired.WithLabels(labels).IncTo(count);
+            }
         }
 
         if (lease.State != NodeLeaseState.None)

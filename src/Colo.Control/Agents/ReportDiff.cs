@@ -31,6 +31,7 @@ internal static class ReportDiff
         };
         rest.Fill?.DoneBytes = 0;
         rest.SavedBlocks = report.SavedBlocks is { } saved ? new() { Blocks = Math.Sign(saved.Blocks) } : null;
+        rest.Checksums?.CoveredBytes = report.Checksums.CoveredPercentOf(report.SizeBytes) / 100;
         if ((rest.Resync ?? rest.Move?.Progress) is { } resync)
         {
             (resync.DoneBytes, resync.TotalBytes, resync.BytesPerSecond) = (0, 0, 0);
@@ -59,6 +60,7 @@ internal static class ReportDiff
             (pool.FreeBytes, pool.TotalBytes, pool.ProvisionedBytes, pool.ProbeLatency) = (0, 0, 0, null);
             (pool.SnapshotBytes, pool.LacksSnapshotRoom, pool.Overcommitted) = (0, false, false);
             (pool.CapacityBytes, pool.MinFreeBytes) = (0, 0);
+            pool.ClearRepairedBlocks();
         }
 
         return rest;
