@@ -30,6 +30,9 @@ public sealed partial class PrimaryReplica
 
     public long VerifyDifferentBytes => verifies.DifferentBytes;
 
+    /// <inheritdoc cref="Verifies.UnsavedBytes"/>
+    public long UnsavedBytes => verifies.UnsavedBytes;
+
     internal LostWrites Losses { get; }
 
     /// <summary>The link for guest reads and read repair. Null unless the secondary has every acknowledged write.</summary>
@@ -64,11 +67,33 @@ public sealed partial class PrimaryReplica
     /// Returns at once. While a verify runs, a call with its ID only changes the limit, and any other call throws. The limit applies to
     /// each disk and ignores holes. 0 means no limit.
     /// </summary>
-    public async ValueTask StartVerifyAsync(Term term, string id, long bytesPerSecond)
+    public async ValueTask StartVerifyAsync(Term term, string id, long bytesPerSecond, IReadOnlyList<BlockRange>? first = null)
     {
         await CheckTermAsync(term);
+        if (WantsSingleCopy && serve.State == ServeState.Degraded)
+        {
+            // The control plane may just have removed the secondary from the record.
+            await PollRecordAsync();
+            await StopTrackingIfSingleAsync();
+        }
+
         bool isInSync = serve.State == ServeState.Replicating && outOfSync.InDoubt is null;
-        verifies.Start(id, bytesPerSecond, isInSync && Attached is { IsReadable: true } secondary ? secondary : null);
+        PeerReplica? secondary = isInSync && Attached is { IsReadable: true } attached ? attached : null;
+        verifies.Start(new(id, bytesPerSecond, first ?? []), secondary, IsSingleCopy, RequireUnused);
+
+        // A choice writes past the guests' caches, the dirty map, and the peer of a move.
+        void RequireUnused()
+        {
+            bool isSettled = peers.Next is null && outOfSync.HasAllContent && (secondary is null
+                ? IsSingleCopy && lineage is not { IsTracking: true }
+                : serve.State == ServeState.Replicating);
+            if (IsInUse() || !isSettled)
+            {
+                throw Refused(IsInUse()
+                    ? "the volume is in use, and its guest may have cached the primary's version. Stop the pod or VM first"
+                    : "a copy is being moved, added, removed or repaired. Try again after that");
+            }
+        }
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]

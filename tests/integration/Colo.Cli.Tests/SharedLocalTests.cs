@@ -95,15 +95,18 @@ public sealed class SharedLocalTests(SharedLocalTests.Installation shared) : ICl
         equal.Output.ShouldContain("verify of disk: both copies are equal");
 
         string disk = Directory.EnumerateFiles(Path.Combine(local.State, "node-b"), "disk.raw", SearchOption.AllDirectories).Single();
-        await using (FileStream changed = new(disk, FileMode.Open, FileAccess.Write, FileShare.ReadWrite))
-        {
-            changed.WriteByte(0x62);
-        }
+        Divergence.Cause(disk);
 
         ToolResult different = await local.LocalAsync("verify", "disk");
         different.ExitCode.ShouldBe(5, different.Output + different.Error);
         different.Output.ShouldContain("64.0 KiB differed and were copied from the primary");
         (await local.LocalAsync("status")).EnsureSuccess().ShouldContain("64.0 KiB differed");
+        different.Error.ShouldContain("(offset+length: 0+4096)");
+        (await local.LocalAsync("verify", "disk", "--keep", "primary")).EnsureSuccess()
+            .ShouldContain("kept the primary's version of 4.0 KiB");
+        await Eventually.TrueAsync(
+            async () => !(await local.LocalAsync("status")).EnsureSuccess().Contains("Differences", StringComparison.Ordinal),
+            "it is settled");
         (await local.LocalAsync("verify")).ExitCode.ShouldBe(0);
         (await local.LocalAsync("resync", "--node", "node-b")).EnsureSuccess().ShouldContain("full resync");
         await local.WaitAsync("--for", "Protected");

@@ -24,17 +24,14 @@ public sealed class RealOperatorTests(ColoCluster kube)
 
         (await coloctl.RunAsync("verify", "v")).EnsureSuccess().ShouldBe($"verify of {cluster.Namespace}/v: both copies are equal\n");
         string uid = (string)(await cluster.VolumeAsync("v"))["metadata"]!["uid"]!;
-        await using (FileStream disk = new(
-            Path.Combine(cluster.Agents[cluster.Node("b")].PoolDirectory, uid, "disk.raw"), FileMode.Open, FileAccess.Write,
-            FileShare.ReadWrite))
-        {
-            disk.WriteByte(1);
-        }
+        Divergence.Cause(Path.Combine(cluster.Agents[cluster.Node("b")].PoolDirectory, uid, "disk.raw"));
 
         ToolResult different = await coloctl.RunAsync("verify", "v");
         different.ExitCode.ShouldBe(5, different.Output + different.Error + running.Log);
         different.Output.ShouldBe($"verify of {cluster.Namespace}/v: 64.0 KiB differed and were copied from the primary\n");
         await cluster.EventAsync("v", "CopiesDiffered");
+        different.Error.ShouldContain($"kubectl colo verify -n {cluster.Namespace} v --keep primary");
+        (await coloctl.RunAsync("verify", "v", "--keep", "other")).EnsureSuccess().ShouldContain("kept the other version of 4.0 KiB");
 
         ToolResult switchover = await coloctl.RunAsync("switchover", "v");
         switchover.ExitCode.ShouldBe(0, switchover.Error + running.Log);

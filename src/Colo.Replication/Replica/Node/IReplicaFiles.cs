@@ -107,9 +107,11 @@ internal static class LayeredOpen
         this IReplicaFiles files, ReplicaMetadata metadata, IReplicaEnvironment environment)
     {
         ReplicaSpec spec = metadata.Current.Spec;
-        return await LayeredDisk.OpenAsync(
+        LayeredDisk disk = await LayeredDisk.OpenAsync(
             await files.CheckedAsync(files.OpenDisk(spec), metadata, environment), files.Layers, metadata, environment.Time,
             lost => environment.Logs.CreateLogger<LayeredDisk>().SnapshotsLost(spec.Uid, lost));
+        await disk.SavedBlocks.TryLoadAsync();
+        return disk;
     }
 
     public static async Task<ILocalDisk> CheckedAsync(

@@ -98,6 +98,7 @@ public sealed partial class PrimaryRole
                 IsOnOneMachine = !spec.ArbiterKubernetes,
                 AcceptsOlderCopy = record => metadata.Current.IsAcceptedFor(record),
                 Disk = storage.File,
+                SavedBlocks = storage.File.SavedBlocks,
                 HasUnreportedLoss = metadata.Current.HasUnreportedLoss,
                 ForgetLossAsync = () => metadata.TryUpdateAsync(known => known with { HasUnreportedLoss = false }),
                 Reopens = start.Reopens,
@@ -225,10 +226,10 @@ public sealed partial class PrimaryRole
     }
 
     /// <summary>An empty ID selects the running verify, or starts a new one. A rate of 0 means no limit.</summary>
-    public Task StartVerifyAsync(string id, long bytesPerSecond)
+    public Task StartVerifyAsync(string id, long bytesPerSecond, IReadOnlyList<BlockRange>? first)
     {
         string latest = replica.VerifyProgress is { State: VerifyState.Running } running ? running.Id : Guid.NewGuid().ToString("N");
-        return MapFaultsAsync(async () => await replica.StartVerifyAsync(term, id.Length > 0 ? id : latest, bytesPerSecond));
+        return MapFaultsAsync(async () => await replica.StartVerifyAsync(term, id.Length > 0 ? id : latest, bytesPerSecond, first));
     }
 
     public void PromotedIn(TimeSpan duration) => promotedIn = duration;
@@ -263,7 +264,7 @@ public sealed partial class PrimaryRole
         status.Move = replica.Move;
         status.ResyncMaxBytesPerSecond = replica.ResyncSettings.MaxBytesPerSecond;
         status.Verify = ProtoMapping.ToProto(replica.VerifyProgress, replica.VerifyBytesPerSecond);
-        status.Verify.Wanted = replica.WantsVerify;
+        (status.Verify.Wanted, status.Verify.SavesBlocks, status.Verify.UnsavedBytes) = (replica.WantsVerify, true, replica.UnsavedBytes);
         if (status.SecondaryState == SecondaryState.InSync)
         {
             status.BytesOutOfSync = 0;
