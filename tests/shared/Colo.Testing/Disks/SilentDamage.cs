@@ -52,6 +52,9 @@ public sealed class SilentDamage(string firstDisk, string secondDisk, int seed, 
     {
         VolumeRef volume = new() { Uid = uid, Term = (await primary.StatusAsync(uid)).Term };
         string id = Guid.NewGuid().ToString("N");
+
+        // The operator begins a verify by itself when a copy has found damage.
+        await Eventually.TrueAsync(async () => (await primary.StatusAsync(uid)).Verify?.State != VerifyState.Running, "no verify runs");
         await primary.Client.VerifyAsync(new VerifyRequest { Volume = volume, Id = id });
         VerifyReport report = new();
         await Eventually.TrueAsync(
