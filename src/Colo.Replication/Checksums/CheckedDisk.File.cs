@@ -74,6 +74,8 @@ public sealed partial class CheckedDisk
 
     private async Task LoadAsync(ILocalDisk opened)
     {
+        // A page whose writeback has failed looks clean. It would not be written again, and a reboot would bring back older checksums.
+        await opened.DropCacheAsync(new(0, opened.LengthBytes));
         byte[] page = new byte[PageBytes];
         ChecksumHeader? header = await opened.ReadAsync(0, page) == BlockStatus.Ok ? ChecksumHeader.Parse(page) : null;
         header = header?.DiskBytes <= LengthBytes ? header : null;
