@@ -117,9 +117,13 @@ public sealed partial class CheckedDisk
         using Scratch scratch = new(block);
         if (await ReadLockedAsync(sums, scratch.Blocks) != BlockStatus.Ok)
         {
-            return await sums.FindAsync(block, 0, static (_, _, entry) => entry == BlockSum.Lost) >= 0 ? BlockSum.Lost
-                : await sums.FindAsync(block, 0, static (_, _, entry) => entry.IsDamaged) >= 0 ? BlockSum.Spoiled
-                : BlockSum.None;
+            if (await sums.FindAsync(block, 0, static (_, _, entry) => entry.IsDamaged) < 0)
+            {
+                return BlockSum.None;
+            }
+
+            LosesChecksum?.Invoke(block);
+            return await sums.FindAsync(block, 0, static (_, _, entry) => entry == BlockSum.Lost) >= 0 ? BlockSum.Lost : BlockSum.Spoiled;
         }
 
         Change part = change.Part(block);

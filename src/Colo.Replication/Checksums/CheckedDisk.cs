@@ -56,6 +56,9 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
 
     public BlockStatus FlushFailure => disk.FlushFailure;
 
+    /// <summary>Called before a part of a damaged block is written. From then on, only a copy in sync can prove its content.</summary>
+    internal Action<BlockRange>? LosesChecksum { get; set; }
+
     /// <summary>Owns the disk, also if it throws. With a read-only disk, no file changes.</summary>
     /// <exception cref="IOException">The state cannot be stored.</exception>
     public static async Task<CheckedDisk> OpenAsync(ILocalDisk disk, CheckedDiskOptions options)

@@ -105,6 +105,15 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
         BeginRepair();
     }
 
+    /// <summary>A resync would otherwise mark the secondary's good block as damaged, because no checksum describes it.</summary>
+    public void RepairPartlyWritten(BlockRange damagedBlock)
+    {
+        if (primary.CompleteSecondary is not null)
+        {
+            RepairFailedRead(damagedBlock);
+        }
+    }
+
     /// <summary>
     /// Writes the secondary's content to the local disk. The caller must have entered the gate before it read that content.
     /// </summary>
