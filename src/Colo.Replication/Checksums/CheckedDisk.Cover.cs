@@ -77,6 +77,7 @@ public sealed partial class CheckedDisk
             throw new BlockIoException(failure, "a read", step);
         }
 
-        await sums.UpdateAsync(step, scratch.Blocks, static (read, at, entry) => entry.IsDamaged ? entry : read.SumAt(at), createsPages: true);
+        await sums.UpdateAsync(
+            step, scratch.Blocks, static (read, at, entry) => entry.IsDamaged ? entry : read.SumAt(at), createsPages: true);
     }
 }

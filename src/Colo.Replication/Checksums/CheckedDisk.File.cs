@@ -186,5 +186,6 @@ public sealed partial class CheckedDisk
     private IEnumerable<int> ExtentsOf(BlockRange range) =>
         Enumerable.Range((int)(range.Offset / extentBytes), (int)(((range.End - 1) / extentBytes) - (range.Offset / extentBytes) + 1));
 
-    private IEnumerable<int> UncoveredExtents() => uncovered.SetRanges().SelectMany(run => Enumerable.Range((int)run.Offset, (int)run.Length));
+    private IEnumerable<int> UncoveredExtents() =>
+        uncovered.SetRanges().SelectMany(run => Enumerable.Range((int)run.Offset, (int)run.Length));
 }

@@ -47,7 +47,8 @@ public sealed partial class CheckedDisk
             for (long at = range.Offset; bad.TryFindSet(at, out BlockRange block, BlockBytes) && block.Offset < range.End; at = block.End)
             {
                 using RangeLock.Held held = await locks.AcquireAsync(block);
-                if (range.Contains(block) && await sums.FindAsync(block, offered, static (c, at, entry) => entry.Expected == c.SumAt(at)) >= 0)
+                if (range.Contains(block)
+                    && await sums.FindAsync(block, offered, static (c, at, entry) => entry.Expected == c.SumAt(at)) >= 0)
                 {
                     _ = await ChangeLockedAsync(offered.Part(block), block, RequestFlags.None);
                 }

@@ -90,9 +90,10 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
         }
 
         IEnumerable<BlockRange> ranges = damaged.CountSet == 0 ? [] : damaged.SetRanges().Take(MaxReportedRanges);
+        long uncoveredBytes = UncoveredExtents().Sum(extent => ActivityLog.RangeOf(extent, LengthBytes).Length);
         return new()
         {
-            CoveredBytes = sums is null ? 0 : LengthBytes - UncoveredExtents().Sum(extent => ActivityLog.RangeOf(extent, LengthBytes).Length),
+            CoveredBytes = sums is null ? 0 : LengthBytes - uncoveredBytes,
             DamagedBytes = damaged.SetBytes,
             Damaged = { ranges.Select(range => new DiskRange { OffsetBytes = range.Offset, LengthBytes = range.Length }) },
             RepairedBlocks = Interlocked.Read(ref repairedBlocks),

@@ -31,7 +31,8 @@ internal sealed class ChecksumTable(ILocalDisk file, long diskBytes, ChecksumBud
 
     public async Task OpenAsync(IEnumerable<long> damagedPages)
     {
-        await foreach (BlockRange data in file.DataRangesAsync(BlockRange.FromTo(PageBytes, Math.Min(file.LengthBytes, FileBytes(diskBytes)))))
+        BlockRange pages = BlockRange.FromTo(PageBytes, Math.Clamp(file.LengthBytes, PageBytes, FileBytes(diskBytes)));
+        await foreach (BlockRange data in file.DataRangesAsync(pages))
         {
             existing.Set(BlockRange.FromTo((data.Offset / PageBytes) - 1, (data.End - 1) / PageBytes));
         }
@@ -84,7 +85,8 @@ internal sealed class ChecksumTable(ILocalDisk file, long diskBytes, ChecksumBud
     /// <param name="next">Gets the state, the block's offset and its entry, and returns the new entry.</param>
     /// <param name="createsPages">If false, the blocks of pages that do not exist stay without a checksum.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<DamageChanges> UpdateAsync<T>(BlockRange blocks, T state, Func<T, long, BlockSum, BlockSum> next, bool createsPages)
+    public async ValueTask<DamageChanges> UpdateAsync<T>(
+        BlockRange blocks, T state, Func<T, long, BlockSum, BlockSum> next, bool createsPages)
     {
         DamageChanges changes = default;
         for (long at = blocks.Offset; at < blocks.End; at = EndOfPage(at))
@@ -146,7 +148,8 @@ internal sealed class ChecksumTable(ILocalDisk file, long diskBytes, ChecksumBud
     private static long EndOfPage(long offsetBytes) => ((offsetBytes / BytesPerPage) + 1) * BytesPerPage;
 
     private static IEnumerable<long> NumbersOf(BlockRange range) =>
-        Enumerable.Range((int)(range.Offset / BytesPerPage), (int)(PagesOf(range.End) - (range.Offset / BytesPerPage))).Select(n => (long)n);
+        Enumerable.Range((int)(range.Offset / BytesPerPage), (int)(PagesOf(range.End) - (range.Offset / BytesPerPage)))
+            .Select(number => (long)number);
 
     private BlockRange RangeOf(long number) => BlockRange.FromTo(number * BytesPerPage, Math.Min((number + 1) * BytesPerPage, diskBytes));
 

@@ -60,7 +60,8 @@ public sealed partial class Replica
     private async Task<LayeredDisk> OpenClosedDiskAsync() =>
         fault is null && metadata.Known is { DiskCreated: true } known && (HasReplica || HoldsSnapshots)
             ? closedDisk = await LayeredDisk.OpenAsync(
-                await files.CheckedAsync(await files.OpenDiskToReadAsync(known), metadata, environment), files.Layers, metadata, environment.Time)
+                await files.CheckedAsync(await files.OpenDiskToReadAsync(known), metadata, environment), files.Layers, metadata,
+                environment.Time)
             : throw NotServing();
 
     private async Task CloseSnapshotsAsync()

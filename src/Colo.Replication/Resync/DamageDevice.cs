@@ -12,6 +12,7 @@ public sealed class DamageDevice(ReplicationTarget target) : ComputedDevice
 
     public override ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) => new(BlockStatus.NotPermitted);
 
-    public override ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
+    public override ValueTask<BlockStatus> WriteAsync(
+        long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
         target.WriteAsync(offsetBytes, source, RequestFlags.MarksDamage);
 }

@@ -32,7 +32,9 @@ public sealed class CheckedDiskTests
     public async Task A_damaged_block_fails_its_reads_also_after_a_power_loss_until_it_is_written_whole(string damage)
     {
         await using CheckedPool pool = await CreateAsync();
-        byte[] wrong = damage == "zeroed" ? new byte[Block] : damage == "misplaced" ? pool.Content[..Block] : pool.Content[At..(At + Block)];
+        byte[] wrong = damage == "zeroed" ? new byte[Block]
+            : damage == "misplaced" ? pool.Content[..Block]
+            : pool.Content[At..(At + Block)];
         wrong[7] ^= (byte)(damage == "flipped" ? 4 : 0);
         wrong.CopyTo(pool.Pool.Disk.Cache, At);
         pool.Pool.Disk.Flush();

@@ -47,7 +47,8 @@ internal sealed class CheckedPool : IChecksumFile, IChecksumState, IAsyncDisposa
         return created;
     }
 
-    public async Task OpenAsync() => Disk = await CheckedDisk.OpenAsync(Pool.Open(Pool.Disk), new(this, this, time, NullLogger.Instance, "uid"));
+    public async Task OpenAsync() =>
+        Disk = await CheckedDisk.OpenAsync(Pool.Open(Pool.Disk), new(this, this, time, NullLogger.Instance, "uid"));
 
     public async Task ReopenAsync(Action? whileClosed = null)
     {
