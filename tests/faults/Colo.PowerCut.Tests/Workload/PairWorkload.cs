@@ -54,7 +54,8 @@ public sealed class PairWorkload(RecordedRun run, TracedPair pair, BufferMedium 
     /// The secondary dies. The primary runs degraded, restarts and is killed. The phases write mostly to different extents, so the final
     /// resync needs the marks of each phase.
     /// </summary>
-    public async Task RunOutageAsync()
+    /// <param name="overwrites">The last phase repeats the first one instead. That outdates the checksums stored at the restart.</param>
+    public async Task RunOutageAsync(bool overwrites)
     {
         await MakeAsync();
         long part = run.History.Sectors / 3;
@@ -70,7 +71,8 @@ public sealed class PairWorkload(RecordedRun run, TracedPair pair, BufferMedium 
         await pair.RestartAsync("a");
         await using (NbdClientDevice guest = await NbdClient.ConnectAsync(pair.GuestUri("a", Uid)))
         {
-            Task writing = writers.WriteAsync(guest, 2, ChangesARound * 4, part * 2, part);
+            // The same round writes to the same sectors.
+            Task writing = writers.WriteAsync(guest, overwrites ? 0 : 2, ChangesARound * 4, overwrites ? 0 : part * 2, part);
             await writers.WhenUnderWayAsync(ChangesARound);
             await pair.KillAsync("a");
             await writing;
