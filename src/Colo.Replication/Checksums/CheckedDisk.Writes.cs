@@ -47,7 +47,8 @@ public sealed partial class CheckedDisk
             for (long at = range.Offset; bad.TryFindSet(at, out BlockRange block, BlockBytes) && block.Offset < range.End; at = block.End)
             {
                 using RangeLock.Held held = await locks.AcquireAsync(block);
-                if (range.Contains(block) && await sums.FindAsync(block, offered, static (c, at, entry) => entry.Expected == c.SumAt(at)) >= 0)
+                if (range.Contains(block)
+                    && await sums.FindAsync(block, offered, static (c, at, entry) => entry.Expected == c.SumAt(at)) >= 0)
                 {
                     _ = await ChangeLockedAsync(offered.Part(block), block, RequestFlags.None);
                 }
@@ -117,9 +118,13 @@ public sealed partial class CheckedDisk
         using Scratch scratch = new(block);
         if (await ReadLockedAsync(sums, scratch.Blocks) != BlockStatus.Ok)
         {
-            return await sums.FindAsync(block, 0, static (_, _, entry) => entry == BlockSum.Lost) >= 0 ? BlockSum.Lost
-                : await sums.FindAsync(block, 0, static (_, _, entry) => entry.IsDamaged) >= 0 ? BlockSum.Spoiled
-                : BlockSum.None;
+            if (await sums.FindAsync(block, 0, static (_, _, entry) => entry.IsDamaged) < 0)
+            {
+                return BlockSum.None;
+            }
+
+            LosesChecksum?.Invoke(block);
+            return await sums.FindAsync(block, 0, static (_, _, entry) => entry == BlockSum.Lost) >= 0 ? BlockSum.Lost : BlockSum.Spoiled;
         }
 
         Change part = change.Part(block);

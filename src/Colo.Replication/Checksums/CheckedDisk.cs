@@ -56,6 +56,9 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
 
     public BlockStatus FlushFailure => disk.FlushFailure;
 
+    /// <summary>Called before a part of a damaged block is written. From then on, only a copy in sync can prove its content.</summary>
+    internal Action<BlockRange>? LosesChecksum { get; set; }
+
     /// <summary>Owns the disk, also if it throws. With a read-only disk, no file changes.</summary>
     /// <exception cref="IOException">The state cannot be stored.</exception>
     public static async Task<CheckedDisk> OpenAsync(ILocalDisk disk, CheckedDiskOptions options)
@@ -87,9 +90,10 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
         }
 
         IEnumerable<BlockRange> ranges = damaged.CountSet == 0 ? [] : damaged.SetRanges().Take(MaxReportedRanges);
+        long uncoveredBytes = UncoveredExtents().Sum(extent => ActivityLog.RangeOf(extent, LengthBytes).Length);
         return new()
         {
-            CoveredBytes = sums is null ? 0 : LengthBytes - UncoveredExtents().Sum(extent => ActivityLog.RangeOf(extent, LengthBytes).Length),
+            CoveredBytes = sums is null ? 0 : LengthBytes - uncoveredBytes,
             DamagedBytes = damaged.SetBytes,
             Damaged = { ranges.Select(range => new DiskRange { OffsetBytes = range.Offset, LengthBytes = range.Length }) },
             RepairedBlocks = Interlocked.Read(ref repairedBlocks),
