@@ -13,7 +13,7 @@ internal sealed class ReportBytes(Func<int> agents)
     public static long Of(VolumeStatus status) =>
         status.CalculateSize() + ReportLimits.StatusOverheadBytes
         + ((status.FormerContents.Count + (3 * status.FormerPeers.Count)) * StringOverheadBytes)
-        + ((status.Checksums?.Damaged.Count ?? 0) * RangeOverheadBytes);
+        + (((status.Checksums?.Damaged.Count ?? 0) + (status.SavedBlocks?.Ranges.Count ?? 0)) * RangeOverheadBytes);
 
     /// <exception cref="InvalidDataException">A limit would be exceeded. The total is unchanged.</exception>
     public void Change(long before, long after)

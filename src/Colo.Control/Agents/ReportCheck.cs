@@ -104,6 +104,11 @@ internal static class ReportCheck
             ranges.RemoveAt(ranges.Count - 1);
         }
 
+        while (volume.SavedBlocks?.Ranges is { Count: > ChecksumReport.MaxRanges } ranges)
+        {
+            ranges.RemoveAt(ranges.Count - 1);
+        }
+
         if (volume.Endpoints is { } endpoints)
         {
             string unix = $"nbd+unix:///{volume.Uid}?socket=";

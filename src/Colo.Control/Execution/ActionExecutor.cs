@@ -349,6 +349,11 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         return ActionOutcome.Success($"{action.Node} has stopped serving");
     }
 
+    /// <summary>True if the primary has damaged blocks, unless that copy is known to have the same.</summary>
+    private static bool MayHaveGoodBlocks(VolumeAction.DeleteReplica action, VolumeObservation seen) =>
+        seen.StatusOf(action.Record?.Primary ?? "")?.Checksums is { DamagedBytes: > 0 } ofPrimary
+        && !ofPrimary.Damaged.Equals(seen.StatusOf(action.Node)?.Checksums?.Damaged);
+
     private async Task<ActionOutcome> DeleteAsync(VolumeAction.DeleteReplica action, VolumeObservation seen, CancellationToken token)
     {
         DeleteRequest request = new()
@@ -357,7 +362,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             RecordId = action.Record?.RecordId ?? "",
             RecordRevision = action.Record?.Revision ?? 0,
             VolumeDeleted = action.Record is null,
-            SetAside = action.MayHaveOwnWrites,
+            SetAside = action.MayHaveOwnWrites || MayHaveGoodBlocks(action, seen),
             SavedBlocksVersion = seen.StatusOf(action.Record?.Primary ?? "")?.SavedBlocks?.Version ?? "",
             Unreported = seen.StatusOf(action.Node) is null or { State: ReplicaState.Absent },
         };

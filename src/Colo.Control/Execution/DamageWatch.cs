@@ -28,13 +28,14 @@ internal sealed class DamageWatch(TimeProvider time)
     public DamageState Update(VolumeStatus? primary, VolumeStatus? secondary, VerifyStatus? verify)
     {
         (string ofPrimary, string ofSecondary) = (Describe(primary), Describe(secondary));
-        if (primary is null || secondary is null || ofPrimary == ofSecondary)
+        string revised = $"{Unverified(primary, verify)}{Unverified(secondary, verify)}";
+        if (primary is null || secondary is null || (ofPrimary == ofSecondary && revised.Length == 0))
         {
             (since, requested) = (null, null);
             return DamageState.None;
         }
 
-        string damage = $"{ofPrimary}/{ofSecondary}";
+        string damage = $"{ofPrimary}/{ofSecondary}/{revised}";
         since ??= time.GetTimestamp();
         if (verify is { State: VerifyState.Running } || time.GetElapsedTime(since.Value) < Patience)
         {
@@ -57,6 +58,12 @@ internal sealed class DamageWatch(TimeProvider time)
         requested = (damage, verify?.Id);
         return DamageState.NeedsVerify;
     }
+
+    /// <summary>After a crash, a copy may have given a damaged block a new checksum. Only a comparison finds that.</summary>
+    private static long? Unverified(VolumeStatus? copy, VerifyStatus? verify) =>
+        copy?.Checksums?.RevisedSince is { } opened && !(verify?.Started >= DateTimeOffset.FromUnixTimeSeconds(opened.Seconds))
+            ? opened.Seconds
+            : null;
 
     private static string Describe(VolumeStatus? copy) =>
         copy?.Checksums is { DamagedBytes: > 0 } report ? $"{report.DamagedBytes} {report.Damaged}" : "";

@@ -14,13 +14,18 @@ public sealed partial class CheckedDisk
 
     /// <summary>When each extent was last found unreadable.</summary>
     private readonly Dictionary<int, long> failedAt = [];
+    private readonly DateTimeOffset openedAt;
     private Task covering = Task.CompletedTask;
+
+    /// <summary>Blocks whose checksum did not match, and was replaced. They were written before a crash, or are damaged.</summary>
+    private long revisedBlocks;
 
     private async Task CoverAsync(ChecksumTable sums, CancellationToken token)
     {
+        long revisedBefore = revisedBlocks;
         try
         {
-            foreach (int extent in UncoveredExtents().Where(IsDue))
+            foreach (int extent in IncompleteExtents().Where(IsDue))
             {
                 await options.File.Budget.Covering.WaitAsync(token);
                 try
@@ -29,6 +34,7 @@ public sealed partial class CheckedDisk
 
                     // The log names the extent until its new entries are durable.
                     uncovered.Clear(new(extent, 1));
+                    incomplete.Clear(new(extent, 1));
                     isHeaderOutdated = true;
                 }
                 catch (IOException)
@@ -45,10 +51,15 @@ public sealed partial class CheckedDisk
         {
             // Disposed. The next open continues.
         }
+
+        if (revisedBlocks > revisedBefore)
+        {
+            options.Log.ChecksumsRevised(options.Uid, revisedBlocks - revisedBefore);
+        }
     }
 
     private bool IsDue(int extent) =>
-        table is not null && (!failedAt.TryGetValue(extent, out long at) || options.Time.GetElapsedTime(at) >= RetryInterval);
+        !isOff && (!failedAt.TryGetValue(extent, out long at) || options.Time.GetElapsedTime(at) >= RetryInterval);
 
     private async Task CoverAsync(ChecksumTable sums, BlockRange extent, CancellationToken token)
     {
@@ -77,7 +88,13 @@ public sealed partial class CheckedDisk
             throw new BlockIoException(failure, "a read", step);
         }
 
-        await sums.UpdateAsync(
-            step, scratch.Blocks, static (read, at, entry) => entry.IsDamaged ? entry : read.SumAt(at), createsPages: true);
+        await sums.UpdateAsync(step, scratch.Blocks, Adopt, createsPages: true);
+    }
+
+    private BlockSum Adopt(Blocks read, long at, BlockSum entry)
+    {
+        BlockSum next = entry == BlockSum.None || (!entry.IsDamaged && !IsCovered(at)) ? read.SumAt(at) : entry;
+        revisedBlocks += entry != BlockSum.None && next != entry ? 1 : 0;
+        return next;
     }
 }

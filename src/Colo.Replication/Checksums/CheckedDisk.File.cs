@@ -25,8 +25,8 @@ public sealed partial class CheckedDisk
             await CoolAsync();
         }
 
-        Interlocked.Exchange(ref table, null)?.Close();
         await disk.DisposeAsync();
+        table?.Close();
         await (file?.DisposeAsync() ?? ValueTask.CompletedTask);
     }
 
@@ -36,7 +36,7 @@ public sealed partial class CheckedDisk
     {
         isHeaderOutdated = false;
         ChecksumHeader header =
-            new(LengthBytes, Interlocked.Read(ref repairedBlocks), extents.Concat(UncoveredExtents()), table?.DamagedPages ?? []);
+            new(LengthBytes, Interlocked.Read(ref repairedBlocks), extents.Concat(IncompleteExtents()), table?.DamagedPages ?? []);
         if (await file!.WriteAsync(0, header.ToPage(), RequestFlags.ForceUnitAccess) is not BlockStatus.Ok and var failure)
         {
             isHeaderOutdated = true;
@@ -85,7 +85,7 @@ public sealed partial class CheckedDisk
         }
 
         (repairedBlocks, isHeaderOutdated) = (header?.RepairedBlocks ?? 0, header is null);
-        ChecksumTable sums = new(opened, LengthBytes, options.File.Budget, Uncover);
+        ChecksumTable sums = new(opened, LengthBytes, options.File.Budget, NoteMissingEntries);
         await sums.OpenAsync(header?.DamagedPages ?? []);
         table = sums;
     }
@@ -96,12 +96,12 @@ public sealed partial class CheckedDisk
         if (await disk.GetExtentsAsync(new(0, LengthBytes), first, maxExtents: 1) != BlockStatus.Ok
             || (first[0].Kind & ExtentKind.Zero) == 0 || first[0].Range.Length < LengthBytes)
         {
-            uncovered.SetAll();
+            Uncover(new(0, LengthBytes));
         }
 
         file = await options.File.CreateAsync(FileBytes(LengthBytes));
         await activity.RewriteAsync();
-        table = new(file, LengthBytes, options.File.Budget, Uncover);
+        table = new(file, LengthBytes, options.File.Budget, NoteMissingEntries);
     }
 
     private async ValueTask<BlockStatus> ActivateAsync(BlockRange blocks)
@@ -134,9 +134,8 @@ public sealed partial class CheckedDisk
             return cause;
         }
 
-        if (Interlocked.Exchange(ref table, null) is { } former)
+        if (!Interlocked.Exchange(ref isOff, true))
         {
-            former.Close();
             options.Log.ChecksumsOff(options.Uid, $"their file cannot be written: {cause}");
         }
 
@@ -151,10 +150,10 @@ public sealed partial class CheckedDisk
             while (await timer.WaitForNextTickAsync(token) && table is { } sums)
             {
                 await sums.TrimAsync();
-                if (!Capabilities.IsReadOnly)
+                if (!Capabilities.IsReadOnly && !isOff)
                 {
                     await CoolAsync();
-                    covering = covering.IsCompletedSuccessfully && uncovered.CountSet > 0 ? CoverAsync(sums, token) : covering;
+                    covering = covering.IsCompletedSuccessfully && incomplete.CountSet > 0 ? CoverAsync(sums, token) : covering;
                 }
             }
         }
@@ -179,13 +178,20 @@ public sealed partial class CheckedDisk
 
     private void Uncover(BlockRange range)
     {
-        uncovered.Set(BlockRange.FromTo(range.Offset / extentBytes, ((range.End - 1) / extentBytes) + 1));
+        uncovered.Set(NumbersOf(range));
+        NoteMissingEntries(range);
+    }
+
+    private void NoteMissingEntries(BlockRange range)
+    {
+        incomplete.Set(NumbersOf(range));
         isHeaderOutdated = true;
     }
 
-    private IEnumerable<int> ExtentsOf(BlockRange range) =>
-        Enumerable.Range((int)(range.Offset / extentBytes), (int)(((range.End - 1) / extentBytes) - (range.Offset / extentBytes) + 1));
+    private BlockRange NumbersOf(BlockRange range) => BlockRange.FromTo(range.Offset / extentBytes, ((range.End - 1) / extentBytes) + 1);
 
-    private IEnumerable<int> UncoveredExtents() =>
-        uncovered.SetRanges().SelectMany(run => Enumerable.Range((int)run.Offset, (int)run.Length));
+    private IEnumerable<int> ExtentsOf(BlockRange range) => Enumerable.Range((int)NumbersOf(range).Offset, (int)NumbersOf(range).Length);
+
+    private IEnumerable<int> IncompleteExtents() =>
+        incomplete.SetRanges().SelectMany(run => Enumerable.Range((int)run.Offset, (int)run.Length));
 }

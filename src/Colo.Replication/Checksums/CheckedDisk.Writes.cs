@@ -34,26 +34,31 @@ public sealed partial class CheckedDisk
     /// so it needs no copy for a snapshot. A failure only leaves a block unreadable.
     /// </summary>
     /// <param name="content">Empty for zeroes.</param>
-    public async ValueTask RestoreAsync(BlockRange range, ReadOnlyMemory<byte> content)
+    /// <returns>True if it matches such a block.</returns>
+    public async ValueTask<bool> RestoreAsync(BlockRange range, ReadOnlyMemory<byte> content)
     {
         if (table is not { } sums || sums.Damaged.CountSet + unreadable.CountSet == 0)
         {
-            return;
+            return false;
         }
 
         Change offered = new(range, content);
+        bool matches = false;
         foreach (DirtyBitmap bad in new[] { sums.Damaged, unreadable })
         {
             for (long at = range.Offset; bad.TryFindSet(at, out BlockRange block, BlockBytes) && block.Offset < range.End; at = block.End)
             {
                 using RangeLock.Held held = await locks.AcquireAsync(block);
-                if (range.Contains(block)
+                if (range.Contains(block) && (IsCovered(block.Offset) || HasDamage(block))
                     && await sums.FindAsync(block, offered, static (c, at, entry) => entry.Expected == c.SumAt(at)) >= 0)
                 {
                     _ = await ChangeLockedAsync(offered.Part(block), block, RequestFlags.None);
+                    matches = true;
                 }
             }
         }
+
+        return matches;
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -68,13 +73,19 @@ public sealed partial class CheckedDisk
     private async ValueTask<BlockStatus> ChangeLockedAsync(Change change, BlockRange blocks, RequestFlags flags)
     {
         // Zeroes get no new pages, so that mkfs and fstrim stay cheap.
-        ChecksumTable? sums = table is { } open && (!change.IsZeroes || open.HasEntries(blocks)) ? open : null;
-        if (sums is not null && !activity.TryTouch(blocks) && await ActivateAsync(blocks) is not BlockStatus.Ok and var unlogged)
+        ChecksumTable? sums = table is { } open && (isOff ? HasDamage(blocks) : !change.IsZeroes || open.HasEntries(blocks)) ? open : null;
+        if (sums is not null && !isOff && !activity.TryTouch(blocks) && await ActivateAsync(blocks) is not BlockStatus.Ok and var unlogged)
         {
             return unlogged;
         }
 
         change = sums is null || blocks == change.Range ? change : await WithEdgesAsync(sums, change, blocks);
+        if ((change.First.IsDamaged && MayLoseChecksum?.Invoke(new(blocks.Offset, BlockBytes)) == false)
+            || (change.Last.IsDamaged && MayLoseChecksum?.Invoke(new(blocks.End - BlockBytes, BlockBytes)) == false))
+        {
+            return BlockStatus.IoError;
+        }
+
         ValueTask<BlockStatus> writing =
             change.IsZeroes ? disk.WriteZeroesAsync(change.Range, flags) : disk.WriteAsync(change.Range.Offset, change.Data, flags);
         await (sums is null || writing.IsCompleted ? ValueTask.CompletedTask : sums.PrefetchAsync(blocks.Offset));
@@ -97,7 +108,13 @@ public sealed partial class CheckedDisk
         }
 
         DamageChanges changes = await sums.UpdateAsync(blocks, change, static (c, at, _) => c.SumAt(at), createsPages: !change.IsZeroes);
-        return changes.Count == 0 ? status : await StoreDamageAsync(sums, blocks, changes);
+        if (changes.Count > 0 && await StoreDamageAsync(sums, blocks, changes) != BlockStatus.Ok)
+        {
+            // A full pool must not fail a repair. It has not stored the mark either.
+            return disk.FlushFailure;
+        }
+
+        return status;
     }
 
     /// <summary>The rest of a partly written block is checked first. Otherwise its new checksum would cover up damage.</summary>
@@ -118,13 +135,9 @@ public sealed partial class CheckedDisk
         using Scratch scratch = new(block);
         if (await ReadLockedAsync(sums, scratch.Blocks) != BlockStatus.Ok)
         {
-            if (await sums.FindAsync(block, 0, static (_, _, entry) => entry.IsDamaged) < 0)
-            {
-                return BlockSum.None;
-            }
-
-            LosesChecksum?.Invoke(block);
-            return await sums.FindAsync(block, 0, static (_, _, entry) => entry == BlockSum.Lost) >= 0 ? BlockSum.Lost : BlockSum.Spoiled;
+            return !HasDamage(block) ? BlockSum.None
+                : await sums.FindAsync(block, 0, static (_, _, entry) => entry == BlockSum.Lost) >= 0 ? BlockSum.Lost
+                : BlockSum.Spoiled;
         }
 
         Change part = change.Part(block);
@@ -139,10 +152,15 @@ public sealed partial class CheckedDisk
     {
         BlockRange blocks = range.ExpandTo(BlockBytes, LengthBytes);
         using RangeLock.Held held = await locks.AcquireAsync(blocks);
-        BlockStatus status = table is { } sums
-            ? await StoreDamageAsync(sums, blocks, await sums.UpdateAsync(blocks, 0, static (_, _, _) => BlockSum.Lost, createsPages: true))
-            : BlockStatus.Ok;
-        return table is null ? BlockStatus.NotSupported : status;
+        if (table is not { } sums || isOff)
+        {
+            return BlockStatus.NotSupported;
+        }
+
+        DamageChanges changes = await sums.UpdateAsync(blocks, 0, static (_, _, _) => BlockSum.Lost, createsPages: true);
+
+        // An earlier attempt may have left the mark in memory only.
+        return await StoreDamageAsync(sums, blocks, changes with { Count = 1 });
     }
 
     /// <summary>A mark of damage counts even after a crash. So it must not outlive the write that has healed its block.</summary>
@@ -156,7 +174,6 @@ public sealed partial class CheckedDisk
         CountRepairs(changes.Repaired);
         isHeaderOutdated = true;
         BlockStatus flushed = await disk.FlushAsync(), stored = await sums.FlushAsync(blocks.Overlaps);
-        stored = stored == BlockStatus.Ok ? stored : await TurnOffAsync(stored);
         return flushed == BlockStatus.Ok ? stored : flushed;
     }
 

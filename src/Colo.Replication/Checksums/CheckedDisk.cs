@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using Colo.Blocks;
 using Colo.Contracts;
+using Google.Protobuf.WellKnownTypes;
 using Microsoft.Extensions.Logging;
 using static Colo.Replication.ChecksumFormat;
 
@@ -28,14 +29,20 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
 
     /// <summary>The extents in which a mismatch proves nothing. The offsets in this bitmap are their numbers.</summary>
     private readonly DirtyBitmap uncovered;
+
+    /// <summary>The same for the extents that need to be read, which also includes those with data that has no checksum.</summary>
+    private readonly DirtyBitmap incomplete;
     private readonly long extentBytes;
 
     /// <summary>Blocks that the disk itself has failed to read.</summary>
     private readonly DirtyBitmap unreadable;
     private ILocalDisk? file;
 
-    /// <summary>Null if the file cannot be used. Requests then only pass through, until the next open.</summary>
+    /// <summary>Null if the file cannot be opened. Requests then only pass through.</summary>
     private volatile ChecksumTable? table;
+
+    /// <summary>The next open discards the file. Until then, only the marks of damage count.</summary>
+    private volatile bool isOff;
     private long repairedBlocks;
     private volatile bool isHeaderOutdated;
 
@@ -47,6 +54,8 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
         (this.disk, this.options, extentBytes) = (disk, options, ActivityLog.ExtentBytesOf(disk.LengthBytes));
         activity = new(this, LengthBytes);
         uncovered = new(((LengthBytes - 1) / extentBytes) + 1, grainBytes: 1);
+        incomplete = new(uncovered.LengthBytes, grainBytes: 1);
+        openedAt = options.Time.GetUtcNow();
         unreadable = new(LengthBytes, BlockBytes);
     }
 
@@ -56,8 +65,10 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
 
     public BlockStatus FlushFailure => disk.FlushFailure;
 
-    /// <summary>Called before a part of a damaged block is written. From then on, only a copy in sync can prove its content.</summary>
-    internal Action<BlockRange>? LosesChecksum { get; set; }
+    /// <summary>
+    /// Called before a part of a damaged block is written. From then on, only a copy in sync can prove its content. False fails the write.
+    /// </summary>
+    internal Func<BlockRange, bool>? MayLoseChecksum { get; set; }
 
     /// <summary>Owns the disk, also if it throws. With a read-only disk, no file changes.</summary>
     /// <exception cref="IOException">The state cannot be stored.</exception>
@@ -90,13 +101,14 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
         }
 
         IEnumerable<BlockRange> ranges = damaged.CountSet == 0 ? [] : damaged.SetRanges().Take(MaxReportedRanges);
-        long uncoveredBytes = UncoveredExtents().Sum(extent => ActivityLog.RangeOf(extent, LengthBytes).Length);
+        long uncoveredBytes = IncompleteExtents().Sum(extent => ActivityLog.RangeOf(extent, LengthBytes).Length);
         return new()
         {
-            CoveredBytes = sums is null ? 0 : LengthBytes - uncoveredBytes,
+            CoveredBytes = sums is null || isOff ? 0 : LengthBytes - uncoveredBytes,
             DamagedBytes = damaged.SetBytes,
             Damaged = { ranges.Select(range => new DiskRange { OffsetBytes = range.Offset, LengthBytes = range.Length }) },
             RepairedBlocks = Interlocked.Read(ref repairedBlocks),
+            RevisedSince = Volatile.Read(ref revisedBlocks) > 0 ? Timestamp.FromDateTimeOffset(openedAt) : null,
         };
     }
 
@@ -177,7 +189,7 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
         ValueTask<BlockStatus> reading = disk.ReadAsync(read.Offset, read.Bytes);
         await (reading.IsCompleted ? ValueTask.CompletedTask : sums.PrefetchAsync(read.Offset));
         BlockStatus status = NoteRead(read.Range, await reading);
-        if (status != BlockStatus.Ok || await sums.FindAsync(read.Range, (this, read), Contradicts) < 0)
+        if (status != BlockStatus.Ok || await sums.FindAsync(read.Range, (this, read), Inspect, testsNone: true) < 0)
         {
             return status;
         }
@@ -197,14 +209,11 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
         if (await sums.FindAsync(read.Range, (this, read), static (s, at, entry) => !entry.IsDamaged && Contradicts(s, at, entry)) >= 0)
         {
             // After a failed writeback, Linux returns older content of either file, and reports that only to a flush.
-            if (await disk.FlushAsync() is not BlockStatus.Ok and var failure)
+            BlockStatus flushed = await disk.FlushAsync();
+            flushed = flushed == BlockStatus.Ok ? await file!.FlushAsync() : flushed;
+            if (flushed != BlockStatus.Ok)
             {
-                return failure == BlockStatus.Shutdown ? failure : BlockStatus.IoError;
-            }
-
-            if (await file!.FlushAsync() is not BlockStatus.Ok and var ofFile)
-            {
-                return await TurnOffAsync(ofFile);
+                return flushed == BlockStatus.Shutdown ? flushed : BlockStatus.IoError;
             }
 
             await disk.DropCacheAsync(read.Range);
@@ -229,15 +238,26 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
             options.Log.BlocksDamaged(options.Uid, changes.Count - changes.Repaired, read.Range);
         }
 
-        // The answer does not depend on the file.
+        // A mark that cannot be stored stays in memory, and the next open finds the mismatch again.
         _ = await StoreDamageAsync(sums, read.Range, changes);
         return sums.Damaged.IsAnySet(read.Range) ? BlockStatus.IoError : BlockStatus.Ok;
+    }
+
+    /// <summary>Also notices data without a checksum, as a failed write or a lost part of the file leaves it.</summary>
+    private static bool Inspect((CheckedDisk Owner, Blocks Read) state, long at, BlockSum entry)
+    {
+        if (entry == BlockSum.None && !state.Owner.incomplete.IsSet(at / state.Owner.extentBytes) && !state.Read.At(at).IsAllZero())
+        {
+            state.Owner.NoteMissingEntries(new(at, BlockBytes));
+        }
+
+        return entry != BlockSum.None && Contradicts(state, at, entry);
     }
 
     private static bool Contradicts((CheckedDisk Owner, Blocks Read) state, long at, BlockSum entry) =>
         entry.IsDamaged || (entry != state.Read.SumAt(at) && state.Owner.IsCovered(at));
 
-    private bool IsCovered(long offsetBytes) => !uncovered.IsSet(offsetBytes / extentBytes);
+    private bool IsCovered(long offsetBytes) => !isOff && !uncovered.IsSet(offsetBytes / extentBytes);
 
     /// <summary>A longer read does not show which block is bad. Its caller repeats it block by block.</summary>
     private BlockStatus NoteRead(BlockRange range, BlockStatus status)
@@ -253,7 +273,9 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
     {
         public BlockRange Range => new(Offset, Bytes.Length);
 
-        public BlockSum SumAt(long offsetBytes) => BlockSum.Of(Bytes.Span.Slice((int)(offsetBytes - Offset), BlockBytes));
+        public Span<byte> At(long offsetBytes) => Bytes.Span.Slice((int)(offsetBytes - Offset), BlockBytes);
+
+        public BlockSum SumAt(long offsetBytes) => BlockSum.Of(At(offsetBytes));
     }
 
     /// <summary>Not from the <see cref="BufferPool"/>, because the caller may hold its last buffer.</summary>

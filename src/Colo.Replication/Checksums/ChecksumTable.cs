@@ -55,27 +55,29 @@ internal sealed class ChecksumTable(ILocalDisk file, long diskBytes, ChecksumBud
         }
     }
 
-    /// <summary>Returns the offset of the first block that passes the test, or -1. Skips the entries that are none.</summary>
+    /// <summary>Returns the offset of the first block that passes the test, or -1.</summary>
     /// <param name="test">Gets the state, the block's offset and its entry.</param>
+    /// <param name="testsNone">Otherwise blocks without a checksum are skipped.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<long> FindAsync<T>(BlockRange blocks, T state, Func<T, long, BlockSum, bool> test)
+    public async ValueTask<long> FindAsync<T>(BlockRange blocks, T state, Func<T, long, BlockSum, bool> test, bool testsNone = false)
     {
         for (long at = blocks.Offset; at < blocks.End; at = EndOfPage(at))
         {
-            if (existing.IsSet(at / BytesPerPage))
+            Page? page = existing.IsSet(at / BytesPerPage) ? await PinAsync(at / BytesPerPage) : null;
+            long end = Math.Min(blocks.End, EndOfPage(at)), block = page is not null || testsNone ? at : end;
+            for (; block < end; block += BlockBytes)
             {
-                Page page = await PinAsync(at / BytesPerPage);
-                long block = at, end = Math.Min(blocks.End, EndOfPage(at));
-                while (block < end && (page[block] is var entry && (entry == BlockSum.None || !test(state, block, entry))))
+                BlockSum entry = page?[block] ?? BlockSum.None;
+                if ((testsNone || entry != BlockSum.None) && test(state, block, entry))
                 {
-                    block += BlockBytes;
+                    break;
                 }
+            }
 
-                page.Unpin();
-                if (block < end)
-                {
-                    return block;
-                }
+            page?.Unpin();
+            if (block < end)
+            {
+                return block;
             }
         }
 

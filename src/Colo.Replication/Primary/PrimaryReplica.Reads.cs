@@ -161,20 +161,7 @@ public sealed partial class PrimaryReplica
         await gate.EnterAsync();
         try
         {
-            if (CompleteSecondary is not { } remote)
-            {
-                return localStatus;
-            }
-
-            BlockStatus status = await remote.ReadAsync(offsetBytes, destination);
-            if (status == BlockStatus.Ok)
-            {
-                repair.RepairFailedRead(range);
-            }
-
-            return status == BlockStatus.Ok || (status == BlockStatus.IoError && await TryReadEitherAsync(remote, range, destination))
-                ? BlockStatus.Ok
-                : localStatus;
+            return CompleteSecondary is { } remote && await TryReadEitherAsync(remote, range, destination) ? BlockStatus.Ok : localStatus;
         }
         finally
         {
@@ -182,21 +169,16 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Neither disk can read the whole range, but their bad blocks may be different ones.</summary>
+    /// <summary>Takes only the bad blocks from the secondary, because its other ones may be damaged too.</summary>
     private async Task<bool> TryReadEitherAsync(IReplicationLink remote, BlockRange range, Memory<byte> destination)
     {
         BlockRange blocks = range.ExpandTo(ChecksumFormat.BlockBytes, LengthBytes);
-        if (blocks.Length == ChecksumFormat.BlockBytes)
-        {
-            return false;
-        }
-
         foreach (BlockRange block in blocks.Split(ChecksumFormat.BlockBytes))
         {
             BlockRange part = BlockRange.FromTo(Math.Max(block.Offset, range.Offset), Math.Min(block.End, range.End));
             Memory<byte> bytes = destination.Slice((int)(part.Offset - range.Offset), (int)part.Length);
-            bool isCurrent = !OnlySecondaryIsComplete && outOfSync.LocalFailed?.IsAnySet(part) != true;
-            if (isCurrent && await quorum.LocalCalls.WaitAsync(local.ReadAsync(part.Offset, bytes)) == BlockStatus.Ok)
+            bool mayBeGood = block != blocks && !OnlySecondaryIsComplete && outOfSync.LocalFailed?.IsAnySet(part) != true;
+            if (mayBeGood && await quorum.LocalCalls.WaitAsync(local.ReadAsync(part.Offset, bytes)) == BlockStatus.Ok)
             {
                 continue;
             }

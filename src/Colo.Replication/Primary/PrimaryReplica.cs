@@ -70,7 +70,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         inFlight = disk.InFlight;
         Losses = new LostWrites(context, disk, records, PollRecordAsync);
         repair = new ReadRepair(context, disk, this, Losses, pacer) { FailedLocally = DropIncompleteCopy };
-        disk.Checksums?.LosesChecksum = repair.RepairPartlyWritten;
+        disk.Checksums?.MayLoseChecksum = repair.TryRepairPartlyWritten;
         verifies = new Verifies(context, disk, repair);
         resyncs = new Resyncs(context, disk, verifies);
         resyncSettings = options.ResyncSettings;

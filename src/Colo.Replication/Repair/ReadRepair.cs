@@ -105,13 +105,16 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
         BeginRepair();
     }
 
-    /// <summary>A resync would otherwise mark the secondary's good block as damaged, because no checksum describes it.</summary>
-    public void RepairPartlyWritten(BlockRange damagedBlock)
+    /// <summary>False if no copy gets the whole block. The write would then be unreadable, and leave no checksum to find the rest.</summary>
+    public bool TryRepairPartlyWritten(BlockRange damagedBlock)
     {
-        if (primary.CompleteSecondary is not null)
+        if (primary.CompleteSecondary is null)
         {
-            RepairFailedRead(damagedBlock);
+            return false;
         }
+
+        RepairFailedRead(damagedBlock);
+        return true;
     }
 
     /// <summary>

@@ -134,4 +134,7 @@ internal static partial class ReplicaLog
 
     [LoggerMessage(1442, LogLevel.Warning, "volume {Volume}: this copy has no checksums until it is opened again: {Reason}")]
     public static partial void ChecksumsOff(this ILogger log, string volume, string reason);
+
+    [LoggerMessage(1443, LogLevel.Information, "volume {Volume}: {Blocks} blocks got new checksums, which a crash may have outdated")]
+    public static partial void ChecksumsRevised(this ILogger log, string volume, long blocks);
 }

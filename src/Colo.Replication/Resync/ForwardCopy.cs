@@ -191,13 +191,10 @@ internal sealed class ForwardCopy(Resyncs owner, PeerReplica peer, IPeerOwner pr
             return CannotRead(block, read);
         }
 
-        if (await Peer.Calls.WaitAsync(Peer.Link.ReadAsync(block.Offset, buffer)) == BlockStatus.Ok)
+        if (await Peer.Calls.WaitAsync(Peer.Link.ReadAsync(block.Offset, buffer)) == BlockStatus.Ok
+            && await checksums.RestoreAsync(block, buffer))
         {
-            await checksums.RestoreAsync(block, buffer);
-            if (await Disk.Device.ReadAsync(block.Offset, buffer) == BlockStatus.Ok)
-            {
-                return await SendAsync(block.Offset, buffer);
-            }
+            return await SendAsync(block.Offset, buffer);
         }
 
         return ((checksums.HasDamage(block) || IsBadSector(block)) && await TryMarkDamagedAsync(block, buffer)) || CannotRead(block, read);

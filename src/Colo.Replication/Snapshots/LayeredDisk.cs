@@ -181,7 +181,7 @@ public sealed partial class LayeredDisk : ILocalDisk
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<BlockStatus> WriteSlowAsync(Change change, RequestFlags flags)
     {
-        await (change.MarksDamage ? ValueTask.CompletedTask : RestoreAsync(change));
+        await (change.MarksDamage ? default : RestoreAsync(change));
         BlockStatus status = await SaveOldContentAsync(change, room);
         bool mayDefer = (flags & (RequestFlags.ForceUnitAccess | RequestFlags.MarksDamage)) == 0
             && change.Range.Length <= DeferredWrites.MaxWriteBytes;
@@ -218,7 +218,7 @@ public sealed partial class LayeredDisk : ILocalDisk
     }
 
     /// <summary>A repair also heals the snapshots that share the block. Otherwise the layer would save it as unreadable.</summary>
-    private ValueTask RestoreAsync(Change change) => Checksums?.RestoreAsync(change.Range, change.Data) ?? ValueTask.CompletedTask;
+    private ValueTask<bool> RestoreAsync(Change change) => Checksums?.RestoreAsync(change.Range, change.Data) ?? default;
 
     private async ValueTask<BlockStatus> PrepareOverwriteAsync(BlockRange range)
     {

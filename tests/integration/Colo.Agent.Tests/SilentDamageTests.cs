@@ -68,6 +68,25 @@ public sealed class SilentDamageTests
     }
 
     [Fact]
+    public async Task A_repair_takes_no_other_block_from_the_secondary()
+    {
+        await using AgentPair pair = await StartAsync();
+        string uid = await CreateAsync(pair, "neighbour");
+        await pair.A.TerminateAsync();
+        await pair.B.TerminateAsync();
+        DateTime written = File.GetLastWriteTimeUtc(pair.B.DiskPath(uid));
+        SilentDamage.Apply(pair.B.DiskPath(uid), Bad + BlockBytes);
+        File.SetLastWriteTimeUtc(pair.B.DiskPath(uid), written);
+        File.Delete(ChecksumFile.PathIn(Path.GetDirectoryName(pair.B.DiskPath(uid))!));
+        await pair.B.StartAsync();
+        await pair.A.StartAsync();
+        SilentDamage.Apply(pair.A.DiskPath(uid), Bad);
+
+        await ExpectContentAsync(pair.A.GuestUri(uid));
+        await ExpectRepairedAsync(pair.A, uid, blocks: 1);
+    }
+
+    [Fact]
     public async Task A_write_to_a_part_of_a_damaged_block_does_not_hide_the_damage()
     {
         await using AgentPair pair = await StartAsync();
@@ -99,6 +118,11 @@ public sealed class SilentDamageTests
         await pair.A.StartAsync();
         (await ReportAsync(pair.A, Uid)).Damaged.ShouldHaveSingleItem().OffsetBytes.ShouldBe(Bad);
         await ExpectOnlyBadFailsAsync(pair.A, Uid);
+
+        await using (NbdClientDevice guest = await NbdClient.ConnectAsync(pair.A.GuestUri(Uid)))
+        {
+            (await guest.WriteAsync(Bad, new byte[512])).ShouldBe(BlockStatus.IoError, "no read could return it");
+        }
 
         await Guest.WriteAsync(pair.A.GuestUri(Uid), 0x11, $"{Bad}", "4k");
         content.AsSpan((int)Bad, BlockBytes).Fill(0x11);

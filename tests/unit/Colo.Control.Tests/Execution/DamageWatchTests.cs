@@ -36,6 +36,17 @@ public sealed class DamageWatchTests
         watch.Update(Copy(0), Copy(0, 8192, 16384), failed).ShouldBe(DamageState.NeedsVerify);
     }
 
+    [Fact]
+    public void Checksums_that_were_replaced_after_a_crash_need_a_verify_that_starts_after_it()
+    {
+        VerifyStatus before = new() { Id = "before", State = VerifyState.Completed, Started = time.GetUtcNow().AddDays(-1) };
+        VolumeStatus crashed = new() { Checksums = new() { RevisedSince = new() { Seconds = time.GetUtcNow().ToUnixTimeSeconds() } } };
+        watch.Update(Copy(), crashed, before);
+        time.Advance(TimeSpan.FromSeconds(5));
+        watch.Update(Copy(), crashed, before).ShouldBe(DamageState.NeedsVerify);
+        watch.Update(Copy(), crashed, before with { Id = "after", Started = time.GetUtcNow() }).ShouldBe(DamageState.None);
+    }
+
     private static VolumeStatus Copy(params long[] damaged) => new()
     {
         Checksums = new()

@@ -107,6 +107,7 @@ public sealed class CheckedDiskTests
     [InlineData("entry")]
     [InlineData("misplaced page")]
     [InlineData("unreadable page")]
+    [InlineData("truncated")]
     [InlineData("deleted")]
     [InlineData("older agent")]
     public async Task Damage_of_the_checksums_fails_no_read_and_they_come_back(string damage)
@@ -118,6 +119,7 @@ public sealed class CheckedDiskTests
             "entry" => () => Flip(pool.Sums!, Block + 20),
             "misplaced page" => () => Array.Copy(pool.Sums!.Cache, 2 * Block, pool.Sums.Cache, Block, Block),
             "unreadable page" => () => pool.Sums!.Unreadable = new(Block, 1),
+            "truncated" => () => pool.Sums = new(pool.Sums!.Cache[..Block]),
             "deleted" => () => pool.Sums = null,
             _ => () => (pool.HasChecksums, pool.Pool.Disk.Cache[At]) = (false, 0),
         });
@@ -133,12 +135,41 @@ public sealed class CheckedDiskTests
     public async Task A_file_that_cannot_be_written_fails_no_request_and_is_not_trusted_later()
     {
         await using CheckedPool pool = await CreateAsync();
+        pool.Flip(0);
+        (await pool.ReadAsync(0)).ShouldBe(BlockStatus.IoError);
         pool.Sums!.Unwritable = new(0, Block);
         (await pool.Disk.WriteAsync(At, pool.Content.AsMemory(0, Block))).ShouldBe(BlockStatus.Ok);
         pool.Disk.Report().CoveredBytes.ShouldBe(0);
+        (await pool.ReadAsync(0)).ShouldBe(BlockStatus.IoError);
 
         await pool.CrashAsync();
         (await pool.ReadAsync(At)).ShouldBe(BlockStatus.Ok);
+    }
+
+    [Fact]
+    public async Task Marks_that_cannot_be_stored_leave_every_block_checked()
+    {
+        await using CheckedPool pool = await CreateAsync();
+        pool.Sums!.Unwritable = new(Block, Block);
+        foreach (int bad in new[] { 0, At })
+        {
+            pool.Flip(bad);
+            (await pool.ReadAsync(bad)).ShouldBe(BlockStatus.IoError);
+            (await pool.ReadAsync(bad)).ShouldBe(BlockStatus.IoError);
+            (await pool.Disk.WriteAsync(bad, pool.Content.AsMemory(bad, Block))).ShouldBe(BlockStatus.Ok);
+        }
+
+        pool.Disk.Report().ShouldBe(new ChecksumReport { CoveredBytes = DiskBytes, RepairedBlocks = 2 });
+    }
+
+    [Fact]
+    public async Task Content_that_matches_counts_although_the_disk_rejects_it()
+    {
+        await using CheckedPool pool = await CreateAsync();
+        pool.Flip(At);
+        pool.Pool.Disk.Unwritable = new(At, Block);
+        (await pool.ReadAsync(At)).ShouldBe(BlockStatus.IoError);
+        (await pool.Disk.RestoreAsync(new(At, Block), pool.Content.AsMemory(At, Block))).ShouldBeTrue();
     }
 
     [Fact]
@@ -151,6 +182,10 @@ public sealed class CheckedDiskTests
 
         pool.Flip(DiskBytes - 1);
         (await pool.ReadAsync(DiskBytes - Block)).ShouldBe(BlockStatus.IoError);
+
+        pool.Flip(0);
+        await pool.CoverAsync();
+        pool.Disk.Report().RevisedSince.ShouldNotBeNull();
     }
 
     [Fact]
