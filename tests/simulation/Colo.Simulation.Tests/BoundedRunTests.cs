@@ -14,7 +14,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     private static readonly string[] MustBeExercised =
     [
         .. Enum.GetValues<Faults.FaultKind>().Except([.. Faults.SingleLoss.OwnKinds, .. Faults.BufferLoss.OwnKinds])
-            .Except(Faults.CopyChanges.OwnKinds).Select(kind => $"fault:{kind}"),
+            .Except(Faults.CopyChanges.OwnKinds).Except(Faults.DamageFaults.OwnKinds).Select(kind => $"fault:{kind}"),
         .. Faults.Schedule.Triggers,
         "state:primary None->Running",
         "state:secondary None->Running", "state:secondary Running->Done", "state:secondary Running->Failover",

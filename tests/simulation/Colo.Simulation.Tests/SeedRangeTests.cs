@@ -15,6 +15,7 @@ public sealed class SeedRangeTests
     [InlineData(World.Profile.FirstCommitSeed)]
     [InlineData(World.Profile.FirstCopyChangeSeed)]
     [InlineData(World.Profile.FirstSnapshotSeed)]
+    [InlineData(World.Profile.FirstChecksumSeed + 1)]
     public async Task The_first_seed_of_a_range_keeps_every_promise(int first) =>
         (await Simulator.RunAsync("--first", $"{first}", "--seeds", "1")).EnsureSuccess();
 
@@ -69,6 +70,19 @@ public sealed class SeedRangeTests
 
         Faults.CopyChanges.OwnKinds.ShouldAllBe(kind => coverage.Contains($"fault:{kind}\n"));
         coverage.ShouldContain("check:20 single copy");
+    }
+
+    [Fact, Trait("Run", "faults")]
+    public async Task Silent_damage_is_never_returned_and_never_wins()
+    {
+        string coverage =
+            (await Simulator.RunAsync("--first", $"{World.Profile.FirstChecksumSeed}", "--seeds", "40", "--coverage")).EnsureSuccess();
+        Faults.DamageFaults.OwnKinds.ShouldAllBe(kind => coverage.Contains($"fault:{kind}\n"));
+        coverage.ShouldContain("damage:a single copy");
+        coverage.ShouldContain("damage:a primary in a resync");
+        coverage.ShouldContain("case:a resync carries damage");
+        coverage.ShouldContain("case:a snapshot has a damaged block");
+        coverage.ShouldContain("case:a flush of the checksums fails");
     }
 
     /// <summary>Each of these seeds has found a bug.</summary>

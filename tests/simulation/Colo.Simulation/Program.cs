@@ -29,7 +29,8 @@ for (long seed = options.FirstSeed; seed < options.FirstSeed + options.Seeds; se
         break;
     }
 
-    RunResult result = await Run.OfAsync(seed, Mutant.Named(options.Mutant), options.Without, options.ShowsTrace ? Console.Out : null);
+    RunResult result = await Run.OfAsync(
+        seed, Mutant.Named(options.Mutant), options.Without, options.ShowsTrace ? Console.Out : null, options.AddsChecksums);
     done++;
     coverage.Add(result.Coverage);
     simulated += result.Simulated;

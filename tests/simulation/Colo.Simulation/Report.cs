@@ -29,7 +29,8 @@ internal static class Report
         }
 
         string skipped = without.Count > 0 ? " --without " + string.Join(',', without) : "";
-        Console.WriteLine($"  to repeat: Colo.Simulation --seed {failed.Seed}{skipped} --trace");
+        string checksums = options.AddsChecksums ? " --checksums" : "";
+        Console.WriteLine($"  to repeat: Colo.Simulation --seed {failed.Seed}{skipped}{checksums} --trace");
     }
 
     public static void Coverage(Checks.Coverage coverage, SimulationOptions options)
@@ -53,7 +54,7 @@ internal static class Report
             foreach (int[] piece in smallest.Faults.Select(f => f.Number).Chunk(size).ToArray())
             {
                 List<int> tried = [.. without, .. piece];
-                RunResult result = await Run.OfAsync(failed.Seed, Mutant.Named(options.Mutant), tried, live: null);
+                RunResult result = await Run.OfAsync(failed.Seed, Mutant.Named(options.Mutant), tried, live: null, options.AddsChecksums);
                 if (result.Failure is not null)
                 {
                     (smallest, without) = (result, tried);

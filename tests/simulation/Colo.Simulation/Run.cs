@@ -44,21 +44,25 @@ internal sealed class Run
         reverts = [.. faults.Where(Schedule.IsRevert).Select(f => new Revert(world, f))];
     }
 
-    private long PrimaryDiskErrors => world.Coverage.Counts.GetValueOrDefault("error:1 PrimaryDisk");
+    private long PrimaryDiskErrors => world.PrimaryDiskErrors;
 
-    public static async Task<RunResult> OfAsync(long seed, Mutant mutant, IReadOnlyCollection<int> without, TextWriter? live)
+    public static async Task<RunResult> OfAsync(
+        long seed, Mutant mutant, IReadOnlyCollection<int> without, TextWriter? live, bool addsChecksums)
     {
-        (IReadOnlyList<Fault> drawn, TimeSpan period) = Profile.Of(seed) switch
+        Profile profile = addsChecksums ? Profile.Of(seed) with { HasChecksums = true } : Profile.Of(seed);
+        (IReadOnlyList<Fault> drawn, TimeSpan period) = profile switch
         {
             { HasSingleLoss: true } when SingleLoss.Of(seed) is var single => (single, SingleLoss.PeriodOf(single)),
             { HasSnapshots: true } => (SnapshotFaults.Of(seed, FaultPeriod), FaultPeriod),
             { ChangesCopies: true } => (CopyChanges.Of(seed, FaultPeriod), FaultPeriod),
             { HasBuffersInPool: true } => (BufferLoss.Of(seed), BufferLoss.Period),
             { HasMoves: true } => (Evacuations.FaultsOf(seed, Schedule.Of(seed, FaultPeriod)), FaultPeriod),
+            { HasDamage: true } => ([], FaultPeriod),
             _ => (Schedule.Of(seed, FaultPeriod), FaultPeriod),
         };
+        drawn = profile.HasChecksums ? DamageFaults.AddTo(drawn, profile, seed, period) : drawn;
         IReadOnlyList<Fault> faults = [.. drawn.Where(f => !without.Contains(f.Number))];
-        using SimWorld world = new(seed, mutant, live);
+        using SimWorld world = new(seed, profile, mutant, live);
         Run run = new(world, faults, period);
         string? failure = null;
         try
@@ -90,6 +94,7 @@ internal sealed class Run
         world.Own(watcher, LookAsync(watcher));
         world.Own(watcher, world.Profile.HasMoves ? Evacuations.RunAsync(world, watcher, faultPeriod) : Task.CompletedTask);
         world.Own(watcher, world.Profile.HasSnapshots ? world.SnapshotChecks.RunAsync(watcher) : Task.CompletedTask);
+        world.Own(watcher, world.Profile.HasChecksums ? world.Damage.RunAsync(watcher) : Task.CompletedTask);
     }
 
     private async Task WatchAsync(SimProcess watcher)
@@ -100,6 +105,14 @@ internal sealed class Run
         world.Users.Calm();
         world.Vms.Calm();
         world.Snapshots.IsCalm = true;
+
+        // A busy guest would soon overwrite a block at which a resync has stopped.
+        bool isIdle = world.Profile.HasDamage && world.NewDice("idle recovery").Chance(0.7);
+        foreach (Guest guest in isIdle ? world.Guests : [])
+        {
+            guest.IsPaused = true;
+        }
+
         if (world.Volume.Spec.Replicas == 1)
         {
             await SingleCopyChecks.SettleAsync(world, watcher, Recovery);
@@ -226,7 +239,10 @@ internal sealed class Run
             world.Coverage.Count("check:equal");
         }
 
+        ChecksumEnding checksums = new(world, watcher, Recovery);
+        await (world.Profile.HasDamage ? checksums.RepairAsync() : Task.CompletedTask);
         await (world.Profile.HasSnapshots ? new SnapshotEnding(world, watcher, Recovery).RunAsync() : Task.CompletedTask);
+        await (world.Profile.HasChecksums ? checksums.LosePowerAsync() : Task.CompletedTask);
         world.End();
     }
 

@@ -6,7 +6,8 @@ internal sealed record SimulationOptions
 {
     private const string Usage = """
         Colo.Simulation [--first SEED] [--seeds N] [--seconds S] [--mutant NAME] [--stop] [--each] [--coverage] [--no-minimise]
-        Colo.Simulation --seed SEED [--without 3,5] [--trace] [--mutant NAME]
+            [--checksums]
+        Colo.Simulation --seed SEED [--without 3,5] [--trace] [--mutant NAME] [--checksums]
         Colo.Simulation --find NAME[=SEED],... [--first SEED] [--seeds N]
         """;
 
@@ -24,6 +25,9 @@ internal sealed record SimulationOptions
 
     /// <summary>Numbers of the faults to leave out.</summary>
     public IReadOnlyList<int> Without { get; private set; } = [];
+
+    /// <summary>The copies have checksums, also outside their range of seeds.</summary>
+    public bool AddsChecksums { get; private set; }
 
     public bool ShowsTrace { get; private set; }
 
@@ -66,6 +70,9 @@ internal sealed record SimulationOptions
                         break;
                     case "--without":
                         options.Without = [.. Next().Split(',', StringSplitOptions.RemoveEmptyEntries).Select(n => (int)Number(n))];
+                        break;
+                    case "--checksums":
+                        options.AddsChecksums = true;
                         break;
                     case "--trace":
                         options.ShowsTrace = true;

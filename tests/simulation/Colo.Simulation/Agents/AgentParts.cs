@@ -62,6 +62,9 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
     /// <summary>The primary that this process has opened last.</summary>
     public ServedPrimary? Served { get; private set; }
 
+    /// <summary>One page, so that a disk above 4 MiB evicts pages all the time.</summary>
+    public ChecksumBudget ChecksumBudget { get; } = new(maxPages: 1);
+
     public SimFronts Fronts => field ??= new(this);
 
     public IReplicationExports Replication => new SimExports(this);
@@ -141,9 +144,9 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
 
     private void CheckOwnDisk(VolumeRecord expected, VolumeRecord next)
     {
-        // A disk that has not answered for less than a second may only be slow.
-        bool isSilent =
-            Machine.Disk is { Hangs: true, Hung.Count: > 0 } disk && World.Engine.Elapsed - disk.HungSince > TimeSpan.FromSeconds(1);
+        // A disk that has not answered for less than a second may only be slow. The primary does not see the checksums' own requests.
+        bool isSilent = !Profile.HasChecksums && Machine.Disk is { Hangs: true, Hung.Count: > 0 } disk
+            && World.Engine.Elapsed - disk.HungSince > TimeSpan.FromSeconds(1);
 
         // With a single loss, the lineage may begin to fail after the primary has tested it.
         bool lineageFails = Machine.Disk.LineageFails && !World.Profile.HasSingleLoss;

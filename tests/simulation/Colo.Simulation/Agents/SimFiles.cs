@@ -87,7 +87,7 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         Machine.OpenDisk = disk;
         Machine.Medium!.HasInterruptedFlush = false;
         Machine.Medium.CacheMark = Machine.CacheLife;
-        return new OpenedDisk(parts.Mutant.Wrap(disk, spec.Role, parts), disk, parts.Mutant);
+        return new OpenedDisk(parts.Mutant.Wrap(parts.World.Damage.WatchDisk(disk, parts), spec.Role, parts), disk, parts.Mutant);
     }
 
     public Task<ILocalDisk> OpenDiskToReadAsync(StoredReplica state)
@@ -95,10 +95,12 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         SimDisk disk =
             new(parts.Process, Machine.Medium!, Machine.Disk, parts.World.DiskDice(Machine)) { Capabilities = new(IsReadOnly: true) };
         parts.Coverage.Count("case:a closed copy serves its snapshots");
-        return Task.FromResult<ILocalDisk>(new OpenedDisk(disk, disk, Mutant.None));
+        return Task.FromResult<ILocalDisk>(new OpenedDisk(parts.World.Damage.WatchDisk(disk, parts), disk, Mutant.None));
     }
 
     public ILayerFiles Layers => new SimLayerFiles(parts, Machine.Medium!);
+
+    public IChecksumFile? Checksums => parts.Profile.HasChecksums ? new SimChecksumFile(parts, Machine.Medium!) : null;
 
     public string CacheLife(StoredReplica last)
     {

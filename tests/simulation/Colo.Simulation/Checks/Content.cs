@@ -9,6 +9,9 @@ internal static class Content
 {
     public const int Torn = -1;
 
+    /// <summary>The sector is in a damaged block of a snapshot.</summary>
+    public const int Unreadable = -2;
+
     public static void Fill(Span<byte> buffer, int firstSector, int value)
     {
         for (int i = 0; i < buffer.Length / Medium.SectorBytes; i++)

@@ -9,7 +9,7 @@ internal static class EqualCopies
     public static bool AreComparable(SimWorld world, Machine primary, Machine secondary) =>
         primary is { IsRunning: true, Medium: not null, State.Promoting: false } && secondary is { Medium: not null }
         && primary.Medium.LengthBytes == secondary.Medium.LengthBytes
-        && !world.Coverage.Counts.ContainsKey("error:1 PrimaryDisk");
+        && world.PrimaryDiskErrors == 0;
 
     /// <summary>Sectors of [first, end) that differ and were not being written at <paramref name="since"/> or later.</summary>
     /// <param name="stable">Compares with the secondary's stable storage instead of its page cache.</param>

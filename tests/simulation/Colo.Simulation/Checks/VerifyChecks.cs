@@ -19,6 +19,9 @@ internal sealed class VerifyChecks(SimWorld world)
 
     private readonly HashSet<int> rottenBefore = [];
     private readonly HashSet<int> rottenSince = [];
+
+    /// <summary>The corrupted content of each sector.</summary>
+    private readonly Dictionary<int, byte[]> losers = [];
     private string id = "";
     private long beganAt;
 
@@ -55,6 +58,7 @@ internal sealed class VerifyChecks(SimWorld world)
 
         int[] changed = [.. Enumerable.Range(first, count).Where(s => s < medium.Sectors && medium.TryRot(s, dice))];
         rottenSince.UnionWith(changed);
+        Array.ForEach(changed, sector => losers[sector] = medium.Sector(sector).ToArray());
 
         // A repaired block may rot again.
         rottenBefore.ExceptWith(changed);
@@ -93,7 +97,7 @@ internal sealed class VerifyChecks(SimWorld world)
         }
 
         CheckNotReverted(primary);
-        int[] found = Blocks(rottenSince.Union(primary.OpenDisk!.Reverted));
+        int[] found = [.. Blocks(rottenSince.Union(primary.OpenDisk!.Reverted)).Union(world.Damage.EverDamaged)];
         long reported = (progress.DifferentBytes + ChecksumDevice.BlockBytes - 1) / ChecksumDevice.BlockBytes;
         if (reported > found.Length || (progress.FirstDifference is { } first && !found.Contains((int)(first / ChecksumDevice.BlockBytes))))
         {
@@ -188,6 +192,15 @@ internal sealed class VerifyChecks(SimWorld world)
         {
             Violated(primary, $"has repaired sector {sector} of {secondary.Node}, which a power loss would undo");
             return;
+        }
+
+        foreach (Machine copy in new[] { primary, secondary })
+        {
+            byte[] saved = copy.Medium!.SavedBlocks.ToArray();
+            foreach (int sector in sure.Where(s => saved.AsSpan().IndexOf(losers[s]) < 0).Take(1))
+            {
+                Violated(primary, $"has overwritten sector {sector} of {secondary.Node}, and {copy.Node} has not saved it");
+            }
         }
 
         int[] values = Content.ValuesOf(primary.Medium.Content);

@@ -34,6 +34,9 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
         return digests;
     }
 
+    public override async ValueTask<IBlockDevice?> OpenDamageAsync(CancellationToken token) =>
+        await base.OpenDamageAsync(token) is { } damage ? DamageChecks.WatchMarks(damage, parts, parts.World.Machine(PeerNode)) : null;
+
     public override ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
     {
         Begin();

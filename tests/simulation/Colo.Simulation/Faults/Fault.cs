@@ -313,6 +313,20 @@ internal enum FaultKind
 
     /// <summary>The guests pause, and both agents stop in order. Either one is first, by up to a minute.</summary>
     BothShutDown,
+
+    /// <summary>Blocks of one disk get a flipped bit, zeroes or the content of another block.</summary>
+    BlocksDamaged,
+
+    BlocksDamagedOnBoth,
+
+    /// <summary>The secondary's agent is killed. Blocks of the primary are damaged just before it returns.</summary>
+    BlocksDamagedWhileDegraded,
+
+    /// <summary>A page of the file of checksums is damaged in the same ways.</summary>
+    ChecksumsDamaged,
+
+    /// <summary>The guests pause until the checksums are stored.</summary>
+    GuestsIdle,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

@@ -425,7 +425,9 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 return Grow(fault);
             case FaultKind.VerifyAsked:
                 return Ask(i => i with { Verify = $"verify {fault.Number}" });
-            case FaultKind.SecondaryRots when world.Arbiter.Record is { Secondary.Length: > 0 } copied:
+            case var kind when DamageFaults.OwnKinds.Contains(kind):
+                return BeginDamage(fault, machine, other);
+            case FaultKind.SecondaryRots when !world.Profile.HasChecksums && world.Arbiter.Record is { Secondary.Length: > 0 } copied:
                 int sector = dice.Below(world.Registers.Count);
                 return world.Verifies.TryRot(
                     world.Machine(copied.Primary), world.Machine(copied.Secondary), sector, 1 + dice.Below(300), dice) ? Nothing : null;

@@ -50,7 +50,7 @@ internal static class Schedule
 
     private static readonly FaultKind[] Kinds =
         [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate, .. SingleLoss.OwnKinds, .. BufferLoss.OwnKinds])
-            .Except(CopyChanges.OwnKinds)];
+            .Except(CopyChanges.OwnKinds).Except(DamageFaults.OwnKinds)];
 
     /// <summary>The faults of a seed with fronts. Their users expect no disk error, and the other faults command a local guest.</summary>
     private static readonly FaultKind[] WithFronts =

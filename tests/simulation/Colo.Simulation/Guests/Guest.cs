@@ -285,7 +285,10 @@ internal sealed class Guest
         byte[] content = new byte[count * Medium.SectorBytes];
         long asked = registers.Tick();
         TimeSpan? lostAt = HasLostSecondaryFor(MaxReplyDelay) ? machine.SuspendedAt : null;
-        BlockStatus status = await device.ReadAsync((long)first * Medium.SectorBytes, content);
+        BlockRange range = new((long)first * Medium.SectorBytes, content.Length);
+        Action? checkFailure = world.Profile.HasChecksums ? world.Damage.BeginRead(machine, range) : null;
+        BlockStatus status = await device.ReadAsync(range.Offset, content);
+        (status == BlockStatus.IoError && device.State == NbdClientState.Connected ? checkFailure : null)?.Invoke();
         world.Coverage.Count($"guest:read {status}");
         if (status == BlockStatus.Ok && term == world.Promotions.Term)
         {

@@ -71,7 +71,15 @@ internal class Mutant
     /// <summary>If false, an open ignores the writes that a crashed process had deferred.</summary>
     public bool ReplaysDeferredWrites { get; init; } = true;
 
+    /// <summary>If false, a verify overwrites a differing block without a copy of it.</summary>
+    public bool SavesBlocks { get; init; } = true;
+
+    /// <summary>If false, an open finds checksums in the page cache whose writeback has failed.</summary>
+    public bool DropsCacheOfChecksums { get; init; } = true;
+
     public virtual IBlockDevice WrapLayer(IBlockDevice file) => file;
+
+    public virtual IBlockDevice WrapChecksums(IBlockDevice file, World.Medium content) => file;
 
     /// <summary>Changes the ID that an object records for a new snapshot.</summary>
     public virtual string Recorded(string id) => id;

@@ -9,11 +9,11 @@ internal static class MutantSearch
         bool foundAll = true;
         foreach ((string name, long likelySeed) in options.Find)
         {
-            RunResult result = await Run.OfAsync(likelySeed, Mutant.Named(name), [], live: null);
+            RunResult result = await Run.OfAsync(likelySeed, Mutant.Named(name), [], live: null, options.AddsChecksums);
             long first = Math.Max(options.FirstSeed, Mutant.Named(name).FirstSeed);
             for (long seed = first; result.Failure is null && seed < first + options.Seeds; seed++)
             {
-                result = seed == likelySeed ? result : await Run.OfAsync(seed, Mutant.Named(name), [], live: null);
+                result = seed == likelySeed ? result : await Run.OfAsync(seed, Mutant.Named(name), [], null, options.AddsChecksums);
             }
 
             foundAll &= result.Failure is not null;

@@ -21,6 +21,36 @@ internal static class Planted
         ["former-copy-deleted-with-snapshots"] = () => new SnapshotBugs.FormerCopyDeleted(),
         ["revert-completed-early"] = () => new SnapshotBugs.RevertCompletedEarly(),
         ["deferred-writes-forgotten"] = () => new SnapshotBugs.OfSnapshots { ReplaysDeferredWrites = false },
+        ["loser-not-saved"] = () => new Mutant { SavesBlocks = false },
+        ["damage-returned"] = () => new ChecksumBugs.OfChecksums { Guest = (disk, parts) => new ChecksumBugs.UncheckedReads(disk, parts) },
+        ["secondarys-damage-returned"] = () =>
+            new ChecksumBugs.OfChecksums { Target = (disk, parts) => new ChecksumBugs.UncheckedReads(disk, parts) },
+        ["partial-write-hides-damage"] = () =>
+            new ChecksumBugs.OfChecksums { Guest = (disk, parts) => new ChecksumBugs.UncheckedEdges(disk, parts) },
+        ["partly-written-damage-stays"] = () => new ChecksumBugs.PartlyWrittenNotRepaired(),
+        ["lost-checksums-trusted"] = () => new ChecksumBugs.OfChecksums { DropsCacheOfChecksums = false },
+        ["checksum-extents-not-logged"] = () =>
+            new ChecksumBugs.OfChecksums { File = (file, _) => new ChecksumBugs.ExtentsNotLogged(file) },
+        ["checksum-header-not-durable"] = () =>
+            new ChecksumBugs.OfChecksums { File = (file, _) => new ChecksumBugs.HeaderNotDurable(file) },
+        ["checksums-not-flushed"] = () => new ChecksumBugs.OfChecksums { File = (file, _) => new Devices.NoFlush(file) },
+        ["damage-not-stored"] = () => new ChecksumBugs.OfChecksums
+        {
+            File = (file, content) =>
+                new ChecksumBugs.OtherEntries(file, content, (_, next) => next == BlockSum.Lost ? next : next.Expected),
+        },
+        ["healing-not-stored"] = () => new ChecksumBugs.OfChecksums
+        {
+            File = (file, content) => new ChecksumBugs.OtherEntries(file, content, (stored, next) => stored.IsDamaged ? stored : next),
+        },
+        ["good-copy-not-read"] = () =>
+            new ChecksumBugs.OfChecksums { Link = (link, parts) => new ChecksumBugs.PeerNotRead(link, parts, inResync: false) },
+        ["resync-spoils-good-copy"] = () =>
+            new ChecksumBugs.OfChecksums { Link = (link, parts) => new ChecksumBugs.PeerNotRead(link, parts, inResync: true) },
+        ["resync-skips-damage"] = () =>
+            new ChecksumBugs.OfChecksums { Link = (link, _) => new ChecksumBugs.DamageNotCarried(link, skips: true) },
+        ["resync-stops-at-damage"] = () =>
+            new ChecksumBugs.OfChecksums { Link = (link, _) => new ChecksumBugs.DamageNotCarried(link, skips: false) },
         ["flush-skipped"] = () => new OnDisk((disk, _) => new Devices.NoFlush(disk)),
         ["forward-error-swallowed"] = () => new OnDisk((disk, role) => role == Role.Secondary ? new Devices.ErrorsSwallowed(disk) : disk),
         ["acknowledged-before-the-arbiter"] = () => new OnUpdates((expected, next, ask) =>

@@ -31,7 +31,7 @@ internal abstract class WrappedDevice(IBlockDevice inner) : IBlockDevice
     public virtual ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue) =>
         Inner.GetExtentsAsync(range, extents, maxExtents);
 
-    public ValueTask DisposeAsync()
+    public virtual ValueTask DisposeAsync()
     {
         GC.SuppressFinalize(this);
         return Inner.DisposeAsync();
@@ -70,6 +70,8 @@ internal abstract class WrappedLink(IReplicationLink inner) : WrappedDevice(inne
     public virtual ValueTask<IBlockDevice?> OpenDigestsAsync(CancellationToken token) => inner.OpenDigestsAsync(token);
 
     public virtual ValueTask<IBlockDevice?> OpenRepairsAsync(CancellationToken token) => inner.OpenRepairsAsync(token);
+
+    public virtual ValueTask<IBlockDevice?> OpenDamageAsync(CancellationToken token) => inner.OpenDamageAsync(token);
 
     public ValueTask<IBlockDevice?> OpenSnapshotCheckAsync(string id, CancellationToken token) => inner.OpenSnapshotCheckAsync(id, token);
 }

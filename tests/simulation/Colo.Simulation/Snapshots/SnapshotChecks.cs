@@ -68,12 +68,15 @@ internal sealed class SnapshotChecks(SimWorld world)
 
             IBlockDevice device = await disk.OpenSnapshotAsync(id);
             byte[] bytes = new byte[device.LengthBytes];
-            if (await device.ReadAsync(0, bytes) != BlockStatus.Ok)
+            int[]? values = await device.ReadAsync(0, bytes) == BlockStatus.Ok ? Content.ValuesOf(bytes)
+                : world.Profile.HasDamage ? await ReadBlocksAsync(device, bytes)
+                : null;
+            if (values is null)
             {
                 return false;
             }
 
-            Compare(machine, id, Content.ValuesOf(bytes));
+            Compare(machine, id, values);
             await CheckHolesAsync(device, bytes, id);
             await (contents.ContainsKey(otherId) && Holds(machine, otherId) ? CheckChangesAsync(disk, id, otherId) : Task.CompletedTask);
             return true;
@@ -84,6 +87,33 @@ internal sealed class SnapshotChecks(SimWorld world)
         }
     }
 
+    /// <summary>Null if a block fails whose grain was never damaged. A layer saves a whole grain as unreadable.</summary>
+    private async Task<int[]?> ReadBlocksAsync(IBlockDevice device, byte[] bytes)
+    {
+        int[] values = new int[bytes.Length / Medium.SectorBytes];
+        for (int block = 0; block < bytes.Length / Medium.BlockBytes; block++)
+        {
+            Memory<byte> content = bytes.AsMemory(block * Medium.BlockBytes, Medium.BlockBytes);
+            if (await device.ReadAsync(block * Medium.BlockBytes, content) == BlockStatus.Ok)
+            {
+                Content.ValuesOf(content.Span, block * Medium.BlockSectors).CopyTo(values, block * Medium.BlockSectors);
+                continue;
+            }
+
+            const int GrainBlocks = LayerLayout.GrainBytes / Medium.BlockBytes;
+            if (!Enumerable.Range(block / GrainBlocks * GrainBlocks, GrainBlocks).Any(world.Damage.EverDamaged.Contains))
+            {
+                return null;
+            }
+
+            world.Coverage.Count("case:a snapshot has a damaged block");
+            content.Span.Clear();
+            Array.Fill(values, Content.Unreadable, block * Medium.BlockSectors, Medium.BlockSectors);
+        }
+
+        return values;
+    }
+
     private void Compare(Machine machine, string id, int[] values)
     {
         world.Coverage.Count("check:21 a snapshot is read");
@@ -91,6 +121,13 @@ internal sealed class SnapshotChecks(SimWorld world)
         if (windows.Remove(id, out Func<int[], ViolationException?>? window) && window?.Invoke(values) is { } violation)
         {
             world.Violated(violation);
+        }
+
+        int[] known = contents[id];
+        for (int i = 0; i < Math.Min(values.Length, known.Length); i++)
+        {
+            known[i] = known[i] == Content.Unreadable ? values[i] : known[i];
+            values[i] = values[i] == Content.Unreadable ? known[i] : values[i];
         }
 
         if (values.AsSpan().CommonPrefixLength(contents[id]) is var sector && sector < Math.Max(values.Length, contents[id].Length))
@@ -118,7 +155,8 @@ internal sealed class SnapshotChecks(SimWorld world)
         (int[] one, int[] other) = (contents[id], contents[otherId]);
         for (int sector = 0; sector < one.Length; sector++)
         {
-            if (one[sector] != other.ElementAtOrDefault(sector) && !changes.IsSet((long)sector * Medium.SectorBytes))
+            if (other.ElementAtOrDefault(sector) is var value && one[sector] != value && Math.Min(one[sector], value) != Content.Unreadable
+                && !changes.IsSet((long)sector * Medium.SectorBytes))
             {
                 world.Violated(new("25 the changes cover every difference", $"sector {sector} differs between {id} and {otherId}"));
             }

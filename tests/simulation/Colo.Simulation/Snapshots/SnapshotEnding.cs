@@ -15,7 +15,7 @@ internal sealed class SnapshotEnding(SimWorld world, SimProcess watcher, TimeSpa
 
     public async Task RunAsync()
     {
-        if (!await SettleAsync() || world.Snapshots.Recorded.ToArray() is not [_, ..] recorded)
+        if (!await SettleAsync() || world.Profile.HasDamage || world.Snapshots.Recorded.ToArray() is not [_, ..] recorded)
         {
             return;
         }

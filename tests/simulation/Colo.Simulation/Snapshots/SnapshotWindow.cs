@@ -35,7 +35,8 @@ internal sealed class SnapshotWindow
     {
         string promise = isGroup ? "23 a group has one point in time" : "22 a snapshot holds the acknowledged writes";
         world.Coverage.Count($"check:{promise}");
-        return values.Select((value, sector) => start.Values.Check(sector, value, start.At, observes: false))
+        return values.Select((value, sector) =>
+            value == Content.Unreadable ? null : start.Values.Check(sector, value, start.At, observes: false))
             .FirstOrDefault(fault => fault is not null) is { } first ? new(promise, first) : null;
     }
 }

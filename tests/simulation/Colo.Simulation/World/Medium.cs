@@ -10,6 +10,7 @@ namespace Colo.Simulation.World;
 internal sealed class Medium
 {
     public const int SectorBytes = 512;
+    public const int BlockBytes = ChecksumFormat.BlockBytes, BlockSectors = BlockBytes / SectorBytes;
 
     private readonly byte[] durable;
     private readonly byte[] cache;
@@ -46,7 +47,16 @@ internal sealed class Medium
         dirty = new bool[other.dirty.Length];
         lastWrite = new long[dirty.Length];
         Generations = [.. other.Generations];
+        Checksums = other.Checksums?.Copy();
+        other.Damage.Suspects.Keys.ToList().ForEach(block => Damage.Suspects[block] = null);
     }
+
+    /// <summary>The file of its checksums.</summary>
+    public Medium? Checksums { get; set; }
+
+    public Damage Damage { get; } = new();
+
+    public int Blocks => (int)(LengthBytes / BlockBytes);
 
     /// <summary>The blocks that verifies have saved. Each write is durable at once.</summary>
     public MemoryStream SavedBlocks { get; } = new();
@@ -75,6 +85,9 @@ internal sealed class Medium
 
     public bool HasInterruptedFlush { get; set; }
 
+    /// <summary>The next flush of unflushed sectors fails.</summary>
+    public bool FailsNextFlush { get; set; }
+
     /// <summary>The machine's cache life at the last open.</summary>
     public string? CacheMark { get; set; }
 
@@ -88,6 +101,32 @@ internal sealed class Medium
     public ReadOnlySpan<byte> Cache => cache;
 
     public ReadOnlySpan<byte> CachedSector(int sector) => Sector(cache, sector);
+
+    public static IEnumerable<int> SectorsOf(int block) => Enumerable.Range(block * BlockSectors, BlockSectors);
+
+    public ReadOnlySpan<byte> Block(int block) => Visible.AsSpan(block * BlockBytes, BlockBytes);
+
+    public bool IsStable(int block) => SectorsOf(block).All(sector => !dirty[sector] && Sector(sector).SequenceEqual(StableSector(sector)));
+
+    /// <summary>The blocks with content that only the page cache has, and that no flush will write.</summary>
+    public int[] DiscardedBlocks() =>
+        [.. Enumerable.Range(0, Sectors).Where(s => !dirty[s] && !CachedSector(s).SequenceEqual(StableSector(s)))
+            .Select(s => s / BlockSectors)];
+
+    /// <summary>The block should have this content. The product still reads what it has read so far.</summary>
+    public void Outdate(int block, ReadOnlySpan<byte> right)
+    {
+        byte[] present = new byte[BlockBytes];
+        Read((long)block * BlockBytes, present);
+        foreach (int sector in SectorsOf(block))
+        {
+            Damage.Add(sector, Sector(present, sector % BlockSectors));
+        }
+
+        right.CopyTo(cache.AsSpan(block * BlockBytes));
+        right.CopyTo(durable.AsSpan(block * BlockBytes));
+        overlaid = null;
+    }
 
     public void Defer(LoggedWrite write)
     {
@@ -150,11 +189,24 @@ internal sealed class Medium
 
     /// <summary>A hole may not be durable yet. Zeroes whose writeback has failed, and unreadable sectors, are data.</summary>
     public bool IsHole(long offsetBytes, int length) =>
-        !cache.AsSpan((int)offsetBytes, length).ContainsAnyExcept((byte)0) && IsReadable(offsetBytes, length)
+        Checksums is not null && Damage.IsVisible((int)(offsetBytes / BlockBytes)) ? ReadsZeroes(offsetBytes, length)
+        : !cache.AsSpan((int)offsetBytes, length).ContainsAnyExcept((byte)0) && IsReadable(offsetBytes, length)
         && Enumerable.Range((int)(offsetBytes / SectorBytes), length / SectorBytes)
             .All(sector => dirty[sector] || !StableSector(sector).ContainsAnyExcept((byte)0));
 
-    public void Read(long offsetBytes, Span<byte> destination) => cache.AsSpan((int)offsetBytes, destination.Length).CopyTo(destination);
+    public bool ReadsZeroes(long offsetBytes, int length)
+    {
+        Span<byte> content = cache.AsSpan((int)offsetBytes, length);
+        content = Damage.IsEmpty ? content : content.ToArray();
+        Damage.Apply(offsetBytes, content);
+        return !content.ContainsAnyExcept((byte)0);
+    }
+
+    public void Read(long offsetBytes, Span<byte> destination)
+    {
+        cache.AsSpan((int)offsetBytes, destination.Length).CopyTo(destination);
+        Damage.Apply(offsetBytes, destination);
+    }
 
     public void Write(long offsetBytes, ReadOnlySpan<byte> source)
     {
@@ -171,6 +223,7 @@ internal sealed class Medium
             dirty[sector] = true;
             lastWrite[sector] = ++Writes;
             unreadable.Remove(sector);
+            Damage.Overwrite(sector);
             if (rotten.Remove(sector, out byte[]? good))
             {
                 // The drive remaps the sector.
@@ -198,6 +251,7 @@ internal sealed class Medium
         foreach (int sector in sectors)
         {
             Sector(cache, sector).CopyTo(Sector(durable, sector));
+            Damage.MakeDurable(sector);
             dirty[sector] = false;
         }
     }
@@ -217,6 +271,7 @@ internal sealed class Medium
     {
         Array.Clear(dirty);
         HasInterruptedFlush = true;
+        Checksums?.InterruptFailingFlush();
     }
 
     /// <summary>Evicts the clean pages. Returns true if a sector loses content, because its writeback had failed.</summary>
@@ -225,8 +280,9 @@ internal sealed class Medium
         bool hasLost = false;
         for (int sector = 0; sector < dirty.Length; sector++)
         {
-            if (!dirty[sector] && !CachedSector(sector).SequenceEqual(StableSector(sector)))
+            if (!dirty[sector] && (!CachedSector(sector).SequenceEqual(StableSector(sector)) || Damage.IsOverwritten(sector)))
             {
+                Damage.Revert(sector);
                 StableSector(sector).CopyTo(Sector(cache, sector));
                 hasLost = true;
             }
@@ -241,6 +297,7 @@ internal sealed class Medium
     {
         int lost = log.Count;
         log.Clear();
+        Checksums?.LosePower(dice);
         foreach (Medium layer in Layers.Values)
         {
             layer.LosePower(dice);
@@ -250,7 +307,7 @@ internal sealed class Medium
         {
             Span<byte> newest = Sector(cache, sector);
             Span<byte> stable = Sector(durable, sector);
-            if (newest.SequenceEqual(stable))
+            if (newest.SequenceEqual(stable) && !Damage.IsOverwritten(sector))
             {
                 continue;
             }
@@ -259,10 +316,12 @@ internal sealed class Medium
             if (dirty[sector] && dice.Chance(0.5))
             {
                 newest.CopyTo(stable);
+                Damage.MakeDurable(sector);
             }
             else
             {
                 stable.CopyTo(newest);
+                Damage.Revert(sector);
                 lost++;
             }
 

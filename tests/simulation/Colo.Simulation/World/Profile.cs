@@ -63,6 +63,9 @@ internal sealed record Profile
     /// <summary>Ten thousand seeds from here on have snapshots, and the faults of <see cref="Faults.SnapshotFaults"/>.</summary>
     public const int FirstSnapshotSeed = 80_000;
 
+    /// <summary>Ten thousand seeds from here on have checksums, and the faults of <see cref="Faults.DamageFaults"/>.</summary>
+    public const int FirstChecksumSeed = 90_000;
+
     public const long PacedWindowBytes = 32 << 10;
 
     public required UserKind Users { get; init; }
@@ -84,6 +87,11 @@ internal sealed record Profile
     public bool ChangesCopies { get; init; }
 
     public bool HasSnapshots { get; init; }
+
+    public bool HasChecksums { get; init; }
+
+    /// <summary>Blocks change silently on either disk.</summary>
+    public bool HasDamage { get; init; }
 
     public bool HasBuffersInPool { get; init; }
 
@@ -194,6 +202,12 @@ internal sealed record Profile
         drawn = seed % 1000 is < FirstWideSeed or >= FirstWideSeed + 20
             ? drawn
             : drawn with { DiskBytes = 13 << 20, ResyncBytesPerSecond = 0, VerifyBytesPerSecond = 0 };
+        if (seed is >= FirstChecksumSeed and < FirstChecksumSeed + 10_000)
+        {
+            return Faults.DamageFaults.Adapt(
+                drawn.IsLatestWrite && dice.Chance(0.4) ? drawn with { CheckpointInterval = null } : drawn, seed);
+        }
+
         if (seed is >= FirstSnapshotSeed and < FirstSnapshotSeed + 10_000)
         {
             return Faults.SnapshotFaults.Adapt(drawn, seed);

@@ -17,6 +17,9 @@ internal sealed class DiskFaults
     /// <summary>If set, a write that ends after this offset finds no space.</summary>
     public long? AllocatedBytes { get; set; }
 
+    /// <summary>The requests that have failed so far, in any file.</summary>
+    public int Errors { get; set; }
+
     public TimeSpan Slowness { get; set; }
 
     /// <summary>The time that a flush of so many bytes takes, if that matters.</summary>
@@ -101,6 +104,9 @@ internal sealed class SimDisk : IBlockDevice
 
     public bool IsSparse { get; init; }
 
+    /// <summary>If false, a FUA write makes only itself durable.</summary>
+    public bool FuaFlushesAll { get; init; } = true;
+
     public DeviceCapabilities Capabilities { get; init; } = new(PreferredBlockBytes: 4096);
 
     /// <summary>Fails the writeback of all dirty sectors. As in Linux, only the next flush reports the error.</summary>
@@ -116,7 +122,11 @@ internal sealed class SimDisk : IBlockDevice
     public void CancelFailedWriteback() => failedWriteback = null;
 
     /// <summary>Another file's flush has failed. The disk counts as failed without a flush of its own, as RawFile does.</summary>
-    public void LoseCache() => Lose(medium.DirtySectors());
+    public void LoseCache()
+    {
+        Lose(medium.DirtySectors());
+        medium.Checksums?.MarkClean(medium.Checksums.DirtySectors());
+    }
 
     public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
     {
@@ -156,6 +166,12 @@ internal sealed class SimDisk : IBlockDevice
             () =>
             {
                 flushesInFlight--;
+                if (medium.FailsNextFlush && sectors.Length > 0)
+                {
+                    medium.FailsNextFlush = false;
+                    Lose(sectors);
+                }
+
                 return Flush(sectors);
             },
             least: TimeSpan.FromMicroseconds(100) + (faults.FlushTime?.Invoke((long)sectors.Length * Medium.SectorBytes) ?? default));
@@ -175,8 +191,8 @@ internal sealed class SimDisk : IBlockDevice
 
         if (refused == BlockStatus.Ok)
         {
-            ReadOnlySpan<byte> content = medium.Cache.Slice((int)range.Offset, (int)range.Length);
-            extents.Add(new(range, content.IsAllZero() ? ExtentKind.Hole | ExtentKind.Zero : ExtentKind.Data));
+            extents.Add(
+                new(range, medium.ReadsZeroes(range.Offset, (int)range.Length) ? ExtentKind.Hole | ExtentKind.Zero : ExtentKind.Data));
         }
 
         return new(refused);
@@ -235,7 +251,8 @@ internal sealed class SimDisk : IBlockDevice
             }
 
             medium.Write(offset, content);
-            return (flags & RequestFlags.ForceUnitAccess) == 0 ? BlockStatus.Ok : Flush(medium.DirtySectors());
+            return (flags & RequestFlags.ForceUnitAccess) == 0 ? BlockStatus.Ok
+                : Flush(FuaFlushesAll ? medium.DirtySectors() : [.. Medium.SectorsOf((int)(offset / Medium.BlockBytes))]);
         }, least: (flags & RequestFlags.ForceUnitAccess) == 0 ? default : QueueForSeek());
     }
 
@@ -268,6 +285,7 @@ internal sealed class SimDisk : IBlockDevice
     private void Lose(int[] sectors)
     {
         medium.MarkClean(sectors);
+        faults.Errors++;
         HasFailedFlush = faults.HasFailedFlush = true;
         FlushFailed?.Invoke();
     }
@@ -283,7 +301,7 @@ internal sealed class SimDisk : IBlockDevice
         if (least == default && !faults.Hangs && faults.Slowness == default && dice.Chance(0.3))
         {
             // A page cache hit.
-            return new(what());
+            return new(Counted(what()));
         }
 
         void Answer() => process.Do(() =>
@@ -294,10 +312,16 @@ internal sealed class SimDisk : IBlockDevice
                 return;
             }
 
-            answered.SetResult(what());
+            answered.SetResult(Counted(what()));
         });
         process.Engine.After(least + TimeSpan.FromMicroseconds(10 + dice.Below(300)) + faults.Slowness, Answer);
         return new(answered.Task);
+    }
+
+    private BlockStatus Counted(BlockStatus status)
+    {
+        faults.Errors += status == BlockStatus.Ok ? 0 : 1;
+        return status;
     }
 
     private void TearWritesInFlight()

@@ -25,18 +25,18 @@ internal sealed class SimWorld : IDisposable
     private int values;
     private bool isOver;
 
-    public SimWorld(long seed, Mutant mutant, TextWriter? live)
+    public SimWorld(long seed, Profile profile, Mutant mutant, TextWriter? live)
     {
         this.seed = seed;
         Mutant = mutant;
-        Profile = Profile.Of(seed);
+        Profile = profile;
         Engine = new(() => isOver);
         Trace = new(Engine, keep: 400, live);
         Network = new(
             Engine, NewDice("network"),
             (port, name) => new Wire(name, port == SimAgent.ReplicationPort ? Profile.LinkRequests : Guest.MaxInFlight, Violated));
         Registers = new((int)(Profile.DiskBytes / Medium.SectorBytes));
-        (Forced, Verifies, Sizes) = (new(this), new(this), new(this));
+        (Forced, Verifies, Sizes, Damage) = (new(this), new(this), new(this), new(this));
         Arbiter = new(NewDice("arbiter"), new RecordRules(Violated, Synced, this), Trace);
         Checkpoints = new(this, Registers);
         (Acknowledgements, Clearing, Ancestry) = (new(this), new(this), new(this));
@@ -94,6 +94,12 @@ internal sealed class SimWorld : IDisposable
     public VerifyChecks Verifies { get; }
 
     public SizeChecks Sizes { get; }
+
+    public DamageChecks Damage { get; }
+
+    /// <summary>A primary also reports damage as an error of its disk. That does not excuse a difference between the copies.</summary>
+    public long PrimaryDiskErrors =>
+        Profile.HasDamage && !Damage.HasIoErrors ? 0 : Coverage.Counts.GetValueOrDefault("error:1 PrimaryDisk");
 
     public AcknowledgementChecks Acknowledgements { get; }
 
