@@ -100,6 +100,7 @@ seeds: build ## A short run of the fault simulator, and its search for planted b
 	@TESTS=seeds eng/test.sh
 
 faults: deps build ## Short runs of random kills, power cuts, fuzzing and chaos
+	@eng/deps.sh bench
 	@TESTS=faults JOBS=3 eng/test.sh
 
 vm: deps build ## Kill the nodes of VMs in lockstep 110 times, and measure checkpoints

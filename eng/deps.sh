@@ -6,7 +6,7 @@
 #   eng/deps.sh recording  also the recorder of eng/record-failover.sh
 #   eng/deps.sh lint       the linters that Debian has
 #   eng/deps.sh [test]     everything that `make test` needs
-#   eng/deps.sh bench      also PostgreSQL and the C headers for `make bench`
+#   eng/deps.sh bench      also PostgreSQL and the C headers for `make bench` and `make faults`
 #   eng/deps.sh browser    also Chromium for `make ui-test`
 #   eng/deps.sh memory     also the two kernels of `make memory`
 #   eng/deps.sh machine    also the system of the emulated machine in tests/machine

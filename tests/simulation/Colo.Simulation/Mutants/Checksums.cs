@@ -70,7 +70,7 @@ internal static class ChecksumBugs
     {
         public override IBlockDevice WrapGuest(IBlockDevice replica, AgentParts parts)
         {
-            parts.Machine.Agent?.Volume.Disk?.Checksums?.LosesChecksum = null;
+            parts.Machine.Agent?.Volume.Disk?.Checksums?.MayLoseChecksum = null;
             return replica;
         }
     }
