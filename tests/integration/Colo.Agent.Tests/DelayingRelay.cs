@@ -29,6 +29,9 @@ internal sealed class DelayingRelay : IAsyncDisposable
     /// <summary>Runs before a new connection reaches the server. Gets the number of earlier connections.</summary>
     public Func<int, Task>? BeforeConnection { get; init; }
 
+    /// <summary>A connection ends after the server has sent so many bytes.</summary>
+    public long MaxReplyBytes { get; init; } = long.MaxValue;
+
     /// <summary>Data has arrived that is still held back.</summary>
     public bool HoldsData => connections.Any(c => c is { HasHeldData: true, Held.Task.IsCompleted: false });
 
@@ -111,9 +114,11 @@ internal sealed class DelayingRelay : IAsyncDisposable
     private async Task ToClientAsync(Connection connection, TcpClient client, TcpClient onward)
     {
         byte[] buffer = new byte[1 << 20];
+        long left = MaxReplyBytes;
         try
         {
-            while (await onward.GetStream().ReadAsync(buffer, stop.Token) is > 0 and var length)
+            while (await onward.GetStream().ReadAsync(buffer.AsMemory(0, (int)Math.Min(left, buffer.Length)), stop.Token)
+                is > 0 and var length)
             {
                 if (connection.Held is { Task.IsCompleted: true })
                 {
@@ -122,6 +127,10 @@ internal sealed class DelayingRelay : IAsyncDisposable
                 }
 
                 await client.GetStream().WriteAsync(buffer.AsMemory(0, length), stop.Token);
+                if ((left -= length) == 0)
+                {
+                    break;
+                }
             }
         }
         catch (Exception e) when (e is OperationCanceledException or IOException or InvalidOperationException)

@@ -14,24 +14,23 @@ public class SnapshotFetchTests
         await pair.CutAsync(uid, 1, withSecondary: false);
         await Guest.WriteAsync(pair.A.GuestUri(uid), 48, "0", "3M");
         await pair.CutAsync(uid, 2);
-        await pair.A.FlipInLayerAsync(uid, 1, 32);
-        (await FetchAsync(pair, uid)).Failure.ShouldContain("a read from the other copy");
+        await using DelayingRelay cut = new(pair.A.ReplicationAddress) { MaxReplyBytes = 5 << 19 };
+        (await FetchAsync(pair, uid, cut.Address)).Failure.ShouldContain("a read from the other copy");
 
-        // From now on, only the part that was fetched already is unreadable.
+        // From now on, the part that was fetched already is unreadable.
         await pair.B.KillAsync();
-        await pair.A.FlipInLayerAsync(uid, 1, 32);
         await pair.A.FlipInLayerAsync(uid, 1, 16);
         await pair.B.StartAsync();
 
-        (await FetchAsync(pair, uid)).Failure.ShouldBeEmpty();
+        (await FetchAsync(pair, uid, pair.A.ReplicationAddress)).Failure.ShouldBeEmpty();
         await Guest.ExpectAsync(await pair.B.SnapshotUriAsync(uid, 1), 16, "0", "2M");
         await Guest.ExpectAsync(await pair.B.SnapshotUriAsync(uid, 1), 32, "2M", "1M");
     }
 
-    private static async Task<SnapshotReport> FetchAsync(AgentPair pair, string uid)
+    private static async Task<SnapshotReport> FetchAsync(AgentPair pair, string uid, string address)
     {
         SnapshotReport? report = await pair.A.FindSnapshotAsync(uid, 1);
-        SnapshotLocation source = new() { Node = "a", Address = pair.A.ReplicationAddress, Export = report!.Export };
+        SnapshotLocation source = new() { Node = "a", Address = address, Export = report!.Export };
         await pair.B.Client.FetchSnapshotAsync(
             new() { Uid = uid, Snapshot = report.Snapshot, Source = source, CommonId = SnapshotIdentity.IdOf(2) });
         await Eventually.TrueAsync(
