@@ -82,6 +82,9 @@ public enum RequestFlags
 
     /// <summary>Write, only to a disk with checksums: the data is ignored, and reads fail until the blocks are written again.</summary>
     MarksDamage = 1 << 3,
+
+    /// <summary>Write: the guest has its answer already, so a damaged block must not reject it.</summary>
+    IsAcknowledged = 1 << 4,
 }
 
 /// <summary>Constant while the device is open.</summary>

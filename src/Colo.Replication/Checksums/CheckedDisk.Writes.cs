@@ -80,8 +80,9 @@ public sealed partial class CheckedDisk
         }
 
         change = sums is null || blocks == change.Range ? change : await WithEdgesAsync(sums, change, blocks);
-        if ((change.First.IsDamaged && MayLoseChecksum?.Invoke(new(blocks.Offset, BlockBytes)) == false)
-            || (change.Last.IsDamaged && MayLoseChecksum?.Invoke(new(blocks.End - BlockBytes, BlockBytes)) == false))
+        bool losesData = (change.First.IsDamaged && MayLoseChecksum?.Invoke(new(blocks.Offset, BlockBytes)) == false)
+            || (change.Last.IsDamaged && MayLoseChecksum?.Invoke(new(blocks.End - BlockBytes, BlockBytes)) == false);
+        if (losesData && (flags & RequestFlags.IsAcknowledged) == 0)
         {
             return BlockStatus.IoError;
         }
@@ -108,13 +109,13 @@ public sealed partial class CheckedDisk
         }
 
         DamageChanges changes = await sums.UpdateAsync(blocks, change, static (c, at, _) => c.SumAt(at), createsPages: !change.IsZeroes);
-        if (changes.Count > 0 && await StoreDamageAsync(sums, blocks, changes) != BlockStatus.Ok)
-        {
-            // A full pool must not fail a repair. It has not stored the mark either.
-            return disk.FlushFailure;
-        }
+        status = changes.Count == 0 ? status : await StoreDamageAsync(sums, blocks, changes);
 
-        return status;
+        // A page without space has not stored the mark either. After another failure, the mark could come back.
+        return status == BlockStatus.Ok ? status
+            : disk.FlushFailure is not BlockStatus.Ok and var lost ? lost
+            : status == BlockStatus.NoSpace ? BlockStatus.Ok
+            : await TurnOffAsync(status);
     }
 
     /// <summary>The rest of a partly written block is checked first. Otherwise its new checksum would cover up damage.</summary>

@@ -194,7 +194,10 @@ internal sealed class ForwardCopy(Resyncs owner, PeerReplica peer, IPeerOwner pr
         if (await Peer.Calls.WaitAsync(Peer.Link.ReadAsync(block.Offset, buffer)) == BlockStatus.Ok
             && await checksums.RestoreAsync(block, buffer))
         {
-            return await SendAsync(block.Offset, buffer);
+            // The block may have newer content on top, such as a deferred write. So it is read again.
+            return await Disk.Device.ReadAsync(block.Offset, buffer) == BlockStatus.Ok
+                ? await SendAsync(block.Offset, buffer)
+                : CannotRead(block, read);
         }
 
         return ((checksums.HasDamage(block) || IsBadSector(block)) && await TryMarkDamagedAsync(block, buffer)) || CannotRead(block, read);

@@ -207,7 +207,7 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
         BlockStatus status = await flushLayers();
         while (status == BlockStatus.Ok && applied < list.Length)
         {
-            status = await disk.WriteAsync(list[applied].OffsetBytes, list[applied].Data);
+            status = await disk.WriteAsync(list[applied].OffsetBytes, list[applied].Data, RequestFlags.IsAcknowledged);
             applied += status == BlockStatus.Ok ? 1 : 0;
         }
 

@@ -99,6 +99,7 @@ public sealed partial class LayeredDisk
             using Run run = new(lacking);
             BlockStatus status = await ReadRunAsync(layer, run);
             ulong wanted = status == BlockStatus.Ok ? GrainsToSave(layer.File!, run, change) : 0;
+            wanted &= run.Unreadable != 0 && change is { } write ? ~await FindUnalteredAsync(run, write) : wanted;
             status = wanted != 0 ? await FlushOlderCopiesAsync(layer, run) : status;
             status = status == BlockStatus.Ok ? await SaveAsync(layer.File!, run, wanted, limit) : status;
             if (status != BlockStatus.Ok)
@@ -157,6 +158,22 @@ public sealed partial class LayeredDisk
         }
 
         return wanted;
+    }
+
+    /// <summary>The unreadable grains that the change leaves as they are. A repair of their bad blocks then heals the snapshot too.</summary>
+    private async Task<ulong> FindUnalteredAsync(Run run, Change change)
+    {
+        ulong unaltered = 0;
+        for (int i = 0; i < run.Count; i++)
+        {
+            long from = Math.Max(run.OffsetOf(i), change.Range.Offset), to = Math.Min(run.OffsetOf(i + 1), change.Range.End);
+            Memory<byte> present = run.Padded(i, i + 1)[..(int)Math.Max(to - from, 0)];
+            bool stays = !run.IsReadable(i)
+                && (from >= to || (await deferred.ReadAsync(from, present) == BlockStatus.Ok && !change.Alters(from, present.Span)));
+            unaltered |= stays ? 1UL << i : 0;
+        }
+
+        return unaltered;
     }
 
     private static async ValueTask<BlockStatus> SaveAsync(LayerFile file, Run run, ulong wanted, ILayerRoom? limit, bool replaces = false)

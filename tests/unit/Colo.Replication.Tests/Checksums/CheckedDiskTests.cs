@@ -147,11 +147,11 @@ public sealed class CheckedDiskTests
     }
 
     [Fact]
-    public async Task Marks_that_cannot_be_stored_leave_every_block_checked()
+    public async Task A_full_pool_that_stores_no_mark_leaves_every_block_checked()
     {
         await using CheckedPool pool = await CreateAsync();
-        pool.Sums!.Unwritable = new(Block, Block);
-        foreach (int bad in new[] { 0, At })
+        pool.Pool.IsFull = true;
+        foreach (int bad in new[] { 5 << 20, 6 << 20 })
         {
             pool.Flip(bad);
             (await pool.ReadAsync(bad)).ShouldBe(BlockStatus.IoError);
@@ -250,21 +250,45 @@ public sealed class CheckedDiskTests
     public async Task A_repair_heals_the_snapshots_that_share_the_block()
     {
         await using CheckedPool pool = await CreateAsync();
+        LayeredDisk layers = await CutAsync(pool);
+        IBlockDevice snapshot = await layers.OpenSnapshotAsync(SnapshotIdentity.IdOf(1));
+        byte[] read = new byte[1 << 20];
+        pool.Flip(At);
+        pool.Flip(At - Block);
+        (await snapshot.ReadAsync(0, read)).ShouldBe(BlockStatus.IoError);
+
+        // Both are in one grain.
+        await layers.WriteAsync(At, pool.Content.AsMemory(At, Block));
+        await layers.WriteAsync(At - Block, pool.Content.AsMemory(At - Block, Block));
+        await layers.WriteAsync(At + Block, new byte[Block], RequestFlags.MarksDamage);
+        (await layers.ReadAsync(At + Block, new byte[Block])).ShouldBe(BlockStatus.IoError);
+        (await snapshot.ReadAsync(0, read)).ShouldBe(BlockStatus.Ok);
+        read.ShouldBe(pool.Content[..read.Length]);
+    }
+
+    [Fact]
+    public async Task A_deferred_write_to_a_block_that_is_damaged_later_blocks_neither_a_flush_nor_the_cure()
+    {
+        await using CheckedPool pool = await CreateAsync();
+        pool.Disk.MayLoseChecksum = _ => false;
+        LayeredDisk layers = await CutAsync(pool);
+        (await layers.WriteAsync(At, new byte[512])).ShouldBe(BlockStatus.Ok);
+        pool.Flip(At + 4000);
+
+        (await layers.FlushAsync()).ShouldBe(BlockStatus.Ok);
+        (await layers.WriteAsync(At, new byte[512])).ShouldBe(BlockStatus.IoError);
+        (await layers.WriteAsync(At, new byte[Block])).ShouldBe(BlockStatus.Ok);
+        (await layers.ReadAsync(At, new byte[Block])).ShouldBe(BlockStatus.Ok);
+    }
+
+    private static async Task<LayeredDisk> CutAsync(CheckedPool pool)
+    {
         LayeredDisk layers = await LayeredDisk.OpenAsync(pool.Disk, pool.Pool, pool.Pool, TimeProvider.System);
         string id = SnapshotIdentity.IdOf(1);
         await layers.PrepareAsync(new() { Id = id, Owner = "owner", TimeUnixMilliseconds = 1, SizeBytes = DiskBytes });
         layers.TrySwitch(id).ShouldBeTrue();
         await layers.CompleteAsync(id);
-        IBlockDevice snapshot = await layers.OpenSnapshotAsync(id);
-        byte[] read = new byte[1 << 20];
-        pool.Flip(At);
-        (await snapshot.ReadAsync(0, read)).ShouldBe(BlockStatus.IoError);
-
-        await layers.WriteAsync(At, pool.Content.AsMemory(At, Block));
-        await layers.WriteAsync(At + Block, new byte[Block], RequestFlags.MarksDamage);
-        (await layers.ReadAsync(At + Block, new byte[Block])).ShouldBe(BlockStatus.IoError);
-        (await snapshot.ReadAsync(0, read)).ShouldBe(BlockStatus.Ok);
-        read.ShouldBe(pool.Content[..read.Length]);
+        return layers;
     }
 
     /// <summary>Near the borders of the pages and extents.</summary>
