@@ -52,7 +52,9 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
     private CheckedDisk(ILocalDisk disk, CheckedDiskOptions options)
     {
         (this.disk, this.options, extentBytes) = (disk, options, ActivityLog.ExtentBytesOf(disk.LengthBytes));
-        activity = new(this, LengthBytes);
+
+        // A write that misses waits for both copies in turn, and for the primary's own log. So this one grows faster.
+        activity = new(this, LengthBytes) { MissesPerDoubling = 8 };
         uncovered = new(((LengthBytes - 1) / extentBytes) + 1, grainBytes: 1);
         incomplete = new(uncovered.LengthBytes, grainBytes: 1);
         openedAt = options.Time.GetUtcNow();

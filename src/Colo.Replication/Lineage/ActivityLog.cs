@@ -17,11 +17,8 @@ public sealed class ActivityLog
 
     public const int MinExtentBytes = 4 << 20;
 
-    /// <summary>Random writes make any volume hot with about 350 misses. A few dozen places cost one extent each.</summary>
-    private const int MissesPerDoubling = 32;
-
-    /// <summary>A steady load settles at this many misses between two calls of <see cref="CoolAsync"/>, or fewer.</summary>
-    private const int MissesPerPass = 128;
+    /// <summary>A steady load settles at the misses of so many doublings between two calls of <see cref="CoolAsync"/>, or fewer.</summary>
+    private const int DoublingsPerPass = 4;
 
     private const long MaxAheadBytes = 1 << 30;
 
@@ -48,6 +45,9 @@ public sealed class ActivityLog
         extentShift = BitOperations.Log2((ulong)ExtentBytesOf(lengthBytes));
         states = new byte[ExtentAt(lengthBytes - 1) + 1];
     }
+
+    /// <summary>By default, random writes make any volume hot with about 350 misses. A few dozen places cost one extent each.</summary>
+    internal int MissesPerDoubling { get; init; } = 32;
 
     internal int Count => states.Length - states.AsSpan().Count(Cold);
 
@@ -211,7 +211,7 @@ public sealed class ActivityLog
     {
         lock (gate)
         {
-            misses = Math.Max(0, misses - MissesPerPass);
+            misses = Math.Max(0, misses - (DoublingsPerPass * MissesPerDoubling));
             List<int> idle = [];
             for (int first = states.AsSpan().IndexOfAnyExcept(Cold) & -GroupExtents; first >= 0 && first < states.Length;)
             {
