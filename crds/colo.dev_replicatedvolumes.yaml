@@ -557,7 +557,7 @@ spec:
                       description: Description of the replica's fault.
                       type: string
                     checksums:
-                      description: What the checksums of its blocks cover and have found. While the replica is unavailable, this is its last report.
+                      description: Coverage and findings of the checksums of its blocks. While the replica is unavailable, this is its last report.
                       type: object
                       properties:
                         coveredPercent:

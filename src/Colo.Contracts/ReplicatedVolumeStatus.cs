@@ -194,7 +194,7 @@ public sealed record ReplicaStatus
     /// <summary>Description of the replica's fault.</summary>
     public string? Error { get; init; }
 
-    /// <summary>What the checksums of its blocks cover and have found. While the replica is unavailable, this is its last report.</summary>
+    /// <summary>Coverage and findings of the checksums of its blocks. While the replica is unavailable, this is its last report.</summary>
     public ChecksumStatus? Checksums { get; init; }
 }
 

@@ -41,7 +41,7 @@ public static class ChecksumFormat
     }
 }
 
-/// <summary>What is known about a block: 31 bits of checksum, and one bit that marks it as damaged.</summary>
+/// <summary>The entry of a block: 31 bits of checksum, and one bit that marks it as damaged.</summary>
 internal readonly record struct BlockSum(uint Bits)
 {
     public const uint DamagedBit = 1u << 31;

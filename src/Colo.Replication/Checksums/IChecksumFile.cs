@@ -23,7 +23,7 @@ public interface IChecksumState
     Task StoreAsync(bool hasChecksums);
 }
 
-/// <summary>What the checksums of all copies on a node may take.</summary>
+/// <summary>Limits the memory and the background reads of the checksums of all copies on a node.</summary>
 /// <param name="maxPages">The default is 64 MiB, for 64 GiB of data in use.</param>
 public sealed class ChecksumBudget(int maxPages = 16384)
 {

@@ -3,7 +3,7 @@ using Colo.Contracts;
 
 namespace Colo.Replication;
 
-/// <summary>What a request for a verify starts: a comparison, the read of an only copy, or a user's choice.</summary>
+/// <summary>The job that a request for a verify starts: a comparison, the read of an only copy, or a user's choice.</summary>
 /// <param name="stopped">Interrupts it.</param>
 internal abstract class VerifyJob(string id, PrimaryContext context, long totalBytes, CancellationToken stopped)
 {
