@@ -116,16 +116,6 @@ test("markup in a name or message stays text, and the page asks no other host", 
     await page.close();
 });
 
-test("without its command, the page says that it is old, and no longer that all is safe", async () => {
-    const page = await site.open();
-    await headline(page, "Everything is safe");
-
-    site.server?.kill();
-
-    await page.getByText(/Last updated \d+ s ago/).waitFor();
-    await headline(page, "The present state is unknown");
-});
-
 test("a Protected volume whose reads fail is not called safe", async () => {
     const damage = "reads of damaged blocks fail";
     const page = await site.open(
@@ -136,4 +126,14 @@ test("a Protected volume whose reads fail is not called safe", async () => {
     await headline(page, "1 volume is damaged");
     await page.getByRole("listitem").filter({ hasText: damage }).waitFor();
     await page.close();
+});
+
+test("without its command, the page says that it is old, and no longer that all is safe", async () => {
+    const page = await site.open();
+    await headline(page, "Everything is safe");
+
+    site.server?.kill();
+
+    await page.getByText(/Last updated \d+ s ago/).waitFor();
+    await headline(page, "The present state is unknown");
 });
