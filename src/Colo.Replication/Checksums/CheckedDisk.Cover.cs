@@ -33,9 +33,9 @@ public sealed partial class CheckedDisk
                     await CoverAsync(sums, ActivityLog.RangeOf(extent, LengthBytes), token);
 
                     // The log names the extent until its new entries are durable.
-                    uncovered.Clear(new(extent, 1));
+                    uncovered.Clear(ActivityLog.RangeOf(extent, LengthBytes));
                     incomplete.Clear(new(extent, 1));
-                    isHeaderOutdated = true;
+                    (hasGaps, isHeaderOutdated) = (hasGaps && incomplete.CountSet > 0, true);
                 }
                 catch (IOException)
                 {

@@ -26,6 +26,7 @@ public sealed partial class CheckedDisk
         }
 
         await disk.DisposeAsync();
+        journal.StoreFor(null);
         table?.Close();
         await (file?.DisposeAsync() ?? ValueTask.CompletedTask);
     }
@@ -36,7 +37,11 @@ public sealed partial class CheckedDisk
     {
         isHeaderOutdated = false;
         ChecksumHeader header =
-            new(LengthBytes, Interlocked.Read(ref repairedBlocks), extents.Concat(IncompleteExtents()), table?.DamagedPages ?? []);
+            new(LengthBytes, Interlocked.Read(ref repairedBlocks), extents.Concat(IncompleteExtents()), table?.DamagedPages ?? [])
+            {
+                Stamp = Volatile.Read(ref stamp),
+                HasGaps = hasGaps,
+            };
         if (await file!.WriteAsync(0, header.ToPage(), RequestFlags.ForceUnitAccess) is not BlockStatus.Ok and var failure)
         {
             isHeaderOutdated = true;
@@ -69,6 +74,7 @@ public sealed partial class CheckedDisk
         }
 
         await (Capabilities.IsReadOnly ? Task.CompletedTask : options.State.StoreAsync(table is not null));
+        journal.StoreFor(table is null ? null : ChecksumHeader.OwnerOf(stamp == 0 ? NextStamp() : stamp));
         upkeep = table is null ? upkeep : KeepUpAsync(closing.Token);
     }
 
@@ -79,13 +85,17 @@ public sealed partial class CheckedDisk
         byte[] page = new byte[PageBytes];
         ChecksumHeader? header = await opened.ReadAsync(0, page) == BlockStatus.Ok ? ChecksumHeader.Parse(page) : null;
         header = header?.DiskBytes <= LengthBytes ? header : null;
-        foreach (BlockRange range in header?.UncoveredRanges ?? [new(0, LengthBytes)])
+        List<BlockRange> logged = [.. header?.UncoveredRanges ?? [new(0, LengthBytes)]];
+        IReadOnlyList<BlockRange>? written = header is null ? null : options.File.Journal?.Read(ChecksumHeader.OwnerOf(header.Stamp));
+        foreach (BlockRange range in written is null ? logged : WriteJournal.Intersect(logged, BlockRange.Join(written)))
         {
             Uncover(range);
         }
 
-        (repairedBlocks, isHeaderOutdated) = (header?.RepairedBlocks ?? 0, header is null);
-        ChecksumTable sums = new(opened, LengthBytes, options.File.Budget, NoteMissingEntries);
+        logged.ForEach(NoteMissingEntries);
+        (repairedBlocks, isHeaderOutdated, hasGaps) = (header?.RepairedBlocks ?? 0, header is null, header?.HasGaps ?? true);
+        stamp = written is null ? 0 : header!.Stamp;
+        ChecksumTable sums = new(opened, LengthBytes, options.File.Budget, NoteGap);
         await sums.OpenAsync(header?.DamagedPages ?? []);
         table = sums;
     }
@@ -97,11 +107,12 @@ public sealed partial class CheckedDisk
             || (first[0].Kind & ExtentKind.Zero) == 0 || first[0].Range.Length < LengthBytes)
         {
             Uncover(new(0, LengthBytes));
+            NoteGap(new(0, LengthBytes));
         }
 
         file = await options.File.CreateAsync(FileBytes(LengthBytes));
         await activity.RewriteAsync();
-        table = new(file, LengthBytes, options.File.Budget, NoteMissingEntries);
+        table = new(file, LengthBytes, options.File.Budget, NoteGap);
     }
 
     private async ValueTask<BlockStatus> ActivateAsync(BlockRange blocks)
@@ -152,6 +163,7 @@ public sealed partial class CheckedDisk
                 await sums.TrimAsync();
                 if (!Capabilities.IsReadOnly && !isOff)
                 {
+                    await (journal.UnmarkedBytes > 0 ? ShortenJournalAsync(sums) : Task.CompletedTask);
                     await CoolAsync();
                     covering = covering.IsCompletedSuccessfully && incomplete.CountSet > 0 ? CoverAsync(sums, token) : covering;
                 }
@@ -161,6 +173,28 @@ public sealed partial class CheckedDisk
         {
             // Disposed.
         }
+    }
+
+    /// <summary>A block leaves the journal when it is covered, and its content and its entry are durable.</summary>
+    private async Task ShortenJournalAsync(ChecksumTable sums)
+    {
+        long mark = journal.Mark();
+        List<BlockRange> open = [];
+        locks.CopyTo(open);
+        BlockRange.Join(open.Concat(uncovered.SetRanges())).ForEach(journal.Add);
+        if (await disk.FlushAsync() == BlockStatus.Ok && await sums.FlushAsync(static _ => true) == BlockStatus.Ok)
+        {
+            journal.StoreFor(ChecksumHeader.OwnerOf(NextStamp()));
+            journal.DropBefore(mark);
+            isHeaderOutdated = true;
+        }
+    }
+
+    /// <summary>From the clock, so that no stamp repeats after the file was replaced or restored.</summary>
+    private long NextStamp()
+    {
+        Volatile.Write(ref stamp, Math.Max(stamp + 1, options.Time.GetUtcNow().UtcTicks));
+        return stamp;
     }
 
     private async Task CoolAsync()
@@ -178,8 +212,14 @@ public sealed partial class CheckedDisk
 
     private void Uncover(BlockRange range)
     {
-        uncovered.Set(NumbersOf(range));
+        uncovered.Set(range);
+        journal.Add(range.ExpandTo(BlockBytes, LengthBytes));
+    }
+
+    private void NoteGap(BlockRange range)
+    {
         NoteMissingEntries(range);
+        hasGaps = true;
     }
 
     private void NoteMissingEntries(BlockRange range)

@@ -74,6 +74,7 @@ public sealed partial class CheckedDisk
     {
         // Zeroes get no new pages, so that mkfs and fstrim stay cheap.
         ChecksumTable? sums = table is { } open && (isOff ? HasDamage(blocks) : !change.IsZeroes || open.HasEntries(blocks)) ? open : null;
+        journal.Add(blocks);
         if (sums is not null && !isOff && !activity.TryTouch(blocks) && await ActivateAsync(blocks) is not BlockStatus.Ok and var unlogged)
         {
             return unlogged;

@@ -27,10 +27,13 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
     /// <summary>The extents whose entries in the file may be outdated. A crash uncovers them.</summary>
     private readonly ActivityLog activity;
 
-    /// <summary>The extents in which a mismatch proves nothing. The offsets in this bitmap are their numbers.</summary>
+    /// <summary>Narrows those extents to blocks, unless the machine has restarted.</summary>
+    private readonly WriteJournal journal;
+
+    /// <summary>The blocks in which a mismatch proves nothing.</summary>
     private readonly DirtyBitmap uncovered;
 
-    /// <summary>The same for the extents that need to be read, which also includes those with data that has no checksum.</summary>
+    /// <summary>The extents that need to be read, because a block is uncovered or has no checksum. The offsets are their numbers.</summary>
     private readonly DirtyBitmap incomplete;
     private readonly long extentBytes;
 
@@ -45,6 +48,8 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
     private volatile bool isOff;
     private long repairedBlocks;
     private volatile bool isHeaderOutdated;
+    private volatile bool hasGaps;
+    private long stamp;
 
     /// <summary>Approximate. The covering pauses while it rises.</summary>
     private long requests;
@@ -55,8 +60,9 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
 
         // A write that misses waits for both copies in turn, and for the primary's own log. So this one grows faster.
         activity = new(this, LengthBytes) { MissesPerDoubling = 8 };
-        uncovered = new(((LengthBytes - 1) / extentBytes) + 1, grainBytes: 1);
-        incomplete = new(uncovered.LengthBytes, grainBytes: 1);
+        journal = new(Capabilities.IsReadOnly ? null : options.File.Journal, LengthBytes);
+        uncovered = new(LengthBytes, BlockBytes);
+        incomplete = new(((LengthBytes - 1) / extentBytes) + 1, grainBytes: 1);
         openedAt = options.Time.GetUtcNow();
         unreadable = new(LengthBytes, BlockBytes);
     }
@@ -71,6 +77,9 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
     /// Called before a part of a damaged block is written. From then on, only a copy in sync can prove its content. False fails the write.
     /// </summary>
     internal Func<BlockRange, bool>? MayLoseChecksum { get; set; }
+
+    /// <summary>False while a read may return old damage, because its block has no checksum yet.</summary>
+    internal bool ChecksAllData => table is not null && !isOff && !hasGaps;
 
     /// <summary>Owns the disk, also if it throws. With a read-only disk, no file changes.</summary>
     /// <exception cref="IOException">The state cannot be stored.</exception>
@@ -259,7 +268,7 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
     private static bool Contradicts((CheckedDisk Owner, Blocks Read) state, long at, BlockSum entry) =>
         entry.IsDamaged || (entry != state.Read.SumAt(at) && state.Owner.IsCovered(at));
 
-    private bool IsCovered(long offsetBytes) => !isOff && !uncovered.IsSet(offsetBytes / extentBytes);
+    private bool IsCovered(long offsetBytes) => !isOff && !uncovered.IsSet(offsetBytes);
 
     /// <summary>A longer read does not show which block is bad. Its caller repeats it block by block.</summary>
     private BlockStatus NoteRead(BlockRange range, BlockStatus status)

@@ -78,6 +78,12 @@ internal sealed record ChecksumHeader(long DiskBytes, long RepairedBlocks, IEnum
     private const int PagesAt = BitmapAt + (ActivityLog.MaxExtents / 8);
     private const int MaxPages = (ChecksumFormat.ContentBytes - PagesAt) / sizeof(uint);
 
+    /// <summary>Changes whenever the journal forgets ranges. A journal counts only together with the header of its stamp.</summary>
+    public long Stamp { get; init; }
+
+    /// <summary>Some data has had no checksum since it was written, and has not been read for one yet.</summary>
+    public bool HasGaps { get; init; }
+
     public IEnumerable<BlockRange> UncoveredRanges => ActivityLog.RangesOf(Uncovered, DiskBytes);
 
     public static ChecksumHeader? Parse(byte[] page)
@@ -94,8 +100,14 @@ internal sealed record ChecksumHeader(long DiskBytes, long RepairedBlocks, IEnum
             BinaryPrimitives.ReadInt64LittleEndian(page.AsSpan(24)),
             Enumerable.Range(0, bitmap.Length).Where(bitmap.Get),
             Enumerable.Range(0, Math.Min(BinaryPrimitives.ReadInt32LittleEndian(page.AsSpan(12)), MaxPages))
-                .Select(i => (long)BinaryPrimitives.ReadUInt32LittleEndian(page.AsSpan(PagesAt + (i * sizeof(uint))))));
+                .Select(i => (long)BinaryPrimitives.ReadUInt32LittleEndian(page.AsSpan(PagesAt + (i * sizeof(uint))))))
+        {
+            Stamp = BinaryPrimitives.ReadInt64LittleEndian(page.AsSpan(32)),
+            HasGaps = page[40] != 0,
+        };
     }
+
+    public static JournalOwner OwnerOf(long stamp) => new(FormattableString.Invariant($"checksums {stamp}"), default);
 
     public byte[] ToPage()
     {
@@ -106,6 +118,8 @@ internal sealed record ChecksumHeader(long DiskBytes, long RepairedBlocks, IEnum
         BinaryPrimitives.WriteInt32LittleEndian(page.AsSpan(12), damaged.Length);
         BinaryPrimitives.WriteInt64LittleEndian(page.AsSpan(16), DiskBytes);
         BinaryPrimitives.WriteInt64LittleEndian(page.AsSpan(24), RepairedBlocks);
+        BinaryPrimitives.WriteInt64LittleEndian(page.AsSpan(32), Stamp);
+        page[40] = HasGaps ? (byte)1 : (byte)0;
         foreach (int extent in Uncovered)
         {
             page[BitmapAt + (extent / 8)] |= (byte)(1 << (extent % 8));

@@ -7,6 +7,9 @@ public interface IChecksumFile
 {
     ChecksumBudget Budget { get; }
 
+    /// <summary>Without one, the death of the process uncovers as much as a power loss.</summary>
+    IJournalStore? Journal => null;
+
     /// <summary>Creates a sparse file, in place of an existing one. Its name is durable.</summary>
     Task<ILocalDisk> CreateAsync(long lengthBytes);
 

@@ -5,11 +5,13 @@ using Colo.Replication;
 namespace Colo.Agent.Volumes;
 
 /// <param name="replicaDirectory">The file is beside the disk, so it is set aside and deleted with it.</param>
-internal sealed class ChecksumFile(string replicaDirectory, ChecksumBudget budget) : IChecksumFile
+internal sealed class ChecksumFile(string replicaDirectory, string memoryDirectory, ChecksumBudget budget) : IChecksumFile
 {
     private readonly string path = PathIn(replicaDirectory);
 
     public ChecksumBudget Budget => budget;
+
+    public IJournalStore Journal { get; } = new JournalFile(memoryDirectory, "sums.journal");
 
     public static string PathIn(string replica) => Path.Combine(replica, "disk.sums");
 

@@ -90,7 +90,7 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     ILayerFiles IReplicaFiles.Layers => Layers;
 
-    public IChecksumFile Checksums => new ChecksumFile(Directory, ChecksumBudget);
+    public IChecksumFile Checksums => new ChecksumFile(Directory, Buffer(BufferMedium.Memory), ChecksumBudget);
 
     public IReplicaStateFile OpenState() => new StoredReplicaFile(State, GuardPaths);
 

@@ -6,13 +6,11 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Agent.Volumes;
 
-/// <summary>A primary's journal, in tmpfs. One that is not whole counts as missing, also if a kill has torn its last write.</summary>
-internal sealed class JournalFile(string directory) : IJournalStore, IDisposable
+/// <summary>A journal in tmpfs. One that is not whole counts as missing, also if a kill has torn its last write.</summary>
+internal sealed class JournalFile(string directory, string name = "lineage.journal") : IJournalStore, IDisposable
 {
-    private const string Name = "lineage.journal";
-
-    private readonly string path = Path.Combine(directory, Name);
-    private readonly string nextPath = Path.Combine(directory, Name + ".next");
+    private readonly string path = Path.Combine(directory, name);
+    private readonly string nextPath = Path.Combine(directory, name + ".next");
     private readonly JournalFormat format = new();
     private SafeFileHandle? file;
 

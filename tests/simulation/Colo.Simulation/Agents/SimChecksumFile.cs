@@ -10,6 +10,8 @@ internal sealed class SimChecksumFile(AgentParts parts, Medium disk) : IChecksum
 {
     public ChecksumBudget Budget => parts.ChecksumBudget;
 
+    public IJournalStore Journal => new SimChecksumJournal(parts);
+
     public Task<ILocalDisk> CreateAsync(long lengthBytes)
     {
         disk.Checksums = parts.Process.IsDead

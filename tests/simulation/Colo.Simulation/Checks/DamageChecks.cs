@@ -45,7 +45,7 @@ internal sealed partial class DamageChecks(SimWorld world)
         suspicions++;
     }
 
-    /// <summary>A crash uncovers the extents that the header names, and a page that it has torn. Marks of damage still count.</summary>
+    /// <summary>A crash uncovers what the header and the journal name, and a page that it has torn. Marks of damage still count.</summary>
     private void Opens(Machine machine)
     {
         Medium disk = machine.Medium!;
@@ -65,7 +65,14 @@ internal sealed partial class DamageChecks(SimWorld world)
         _ = world.Mutant.DropsCacheOfChecksums && file.DropCache();
         byte[] page = new byte[PageBytes];
         file.Read(0, page);
-        BlockRange[] uncovered = [.. ChecksumHeader.Parse(page)?.UncoveredRanges ?? [new(0, disk.LengthBytes)]];
+        ChecksumHeader? header = ChecksumHeader.Parse(page);
+        BlockRange[] uncovered = [.. header?.UncoveredRanges ?? [new(0, disk.LengthBytes)]];
+        if (header is not null && SimChecksumJournal.Read(machine, ChecksumHeader.OwnerOf(header.Stamp)) is { } written)
+        {
+            world.Coverage.Count("case:a journal narrows the uncovered extents");
+            uncovered = [.. WriteJournal.Intersect(uncovered, BlockRange.Join(written))];
+        }
+
         Excuse(disk, "a crash has uncovered it", block => !disk.Damage.Marked.Contains(block) && uncovered.Any(RangeOf(block).Overlaps));
         for (long number = 0; OffsetOf(number) < file.LengthBytes; number++)
         {

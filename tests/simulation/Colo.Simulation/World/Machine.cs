@@ -27,6 +27,8 @@ internal sealed class Machine(string node)
     /// <summary>In tmpfs, so it stays if the pool is replaced.</summary>
     public List<byte>? Journal { get; set; }
 
+    public (Colo.Replication.JournalOwner Owner, List<Colo.Blocks.BlockRange> Ranges)? ChecksumJournal { get; set; }
+
     /// <summary>The agent's state file. Writes are atomic and durable.</summary>
     public StoredReplica? State { get; set; }
 
@@ -96,7 +98,7 @@ internal sealed class Machine(string node)
 
         Lineage?.LosePower(dice);
         Buffers.LosePower();
-        Journal = null;
+        (Journal, ChecksumJournal) = (null, null);
     }
 
     public void PowerOn() => IsUp = true;

@@ -1,5 +1,6 @@
 using Colo.Blocks;
 using Colo.Contracts;
+using Colo.Testing;
 using static Colo.Replication.Tests.Checksums.CheckedPool;
 
 namespace Colo.Replication.Tests.Checksums;
@@ -189,6 +190,40 @@ public sealed class CheckedDiskTests
     }
 
     [Fact]
+    public async Task The_death_of_the_process_uncovers_only_the_blocks_that_were_written_lately()
+    {
+        await using CheckedPool pool = await CreateAsync();
+        await pool.Disk.WriteAsync(0, new byte[Block]);
+        pool.Tick();
+        await Eventually.TrueAsync(() => pool.JournalRanges == 0, "the first write is settled");
+
+        // The miss of another extent stores the header with the new stamp.
+        await pool.Disk.WriteAsync(DiskBytes - Block, new byte[Block]);
+        await pool.Disk.WriteAsync(2 * Block, new byte[Block]);
+        pool.Flip(0);
+        await pool.CrashAsync();
+        await pool.CrashAsync();
+
+        (await pool.ReadAsync(Block, DiskBytes - Block)).ShouldBe(BlockStatus.Ok);
+        await pool.CoverAsync();
+        (await pool.ReadAsync(0)).ShouldBe(BlockStatus.IoError);
+    }
+
+    [Fact]
+    public async Task Only_data_that_never_had_a_checksum_is_a_gap()
+    {
+        await using CheckedPool pool = await CreateAsync(isCovered: false);
+        await pool.ReopenAsync();
+        pool.Disk.ChecksAllData.ShouldBeFalse();
+
+        await pool.CoverAsync();
+        await pool.ReopenAsync();
+        await pool.Disk.WriteAsync(At, new byte[Block]);
+        await pool.CrashAsync(new(1));
+        pool.Disk.ChecksAllData.ShouldBeTrue();
+    }
+
+    [Fact]
     public async Task A_disk_that_has_grown_keeps_its_checksums()
     {
         await using CheckedPool pool = await CreateAsync();
@@ -220,7 +255,7 @@ public sealed class CheckedDiskTests
                 });
             }
 
-            await pool.CrashAsync(random.Next(3) == 0 ? null : random);
+            await pool.CrashAsync(random.Next(3) == 0 ? null : random, keepsJournal: random.Next(2) == 0);
             (await pool.ReadAsync(0, DiskBytes)).ShouldBe(BlockStatus.Ok, $"round {round}");
             await (random.Next(2) == 0 ? pool.CoverAsync() : Task.CompletedTask);
         }

@@ -7,7 +7,7 @@ using Microsoft.Extensions.Time.Testing;
 namespace Colo.Replication.Tests.Checksums;
 
 /// <summary>A checked disk in memory, with random content. Its cache has room for one page.</summary>
-internal sealed class CheckedPool : IChecksumFile, IChecksumState, IAsyncDisposable
+internal sealed class CheckedPool : IChecksumFile, IChecksumState, IJournalStore, IAsyncDisposable
 {
     public const int Block = ChecksumFormat.BlockBytes;
 
@@ -15,6 +15,8 @@ internal sealed class CheckedPool : IChecksumFile, IChecksumState, IAsyncDisposa
     public const int DiskBytes = 9 << 20;
 
     private readonly FakeTimeProvider time = new();
+
+    private (JournalOwner Owner, List<BlockRange> Ranges)? journal;
 
     private CheckedPool()
     {
@@ -33,6 +35,12 @@ internal sealed class CheckedPool : IChecksumFile, IChecksumState, IAsyncDisposa
     public ChecksumBudget Budget { get; } = new(maxPages: 1);
 
     public bool HasChecksums { get; set; }
+
+    public IJournalStore Journal => this;
+
+    public int JournalRanges => journal?.Ranges.Count ?? 0;
+
+    private bool IsAlive => Pool.ChangesLeft > 0;
 
     public static async Task<CheckedPool> CreateAsync(bool isCovered = true)
     {
@@ -58,12 +66,14 @@ internal sealed class CheckedPool : IChecksumFile, IChecksumState, IAsyncDisposa
     }
 
     /// <param name="powerCut">Null if only the process ends.</param>
-    public async Task CrashAsync(Random? powerCut = null)
+    /// <param name="keepsJournal">Only the drive loses its cache.</param>
+    public async Task CrashAsync(Random? powerCut = null, bool keepsJournal = false)
     {
         await Pool.KillAsync(Disk, powerCut);
         if (powerCut is not null)
         {
             Sums!.LosePower(powerCut);
+            journal = keepsJournal ? journal : null;
         }
 
         await OpenAsync();
@@ -96,6 +106,14 @@ internal sealed class CheckedPool : IChecksumFile, IChecksumState, IAsyncDisposa
         Sums?.Grow((int)lengthBytes);
         return Task.FromResult(Sums is null ? null : Pool.Open(Sums));
     }
+
+    IReadOnlyList<BlockRange>? IJournalStore.Read(JournalOwner owner) => journal?.Owner == owner ? journal.Value.Ranges : null;
+
+    void IJournalStore.Replace(JournalOwner owner, ReadOnlySpan<BlockRange> ranges) => journal = IsAlive ? (owner, [.. ranges]) : journal;
+
+    void IJournalStore.Append(BlockRange range) => journal?.Ranges.Add(range);
+
+    void IJournalStore.Delete() => journal = IsAlive ? null : journal;
 
     public ValueTask DisposeAsync() => Disk.DisposeAsync();
 }
