@@ -235,6 +235,9 @@ public sealed record LineageReport(LineageRecord Record, Colo.Blocks.DirtyBitmap
     /// <summary>It understands intents and sync points that settle. False for an older agent.</summary>
     public bool TakesIntents { get; init; }
 
+    /// <summary>See <see cref="CheckedDisk.ChecksAllData"/>.</summary>
+    public bool ChecksAllData { get; init; }
+
     /// <summary>Its primary's disk differs from this copy only here, even after a power loss. Null if that is unknown.</summary>
     public IReadOnlyList<Colo.Blocks.BlockRange>? Journal { get; init; }
 

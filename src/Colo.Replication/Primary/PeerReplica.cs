@@ -78,6 +78,8 @@ internal sealed class PeerReplica(
 
     public bool TakesIntents { get; } = lineage is not null && decision.Peer is { StoresSyncPoints: true, TakesIntents: true };
 
+    public bool ChecksAllData { get; } = decision.Peer is { ChecksAllData: true };
+
     /// <summary><see cref="Quorum.Requests"/> when the secondary had stored its last sync point.</summary>
     public long RequestsAtSyncPoint { get; set; }
 

@@ -226,6 +226,7 @@ public sealed partial class PrimaryReplica
         if (secondary.Mode == AttachMode.Recopy)
         {
             outOfSync.InDoubt = null;
+            verifies.ShareSavedBlocks(secondary);
 
             // Ranges that this disk could not write are still only on the secondary. Keep them logged in case of another crash.
             if (wasRepairing || outOfSync.LocalFailed is { CountSet: > 0 })

@@ -10,6 +10,10 @@ internal sealed class Recopy(Resyncs owner, PeerReplica peer, ReadRepair repair,
 {
     private readonly PrimaryState serve = owner.Context.Serve;
     private readonly bool isRecoveringLostCache = owner.Disk.Lineage is { Record.MayMissWrites: true };
+
+    /// <summary>Neither a recent write nor a lost cache explains a difference, and no checksum rules out damage on the secondary.</summary>
+    private readonly bool savesLosers =
+        owner.Disk.Lineage is { Record.MayMissWrites: false, Journal.NamesWholeDisk: true } && !peer.ChecksAllData;
     private BlockRange? unrecovered;
 
     /// <summary>Fetches a range that a guest waits for.</summary>
@@ -67,8 +71,9 @@ internal sealed class Recopy(Resyncs owner, PeerReplica peer, ReadRepair repair,
             if (read == BlockStatus.Ok)
             {
                 NoteTransfer(length);
-                bool isEqual = await Disk.Watched.WaitAsync(Disk.Device.ReadAsync(piece.Offset, ours)) == BlockStatus.Ok
-                    && ours.Span.SequenceEqual(theirs.Span);
+                bool isRead = await Disk.Watched.WaitAsync(Disk.Device.ReadAsync(piece.Offset, ours)) == BlockStatus.Ok;
+                bool isEqual = isRead && ours.Span.SequenceEqual(theirs.Span);
+                await (savesLosers && !isEqual ? SaveLosersAsync(piece, theirs, ours, isRead) : default);
                 if (!isEqual && !await repair.WriteBackAsync(piece.Offset, theirs))
                 {
                     repair.RepairFailedWrite(piece);
@@ -94,6 +99,25 @@ internal sealed class Recopy(Resyncs owner, PeerReplica peer, ReadRepair repair,
 
         // The secondary has an unreadable sector. Nothing shows that this disk has lost a write, and writing the sector repairs it.
         return length > GrainBytes ? await FetchAsync(piece, GrainBytes) : await RepairGrainAsync(piece);
+    }
+
+    /// <summary>If they cannot be saved, the secondary's content still counts, because only it is sure to have every write.</summary>
+    private async ValueTask SaveLosersAsync(BlockRange piece, Memory<byte> theirs, Memory<byte> ours, bool isRead)
+    {
+        for (int at = 0; !isRead && at < ours.Length; at += GrainBytes)
+        {
+            Memory<byte> block = ours.Slice(at, GrainBytes);
+            if (await Disk.Watched.WaitAsync(Disk.Device.ReadAsync(piece.Offset + at, block)) != BlockStatus.Ok)
+            {
+                // A block that is known to be damaged is not worth saving.
+                theirs.Slice(at, GrainBytes).CopyTo(block);
+            }
+        }
+
+        if (SavedBlock.OfDifferences(Options.Disk, piece.Offset, theirs.ToArray(), ours.ToArray()) is { Length: > 0 } blocks)
+        {
+            await Disk.Watched.WaitAsync(Options.SavedBlocks.AddAsync(blocks));
+        }
     }
 
     /// <summary>An ordinary write would fail, because a secondary with a checkpoint reads the old content first.</summary>

@@ -40,6 +40,7 @@ public sealed partial class SecondaryReplica
 
     public LineageReport? ReportLineage() => lineage?.Report() is not { } report ? null : report with
     {
+        ChecksAllData = disk is LayeredDisk { Checksums.ChecksAllData: true },
         CheckpointSequence = CheckpointSequence,
         Record = HoldsOlder ? report.Record : report.Record with { BeforeResync = [], SyncPointBeforeResync = 0 },
     };

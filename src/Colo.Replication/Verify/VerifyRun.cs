@@ -285,11 +285,7 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
     {
         // Linux returns older content after a failed writeback, and reports that only to a flush.
         (await disk.Watched.WaitAsync(disk.Device.FlushAsync())).Require("a flush of the primary disk");
-        long newest = (Context.Options.Disk as LayeredDisk)?.List().Where(report => report.Stage == SnapshotStage.Complete)
-            .Max(report => (long?)report.Snapshot.TimeUnixMilliseconds) ?? 0;
-        SavedBlock[] blocks = [.. SavedBlock.Differences(own, remote)
-            .Select(at => SavedBlock.OfDisk(range.Offset + at, newest, own.AsSpan(at), remote.AsSpan(at)))];
-        if (await theirs.Saver.TrySaveAsync(blocks))
+        if (await theirs.Saver.TrySaveAsync(SavedBlock.OfDifferences(Context.Options.Disk, range.Offset, own, remote)))
         {
             await NoteAndRepairAsync(range);
         }

@@ -87,6 +87,43 @@ public sealed class SilentDamageTests
     }
 
     [Fact]
+    public async Task A_restarted_primary_saves_its_block_before_it_takes_one_without_a_checksum()
+    {
+        await using AgentPair pair = await StartAsync("--peer-timeout", "1m");
+        string uid = await CreateAsync(pair, "loser");
+        await pair.A.KillAsync();
+        await pair.B.TerminateAsync();
+        DateTime written = File.GetLastWriteTimeUtc(pair.B.DiskPath(uid));
+        SilentDamage.Apply(pair.B.DiskPath(uid), Bad);
+        File.SetLastWriteTimeUtc(pair.B.DiskPath(uid), written);
+        File.Delete(ChecksumFile.PathIn(Path.GetDirectoryName(pair.B.DiskPath(uid))!));
+        File.Delete(Path.Combine(pair.A.BufferDirectory, pair.A.Node, uid, "lineage.journal"));
+        await pair.B.StartAsync();
+        await pair.A.StartAsync();
+
+        await Eventually.TrueAsync(async () => (await pair.B.StatusAsync(uid)).SavedBlocks?.Blocks == 1, "both copies have saved it");
+        (await SilentDamage.VerifyAsync(pair.A, uid, BlockChoice.Other)).State.ShouldBe(VerifyState.Completed);
+        await ExpectContentAsync(pair.A.GuestUri(uid));
+    }
+
+    [Fact]
+    public async Task Damage_is_still_found_after_the_death_of_the_agent()
+    {
+        await using AgentPair pair = await StartAsync("--peer-timeout", "1m");
+        string uid = await CreateAsync(pair, "killed");
+        await pair.A.TerminateAsync();
+        await pair.A.StartAsync();
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, $"{Bad + BlockBytes}", "4k");
+        content.AsSpan((int)Bad + BlockBytes, BlockBytes).Fill(0x11);
+        SilentDamage.Apply(pair.A.DiskPath(uid), Bad);
+        await pair.A.KillAsync();
+        await pair.A.StartAsync();
+
+        await ExpectContentAsync(pair.A.GuestUri(uid));
+        await ExpectRepairedAsync(pair.A, uid, blocks: 1);
+    }
+
+    [Fact]
     public async Task A_write_to_a_part_of_a_damaged_block_does_not_hide_the_damage()
     {
         await using AgentPair pair = await StartAsync();

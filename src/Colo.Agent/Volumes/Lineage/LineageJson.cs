@@ -53,6 +53,7 @@ internal static class LineageJson
             RecentExtents = report.RecentExtents is { } recent ? [.. ExtentBitmap.ToListed(recent, diskBytes).Take(MaxRecentListed)] : null,
             RecentBitmap = ExtentBitmap.IfTooManyToList(report.RecentExtents ?? [], diskBytes),
             TakesIntents = report.TakesIntents,
+            ChecksAllData = report.ChecksAllData,
         },
         LineageJsonContext.Default.StoredLineage);
 
@@ -63,7 +64,12 @@ internal static class LineageJson
         StoredLineage stored = ReadStored(json);
         IReadOnlyList<int>? recent = stored.RecentExtents is { } listed ? FromStored(listed, stored.RecentBitmap, diskBytes) : null;
         return stored is { SyncPoint: >= 0 and <= MaxSyncPoint, RecentExtents: not { Count: > MaxRecentListed } }
-            ? new(FromStored(stored), Dirty: null) { RecentExtents = recent, TakesIntents = stored.TakesIntents }
+            ? new(FromStored(stored), Dirty: null)
+            {
+                RecentExtents = recent,
+                TakesIntents = stored.TakesIntents,
+                ChecksAllData = stored.ChecksAllData,
+            }
             : throw new JsonException($"a report needs a valid sync point and a list of at most {MaxRecentListed} extents");
     }
 
@@ -316,6 +322,9 @@ internal sealed record StoredLineage
 
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool TakesIntents { get; init; }
+
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool ChecksAllData { get; init; }
 
     public long Writes { get; init; }
 }

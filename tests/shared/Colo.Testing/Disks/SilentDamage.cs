@@ -48,10 +48,10 @@ public sealed class SilentDamage(string firstDisk, string secondDisk, int seed, 
     }
 
     /// <summary>Reads both copies through their checksums, and returns the report of that verify.</summary>
-    public static async Task<VerifyReport> VerifyAsync(AgentUnderTest primary, string uid)
+    public static async Task<VerifyReport> VerifyAsync(AgentUnderTest primary, string uid, BlockChoice? choice = null)
     {
         VolumeRef volume = new() { Uid = uid, Term = (await primary.StatusAsync(uid)).Term };
-        string id = Guid.NewGuid().ToString("N");
+        string id = choice is { } kept ? VerifyId.New(kept) : Guid.NewGuid().ToString("N");
 
         // The operator begins a verify by itself when a copy has found damage.
         await Eventually.TrueAsync(async () => (await primary.StatusAsync(uid)).Verify?.State != VerifyState.Running, "no verify runs");
