@@ -203,7 +203,7 @@ public sealed class NbdServer : IAsyncDisposable
                 : new(from.ToString());
             _ = Begin(new PollingSocketStream(accepted, options.BusyPoll, options.SendStall, options.PeerSilence), peer, from?.Address);
         }
-        catch (SocketException e)
+        catch (Exception e) when (e is SocketException or IOException)
         {
             accepted.Dispose();
             NbdServerLog.AcceptFailed(logger, e);

@@ -14,6 +14,7 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
 
     private readonly Socket socket;
     private readonly TimeSpan sendStall;
+    private readonly FullPeerWatch? fullPeer;
     private AdaptivePoll poll;
 
     /// <summary>The kernel has no notification for TCP acknowledgements, so they are polled.</summary>
@@ -49,6 +50,7 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
             if (peerSilence is { } silence)
             {
                 TcpKeepAlive.Limit(socket, silence);
+                fullPeer = new(socket, silence);
             }
         }
         else
@@ -87,6 +89,7 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
             }
         }
 
+        fullPeer?.ThrowIfSilent();
         poll.Found();
         return received;
     }
@@ -231,6 +234,7 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
     {
         if (disposing)
         {
+            fullPeer?.Dispose();
             socket.Dispose();
         }
 

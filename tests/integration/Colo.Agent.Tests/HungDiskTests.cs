@@ -78,12 +78,13 @@ public class HungDiskTests
         await using NbdClientDevice guest = await ConnectAsync(pair, uid);
         Task<BlockStatus[]>? writes = null;
 
-        // The queue outlasts the timeouts of a forward, a sync point and the link.
-        await pair.DiskOfA!.ThrottleAsync("disk.raw", TimeSpan.FromMilliseconds(350), () =>
+        // The queue outlasts the timeouts of a forward, a sync point and the link. Each write ends so late that the primary probes the
+        // secondary, whose unread answers fill the primary's receive buffer.
+        await pair.DiskOfA!.ThrottleAsync("disk.raw", TimeSpan.FromMilliseconds(450), () =>
             writes = Task.WhenAll(Enumerable.Range(0, 128).Select(i => guest.WriteAsync(i << 16, new byte[4096]).AsTask())));
 
         (await writes!).ShouldAllBe(answer => answer == BlockStatus.Ok);
-        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync, pair.A.Log);
+        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync, pair.A.Log + pair.B.Log);
     }
 
     [Fact, Trait("Run", "rare")]

@@ -115,6 +115,35 @@ public sealed class SilentPeerTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_client_that_has_stopped_reading_is_disconnected_only_when_its_machine_vanishes()
+    {
+        await using NbdServer server = new(
+            new() { PeerSilence = TimeSpan.FromSeconds(3), Listeners = [new NbdListener.Tcp(new IPEndPoint(IPAddress.Any, 0))] },
+            new NbdExportTable(new NbdExport("disk", new MemoryDisk(16 << 20))));
+        await server.StartAsync();
+        string uri = $"nbd://{Host}:{((IPEndPoint)server.Endpoints[0]).Port}/disk";
+
+        // Its buffer is full after the first read. It reports that after six seconds, twice the server's limit.
+        await using RunningTool client = RunningTool.Start("ip", ["netns", "exec", name, .. Client(uri, """
+            import socket, time
+            link = socket.socket(fileno=h.aio_get_fd())
+            link.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            link.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 1)
+            link.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 1)
+            h.pwrite(b'x' * (16 << 20), 0)
+            h.aio_pread(nbd.Buffer(16 << 20), 0)
+            time.sleep(6)
+            print('ready', flush=True)
+            input()
+            """)]);
+        await ReadyAsync(client);
+        server.ConnectionCount.ShouldBe(1);
+
+        await IpAsync("-n", name, "link", "set", "there", "down");
+        await Eventually.TrueAsync(() => server.ConnectionCount == 0, "the server has given up");
+    }
+
+    [Fact]
     public async Task What_a_killed_client_had_sent_does_not_arrive_after_the_work_of_the_next_one()
     {
         await using NbdServer server = new(

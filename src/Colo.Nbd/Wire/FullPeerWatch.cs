@@ -1,12 +1,11 @@
 using System.Diagnostics;
 using System.Net.Sockets;
-using Colo.Nbd.Wire;
 
-namespace Colo.Nbd.Client;
+namespace Colo.Nbd.Wire;
 
 /// <summary>
-/// Keeps the connection to a server whose receive buffer is full, for example because its disk is slow. The kernel would close it after
-/// the <see cref="TcpKeepAlive"/> limit, although the server's machine answers. So this class applies that limit while the buffer is full.
+/// Keeps the connection to a peer whose receive buffer is full, for example because its disk is slow. The kernel would close it after
+/// the <see cref="TcpKeepAlive"/> limit, although the peer's machine answers. So this class applies that limit while the buffer is full.
 /// </summary>
 internal sealed class FullPeerWatch : IDisposable
 {
@@ -26,18 +25,19 @@ internal sealed class FullPeerWatch : IDisposable
     private volatile bool isSilent;
 
     /// <param name="socket">A connected socket. It is shut down if the limit passes. Dispose this object first.</param>
+    /// <exception cref="IOException">No thread can be started.</exception>
     public FullPeerWatch(Socket socket, TimeSpan silence)
     {
         (this.socket, this.silence) = (socket, silence);
         registration = Checks.Add(TryCheck);
     }
 
-    /// <exception cref="IOException">The buffer is full, and the server's machine is silent.</exception>
+    /// <exception cref="IOException">The buffer is full, and the peer's machine is silent.</exception>
     public void ThrowIfSilent()
     {
         if (isSilent)
         {
-            throw new IOException($"the NBD server's machine has sent nothing for {silence.TotalSeconds:0.#} s");
+            throw new IOException($"the NBD peer's machine has sent nothing for {silence.TotalSeconds:0.#} s");
         }
     }
 
