@@ -35,14 +35,14 @@ public sealed class AgentPair : IAsyncDisposable
     public static Task<AgentPair> HostAsync(params string[] extra) => StartAsync(new AgentPair(AgentGroup.CreateIn(Hosted.Agent, extra)));
 
     /// <summary>On disks that can fail.</summary>
-    public static async Task<AgentPair> StartOnFaultyDisksAsync(params string[] extra)
-    {
-        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
-        AgentPair pair = new(GroupFor(extra));
-        pair.DiskOfA = await FaultyDisk.CreateAsync(Path.Combine(pair.group.Root, "a"), "colo-agent-test", canFail: true);
-        pair.DiskOfB = await FaultyDisk.CreateAsync(Path.Combine(pair.group.Root, "b"), "colo-agent-test", canFail: true);
-        return await StartAsync(pair);
-    }
+    public static Task<AgentPair> StartOnFaultyDisksAsync(params string[] extra) => StartOnFaultyDisksAsync(() => GroupFor(extra));
+
+    /// <summary>
+    /// For tests that write much and never stop an agent. On a busy machine, such writes outlast the default peer timeout, and no control
+    /// plane would attach the secondary again.
+    /// </summary>
+    public static Task<AgentPair> StartPatientOnFaultyDisksAsync() =>
+        StartOnFaultyDisksAsync(() => AgentGroup.Borrow("--peer-timeout", "5m"));
 
     /// <summary>On pools that can lose what was not flushed.</summary>
     public static async Task<AgentPair> StartOnForgetfulPoolsAsync()
@@ -51,6 +51,15 @@ public sealed class AgentPair : IAsyncDisposable
         AgentPair pair = new(AgentGroup.Create());
         pair.PoolOfA = await ForgetfulPool.CreateAsync(Path.Combine(pair.group.Root, "a"));
         pair.PoolOfB = await ForgetfulPool.CreateAsync(Path.Combine(pair.group.Root, "b"));
+        return await StartAsync(pair);
+    }
+
+    private static async Task<AgentPair> StartOnFaultyDisksAsync(Func<AgentGroup> createGroup)
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
+        AgentPair pair = new(createGroup());
+        pair.DiskOfA = await FaultyDisk.CreateAsync(Path.Combine(pair.group.Root, "a"), "colo-agent-test", canFail: true);
+        pair.DiskOfB = await FaultyDisk.CreateAsync(Path.Combine(pair.group.Root, "b"), "colo-agent-test", canFail: true);
         return await StartAsync(pair);
     }
 

@@ -11,7 +11,7 @@ public class SnapshotSpaceTests
     [Fact]
     public async Task Snapshots_that_run_out_of_room_stop_only_their_own_volume_until_one_is_deleted()
     {
-        await using AgentPair pair = await AgentPair.StartOnFaultyDisksAsync();
+        await using AgentPair pair = await AgentPair.StartPatientOnFaultyDisksAsync();
         (string busy, string quiet) = (await pair.CreateAsync("busy"), await pair.CreateAsync("quiet"));
         await Guest.WriteAsync(pair.A.GuestUri(busy), 1, "0", "16M");
         await pair.CutAsync(busy, 1);
@@ -56,7 +56,7 @@ public class SnapshotSpaceTests
     [Fact, Trait("Run", "rare")]
     public async Task The_snapshots_of_a_busy_volume_leave_headroom_for_that_of_its_neighbour()
     {
-        await using AgentPair pair = await AgentPair.StartOnFaultyDisksAsync();
+        await using AgentPair pair = await AgentPair.StartPatientOnFaultyDisksAsync();
         (string busy, string quiet) = (await pair.CreateAsync("busy"), await pair.CreateAsync("quiet"));
         foreach (string uid in new[] { busy, quiet })
         {
@@ -85,7 +85,7 @@ public class SnapshotSpaceTests
     [Fact, Trait("Run", "rare")]
     public async Task Later_volumes_and_files_stop_no_overwrite_and_an_overcommitted_pool_takes_snapshots()
     {
-        await using AgentPair pair = await AgentPair.StartOnFaultyDisksAsync();
+        await using AgentPair pair = await AgentPair.StartPatientOnFaultyDisksAsync();
         string small = await pair.CreateAsync("small");
         for (byte round = 1; round <= 4; round++)
         {
@@ -152,7 +152,7 @@ public class SnapshotSpaceTests
         SnapshotIdentity snapshot = new() { Id = SnapshotIdentity.IdOf(4), Owner = "owner" };
         RpcException refusal = await Should.ThrowAsync<RpcException>(
             agent.Client.CutSnapshotAsync(new() { Uid = uid, Term = 1, Step = CutStep.Prepare, Snapshot = snapshot }).ResponseAsync);
-        refusal.StatusCode.ShouldBe(StatusCode.ResourceExhausted);
+        refusal.StatusCode.ShouldBe(StatusCode.ResourceExhausted, refusal.Status.Detail);
         refusal.Status.Detail.ShouldMatch("pool default has no room.*Snapshots take [24][01].*Delete snapshots");
     }
 
