@@ -11,7 +11,8 @@
 #   share           a tenth of the other rare tests. SHARE (0 to 9) selects it, and by default follows from the number of commits
 #   sample-seeds    Sample=ci in the simulator
 #
-# Without TESTS, FOLDERS limits the run to these folders of tests/, and still leaves the long tests out.
+# Without TESTS, FOLDERS limits the run to these folders of tests/, and still leaves the long tests out. WITH_SHARE=1 then adds those
+# of TESTS=share. They use the same processes and API servers, and they wait while the other tests work.
 #
 # At the end each failed test is repeated once, alone. If it passes then, it counts as passed and is listed as "flaky: NAME".
 set -euo pipefail
@@ -30,7 +31,8 @@ case $selection in
   sample) selection="faults integration unit" trait=Sample=ci ;;
   sample-seeds) selection=simulation trait=Sample=ci ;;
 esac
-if [[ ${TESTS:-} == share ]]; then
+[[ -z ${TESTS:-}$filter ]] || WITH_SHARE=""
+if [[ ${TESTS:-} == share || -n ${WITH_SHARE:-} ]]; then
   SHARE=${SHARE:-$(($(git rev-list --count HEAD) % 10))}
   [[ $SHARE == [0-9] ]] || { echo "error: SHARE must be 0 to 9, not '$SHARE'" >&2; exit 2; }
   echo "the rare tests of SHARE=$SHARE"
@@ -50,23 +52,29 @@ export COLO_SECONDS_PER_UNIT_TEST=${COLO_SECONDS_PER_UNIT_TEST:-$((COLO_SECONDS_
 # Limits for all projects together and for all repeats together.
 readonly total_seconds=$limit_seconds repeat_seconds=600
 # These start first, so that none of them runs alone at the end.
-readonly slowest=(Colo.{Operator,Agent,Control,Cli,EndToEnd,Kubernetes,Kubectl,CsiNode}.Tests)
+readonly slowest=(Colo.{Operator,Agent,Control,Cli,EndToEnd,Kubectl,Chart,CsiNode,Vm,Backup,Kubernetes}.Tests)
 
 # needs_trait PROJECT: succeeds if only its tests with $trait run.
 needs_trait() { [[ -n $trait ]] && ! [[ $TESTS == faults && -d tests/faults/$1 ]]; }
 
+# has_trait NAME=VALUE PROJECT
+has_trait() { grep -rqF --include='*.cs' "Trait(\"${1/=/\", \"}\")" tests/*/"$2"; }
+
 has_tests() {
   needs_trait "$1" || return 0
-  grep -rqF --include='*.cs' "Trait(\"${trait/=/\", \"}\")" tests/*/"$1" || return 1
+  has_trait "$trait" "$1" || return 1
   # A project that cannot list its tests stays selected, and fails.
   [[ $TESTS != share ]] || ! select_share "$1" >"$results/$1.share" || [[ -s $results/$1.share ]]
 }
 
-# Prints the arguments that select this share of a project. A test's name decides, so new tests move no others.
+# Prints the arguments that select this share of a project. Several filters add up. A test's name decides, so new tests move no others.
 select_share() {
   local method
-  "$(executable_of "$1")" -noColor -noLogo -list methods -trait "$trait" -trait- Sample=ci | while read -r method; do
-    if [[ $method == Colo.* ]] && (($(cksum <<<"$method" | cut -d ' ' -f 1) % 10 == SHARE)); then printf '%s\n' -method "$method"; fi
+  "$(executable_of "$1")" -noColor -noLogo -list methods -trait Run=rare -trait- Sample=ci | while read -r method; do
+    [[ $method =~ ^(Colo\..*)\.([^.]+)\.([^.]+)$ ]] || continue
+    if (($(cksum <<<"$method" | cut -d ' ' -f 1) % 10 == SHARE)); then
+      printf '%s\n' -filter "/*/${BASH_REMATCH[1]}/${BASH_REMATCH[2]}/${BASH_REMATCH[3]}"
+    fi
   done
 }
 
@@ -101,10 +109,17 @@ name_timeouts() {
 run_project() {
   local name=$1 limit=$2 arguments=() start=$SECONDS code=0 passed=0 failed=0 skipped=0 note=""
   ((limit > 0)) || limit=1
-  [[ ${TESTS:-} != share ]] || mapfile -t arguments <"$results/$name.share"
-  [[ -n $filter ]] && arguments=(-method "$filter")
-  [[ -n ${TESTS:-}$filter ]] || arguments+=(-trait- 'Run=*')
-  ! needs_trait "$name" || arguments+=(-trait "$trait")
+  if [[ -n $filter ]]; then
+    arguments=(-method "$filter")
+    ! needs_trait "$name" || arguments+=(-trait "$trait")
+  elif [[ ${TESTS:-} == share && -s $results/$name.share ]]; then
+    mapfile -t arguments <"$results/$name.share"
+  elif needs_trait "$name"; then
+    arguments=(-trait "$trait")
+  elif [[ -z ${TESTS:-} ]]; then
+    [[ -z ${WITH_SHARE:-} ]] || ! has_trait Run=rare "$name" || mapfile -t arguments < <(select_share "$name")
+    arguments+=(-filter '/[Run!=*]')
+  fi
   # Their tests mostly wait for timeouts. With one test for each of two cores, they would end long after the others.
   [[ $name != Colo.Operator.Tests && $name != Colo.Agent.Tests ]] || arguments+=(-maxThreads 2x)
   rm -f "$results/$name".{json,log,sum}

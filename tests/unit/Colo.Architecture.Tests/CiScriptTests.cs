@@ -11,7 +11,7 @@ public sealed class CiScriptTests
         // That process keeps the step's output open until the test's shell has ended.
         ToolResult result = await RunAsync("""setsid tail --pid="$TEST_SHELL" -f /dev/null & echo '2 passed, 0 failed'""");
 
-        result.EnsureSuccess().TrimEnd().ShouldEndWith("\n13 passed, 0 failed, 6 skipped");
+        result.EnsureSuccess().TrimEnd().ShouldEndWith("\n11 passed, 0 failed, 6 skipped");
     }
 
     [Fact]
@@ -24,7 +24,7 @@ public sealed class CiScriptTests
         result.Output.ShouldContain("FAILED make lint: no time was left");
 
         // On a busy machine, the downloads reach the limit too.
-        result.Output.ShouldMatch("\n0 passed, (10|11) failed, 6 skipped$");
+        result.Output.ShouldMatch("\n0 passed, (9|10) failed, 6 skipped$");
     }
 
     [Fact]
@@ -34,7 +34,7 @@ public sealed class CiScriptTests
             await RunAsync("""case $TESTS in *seeds) echo '1 passed, 1 failed'; exit 1;; *) echo '2 passed, 0 failed';; esac""");
 
         result.ExitCode.ShouldBe(1);
-        result.Output.TrimEnd().ShouldEndWith("\n12 passed, 1 failed, 6 skipped");
+        result.Output.TrimEnd().ShouldEndWith("\n10 passed, 1 failed, 6 skipped");
     }
 
     [Fact]
@@ -43,7 +43,7 @@ public sealed class CiScriptTests
         ToolResult result = await RunAsync("""[ "$1" != lint ] && echo '2 passed, 0 failed'""");
 
         result.ExitCode.ShouldBe(1);
-        result.Output.TrimEnd().ShouldEndWith("\n12 passed, 1 failed, 6 skipped");
+        result.Output.TrimEnd().ShouldEndWith("\n10 passed, 1 failed, 6 skipped");
     }
 
     [Fact]
@@ -52,7 +52,7 @@ public sealed class CiScriptTests
         ToolResult result = await RunAsync("""[ "$CI" = true ] && echo '2 passed, 0 failed, 1 skipped'""", "CI=");
 
         result.EnsureSuccess().TrimEnd().ShouldEndWith(
-            "\nskipped: 5 cluster scenarios and the VM demo, because make e2e needs root\n13 passed, 0 failed, 11 skipped");
+            "\nskipped: 5 cluster scenarios and the VM demo, because make e2e needs root\n11 passed, 0 failed, 10 skipped");
     }
 
     private static async Task<ToolResult> RunAsync(string make, string variables = "")
