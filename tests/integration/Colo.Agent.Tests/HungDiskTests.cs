@@ -14,7 +14,6 @@ public class HungDiskTests
 {
     [Theory]
     [InlineData("writeback")]
-    [InlineData("writethrough")]
     public async Task The_secondary_stays_in_sync_and_the_guest_finds_it_after_the_failover(string cache)
     {
         await using AgentPair pair = await StartOnForgetfulPoolsAsync();
@@ -43,6 +42,10 @@ public class HungDiskTests
             await pair.PoolOfA.GoOnAsync();
         }
     }
+
+    [Fact, Trait("Run", "rare")]
+    public Task The_secondary_also_stays_in_sync_if_the_guest_writes_through() =>
+        The_secondary_stays_in_sync_and_the_guest_finds_it_after_the_failover("writethrough");
 
     /// <summary>A promotion ends the link in the same way. A primary that missed it would answer reads with older content.</summary>
     [Fact]

@@ -26,7 +26,7 @@ public class KillTests
         await pair.A.Client.CheckpointAsync(new CheckpointRequest { Volume = Ref(uid, 1) });
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task After_a_clean_shutdown_of_both_nothing_is_copied_and_the_pair_is_in_sync_at_once()
     {
         await using AgentPair pair = await AgentPair.StartAsync("--peer-timeout", "1m");

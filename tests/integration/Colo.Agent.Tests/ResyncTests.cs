@@ -61,7 +61,6 @@ public class ResyncTests
 
     [Theory]
     [InlineData(false)]
-    [InlineData(true)]
     public async Task After_a_failover_the_former_primary_rejoins_without_a_full_copy_and_is_equal(bool restartsAsSecondary)
     {
         // On a busy machine, a must not give b up. No control plane would attach it again.
@@ -96,9 +95,12 @@ public class ResyncTests
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
+    [Fact, Trait("Run", "rare")]
+    public Task A_former_primary_that_restarts_as_secondary_rejoins_without_a_full_copy() =>
+        After_a_failover_the_former_primary_rejoins_without_a_full_copy_and_is_equal(restartsAsSecondary: true);
+
     [Theory]
     [InlineData("Recopy")]
-    [InlineData("Bitmap")]
     public async Task After_a_crash_without_a_journal_only_the_grains_that_differ_are_copied(string mode)
     {
         await using AgentPair pair = await AgentPair.StartAsync("--peer-timeout", "20s");
@@ -119,8 +121,11 @@ public class ResyncTests
         long.Parse(kibibytes, CultureInfo.InvariantCulture).ShouldBeLessThan(2 * 500 * 4, "the disk stays sparse");
     }
 
+    [Fact, Trait("Run", "rare")]
+    public Task After_a_failover_without_a_journal_only_the_grains_that_differ_are_copied() =>
+        After_a_crash_without_a_journal_only_the_grains_that_differ_are_copied("Bitmap");
+
     [Theory]
-    [InlineData(false)]
     [InlineData(true)]
     public async Task After_a_crash_of_the_agent_only_the_last_writes_are_read(bool failsOver)
     {
@@ -142,6 +147,10 @@ public class ResyncTests
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
+    [Fact, Trait("Run", "rare")]
+    public Task After_a_restart_without_a_failover_only_the_last_writes_are_read() =>
+        After_a_crash_of_the_agent_only_the_last_writes_are_read(failsOver: false);
+
     [Fact]
     public async Task A_journal_that_has_lost_its_last_entries_is_not_trusted()
     {
@@ -160,7 +169,7 @@ public class ResyncTests
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task After_a_power_loss_of_the_primary_only_the_last_writes_are_read(bool failsOver)

@@ -13,8 +13,11 @@ public class ShutdownTests
 
     [Theory]
     [InlineData("""{"mode":"HighAvailability"}""")]
-    [InlineData("""{"mode":"HighAvailability","checkpoint":{"interval":"1h"}}""")]
     public Task An_orderly_stop_of_the_primary_loses_no_write(string settings) => StopAndFailOverAsync(settings, Latest);
+
+    [Fact, Trait("Run", "rare")]
+    public Task An_orderly_stop_of_the_primary_loses_no_write_between_rare_checkpoints() =>
+        An_orderly_stop_of_the_primary_loses_no_write("""{"mode":"HighAvailability","checkpoint":{"interval":"1h"}}""");
 
     [Theory, Trait("Run", "rare")]
     [InlineData("""{"mode":"HighAvailability","checkpoint":{"interval":"0s"}}""")]

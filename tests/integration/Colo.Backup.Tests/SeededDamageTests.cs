@@ -13,7 +13,7 @@ public sealed class SeededDamageTests : IAsyncDisposable
 
     public ValueTask DisposeAsync() => target.DisposeAsync();
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public Task No_restore_is_silently_wrong_and_the_next_backup_restores() => RunAsync(seed: 1, withRestic: false);
 
     [Theory, Trait("Run", "rare")]

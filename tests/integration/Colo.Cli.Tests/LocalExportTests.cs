@@ -7,7 +7,7 @@ namespace Colo.Cli.Tests;
 /// <summary>`coloctl local snapshot export` and `backup export`, with real agents and the real colo-backup.</summary>
 public sealed class LocalExportTests
 {
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_snapshot_and_a_backup_are_read_through_a_private_socket_that_ends_with_the_command()
     {
         using TempDirectory directory = new();

@@ -29,7 +29,7 @@ public sealed class LocalTests
         await ReplicasShouldBeEqualAsync(local);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_reconnecting_guest_gets_no_error_from_a_requested_failover()
     {
         await using LocalInstallation local = new();
@@ -312,7 +312,7 @@ public sealed class LocalTests
         Directory.Exists(local.State).ShouldBeFalse();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task On_a_terminal_the_status_is_coloured_and_watching_it_redraws_in_place_until_CtrlC()
     {
         await using LocalInstallation local = new();

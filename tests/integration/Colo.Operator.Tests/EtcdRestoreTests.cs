@@ -22,7 +22,7 @@ public sealed class EtcdRestoreTests(KubeApiServerFixture kube) : ClusterTest(ku
 
     private string Status => $"/apis/colo.dev/v1alpha1/namespaces/{Cluster.Namespace}/replicatedvolumes/v/status";
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task An_old_secondary_is_promoted_only_by_force_if_another_node_has_noticed_the_restore()
     {
         (AgentUnderTest primary, AgentUnderTest secondary) = (await Cluster.AddNodeAsync("a"), await Cluster.AddNodeAsync("b"));

@@ -91,7 +91,7 @@ public sealed class LifeTests(KubeApiServerFixture kube, KeptCluster kept) : Sha
         (await Cluster.EventsAsync(VolumeName)).ShouldNotContain("FailedOver");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task The_finalizers_of_a_protected_volume_return_if_they_are_removed()
     {
         await ProtectedVolumeAsync();

@@ -59,7 +59,7 @@ public sealed class StorageNodeTests(KubeApiServerFixture kube) : ClusterTest(ku
         await Cluster.StatusIsAsync("v", "size", new ByteQuantity((3 * mebibytes) << 20).ToString());
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_node_outside_the_selector_still_reports_a_pool_that_held_copies_and_cannot_be_read()
     {
         await HostNodesAsync("b");

@@ -30,7 +30,7 @@ public sealed class AcceleratorTests
         Directory.GetFiles(directory.Path).ShouldBe([directory.File("qemu")]);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Auto_emulates_if_KVM_cannot_run_a_guest_and_the_status_says_why()
     {
         await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync(

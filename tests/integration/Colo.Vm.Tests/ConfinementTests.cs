@@ -32,7 +32,6 @@ public sealed class ConfinementTests
 
     [Theory(NeedsRoot = true)]
     [InlineData(DiskDevice.Virtio)]
-    [InlineData(DiskDevice.Sata)]
     public async Task A_qemu_that_cannot_change_its_user_runs_no_guest(DiskDevice device)
     {
         using TempDirectory directory = new();
@@ -52,6 +51,10 @@ public sealed class ConfinementTests
         events.ShouldContain("nbd_receive_negotiate_size_flags");
         events.ShouldNotContain("blk_co_preadv");
     }
+
+    [Fact(NeedsRoot = true), Trait("Run", "rare")]
+    public Task A_qemu_with_a_sata_disk_that_cannot_change_its_user_runs_no_guest() =>
+        A_qemu_that_cannot_change_its_user_runs_no_guest(DiskDevice.Sata);
 
     [Fact(NeedsRoot = true)]
     [Trait("Run", "rare")]

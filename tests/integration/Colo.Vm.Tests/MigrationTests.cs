@@ -13,7 +13,6 @@ public sealed class MigrationTests
 
     [Theory]
     [InlineData(1, DiskDevice.Virtio)]
-    [InlineData(2, DiskDevice.Sata, Traits = ["Run", "rare"])]
     public async Task A_vm_migrates_there_and_back_and_its_disks_match_its_memory(int version, DiskDevice device)
     {
         await using LocalVmUnderTest vm = await RunningAsync(new(HardwareVersion: version, Device: device) { Disks = ["boot", "data"] });
@@ -26,6 +25,10 @@ public sealed class MigrationTests
         vm.Primary.Node.ShouldBe(first);
         vm.Status.Record.LastMigration!.Pause!.Value.Value.ShouldBeGreaterThan(TimeSpan.Zero);
     }
+
+    [Fact, Trait("Run", "rare")]
+    public Task A_vm_of_version_2_with_sata_disks_migrates_there_and_back() =>
+        A_vm_migrates_there_and_back_and_its_disks_match_its_memory(2, DiskDevice.Sata);
 
     [Fact, Trait("Run", "rare")]
     public async Task A_vm_in_lockstep_migrates_and_can_take_over_afterwards()

@@ -16,7 +16,6 @@ public sealed partial class GuestEndpointTests
     [Theory]
     [InlineData("", true, WriteFailed)]
     [InlineData("", false, Wrote)]
-    [InlineData("@7", true, WriteFailed)]
     public async Task A_QEMU_that_reconnects_after_a_failover_continues_unless_writes_are_lost(string token, bool isForced, string result)
     {
         string uid = await nodes.CreateAsync("b", "a");
@@ -34,6 +33,10 @@ public sealed partial class GuestEndpointTests
         (await RunAsync(guest, "write -P 0xaa 0 4k")).ShouldContain(result);
         await Guest.ExpectAsync(UriOn("a", uid), isForced ? (byte)0x11 : (byte)0xaa, "0", "4k");
     }
+
+    [Fact, Trait("Run", "rare")]
+    public Task A_QEMU_that_reconnects_with_a_token_fails_after_a_forced_failover() =>
+        A_QEMU_that_reconnects_after_a_failover_continues_unless_writes_are_lost("@7", true, WriteFailed);
 
     [Fact]
     public async Task A_replaced_QEMU_that_reconnects_fails_and_its_successor_continues()

@@ -22,7 +22,6 @@ public sealed partial class GuestEndpointTests(FrontNodes nodes) : IClassFixture
 
     [Theory]
     [InlineData("a", "b")]
-    [InlineData("b", "a")]
     public async Task A_guest_keeps_its_connection_through_switchovers_a_kill_and_a_failover(string primary, string secondary)
     {
         string uid = await nodes.CreateAsync(primary, secondary);
@@ -44,6 +43,10 @@ public sealed partial class GuestEndpointTests(FrontNodes nodes) : IClassFixture
         await guest.WaitForWritesAsync(Writes, "writes after a failover");
         await guest.VerifyAsync();
     }
+
+    [Fact, Trait("Run", "rare")]
+    public Task A_guest_also_keeps_its_connection_if_the_other_node_begins_as_primary() =>
+        A_guest_keeps_its_connection_through_switchovers_a_kill_and_a_failover("b", "a");
 
     [Theory]
     [InlineData("a", "b")]

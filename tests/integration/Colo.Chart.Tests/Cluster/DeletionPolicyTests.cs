@@ -14,7 +14,7 @@ public sealed class DeletionPolicyTests : IAsyncLifetime
 
     public ValueTask DisposeAsync() => cluster.DisposeAsync();
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Without_the_CSI_driver_a_VM_protects_its_disks_and_a_volume_the_CRDs()
     {
         (await cluster.InstallAsync("upgrade", "--set", "vm.enabled=true,csi.enabled=false")).EnsureSuccess();

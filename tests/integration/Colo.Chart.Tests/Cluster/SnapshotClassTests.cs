@@ -6,7 +6,7 @@ namespace Colo.Chart.Tests.Cluster;
 
 public sealed class SnapshotClassTests
 {
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task The_operator_creates_the_class_when_its_CRD_appears_and_the_next_upgrade_adopts_it()
     {
         string[] values = ["--set", "csi.snapshotClass.parameters.backupTarget=offsite,csi.snapshotClass.deletionPolicy=Retain"];

@@ -8,7 +8,7 @@ public sealed class BackupCheckTests(KubeApiServerFixture kube) : BackupClusterT
 {
     protected override IReadOnlyList<string> MoreBackupArguments => ["--check-interval=0s"];
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_check_finds_damage_and_the_snapshot_on_the_nodes_repairs_it()
     {
         string reference = (await BackUpAsync("first")).Reference!;

@@ -48,7 +48,7 @@ public sealed class BackupTests(KubeApiServerFixture kube) : BackupClusterTest(k
         (await ListAsync(Target)).Entries.ShouldContain(entry);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Deleting_all_snapshots_and_volumes_leaves_the_backups_until_they_are_purged_and_an_import_keeps_one()
     {
         string[] target = [$"--target={Target}", $"--operator-namespace={Cluster.Namespace}"];

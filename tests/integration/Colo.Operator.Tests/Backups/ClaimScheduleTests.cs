@@ -16,7 +16,7 @@ public sealed class ClaimScheduleTests(KubeApiServerFixture kube) : BackupCluste
 
     private ClusterSnapshots Snapshots => new(Cluster);
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_schedule_backs_up_a_claim_that_is_restored_and_only_time_removes_a_backup_at_once()
     {
         await using IAsyncDisposable binder = await Cluster.Server.StartControllersAsync("persistentvolume-binder-controller");

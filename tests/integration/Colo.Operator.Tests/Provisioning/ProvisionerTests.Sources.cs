@@ -69,7 +69,7 @@ public sealed partial class ProvisionerTests
         await ShouldStartWithAsync(cloned, content);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task The_volume_of_a_deleted_claim_stays_until_its_clone_is_filled()
     {
         await CreateClaimAsync(NoSnapshots, Block);

@@ -12,7 +12,6 @@ public sealed class ReplicationNetworkTests
     private static readonly string[] Patient = ["--peer-timeout", "30s"];
 
     [Theory(NeedsRoot = true)]
-    [InlineData(false, "10.1.0.0/16")]
     [InlineData(true, "eth1")]
     public async Task An_open_connection_takes_the_link_leaves_it_while_it_is_cut_and_returns(bool isIpv6, string network)
     {
@@ -34,10 +33,13 @@ public sealed class ReplicationNetworkTests
         (await pair.RunAsync(A, "ip rule; ip -6 rule; ip route show table all")).ShouldNotContain("954");
     }
 
+    [Fact(NeedsRoot = true), Trait("Run", "rare")]
+    public Task An_open_connection_also_takes_and_leaves_a_link_that_an_IPv4_subnet_names() =>
+        An_open_connection_takes_the_link_leaves_it_while_it_is_cut_and_returns(false, "10.1.0.0/16");
+
     /// <summary>Without a carrier, the kernel asks for the peer's hardware address. Here it asks for longer than any timeout.</summary>
     [Theory(NeedsRoot = true)]
     [InlineData(false)]
-    [InlineData(true)]
     public async Task A_write_does_not_wait_behind_a_pulled_cable(bool isIpv6)
     {
         await using CabledPair pair = await StartAsync(isIpv6, Patient);
@@ -52,6 +54,10 @@ public sealed class ReplicationNetworkTests
         pair.Volume.Record.Revision.ShouldBe(revision, "the secondary stays in sync");
     }
 
+    [Fact(NeedsRoot = true), Trait("Run", "rare")]
+    public Task A_write_over_IPv6_does_not_wait_behind_a_pulled_cable() =>
+        A_write_does_not_wait_behind_a_pulled_cable(isIpv6: true);
+
     [Fact(NeedsRoot = true)]
     public async Task A_link_that_drops_large_packets_carries_no_data()
     {
@@ -64,7 +70,7 @@ public sealed class ReplicationNetworkTests
         await WritesOverAsync(pair, "eth0", 0x41);
     }
 
-    [Fact(NeedsRoot = true)]
+    [Fact(NeedsRoot = true), Trait("Run", "rare")]
     public async Task A_link_that_loses_some_packets_carries_no_data()
     {
         await using CabledPair pair = await StartAsync(isIpv6: false, Patient);
@@ -76,7 +82,7 @@ public sealed class ReplicationNetworkTests
         await WritesOverAsync(pair, "eth0", 0x41);
     }
 
-    [Fact(NeedsRoot = true)]
+    [Fact(NeedsRoot = true), Trait("Run", "rare")]
     public async Task Many_absent_peers_neither_take_a_link_away_nor_delay_its_fallback()
     {
         await using CabledPair pair = await StartAsync(isIpv6: false);
@@ -93,7 +99,7 @@ public sealed class ReplicationNetworkTests
         pair.Volume.Record.Revision.ShouldBe(revision, "the secondary stays in sync");
     }
 
-    [Fact(NeedsRoot = true)]
+    [Fact(NeedsRoot = true), Trait("Run", "rare")]
     public async Task A_restarted_agent_does_not_use_the_route_that_it_has_left()
     {
         await using CabledPair pair = await StartAsync(isIpv6: false, Patient);
