@@ -14,7 +14,6 @@ public class HungDiskTests
 {
     [Theory]
     [InlineData("writeback")]
-    [InlineData("writethrough")]
     public async Task The_secondary_stays_in_sync_and_the_guest_finds_it_after_the_failover(string cache)
     {
         await using AgentPair pair = await StartOnForgetfulPoolsAsync();
@@ -43,6 +42,10 @@ public class HungDiskTests
             await pair.PoolOfA.GoOnAsync();
         }
     }
+
+    [Fact, Trait("Run", "rare")]
+    public Task The_secondary_also_stays_in_sync_if_the_guest_writes_through() =>
+        The_secondary_stays_in_sync_and_the_guest_finds_it_after_the_failover("writethrough");
 
     /// <summary>A promotion ends the link in the same way. A primary that missed it would answer reads with older content.</summary>
     [Fact]
@@ -78,12 +81,13 @@ public class HungDiskTests
         await using NbdClientDevice guest = await ConnectAsync(pair, uid);
         Task<BlockStatus[]>? writes = null;
 
-        // The queue outlasts the timeouts of a forward, a sync point and the link.
-        await pair.DiskOfA!.ThrottleAsync("disk.raw", TimeSpan.FromMilliseconds(350), () =>
+        // The queue outlasts the timeouts of a forward, a sync point and the link. Each write ends so late that the primary probes the
+        // secondary, whose unread answers fill the primary's receive buffer.
+        await pair.DiskOfA!.ThrottleAsync("disk.raw", TimeSpan.FromMilliseconds(450), () =>
             writes = Task.WhenAll(Enumerable.Range(0, 128).Select(i => guest.WriteAsync(i << 16, new byte[4096]).AsTask())));
 
         (await writes!).ShouldAllBe(answer => answer == BlockStatus.Ok);
-        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync, pair.A.Log);
+        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync, pair.A.Log + pair.B.Log);
     }
 
     [Fact, Trait("Run", "rare")]
