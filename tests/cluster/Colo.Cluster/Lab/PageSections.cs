@@ -26,6 +26,9 @@ internal sealed class PageSections(string page, params string[] variables)
     public async Task<string> RunOnAsync(Node node, string heading) =>
         await ClusterSettings.ScriptAsync("node.sh", ["sh", node.Name, "env", .. variables, "bash", "-euc", await ScriptAsync(heading)]);
 
+    public async Task<string> RunInAsync(string pod, string heading) => await KubeCluster.RunAsync(
+        "kubectl", ["-n", "default", "exec", pod, "--", "env", .. variables, "bash", "-euc", await ScriptAsync(heading)]);
+
     private async Task<string> RunScriptAsync(string commands)
     {
         string[] settings =
