@@ -11,6 +11,9 @@ public readonly record struct ActionOutcome(bool Done, string Message)
     /// <summary>The agent has answered that its replica cannot do this. Any other failure says nothing about that replica.</summary>
     public bool IsRejection { get; init; }
 
+    /// <summary>The agent was told to keep the replica instead of deleting it.</summary>
+    public bool IsSetAside { get; init; }
+
     public static ActionOutcome Success(string message) => new(true, message);
 
     public static ActionOutcome Failure(string message) => new(false, message);
@@ -377,9 +380,10 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             return ActionOutcome.Success($"{action.Node} has no replica");
         }
 
-        return ActionOutcome.Success(action.MayHaveOwnWrites
-            ? $"{action.Node}'s replica may have acknowledged writes that the volume lacks. It is set aside in its pool"
-            : $"{action.Node}'s replica is deleted");
+        string content = action.MayHaveOwnWrites ? "acknowledged writes that the volume lacks" : "blocks that are damaged on the primary";
+        return request.SetAside
+            ? ActionOutcome.Success($"{action.Node}'s replica may have {content}. It is set aside in its pool") with { IsSetAside = true }
+            : ActionOutcome.Success($"{action.Node}'s replica is deleted");
     }
 
     private async Task<ActionOutcome> DeleteRecordAsync(CancellationToken token)

@@ -63,7 +63,7 @@ public sealed record SettledRequest(RequestVerb Verb, bool Done, string Message)
 public sealed record VolumeEvent(string Reason, string Message, bool IsWarning = false)
 {
     /// <summary>
-    /// Warning on a volume. A replica that may have writes of its own was set aside on its node instead of being deleted.
+    /// Warning on a volume. A replica that may have data that the volume lacks was set aside on its node instead of being deleted.
     /// </summary>
     public const string ReplicaSetAside = "ReplicaSetAside";
 

@@ -294,8 +294,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             ActionOutcome outcome = await DoWhileAnsweringAsync(executor, action, request, decision, token);
             events.Add(
                 !outcome.Done ? new("Failed", outcome.Message, IsWarning: true)
-                : action is VolumeAction.DeleteReplica { MayHaveOwnWrites: true }
-                    ? new(VolumeEvent.ReplicaSetAside, outcome.Message, IsWarning: true)
+                : outcome.IsSetAside ? new(VolumeEvent.ReplicaSetAside, outcome.Message, IsWarning: true)
                 : new(action.GetType().Name, outcome.Message));
             bool isAutomatic = plan.State == VolumeState.Rebuilding && request.Intent.Resync is null;
             settled.AddRange(!isAutomatic && RequestResults.Evaluate(plan, action, outcome) is { } judged ? [judged] : []);

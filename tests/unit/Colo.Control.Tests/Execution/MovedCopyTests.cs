@@ -1,6 +1,7 @@
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Testing;
+using Colo.Testing.Disks;
 
 namespace Colo.Control.Tests.Execution;
 
@@ -181,6 +182,24 @@ public sealed class MovedCopyTests
 
         Directory.Exists(Path.Combine(volume[leftover].PoolDirectory, ".set-aside")).ShouldBe(isForced);
         volume.Events.Any(e => e.Reason == VolumeEvent.ReplicaSetAside).ShouldBe(isForced);
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task An_event_says_that_a_leftover_is_set_aside_for_a_block_that_the_primary_cannot_read()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);
+        await volume.UntilProtectedAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x5a);
+        string leftover = volume.Record.Secondary;
+        SilentDamage.Apply(volume[volume.Record.Primary].DiskPath(VolumeFixture.Uid), 0);
+        await ReplaceDeadSecondaryAsync(volume);
+
+        await volume[leftover].StartAsync();
+        await volume.UntilAsync(r => r.Deleted.Contains(leftover), "the leftover is removed");
+
+        string kept = Directory.GetDirectories(Path.Combine(volume[leftover].PoolDirectory, ".set-aside")).ShouldHaveSingleItem();
+        await Guest.ExpectAsync(Path.Combine(kept, "disk.raw"), 0x5a);
+        volume.Events.Single(e => e.Reason == VolumeEvent.ReplicaSetAside).Message.ShouldContain("damaged on the primary");
     }
 
     [Fact, Trait("Run", "rare")]
