@@ -36,12 +36,13 @@ internal sealed partial class DrainController(
 
     public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
+        bool knowsVms = vms?.Synced.IsCompleted != false;
         Dictionary<string, DrainNode> nodes = Observe();
         Dictionary<string, DrainPlan> plans =
             nodes.ToDictionary(n => n.Key, n => DrainPlanner.Plan(n.Value, nodes), StringComparer.Ordinal);
         string[] guarded = [.. plans.Where(p => p.Value.NeedsGuard).Select(p => p.Key)];
         PassFailures failures = new(token);
-        foreach (string name in guards.Names.Except(guarded.Select(DrainGuards.NameFor), StringComparer.Ordinal))
+        foreach (string name in (knowsVms ? guards.Names : []).Except(guarded.Select(DrainGuards.NameFor), StringComparer.Ordinal))
         {
             await failures.TryAsync(() => ChangeAsync(name, guards.RemoveAsync(name, token)));
         }
@@ -67,7 +68,7 @@ internal sealed partial class DrainController(
         ReportWaits(plans);
         failures.ThrowIfAny();
         string[] draining = [.. nodes.Values.Where(node => node.IsDraining).Select(node => node.Name)];
-        if (guarded.Length == 0 && !guards.Names.Any() && (vms is null || (vms.Synced.IsCompleted && !draining.Any(vms.IsHeld))))
+        if (guarded.Length == 0 && !guards.Names.Any() && knowsVms)
         {
             await operatorPods.LeaveIfStrandedAsync(draining, token);
         }
@@ -83,12 +84,15 @@ internal sealed partial class DrainController(
         ILookup<string, ReplicatedVolumeSnapshot> held = snapshots.All.Where(one => !one.IsBeingRemoved() && !one.HasCompleteBackup())
             .SelectMany(snapshot => snapshot.Value.Status?.Nodes ?? [], (snapshot, node) => (node, snapshot.Value))
             .ToLookup(copy => copy.node, copy => copy.Value, StringComparer.Ordinal);
+        ILookup<string?, string> holders =
+            (vms?.Vms ?? []).ToLookup(vm => DrainPlanner.NodeHeldBy(vm.Value.Status), vm => $"{vm.Key}", StringComparer.Ordinal);
         HashSet<string> owned = [.. cluster.Volumes.Select(volume => volume.Value.DataUid)];
         return cluster.Nodes
             .Select(node => new DrainNode(node.Key.Name, [.. volumes[node.Key.Name]])
             {
                 Orphans = [.. OrphansOn(node.Key.Name, owned)],
                 Snapshots = [.. held[node.Key.Name]],
+                Vms = [.. holders[node.Key.Name]],
                 IsDraining = node.Value.IsDraining(),
                 IsExcluded = cluster.IsExcluded(node.Value),
                 IsDrainAllowed = DrainConsent.Holds(node.Value),

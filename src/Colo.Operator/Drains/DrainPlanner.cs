@@ -13,6 +13,9 @@ internal sealed record DrainNode(string Name, IReadOnlyList<ReplicatedVolume> Vo
     /// <summary>The snapshots that the node holds, and that have no backup.</summary>
     public IReadOnlyList<ReplicatedVolumeSnapshot> Snapshots { get; init; } = [];
 
+    /// <summary>NAMESPACE/NAME of the VMs that hold the node. See <see cref="DrainPlanner.NodeHeldBy"/>.</summary>
+    public IReadOnlyList<string> Vms { get; init; } = [];
+
     public bool IsDraining { get; init; }
 
     /// <summary>See <see cref="DrainConsent"/>.</summary>
@@ -33,7 +36,7 @@ internal sealed record DrainPlan(bool NeedsGuard, string? WaitReason = null);
 
 /// <summary>
 /// A node with a copy has a guard before any drain begins, so a slow or absent operator delays a drain instead of missing it. The guard is
-/// removed when each of the node's volumes is served by a guarded node that stays.
+/// removed when each of the node's volumes is served by a guarded node that stays, and its VMs have left.
 /// </summary>
 internal static class DrainPlanner
 {
@@ -44,7 +47,7 @@ internal static class DrainPlanner
     {
         if (!node.IsDraining)
         {
-            return new(NeedsGuard: node.Volumes.Count + node.Orphans.Count + node.Snapshots.Count > 0);
+            return new(NeedsGuard: node.Volumes.Count + node.Orphans.Count + node.Snapshots.Count + node.Vms.Count > 0);
         }
 
         string[] obstacles =
@@ -65,7 +68,10 @@ internal static class DrainPlanner
         ];
         if (obstacles.Length == 0 || node.IsDrainAllowed)
         {
-            return new(NeedsGuard: false);
+            // Karpenter evicts no VM's pod, so it never sees that pod's budget. Each VM applies the consent itself.
+            return node.Vms.Min(StringComparer.Ordinal) is { } vm
+                ? new(NeedsGuard: true, $"A drain of {node.Name} waits until the VM {vm} has left. Its status says what it does")
+                : new(NeedsGuard: false);
         }
 
         int count = obstacles.DistinctBy(obstacle => obstacle.Split(':')[0], StringComparer.Ordinal).Count();
@@ -77,6 +83,12 @@ internal static class DrainPlanner
             + "If the node will return with its disk, you can run: "
             + $"kubectl annotate node {node.Name} {NodeInventory.AllowDrainAnnotation}=true");
     }
+
+    /// <summary>The node that must stay on until the guest has migrated, has been taken over or has shut down. Otherwise null.</summary>
+    public static string? NodeHeldBy(VmStatus? vm) =>
+        vm is { HoldsNode: true } or { Record.ShutdownTime: not null } or { Record: { Failover: not null, Secondary: not null } }
+            ? vm.Record.Primary?.Node
+            : null;
 
     private static string? Obstacle(ReplicatedVolume volume, IReadOnlyDictionary<string, DrainNode> nodes)
     {

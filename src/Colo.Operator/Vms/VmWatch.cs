@@ -78,10 +78,6 @@ internal sealed class VmWatch : IDisposable
 
     public bool KnowsAllIn(string name) => vms.All(v => v.Synced.IsCompleted && !v.Unknown.AnyIn(name));
 
-    /// <summary>True if a drain of the node waits for a VM, which only the operator can move or release.</summary>
-    public bool IsHeld(string node) =>
-        vms.SelectMany(v => v.List()).Any(vm => vm.Value.Status is { HoldsNode: true } status && status.Record.Primary?.Node == node);
-
     /// <summary>The VMs that name the volume in their spec, or run with it. A default name that is taken does not count.</summary>
     public IEnumerable<ProtectedVirtualMachine> UsersOf(ObjectKey volume) => vmsByVolume.ReferrersOf(volume).Select(vm => vm.Value)
         .Where(vm => RunsWith(vm, volume.Name) || vm.Spec.Disks.Any(

@@ -38,6 +38,31 @@ public sealed class DrainPlannerTests
         Drain("b", Served with { Conditions = [.. Served.Conditions, unapplied] }, isExcluded: true).NeedsGuard.ShouldBe(waits);
     }
 
+    [Theory]
+    [InlineData(false, false), InlineData(true, false), InlineData(true, true)]
+    public void A_VM_keeps_the_guard_of_a_node_that_no_volume_needs(bool isDraining, bool isDrainAllowed)
+    {
+        DrainNode node = new("a", []) { IsDraining = isDraining, IsDrainAllowed = isDrainAllowed };
+        Dictionary<string, DrainNode> nodes = new(StringComparer.Ordinal) { ["a"] = node };
+
+        DrainPlan plan = DrainPlanner.Plan(node with { Vms = ["shop/erp"] }, nodes);
+
+        (plan.NeedsGuard, DrainPlanner.Plan(node, nodes).NeedsGuard).ShouldBe((true, false));
+        (plan.WaitReason?.Contains("the VM shop/erp", StringComparison.Ordinal) == true).ShouldBe(isDraining);
+    }
+
+    [Fact]
+    public void A_VM_holds_its_node_until_it_has_migrated_been_taken_over_or_shut_down()
+    {
+        VmRecord runs = new() { Primary = new() { Node = "a", Token = 1 } };
+        VmRecord takenOver = runs with { Secondary = new() { Node = "b", Token = 2 }, Failover = new() { Node = "b" } };
+
+        DrainPlanner.NodeHeldBy(new() { Record = runs, HoldsNode = true }).ShouldBe("a");
+        DrainPlanner.NodeHeldBy(new() { Record = takenOver }).ShouldBe("a");
+        DrainPlanner.NodeHeldBy(new() { Record = runs with { ShutdownTime = DateTimeOffset.UnixEpoch } }).ShouldBe("a");
+        DrainPlanner.NodeHeldBy(new() { Record = runs }).ShouldBeNull();
+    }
+
     private static DrainPlan Drain(string name, ReplicatedVolumeStatus status, bool isExcluded)
     {
         ReplicatedVolume volume = new() { Metadata = new() { Name = "v" }, Spec = new() { Size = new(1 << 20) }, Status = status };
