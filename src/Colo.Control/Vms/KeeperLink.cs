@@ -33,6 +33,7 @@ internal sealed class KeeperLink : IAsyncDisposable
     private long? agentSilentSince;
     private long failedAt;
     private long sentAt;
+    private bool isDoubted;
 
     public KeeperLink(IAgents agents, string node, VmOrder first, TimeProvider time, Action changed)
     {
@@ -74,10 +75,23 @@ internal sealed class KeeperLink : IAsyncDisposable
         lock (guard)
         {
             sentAt = time.GetTimestamp();
-            if (!Equals(next, order))
+            if (!Equals(next, order) || isDoubted)
             {
                 _ = replaced.CancelAsync();
-                (order, replaced) = (next, new());
+                (order, replaced, isDoubted) = (next, new(), false);
+            }
+        }
+    }
+
+    /// <summary>Makes an order to migrate stale at once, until the next <see cref="Send"/>.</summary>
+    public void Doubt()
+    {
+        lock (guard)
+        {
+            if (order?.Goal == VmGoal.Migrate && !isDoubted)
+            {
+                _ = replaced.CancelAsync();
+                (replaced, isDoubted) = (new(), true);
             }
         }
     }
@@ -105,7 +119,7 @@ internal sealed class KeeperLink : IAsyncDisposable
             lock (guard)
             {
                 (next, token) = (order?.Clone(), replaced.Token);
-                next?.IsStale = next.Goal == VmGoal.Migrate && time.GetElapsedTime(sentAt) > StaleAfter;
+                next?.IsStale = next.Goal == VmGoal.Migrate && (isDoubted || time.GetElapsedTime(sentAt) > StaleAfter);
             }
 
             if (next is null)
