@@ -67,6 +67,10 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         {
             await host.StoreRecordAsync(status, token);
         }
+        else if (input.Record.Migration?.Target is not null)
+        {
+            await RequireStoreAsync(host, token);
+        }
 
         await SendOrdersAsync(input);
         bool isSteady = plan is { Next: null, Phase: VmPhase.Protected or VmPhase.Stopped } && input.Record.Migration is null;
@@ -133,6 +137,20 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
                 Hosted = hosted.FirstOrDefault(h => h.Token == instance.Token),
                 HadRemoteDisks = instance.Token == withRemoteDisks,
             };
+    }
+
+    /// <summary>After its last pass, a guest stays paused until the record has changed. The source omits that pass if in doubt.</summary>
+    private async Task RequireStoreAsync(IVmHost host, CancellationToken token)
+    {
+        try
+        {
+            await host.ProbeStoreAsync(token);
+        }
+        catch (IOException)
+        {
+            links.Values.ToList().ForEach(link => link.Doubt());
+            throw;
+        }
     }
 
     private async Task SendOrdersAsync(VmInput input)
