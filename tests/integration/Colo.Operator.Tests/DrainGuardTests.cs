@@ -1,9 +1,12 @@
 using System.Net;
 using System.Text.Json.Nodes;
+using Colo.Contracts;
 using Colo.Operator.Drains;
 using Colo.Operator.Tests.Kit;
+using Colo.Operator.Tests.Vms;
 using Colo.Testing;
 using Colo.Testing.Kube;
+using Colo.Testing.Local;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace Colo.Operator.Tests;
@@ -96,6 +99,54 @@ public sealed class DrainGuardTests(KubeApiServerFixture kube) : ClusterTest(kub
         await PatchNodeAsync("a", Cordon);
         await Cluster.EventAsync($"colo-drain-guard-{Cluster.Node("a")}", "DrainWaits");
         (await ConsentAsync()).ShouldBe([null, null]);
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_node_stays_guarded_while_its_VM_migrates_after_its_disks_have_switched()
+    {
+        string vms = $"/apis/colo.dev/v1alpha1/namespaces/{Cluster.Namespace}/protectedvirtualmachines";
+        await Cluster.Admin.OutputAsync(
+            "apply", "--server-side", "--force-conflicts",
+            "-f", Path.Combine(Built.Repository, "crds", "colo.dev_protectedvirtualmachines.yaml"));
+        await Cluster.InstallAsync(["drain-guard.yaml", "rbac-operator.yaml", "rbac-vm.yaml"], "--set", "vm.enabled=true");
+        await Eventually.TrueAsync(async () => (await Cluster.Server.SendAsync(HttpMethod.Get, vms)).IsSuccess, "the CRD is served");
+        await HostNodesAsync("a", "b");
+        await HostOperatorAsync($"--drain-guard={Cluster.Namespace}-colo-operator-drain-guard", "--vm-image=colo-vm:1");
+        await ProtectedVolumeAsync(WithPrimaryOn("a"));
+        await StartGuardAsync("a");
+        await StartGuardAsync("b");
+        await Cluster.CreateAsync(
+            vms,
+            """
+            {"apiVersion": "colo.dev/v1alpha1", "kind": "ProtectedVirtualMachine", "metadata": {"name": "erp"},
+             "spec": {"memory": "64Mi", "disks": [{"name": "root", "volume": "v"}]}}
+            """);
+        ProtectedVirtualMachine vm = await VmAsync(status => status.Record.Primary is not null);
+        await using FakeKeeper keeper = new(
+            new(Cluster["a"].SocketDirectory, vm.Metadata.Uid!, vm.Status!.Record.Primary!.Token), "pc-i440fx-11.0");
+        await VmAsync(status => status.HoldsNode == true);
+
+        await PatchNodeAsync("a", """{"spec": {"taints": [{"key": "karpenter.sh/disrupted", "effect": "NoSchedule"}]}}""");
+
+        await Cluster.StatusIsAsync("v", "currentPrimary", Cluster.Node("b"));
+        await Eventually.TrueAsync(
+            async () => $"{(await Cluster.Server.SendAsync(HttpMethod.Get, $"/api/v1/namespaces/{Cluster.Namespace}/events")).Body}"
+                .Contains($"until the VM {Cluster.Namespace}/erp has left", StringComparison.Ordinal),
+            "the guard says that it waits for the VM");
+        await Eventually.TrueAsync(() => keeper.LastOrder is { Goal: VmGoal.Migrate, IsStale: false }, "the API server accepts the probes");
+        (await TryPatchAsync($"{vms}/erp", """{"spec": {"running": false}}""")).ShouldBeTrue();
+        await GuardIsGoneAsync("a");
+        keeper.IsPoweredOff.ShouldBeTrue();
+
+        async Task<ProtectedVirtualMachine> VmAsync(Func<VmStatus, bool> holds)
+        {
+            ProtectedVirtualMachine? seen = null;
+            await Eventually.TrueAsync(
+                async () => (seen = VolumeDocument.FromJson<ProtectedVirtualMachine>(
+                    $"{(await Cluster.Server.SendAsync(HttpMethod.Get, $"{vms}/erp")).Body}")).Status is { } status && holds(status),
+                "the VM has its status");
+            return seen!;
+        }
     }
 
     private async Task<string?[]> ConsentAsync()

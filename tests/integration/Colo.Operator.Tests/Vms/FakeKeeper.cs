@@ -9,10 +9,13 @@ internal sealed class FakeKeeper : IAsyncDisposable
     private readonly Socket listener = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
     private readonly CancellationTokenSource end = new();
     private readonly Task serving;
+    private readonly string machineType;
     private VmState state;
 
-    public FakeKeeper(VmDirectory directory)
+    /// <param name="machineType">A VM can migrate only if its keeper reports one. The copy then never ends.</param>
+    public FakeKeeper(VmDirectory directory, string machineType = "")
     {
+        this.machineType = machineType;
         Directory.CreateDirectory(directory.Root);
         listener.Bind(new UnixDomainSocketEndPoint(directory.KeeperSocket));
         listener.Listen();
@@ -23,6 +26,8 @@ internal sealed class FakeKeeper : IAsyncDisposable
 
     /// <summary>The secondary to which this primary has connected.</summary>
     public long SecondaryToken { get; private set; }
+
+    public VmOrder? LastOrder { get; private set; }
 
     /// <summary>Set it to let this secondary follow.</summary>
     public bool HasPrimary { get; set; }
@@ -57,11 +62,20 @@ internal sealed class FakeKeeper : IAsyncDisposable
         {
             VmGoal.Run => VmState.Running,
             VmGoal.Protect => VmState.Protected,
+            VmGoal.Migrate => VmState.Migrating,
             VmGoal.Follow => HasPrimary ? VmState.Following : VmState.Listening,
             VmGoal.ShutDown => VmState.PoweredOff,
             _ => state,
         };
         SecondaryToken = order.Secondary?.Token ?? 0;
-        return new() { Version = (long)state + 1, State = state, Qemu = "fake", SecondaryToken = SecondaryToken };
+        LastOrder = order;
+        return new()
+        {
+            Version = (long)state + 1,
+            State = state,
+            Qemu = "fake",
+            SecondaryToken = SecondaryToken,
+            MachineType = machineType,
+        };
     }
 }
