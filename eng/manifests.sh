@@ -32,6 +32,7 @@ main() {
   render rbac-people.yaml rbac/people.yaml
   render operator-deployment.yaml manager/deployment.yaml --set tls.mode=certManager
   render poddisruptionbudget.yaml manager/poddisruptionbudget.yaml
+  render flow-control.yaml manager/flow-control.yaml
   render drain-guard.yaml manager/drain-guard.yaml
   render agent-daemonset.yaml agent/daemonset.yaml --set tls.mode=certManager
   render keeper-daemonset.yaml agent/keeper.yaml

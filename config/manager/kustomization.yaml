@@ -2,3 +2,4 @@ resources:
   - deployment.yaml
   - poddisruptionbudget.yaml
   - drain-guard.yaml
+  - flow-control.yaml

@@ -47,7 +47,7 @@ public sealed class AccessCluster : IAsyncLifetime
         await GrantAsync("reader", "get");
         await CreateVmAsync("mine", cluster.Node("a"), agent);
         await CreateVmAsync("other", cluster.Node("a"), agent);
-        await cluster.InstallAsync(["rbac-vm.yaml", "rbac-csi.yaml", "vm-access.yaml"], "--set", "vm.enabled=true");
+        await cluster.InstallAsync(["rbac-vm.yaml", "rbac-csi.yaml", "vm-access.yaml", "flow-control.yaml"], "--set", "vm.enabled=true");
 
         // The Service has no pods here.
         await PatchAsync(ApiService, VolumeDocument.ToJson(new { spec = new { service = new { port = Port } } }));
@@ -97,7 +97,7 @@ public sealed class AccessCluster : IAsyncLifetime
             "--proxy-client-cert-file=" + files.File("proxy.crt"), "--proxy-client-key-file=" + files.File("proxy.key"),
             "--requestheader-client-ca-file=" + files.File("ca.crt"), "--requestheader-allowed-names=" + ProxyName,
             "--requestheader-username-headers=X-Remote-User", "--requestheader-group-headers=X-Remote-Group",
-            "--requestheader-extra-headers-prefix=X-Remote-Extra-");
+            "--requestheader-extra-headers-prefix=X-Remote-Extra-", "--enable-priority-and-fairness=true");
     }
 
     private async Task<string[]> TlsAsync(TestAuthority authority, string name)

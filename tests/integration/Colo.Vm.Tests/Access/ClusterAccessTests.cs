@@ -24,6 +24,16 @@ public sealed class ClusterAccessTests(AccessCluster cluster) : IClassFixture<Ac
         (await console.WaitAsync()).EnsureSuccess();
     }
 
+    [Fact]
+    public async Task A_session_holds_its_seat_of_the_API_server_in_a_level_of_its_own()
+    {
+        await using RunningTool console = await cluster.ColoctlAsync("owner", "console", "mine");
+        await PrintsAsync(console, "console of mine");
+
+        (await cluster.Server.Admin.OutputAsync("get", "--raw", "/metrics"))
+            .ShouldMatch(@"apiserver_flowcontrol_current_executing_seats\{.*priority_level=""default-colo-operator-sessions""\} [1-9]");
+    }
+
     [Theory]
     [InlineData("owner", "console", "other", "cannot get resource \"protectedvirtualmachines/console\"")]
     [InlineData("reader", "vnc", "mine", "cannot create resource \"protectedvirtualmachines/vnc\"")]

@@ -48,6 +48,9 @@ public sealed class KubeApiServer : IAsyncDisposable
     /// <summary>kubectl with <see cref="AdminKubeconfig"/>.</summary>
     public Kubectl Admin { get; }
 
+    /// <summary>Has the administrator's certificate. The server owns it.</summary>
+    public HttpClient Http => adminHttp!;
+
     /// <param name="extraArguments">More arguments of kube-apiserver, such as <c>--watch-cache=false</c>; a later one wins.</param>
     public static Task<KubeApiServer> StartAsync(params IReadOnlyList<string> extraArguments) =>
         StartAsync(IPAddress.Loopback, extraArguments);
