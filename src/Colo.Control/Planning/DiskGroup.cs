@@ -34,6 +34,9 @@ public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string
 {
     public IReadOnlyList<AvoidedNode> Avoided { get; init; } = [];
 
+    /// <summary>The node of the secondary VM, or null. That VM does not keep a copy from leaving, because it starts again.</summary>
+    public string? StandbyNode { get; init; }
+
     public bool IsApart => Holders.Skip(2).Any();
 
     /// <summary>The weightiest reason to leave a node that holds a copy, or null.</summary>

@@ -53,7 +53,8 @@ internal sealed record Gathering(string Message)
     private static string? ObstacleTo(VolumeInput input, VolumeRecord record, DiskGroup group, string target)
     {
         GroupDisk[] present = [.. group.Disks.Where(disk => disk.IsOn(target))];
-        return record.Secondary == group.VmNode || input.Replica(record.Secondary)?.SinceGuest < Replacement.GoneGrace
+        return record.Secondary == group.VmNode
+            || (record.Secondary != group.StandbyNode && input.Replica(record.Secondary)?.SinceGuest < Replacement.GoneGrace)
                 ? $"a guest uses it on {record.Secondary}"
             : input.Replica(record.Primary) is not { } primary || !Replacement.MayLeaveSecondary(record, primary) || NeedsItsCopy(primary)
                 ? $"its primary may need the copy on {record.Secondary}"

@@ -96,7 +96,7 @@ internal sealed record Move(string Message, params VolumeAction[] Actions)
         { IsUsable: false } => $"{next.Node} could not take over: {next.Error ?? next.PoolFault}",
         { LacksCheckpoint: true } when input.Spec.EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint =>
             $"{next.Node} has no checkpoint. Check the space for its buffer",
-        _ when input.Facts(record.Secondary) is { Excluded: false }
+        _ when input.Facts(record.Secondary) is { Excluded: false } && input.Group?.StandbyNode != record.Secondary
             && input.Replica(record.Secondary)?.SinceGuest < Replacement.GoneGrace => $"a guest on {record.Secondary} would lose its disk",
         _ when input.NodeHeldByVm == record.Secondary => $"the VM {input.Vm} must migrate off {record.Secondary} first",
         _ when input.Group?.LastToLeave(input.Metadata.Name, record.Secondary, next.Node) is { } other =>

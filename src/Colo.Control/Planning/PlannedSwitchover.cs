@@ -36,7 +36,7 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
                 : null;
         }
 
-        if (input.Facts(record.Secondary) is { Schedulable: false })
+        if (input.Facts(record.Secondary) is { Schedulable: false } || AwaitsBetterSecondary(input, record))
         {
             return null;
         }
@@ -63,4 +63,10 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
             ? new(record.Secondary, false, $"the volume is used on {record.Secondary}") { FollowsConsumer = true }
             : null;
     }
+
+    /// <summary>The VM on a cordoned node would follow its disk to a node that it avoids. So the copy there moves first.</summary>
+    private static bool AwaitsBetterSecondary(VolumeInput input, VolumeRecord record) =>
+        input.Facts(record.Primary) is { Schedulable: false, Excluded: false }
+        && input.Group is { IsApart: false } group && group.VmNode == record.Primary
+        && Gathering.Of(input, record) is { SwitchesOver: false } move && (move.NewSecondary ?? record.NextSecondary).Length > 0;
 }

@@ -36,7 +36,7 @@ internal sealed class DiskGroups : IVolumeInput
         GroupDisk[] disks = [.. vm.Spec.Disks.Select(disk => Describe(vm, disk)).OfType<GroupDisk>()];
         AvoidedNode[] avoided = [.. avoidances.SelectMany(avoidance => avoidance.AvoidedBy(vm))];
         return (disks.Length > 1 || avoided.Length > 0) && disks.Any(disk => disk.Exists && disk.Name == volume.Name)
-            ? new(vm.Metadata.Name, disks, NodeOf(vm)) { Avoided = avoided }
+            ? new(vm.Metadata.Name, disks, NodeOf(vm)) { Avoided = avoided, StandbyNode = StandbyNodeOf(vm) }
             : null;
     }
 
@@ -71,6 +71,12 @@ internal sealed class DiskGroups : IVolumeInput
             // The deletion of a former disk may wait for the VM.
             Array.ForEach([.. new[] { old, now }.OfType<ProtectedVirtualMachine>()], QueueDisksOf);
         }
+
+        if (NodeOf(old) != NodeOf(now) && now?.Spec.AntiAffinityGroup is { } group)
+        {
+            watch.VmsIn(change.Key.Namespace).Select(vm => vm.Value).Where(vm => vm.Spec.AntiAffinityGroup == group)
+                .ToList().ForEach(QueueDisksOf);
+        }
     }
 
     private void OnVolume(ResourceChange<ReplicatedVolume> change)
@@ -90,6 +96,9 @@ internal sealed class DiskGroups : IVolumeInput
     }
 
     private static string? NodeOf(ProtectedVirtualMachine? vm) => (vm?.Status?.Record.Primary ?? vm?.Status?.Record.Secondary)?.Node;
+
+    private static string? StandbyNodeOf(ProtectedVirtualMachine vm) =>
+        vm.Status?.Record is { Primary: not null, Failover: null, Secondary: { } secondary } ? secondary.Node : null;
 
     private static string? NodeHeldBy(ProtectedVirtualMachine? vm) => vm?.Status?.HoldsNode == true ? NodeOf(vm) : null;
 

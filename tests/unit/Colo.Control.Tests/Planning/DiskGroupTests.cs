@@ -119,6 +119,34 @@ public sealed class DiskGroupTests
         Step(group with { Disks = [moved] }, moved, Nodes[..3]).ShouldBe(moved);
     }
 
+    [Theory]
+    [InlineData(null, false), InlineData("b", true)]
+    public void A_secondary_VM_is_the_only_guest_that_does_not_keep_a_copy_on_an_avoided_node(string? standby, bool moves)
+    {
+        DiskGroup group = new("vm", [Disk("root", 1, "a", "b")], "a") { Avoided = [new("b", "taken")], StandbyNode = standby };
+        VolumeInput input = Input(group, group.Disks[0], Nodes[..3]);
+
+        VolumePlan plan = VolumePlanner.Plan(input with { Nodes = [input.Nodes[0], input.Nodes[1] with { SinceGuest = TimeSpan.Zero }] });
+
+        (plan.State == VolumeState.Replacing).ShouldBe(moves);
+    }
+
+    [Theory]
+    [InlineData("b", "c"), InlineData("bc", "b")]
+    public void A_drain_switches_to_an_avoided_node_only_if_no_better_one_can_get_a_copy(string taken, string primary)
+    {
+        NodeFacts[] nodes = [Nodes[0] with { Schedulable = false }, Nodes[1], Nodes[2]];
+        DiskGroup group =
+            new("vm", [Disk("root", 1, "a", "b")], "a") { Avoided = [.. taken.Select(n => new AvoidedNode($"{n}", "taken"))] };
+
+        for (int step = 0; step < 2 && group.Disks[0].Primary == "a"; step++)
+        {
+            group = group with { Disks = [Step(group, group.Disks[0], nodes)] };
+        }
+
+        group.Disks[0].Primary.ShouldBe(primary);
+    }
+
     /// <summary>Completes the switchover or the replacement that the volume's planner begins.</summary>
     private static GroupDisk Step(DiskGroup group, GroupDisk disk, NodeFacts[] nodes)
     {
