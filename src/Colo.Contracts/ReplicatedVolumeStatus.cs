@@ -414,6 +414,9 @@ public static class ConditionType
     /// <summary>False if the operator cannot apply a part of the spec, such as an invalid value or a new size.</summary>
     public const string SpecApplied = "SpecApplied";
 
+    /// <summary>Only on a VM with an anti-affinity group. False while another VM of the group runs on its node.</summary>
+    public const string Apart = "Apart";
+
     /// <summary>Only on a VM. True if it can migrate to its other node now, or is migrating.</summary>
     public const string Migratable = "Migratable";
 

@@ -54,6 +54,7 @@ public static class VmStatusView
         yield return ("Migration", status.Migration is { } progress
             ? VmProgress.BarOf(progress)
             : status.Conditions.FirstOrDefault(c => c.Type == ConditionType.Migratable && record.Primary is not null)?.Message);
+        yield return ("Apart", status.Conditions.FirstOrDefault(c => c.Type == ConditionType.Apart)?.Message);
         yield return ("Machine", Invariant($"{spec.Cpu.Cores} x {spec.EffectiveCpuModel}, {spec.Memory}"));
         yield return ("Hardware", Invariant($"version {spec.EffectiveHardwareVersion}, {spec.Firmware.ToString().ToUpperInvariant()}")
             + (record.Machine?.Type is { } type ? $", {type}" : ""));

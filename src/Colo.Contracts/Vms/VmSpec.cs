@@ -59,6 +59,13 @@ public sealed record VmSpec
     /// <summary>Behaviour of the VM if its node is lost.</summary>
     public ProtectionSpec Protection { get; init; } = new();
 
+    /// <summary>
+    /// The VMs of a namespace with the same name here run on different nodes. A failover may put them together. They then part again
+    /// without a reboot. You can change it while the VM runs.
+    /// </summary>
+    [Text(63, Pattern = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$", Allowed = "lower-case letters, digits or '-', with no '-' at either end")]
+    public string? AntiAffinityGroup { get; init; }
+
     /// <summary>Live migration, which a drain, an evacuation or `kubectl colo vm migrate` starts.</summary>
     public MigrationSpec Migration { get; init; } = new();
 

@@ -29,7 +29,7 @@ public sealed record VmStatus
     /// <summary>The guest's IP addresses. Present only while its guest agent runs.</summary>
     public IReadOnlyList<string>? Addresses { get; init; }
 
-    /// <summary>The conditions Ready, Protected and Migratable, and Bootable if that is False.</summary>
+    /// <summary>The conditions Ready, Protected and Migratable, Bootable if that is False, and Apart in an anti-affinity group.</summary>
     public IReadOnlyList<VolumeCondition> Conditions { get; init; } = [];
 
     /// <summary>The metadata.generation on which this status is based.</summary>

@@ -9,6 +9,9 @@ public interface IVmHost
     /// <summary>The image for a VM that boots now.</summary>
     string Image { get; }
 
+    /// <summary>The VM's anti-affinity group, or null. A host whose nodes are on one machine has none.</summary>
+    ObservedGroup? Group => null;
+
     /// <summary>The volume of this name in the VM's namespace, or null. Its status must show the latest known record.</summary>
     ReplicatedVolume? FindVolume(string name);
 

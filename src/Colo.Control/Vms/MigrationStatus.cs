@@ -51,5 +51,6 @@ internal static class MigrationStatus
         VmPlanner.ObstacleToMigration(input) is { } obstacle ? $"It cannot migrate now: {obstacle.Message}"
         : input.Record.MigrationFailure is { } failure ? $"Attempt {failure.Count} has failed: {failure.Message}"
         : input.Record.Secondary is not null ? "It waits for its secondary VM"
+        : VmPlanner.AwaitsFreeNode(input) ? "It waits for a copy of its disks on a node without a VM of its group"
         : "It waits for the migrations of other VMs";
 }

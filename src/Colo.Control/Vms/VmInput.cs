@@ -38,6 +38,9 @@ public sealed record VmInput(string Uid, VmSpec Spec, VmRecord Record, IReadOnly
 
     public bool BlocksDrains => Spec.Migration.Fallback == MigrationFallback.Block && !IsDrainAllowed;
 
+    /// <inheritdoc cref="IVmHost.Group"/>
+    public ObservedGroup? Group { get; init; }
+
     /// <inheritdoc cref="IVmHost.TryReserveMigration"/>
     public Func<bool> TryReserveMigration { get; init; } = () => true;
 

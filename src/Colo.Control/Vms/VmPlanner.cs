@@ -37,8 +37,9 @@ public static partial class VmPlanner
         ?? AnswerRequest(input)
         ?? Stop(input)
         ?? MoveDisks(input)
-        ?? Boot(input)
+        ?? BootApart(input, Boot(input))
         ?? LeaveNode(input)
+        ?? Part(input)
         ?? WaitForPrimary(input)
         ?? Protect(input);
 

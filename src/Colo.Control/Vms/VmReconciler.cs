@@ -72,6 +72,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             await RequireStoreAsync(host, token);
         }
 
+        input.Group?.Publish(VmPlanner.MemberOf(input, plan));
         await SendOrdersAsync(input);
         bool isSteady = plan is { Next: null, Phase: VmPhase.Protected or VmPhase.Stopped } && input.Record.Migration is null;
         try
@@ -126,6 +127,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             TryReserveMigration = () => host.TryReserveMigration(record.Primary!.Node),
             KeptFromMigratingFor = keptFromMigratingSince is { } kept ? time.GetElapsedTime(kept) : TimeSpan.Zero,
             CanHandOver = host.CanHandOver,
+            Group = host.Group,
             IsDrainAllowed = record.Primary is { } primary && host.IsDrainAllowed(primary.Node),
             ReconciledFor = time.GetElapsedTime(reconciles.First, reconciles.Latest),
             CutOffFor = cutOffSince is { } since ? time.GetElapsedTime(since) : TimeSpan.Zero,
@@ -278,6 +280,9 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
                     isReady ? new(VmStatusReason.Running, $"Runs on {input.Record.Primary!.Node}") : plan.Reason),
                 Condition(ConditionType.Protected, plan.Phase == VmPhase.Protected, plan.Reason),
                 Condition(ConditionType.Migratable, isMigratable, ofMigration),
+                .. input.Group is not null && VmPlanner.ApartnessOf(input) is var (isApart, ofGroup)
+                    ? [Condition(ConditionType.Apart, isApart, ofGroup)]
+                    : Array.Empty<VolumeCondition>(),
                 .. input.Obstacle is { } obstacle ? [Condition(ConditionType.Bootable, false, obstacle)] : Array.Empty<VolumeCondition>(),
             ],
             ObservedGeneration = vm.Metadata.Generation,

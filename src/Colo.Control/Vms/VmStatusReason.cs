@@ -24,6 +24,18 @@ public static class VmStatusReason
     /// <summary>The running guest moves to its other node.</summary>
     public const string Migrating = "Migrating";
 
+    /// <summary>The VM shares no node with its anti-affinity group. Only the condition Apart has this reason.</summary>
+    public const string Apart = "Apart";
+
+    /// <summary>A VM of the anti-affinity group is moving, or choosing its node.</summary>
+    public const string Parting = "Parting";
+
+    /// <summary>No node without a VM of the anti-affinity group has a copy of the VM's disks.</summary>
+    public const string NeedsFreeNode = "NeedsFreeNode";
+
+    /// <summary>The VM cannot leave the node that it shares with its anti-affinity group now. The message says why.</summary>
+    public const string CannotPart = "CannotPart";
+
     /// <summary>The VM cannot migrate, because it is stopped, starts, shuts down or fails over.</summary>
     public const string NotRunning = "NotRunning";
 

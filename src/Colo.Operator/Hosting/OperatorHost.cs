@@ -199,6 +199,7 @@ public static class OperatorHost
             services.AddSingleton<VmWatch>();
             services.AddSingleton<IVolumeInput, DiskGroups>().AddSingleton<IVolumeUser, DiskUsers>();
             services.AddSingleton<VmObjects>();
+            services.AddSingleton<AntiAffinityGroups>().AddSingleton<INodeAvoidance>(s => s.GetRequiredService<AntiAffinityGroups>());
             services.AddSingleton<ISnapshotVms, SnapshotVms>();
             services.AddSingleton<IControllerSource, VmController>();
             services.AddSingleton<IControllerSource, VmServiceController>();

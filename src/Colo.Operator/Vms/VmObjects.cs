@@ -13,7 +13,8 @@ using k8s;
 namespace Colo.Operator.Vms;
 
 /// <summary>The requests that the VM controller sends to the API server. Failures throw <see cref="ApiException"/>.</summary>
-internal sealed class VmObjects(IKubernetes api, OperatorOptions options, VmPolicyController policies, TimeProvider time)
+internal sealed class VmObjects(
+    IKubernetes api, OperatorOptions options, VmPolicyController policies, AntiAffinityGroups groups, TimeProvider time)
 {
     /// <summary>The shortest grace period with which a pod stays until its kubelet has killed it.</summary>
     private const int KillGraceSeconds = 1;
@@ -33,6 +34,8 @@ internal sealed class VmObjects(IKubernetes api, OperatorOptions options, VmPoli
     public VmPolicyController Policies => policies;
 
     public MigrationSlots Migrations { get; } = new();
+
+    public AntiAffinityGroups Groups => groups;
 
     public VmSecrets Secrets { get; } = new(api, time);
 

@@ -55,6 +55,8 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
     public string Image => objects.Options.Image;
 
+    public ObservedGroup? Group => objects.Groups.Observe(Vm.Value);
+
     public Resource<VmPod>? PrimaryPod => PodOf(Record.Primary?.Token);
 
     private VmRecord Record => Vm.Value.Status?.Record ?? new();
@@ -123,6 +125,7 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     public ValueTask DisposeAsync()
     {
         objects.Migrations.Set(key, node: null);
+        objects.Groups.Forget(key);
         return reconciler.DisposeAsync();
     }
 
