@@ -31,7 +31,7 @@ public static partial class VmPlanner
     /// <summary>The VM must leave, and waits for something that may never end.</summary>
     public static bool IsKeptFromMigrating(VmInput input) =>
         input.Record.Migration is null && ReasonToLeave(input) is not null && !input.Disks.Any(disk => disk.IsBeingCopied)
-        && (input.Record.Secondary is not null || ObstacleToMigration(input) is not null);
+        && (input.Record.Secondary is not null || ObstacleToMigration(input) is not null || AwaitsFreeNode(input));
 
     /// <summary>Why a migration cannot begin now, or null.</summary>
     internal static VmReason? ObstacleToMigration(VmInput input) =>
@@ -207,7 +207,7 @@ public static partial class VmPlanner
 
     private static VmPlan? LeaveNode(VmInput input) =>
         input.Record is { Migration: null, Secondary: null } record && ReasonToLeave(input) is { } reason
-        && ObstacleToMigration(input) is null && !HasGivenUpMigrating(input)
+        && ObstacleToMigration(input) is null && !HasGivenUpMigrating(input) && !AwaitsFreeNode(input)
         && !(record.MigrationFailure is { } failure && BacksOff(failure, input.Now)) && input.TryReserveMigration()
             ? BeginMigration(input, reason, record.Machine!.Image)
             : null;
@@ -232,6 +232,8 @@ public static partial class VmPlanner
         (VmRequest.CancelMigration, _) => ReasonToLeave(input) is { } reason ? $"the migration would begin again, because {reason}" : null,
         (_, { } running) => $"the VM is migrating to {running.Node} already",
         _ when ObstacleToMigration(input) is { } obstacle => obstacle.Message,
+        _ when AwaitsFreeNode(input) && input.Disks.Any(disk => disk.IsBeingCopied) =>
+            "its disks are moving to a node without a VM of its group. Try again when they have",
         _ => input.TryReserveMigration() ? null : "other VMs of this namespace are leaving the node. Try again when they have",
     };
 

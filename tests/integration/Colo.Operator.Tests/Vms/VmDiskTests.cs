@@ -28,6 +28,32 @@ public sealed class VmDiskTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await Eventually.TrueAsync(async () => (await Cluster.Server.SendAsync(HttpMethod.Get, Vms)).IsSuccess, "the CRD is served");
     }
 
+    [Fact, Trait("Run", "rare")]
+    public async Task VMs_of_a_group_that_are_created_together_on_two_nodes_boot_on_three()
+    {
+        string[] names = ["dc1", "dc2", "dc3"];
+        await StartAsync("a", "b", "c");
+        string spec = $"size: 16Mi, placement: {{primaryNode: {Cluster.Node("a")}, secondaryNode: {Cluster.Node("b")}}}";
+        await Task.WhenAll(names.Select(name => Cluster.CreateVolumeAsync(name, spec)));
+        await Task.WhenAll(names.Select(name => Cluster.PhaseAsync(name, "Protected")));
+
+        KubeAnswer[] created = await Task.WhenAll(names.Select(name => Cluster.Server.SendAsync(HttpMethod.Post, Vms, JsonNode.Parse(
+            $$$"""
+            {"apiVersion": "colo.dev/v1alpha1", "kind": "ProtectedVirtualMachine", "metadata": {"name": "{{{name}}}"},
+             "spec": {"memory": "64Mi", "antiAffinityGroup": "dc", "disks": [{"name": "root", "volume": "{{{name}}}"}]}}
+            """))));
+
+        created.ShouldAllBe(answer => answer.IsSuccess);
+        VmStatus?[] all = [];
+        await Eventually.TrueAsync(
+            async () => (all = await Task.WhenAll(names.Select(async name => VolumeDocument.FromJson<ProtectedVirtualMachine>(
+                $"{(await Cluster.Server.SendAsync(HttpMethod.Get, $"{Vms}/{name}")).Body}").Status)))
+                .All(s => s?.Record.Primary is not null),
+            "all have booted");
+        all.Select(s => s!.Record.Primary!.Node).ShouldBe([Cluster.Node("a"), Cluster.Node("b"), Cluster.Node("c")], ignoreOrder: true);
+        all.ShouldAllBe(s => s!.Record.Term == 1 && s.Conditions.Any(c => c.Type == ConditionType.Apart && c.Status == "True"));
+    }
+
     [Fact]
     public async Task One_manifest_gives_disks_on_the_same_nodes_that_grow_and_outlive_the_VM()
     {
