@@ -18,6 +18,7 @@ internal sealed class VmMetrics
     private readonly Gauge pauses;
     private readonly Counter failovers;
     private readonly Gauge migratable;
+    private readonly Gauge crowded;
     private readonly Gauge remaining;
     private readonly Gauge rates;
     private readonly Gauge throttles;
@@ -37,6 +38,7 @@ internal sealed class VmMetrics
         pauses = make.CreateGauge("colo_vm_checkpoint_pause_seconds", "time for which the last checkpoint paused the VM", VmLabels);
         failovers = make.CreateCounter("colo_vm_failover_total", "completed moves of the VM to its other node, planned or not", VmLabels);
         migratable = make.CreateGauge("colo_vm_migratable", "1 if the VM can migrate now. Absent if it should not run", VmLabels);
+        crowded = make.CreateGauge("colo_vm_shares_node", "1 if another VM of its anti-affinity group runs on the VM's node", VmLabels);
         remaining = make.CreateGauge("colo_vm_migration_remaining_bytes", "memory that the migration in progress has to copy", VmLabels);
         rates = make.CreateGauge("colo_vm_migration_bytes_per_second", "rate of the migration in progress", VmLabels);
         throttles = make.CreateGauge(
@@ -61,6 +63,7 @@ internal sealed class VmMetrics
         Show(pauses, labels, status.Checkpoint?.LastPause.Value.TotalSeconds);
         failovers.WithLabels(labels).Inc(outcome.Events.Count(e => e.Reason == "FailoverCompleted"));
         Show(migratable, labels, shouldRun ? Holds(ConditionType.Migratable) : null);
+        Show(crowded, labels, status.Conditions.Any(c => c is { Type: ConditionType.Apart, Status: "False" }) ? 1 : 0);
         Show(remaining, labels, status.Migration?.RemainingBytes);
         Show(rates, labels, status.Migration?.BytesPerSecond);
         Show(throttles, labels, status.Migration?.ThrottlePercent / 100.0);
@@ -78,7 +81,7 @@ internal sealed class VmMetrics
         info.Forget(vm);
         volumes.Forget(vm);
         Array.ForEach(
-            [ready, isProtected, pauses, migratable, remaining, rates, throttles, migrationPauses], g => g.RemoveLabelled(labels));
+            [ready, isProtected, pauses, migratable, crowded, remaining, rates, throttles, migrationPauses], g => g.RemoveLabelled(labels));
         Array.ForEach([failovers, migrations, failedMigrations], counter => counter.RemoveLabelled(labels));
     }
 

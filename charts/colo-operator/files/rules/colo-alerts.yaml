@@ -352,6 +352,18 @@ groups:
           runbook: >-
             Run `kubectl describe pvm -n {{ $labels.namespace }} {{ $labels.vm }}`, and read the condition Ready.
           runbook_url: http://localhost:4173/runbooks/ColoVmDown.html
+      # An unprotected VM has its own alert, whose cause usually keeps the VMs together too.
+      - alert: ColoVmSharesNode
+        expr: max by (namespace, vm) (colo_vm_shares_node * colo_vm_protected) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            VM {{ $labels.namespace }}/{{ $labels.vm }} shares its node with its anti-affinity group
+          description: The loss of that node would interrupt several VMs of the group at once.
+          runbook: >-
+            Run `kubectl describe pvm -n {{ $labels.namespace }} {{ $labels.vm }}`, and read the condition Apart.
+          runbook_url: http://localhost:4173/runbooks/ColoVmSharesNode.html
       - alert: ColoVmNotProtected
         expr: |-
           max by (namespace, vm) (colo_vm_ready - colo_vm_protected) == 1

@@ -454,6 +454,31 @@ tests:
         eval_time: 10m
         exp_samples: []
 
+  - name: ColoVmSharesNode fires for a protected VM that stays with its group
+    interval: 1m
+    input_series:
+      - series: 'colo_vm_shares_node{namespace="vms",vm="dc1"}'
+        values: '1x20'
+      - series: 'colo_vm_protected{namespace="vms",vm="dc1"}'
+        values: '1x20'
+    promql_expr_test:
+      - expr: ALERTS{alertname=~"ColoVm.*",alertstate="firing"}
+        eval_time: 16m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoVmSharesNode",alertstate="firing",namespace="vms",severity="warning",vm="dc1"}'
+            value: 1
+  - name: ColoVmSharesNode does not fire while the other node is down, or if the VMs part after its return
+    interval: 1m
+    input_series:
+      - series: 'colo_vm_shares_node{namespace="vms",vm="dc1"}'
+        values: '1x25 0x10'
+      - series: 'colo_vm_protected{namespace="vms",vm="dc1"}'
+        values: '0x20 1x15'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoVmSharesNode",alertstate="firing"}[35m])
+        eval_time: 35m
+        exp_samples: []
+
   - name: ColoVmNotProtected fires for a VM that runs unprotected
     interval: 1m
     input_series:

@@ -35,6 +35,7 @@ public sealed class RenderTests
             ((string?)labels["app.kubernetes.io/name"]).ShouldBe("colo-operator", manifest.Id);
             ((string?)labels["team"]).ShouldBe("storage", manifest.Id);
             bool isClusterWide = manifest.Kind is "ClusterRole" or "ClusterRoleBinding" or "CSIDriver" or "StorageClass" or "APIService"
+                or "FlowSchema" or "PriorityLevelConfiguration"
                 || manifest.Kind.StartsWith("ValidatingAdmissionPolicy", StringComparison.Ordinal);
             string expected = manifest.Name == "colo-operator-lost-nodes" ? "kube-node-lease" : ColoChart.Namespace;
             ((string?)manifest.Content["metadata"]!["namespace"]).ShouldBe(isClusterWide ? null : expected, manifest.Id);
@@ -296,7 +297,7 @@ public sealed class RenderTests
             "--set", "monitoring.prometheusRule.disabled={ColoCheckpointTooOld}"))
             .Single(m => m.Kind == "PrometheusRule");
         string[] alerts = [.. rule.Spec["groups"]!.AsArray().SelectMany(g => g!["rules"]!.AsArray()).Select(r => (string)r!["alert"]!)];
-        alerts.Count(alert => alert is not null).ShouldBe(24);
+        alerts.Count(alert => alert is not null).ShouldBe(25);
         alerts.ShouldNotContain("ColoCheckpointTooOld");
     }
 }
