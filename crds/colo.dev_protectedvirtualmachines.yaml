@@ -376,6 +376,11 @@ spec:
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                     default: "3s"
                 default: {}
+              antiAffinityGroup:
+                description: The VMs of a namespace with the same name here run on different nodes. A failover may put them together. They then part again without a reboot. You can change it while the VM runs. This field must be lower-case letters, digits or '-', with no '-' at either end.
+                type: string
+                maxLength: 63
+                pattern: "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"
               migration:
                 description: "Live migration, which a drain, an evacuation or `kubectl colo vm migrate` starts."
                 type: object
@@ -998,7 +1003,7 @@ spec:
                 items:
                   type: string
               conditions:
-                description: The conditions Ready, Protected and Migratable, and Bootable if that is False.
+                description: The conditions Ready, Protected and Migratable, Bootable if that is False, and Apart in an anti-affinity group.
                 type: array
                 items:
                   type: object

@@ -367,6 +367,19 @@ spec:
           for: 2m
           labels:
             severity: critical
+        - alert: ColoVmSharesNode
+          annotations:
+            description: The loss of that node would interrupt several VMs of the group at
+              once.
+            runbook: Run `kubectl describe pvm -n {{ $labels.namespace }} {{ $labels.vm }}`,
+              and read the condition Apart.
+            runbook_url: http://localhost:4173/runbooks/ColoVmSharesNode.html
+            summary: VM {{ $labels.namespace }}/{{ $labels.vm }} shares its node with its
+              anti-affinity group
+          expr: max by (namespace, vm) (colo_vm_shares_node * colo_vm_protected) == 1
+          for: 15m
+          labels:
+            severity: warning
         - alert: ColoVmNotProtected
           annotations:
             description: The VM runs without the protection of spec.protection.mode.
