@@ -5,7 +5,7 @@ namespace Colo.Control;
 // Applies AntiAffinity to one VM. It never delays a failover, and never reboots a guest.
 public static partial class VmPlanner
 {
-    /// <summary>A first boot or a drain waits this long for a copy on a free node. The time in which a disk is copied does not count.</summary>
+    /// <summary>A first boot or a drain waits this long for a copy on a free node. The time of the copy does not count.</summary>
     public static readonly TimeSpan FreeNodeWait = TimeSpan.FromMinutes(2);
 
     /// <summary>A guest that has just booted or moved stays this long.</summary>
