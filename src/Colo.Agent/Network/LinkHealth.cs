@@ -34,6 +34,9 @@ internal sealed class LinkHealth
 
     public LinkState State { get; private set; } = LinkState.Testing;
 
+    /// <summary>False until a new TCP connection to each of the peer's ports has worked, and while one fails.</summary>
+    public bool AcceptsConnections { get; set; }
+
     /// <summary>The number of the newest small probe. It wraps.</summary>
     public byte Sequence { get; private set; }
 
@@ -46,7 +49,7 @@ internal sealed class LinkHealth
     public bool BeginRound(TimeSpan age)
     {
         ulong lost = unanswered & ~LatestProbes;
-        LinkState? fault = IsSilent ? LinkState.NoAnswer
+        LinkState? fault = IsSilent || !AcceptsConnections ? LinkState.NoAnswer
             : lostFull >= MaxLostInARow && (unanswered & 1) == 0 ? LinkState.DropsLargePackets
             : BitOperations.PopCount(lost) >= MaxLostInWindow ? LinkState.Lossy
             : null;
@@ -64,7 +67,7 @@ internal sealed class LinkHealth
     public void AnsweredFullSize()
     {
         lostFull = 0;
-        if (State == LinkState.Testing)
+        if (State == LinkState.Testing && AcceptsConnections)
         {
             (State, unanswered) = (LinkState.Up, 0);
         }

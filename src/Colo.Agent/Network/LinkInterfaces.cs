@@ -41,10 +41,13 @@ internal sealed record LinkInterfaces(IReadOnlyList<LocalAddress> Addresses, str
         }
 
         // The two directions of a connection change their way at different times, and the packets of pods keep the usual way.
-        if (links.Concat(all.Where(one => one.Address.Ip.Equals(usual))).FirstOrDefault(one => one.IsStrict) is { } strict)
+        LocalAddress[] used = [.. links, .. all.Where(one => one.Address.Ip.Equals(usual))];
+        if (Array.Find(used, one => one.IsStrict) is { } strict)
         {
+            // Cilium resets the value of "all". In the name of a sysctl, a slash stands for a dot of the interface.
+            IEnumerable<string> sysctls = used.Select(one => $"net.ipv4.conf.{one.Interface.Replace('.', '/')}.rp_filter=2");
             return new([], $"its interface {strict.Interface} has a strict rp_filter, which would drop packets. "
-                + "Set the sysctl net.ipv4.conf.all.rp_filter=2");
+                + $"Set the sysctls {string.Join(' ', sysctls.Distinct(StringComparer.Ordinal))}");
         }
 
         return Array.Find(links, one => !one.IsUp) is { } down

@@ -19,6 +19,9 @@ internal sealed class LinkMonitor : IDisposable
     /// <summary>The peers that share no volume with this node get at most 200 probes a second together.</summary>
     private static readonly TimeSpan TimePerPeer = TimeSpan.FromMilliseconds(5);
 
+    /// <summary>A link gets a handshake for each port after this many probes, which is every 2 s.</summary>
+    private const int RoundsPerHandshake = 16;
+
     private static readonly TimeSpan SilentInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>The kernel removes the routes of an interface that goes down, and does not bring them back.</summary>
@@ -60,22 +63,36 @@ internal sealed class LinkMonitor : IDisposable
         {
             Dictionary<IPAddress, Watched> next = wanted.DistinctBy(link => link.Route.Host).ToDictionary(
                 link => link.Route.Host,
-                link => links.GetValueOrDefault(link.Route.Host) is { } known && known.Link == link ? known : new(link));
+                link => links.GetValueOrDefault(link.Route.Host) is { } known && known.Link == link ? known : Add(link));
+            routes.AddRuleForHandshakes(socket.HandshakeSource.Port);
             foreach (IPAddress host in links.Keys.Except(next.Keys))
             {
                 routes.Remove(host);
             }
 
             socket.AcceptOnly(next.Values.Select(one => one.Link.Route.InterfaceIndex));
+            StopHandshakes(links.Values.Except(next.Values));
             Volatile.Write(ref links, next);
         }
+
+        Watched Add(PeerLink link) =>
+            new(link, [.. routes.Ports.Select(port => new HandshakeProbe(socket.HandshakeSource, new(link.Route.Host, port)))]);
     }
 
     public void Dispose()
     {
         isDisposed = true;
         thread.Join();
+        StopHandshakes(links.Values);
         socket.Dispose();
+    }
+
+    private static void StopHandshakes(IEnumerable<Watched> ended)
+    {
+        foreach (HandshakeProbe probe in ended.SelectMany(one => one.Handshakes))
+        {
+            probe.Dispose();
+        }
     }
 
     private void Run()
@@ -110,6 +127,7 @@ internal sealed class LinkMonitor : IDisposable
             foreach (Watched one in links.Values)
             {
                 TimeSpan age = Stopwatch.GetElapsedTime(one.AddedAt);
+                AdvanceHandshakes(one, age, known);
                 if (age >= one.DueAt)
                 {
                     bool isFullSize = one.Health.BeginRound(age);
@@ -130,6 +148,19 @@ internal sealed class LinkMonitor : IDisposable
         }
     }
 
+    /// <summary>A peer that sends nothing gets no handshake. Its link is down anyway.</summary>
+    private void AdvanceHandshakes(Watched one, TimeSpan age, IReadOnlyDictionary<string, TimeSpan?> known)
+    {
+        TimeSpan interval = one.Health.State == LinkState.Up ? IntervalOf(one, known) : OrdinaryInterval;
+        TimeSpan pause = RoundsPerHandshake * (interval > OrdinaryInterval ? interval : OrdinaryInterval);
+        foreach (HandshakeProbe probe in one.Handshakes)
+        {
+            probe.Advance(age, age - one.HeardAt < pause ? pause : null);
+        }
+
+        one.Health.AcceptsConnections = Array.TrueForAll(one.Handshakes, probe => probe.IsOpen);
+    }
+
     private TimeSpan IntervalOf(Watched one, IReadOnlyDictionary<string, TimeSpan?> known) =>
         one.Health is { IsSilent: true, State: not LinkState.Up } ? SilentInterval
         : known.TryGetValue(one.Link.Node, out TimeSpan? timeout)
@@ -145,8 +176,12 @@ internal sealed class LinkMonitor : IDisposable
             return;
         }
 
+        one.HeardAt = Stopwatch.GetElapsedTime(one.AddedAt);
         switch (probe.Kind)
         {
+            case ProbeKind.Small or ProbeKind.FullSize when Array.Exists(one.Handshakes, handshake => handshake.IsClosed):
+                // The peer then leaves the link too, even if it makes no handshakes itself.
+                break;
             case ProbeKind.Small or ProbeKind.FullSize:
                 socket.Send(probe.Kind == ProbeKind.Small ? ProbeKind.SmallAnswer : ProbeKind.FullSizeAnswer, probe.Sequence, one.Link);
                 break;
@@ -191,9 +226,11 @@ internal sealed class LinkMonitor : IDisposable
         (one.Applied, one.AppliedAt) = (state, Stopwatch.GetTimestamp());
     }
 
-    private sealed class Watched(PeerLink link)
+    private sealed class Watched(PeerLink link, HandshakeProbe[] handshakes)
     {
         public PeerLink Link => link;
+
+        public HandshakeProbe[] Handshakes => handshakes;
 
         public LinkHealth Health { get; } = new();
 
@@ -201,6 +238,9 @@ internal sealed class LinkMonitor : IDisposable
 
         /// <summary>Counts from <see cref="AddedAt"/>.</summary>
         public TimeSpan DueAt { get; set; }
+
+        /// <summary>The time of the peer's last datagram. Counts from <see cref="AddedAt"/>.</summary>
+        public TimeSpan? HeardAt { get; set; }
 
         public LinkState? Applied { get; set; }
 

@@ -14,12 +14,17 @@ internal sealed class LinkRoutes(AddressFamily family, int replicationPort, int 
     private readonly RoutingTable data = new(linkPort, family);
     private readonly RoutingTable probes = new(linkPort + 1, family);
 
+    /// <summary>The TCP ports of a peer that data takes.</summary>
+    public int[] Ports => [replicationPort, linkPort];
+
     public void AddRules()
     {
         probes.Select(ProtocolType.Udp, linkPort);
         data.Select(ProtocolType.Tcp, linkPort);
         data.Select(ProtocolType.Tcp, replicationPort);
     }
+
+    public void AddRuleForHandshakes(int sourcePort) => probes.SelectSource(ProtocolType.Tcp, sourcePort);
 
     /// <param name="isChange">False if the call only restores what may have been removed.</param>
     public void Set(HostRoute route, bool carriesData, bool isChange)

@@ -14,7 +14,7 @@ internal enum ProbeKind : byte
 
 internal readonly record struct Probe(ProbeKind Kind, byte Sequence, IPAddress Sender, int InterfaceIndex);
 
-/// <summary>The UDP socket for probes. A datagram has its kind and its number. A full-size probe continues with zeroes.</summary>
+/// <summary>The sockets for probes. A datagram has its kind and its number. A full-size probe continues with zeroes.</summary>
 internal sealed class ProbeSocket : IDisposable
 {
     /// <summary>The largest IP packet.</summary>
@@ -35,6 +35,10 @@ internal sealed class ProbeSocket : IDisposable
     private const int HeadBytes = 2;
 
     private readonly Socket socket;
+
+    /// <summary>If both nodes sent from the port on which they listen, a firewall would admit each one's probes as replies.</summary>
+    private readonly Socket sender;
+    private readonly Socket handshakes;
     private readonly IPEndPoint local;
     private readonly byte[] outgoing = new byte[MaxPacketBytes];
     private readonly byte[] incoming = new byte[HeadBytes];
@@ -44,22 +48,30 @@ internal sealed class ProbeSocket : IDisposable
     {
         this.local = local;
         socket = new(local.AddressFamily, SocketType.Dgram, ProtocolType.Udp) { Blocking = false };
+        sender = new(local.AddressFamily, SocketType.Dgram, ProtocolType.Udp) { Blocking = false };
         try
         {
             SocketOptionLevel level = IsIpv4 ? SocketOptionLevel.IP : SocketOptionLevel.IPv6;
             socket.SetSocketOption(level, SocketOptionName.PacketInformation, true);
-            socket.SetRawSocketOption((int)level, IsIpv4 ? Ipv4Discovery : Ipv6Discovery, BitConverter.GetBytes(ProbeDiscovery));
-            socket.SetRawSocketOption(SolSocket, SoPriority, BitConverter.GetBytes(InteractivePriority));
-            socket.SetRawSocketOption(SolSocket, SoSendBufferForce, BitConverter.GetBytes(SendBufferBytes));
+            sender.SetRawSocketOption((int)level, IsIpv4 ? Ipv4Discovery : Ipv6Discovery, BitConverter.GetBytes(ProbeDiscovery));
+            sender.SetRawSocketOption(SolSocket, SoPriority, BitConverter.GetBytes(InteractivePriority));
+            sender.SetRawSocketOption(SolSocket, SoSendBufferForce, BitConverter.GetBytes(SendBufferBytes));
             AcceptOnly([]);
             socket.Bind(local);
+            InterfaceFilter.Attach(sender, []);
+            sender.Bind(new IPEndPoint(local.Address, 0));
+            handshakes = HandshakeProbe.Reserve(local.Address);
         }
         catch
         {
             socket.Dispose();
+            sender.Dispose();
             throw;
         }
     }
+
+    /// <summary>The source of each <see cref="HandshakeProbe"/>.</summary>
+    public IPEndPoint HandshakeSource => (IPEndPoint)handshakes.LocalEndPoint!;
 
     private bool IsIpv4 => local.AddressFamily == AddressFamily.InterNetwork;
 
@@ -72,7 +84,7 @@ internal sealed class ProbeSocket : IDisposable
         int length = kind == ProbeKind.FullSize ? Math.Min(link.Mtu, MaxPacketBytes) - (IsIpv4 ? Ipv4HeaderBytes : Ipv6HeaderBytes) : 0;
         try
         {
-            socket.SendTo(outgoing.AsSpan(0, Math.Max(HeadBytes, length)), new IPEndPoint(link.Route.Host, local.Port));
+            sender.SendTo(outgoing.AsSpan(0, Math.Max(HeadBytes, length)), new IPEndPoint(link.Route.Host, local.Port));
         }
         catch (SocketException)
         {
@@ -83,12 +95,12 @@ internal sealed class ProbeSocket : IDisposable
     /// <summary>Null if nothing has arrived within the timeout.</summary>
     public Probe? Receive(TimeSpan timeout)
     {
-        (SocketFlags flags, EndPoint sender) = (SocketFlags.None, local);
+        (SocketFlags flags, EndPoint from) = (SocketFlags.None, local);
         try
         {
             return socket.Poll(timeout, SelectMode.SelectRead)
-                && socket.ReceiveMessageFrom(incoming, ref flags, ref sender, out IPPacketInformation packet) == HeadBytes
-                    ? new((ProbeKind)incoming[0], incoming[1], ((IPEndPoint)sender).Address, packet.Interface)
+                && socket.ReceiveMessageFrom(incoming, ref flags, ref from, out IPPacketInformation packet) == HeadBytes
+                    ? new((ProbeKind)incoming[0], incoming[1], ((IPEndPoint)from).Address, packet.Interface)
                     : null;
         }
         catch (SocketException)
@@ -98,5 +110,10 @@ internal sealed class ProbeSocket : IDisposable
         }
     }
 
-    public void Dispose() => socket.Dispose();
+    public void Dispose()
+    {
+        socket.Dispose();
+        sender.Dispose();
+        handshakes.Dispose();
+    }
 }

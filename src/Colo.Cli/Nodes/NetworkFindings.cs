@@ -15,14 +15,14 @@ internal static class NetworkFindings
                 $"No running agent shares a subnet with {string.Join(", ", network.Addresses)}.",
                 "Give the other storage nodes an address in that subnet, with the same prefix length."),
         ],
-        { Links: var links } => links.Select(Of),
+        { } network => network.Links.Select(link => Of(link, isIpv6: network.Addresses.Any(address => address.Contains(':')))),
     };
 
     /// <param name="parts">The agent's text has the cause, and usually a second sentence with the remedy.</param>
     private static Finding OfFault(string[] parts) => Finding.Problem(
         $"It replicates on the usual network, because {parts[0]}.", parts is [_, var remedy] ? $"{remedy}." : "Correct that value.");
 
-    private static Finding Of(NodeLink link) => link.State switch
+    private static Finding Of(NodeLink link, bool isIpv6) => link.State switch
     {
         LinkState.Up => Finding.Ok($"{link.Interface} carries packets of {link.Mtu} bytes"),
         LinkState.Testing => new(CheckResult.NotChecked, $"The link to {link.Node} is still being tested.", "Run the doctor again."),
@@ -34,6 +34,7 @@ internal static class NetworkFindings
             "If that lasts, check the cable, and the error counters of both interfaces."),
         _ => Finding.Problem(
             $"{link.Node} does not answer on {link.Interface}, so they replicate on the usual network.",
-            "Check the cable. Allow the ports agent.ports.link (UDP and TCP) and agent.ports.replication on both interfaces."),
+            "Check the cable. Allow the ports agent.ports.link (UDP and TCP) and agent.ports.replication on both interfaces."
+            + (isIpv6 ? " With firewalld, set IPv6_rpfilter to loose or no." : "")),
     };
 }

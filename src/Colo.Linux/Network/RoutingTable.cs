@@ -38,10 +38,15 @@ public sealed class RoutingTable(int number, AddressFamily family)
     private byte[] Number => Attribute(Table, BitConverter.GetBytes(number));
 
     /// <summary>Selects the table for the packets that this machine itself sends from or to a port.</summary>
-    public void Select(ProtocolType protocol, int port)
+    public void Select(ProtocolType protocol, int port) => Select(protocol, port, [RuleSourcePorts, RuleDestinationPorts]);
+
+    /// <summary>Selects the table only for the packets from a port.</summary>
+    public void SelectSource(ProtocolType protocol, int port) => Select(protocol, port, [RuleSourcePorts]);
+
+    private void Select(ProtocolType protocol, int port, ushort[] sides)
     {
         byte[] range = [.. BitConverter.GetBytes((ushort)port), .. BitConverter.GetBytes((ushort)port)];
-        foreach (ushort side in (ushort[])[RuleSourcePorts, RuleDestinationPorts])
+        foreach (ushort side in sides)
         {
             byte[] rule =
             [

@@ -1,3 +1,4 @@
+using System.Globalization;
 using Colo.Contracts;
 using Colo.Testing;
 using static Colo.Control.Tests.Execution.CabledPair;
@@ -70,6 +71,70 @@ public sealed class ReplicationNetworkTests
         await WritesOverAsync(pair, "eth0", 0x41);
     }
 
+    [Fact(NeedsRoot = true)]
+    public async Task A_link_carries_no_data_while_a_firewall_drops_its_new_connections()
+    {
+        await using CabledPair pair = await StartAsync(isIpv6: false, Patient);
+        await pair.RunAsync(B, Firewall(""));
+        await pair.WaitForLinkAsync(LinkState.Up);
+
+        await pair.RunAsync(B, Firewall("tcp dport 9541 drop"));
+
+        await pair.WaitForLinkAsync(LinkState.NoAnswer);
+        await pair.RunAsync(A, "bash -c ': <>/dev/tcp/10.0.0.2/9541'");
+        await Eventually.TrueAsync(() => pair.Volume[B].Log.Contains("uses the usual network"), "the peer has left the link too");
+    }
+
+    [Theory(NeedsRoot = true), Trait("Run", "rare")]
+    [InlineData("drop")]
+    [InlineData("tcp dport 9544 reject with tcp reset")]
+    public async Task A_link_is_first_used_when_its_ports_are_opened(string rule)
+    {
+        await using CabledPair pair = await StartAsync(isIpv6: false, Patient);
+        await Task.WhenAll(pair.RunAsync(A, Firewall(rule)), pair.RunAsync(B, Firewall(rule)));
+
+        await pair.WaitForLinkAsync(LinkState.NoAnswer);
+
+        (pair.Volume[A].Log + pair.Volume[B].Log).ShouldNotContain("uses the interface");
+        (await pair.RunAsync(A, "cat /proc/net/nf_conntrack")).ShouldNotContain("sport=9544 dport=9544");
+        await Task.WhenAll(pair.RunAsync(A, Firewall("")), pair.RunAsync(B, Firewall("")));
+        await pair.WaitForLinkAsync(LinkState.Up);
+        await WritesOverAsync(pair, "eth1", 0x41);
+    }
+
+    [Fact(NeedsRoot = true), Trait("Run", "rare")]
+    public async Task The_handshakes_of_a_link_do_not_reach_the_agent_of_the_peer()
+    {
+        await using CabledPair pair = await StartAsync(isIpv6: false, Patient);
+        long accepted = await CountAsync(B, "TcpPassiveOpens"), begun = await CountAsync(B, "TcpAttemptFails");
+        await pair.WaitForLinkAsync(LinkState.Up);
+
+        await Eventually.TrueAsync(async () => await CountAsync(B, "TcpAttemptFails") >= begun + 8, "the handshakes repeat");
+
+        (await CountAsync(B, "TcpPassiveOpens") - accepted).ShouldBeLessThan(4, "only a busy machine resets one too late");
+
+        async Task<long> CountAsync(string node, string counter) =>
+            long.Parse(await pair.RunAsync(node, $"nstat -asz {counter} | awk 'NR == 2 {{ print $2 }}'"), CultureInfo.InvariantCulture);
+    }
+
+    /// <summary>These are the rules of firewalld's IPv6_rpfilter, strict and loose.</summary>
+    [Fact(NeedsRoot = true), Trait("Run", "rare")]
+    public async Task A_link_over_IPv6_needs_a_loose_check_of_the_reverse_path()
+    {
+        await using CabledPair pair = await StartAsync(isIpv6: true, Patient);
+        await pair.WaitForLinkAsync(LinkState.Up);
+
+        await pair.RunAsync(B, Check("saddr . mark . iif"));
+        await pair.WaitForLinkAsync(LinkState.NoAnswer);
+        await WritesOverAsync(pair, "eth0", 0x41);
+
+        await pair.RunAsync(B, Check("saddr . mark"));
+        await pair.WaitForLinkAsync(LinkState.Up);
+
+        static string Check(string key) => "nft 'flush ruleset; table inet f { chain p { type filter hook prerouting priority 10; "
+            + $"meta l4proto ipv6-icmp accept; meta nfproto ipv6 fib {key} oif missing drop; }}; }}'";
+    }
+
     [Fact(NeedsRoot = true), Trait("Run", "rare")]
     public async Task A_link_that_loses_some_packets_carries_no_data()
     {
@@ -129,8 +194,9 @@ public sealed class ReplicationNetworkTests
         await FaultAsync("10.1.0.0", "its replication network must be subnets");
         await FaultAsync("eth0", "its replication network eth0 is its usual network");
         await pair.RunAsync(A, "sysctl -qw net.ipv4.conf.all.rp_filter=1 net.ipv4.conf.eth1.rp_filter=0");
-        await FaultAsync("eth1", "its interface eth1 has a strict rp_filter");
-        await pair.RunAsync(A, "sysctl -qw net.ipv4.conf.all.rp_filter=2");
+        string advice = (await FaultAsync("eth1", "its interface eth1 has a strict rp_filter")).Fault.Split("Set the sysctls ")[1];
+        advice.ShouldBe("net.ipv4.conf.eth1.rp_filter=2 net.ipv4.conf.eth0.rp_filter=2");
+        await pair.RunAsync(A, $"sysctl -qw {advice}");
         await pair.WaitForLinkAsync(LinkState.Up);
         await pair.RunAsync(A, "ip link set eth1 down");
         await FaultAsync("eth1", "its interface eth1 is down");
@@ -141,9 +207,13 @@ public sealed class ReplicationNetworkTests
         await pair.WaitForLinkAsync(LinkState.Up);
         await WritesOverAsync(pair, "eth1", 0x42);
 
-        Task FaultAsync(string network, string cause) =>
+        Task<NetworkReport> FaultAsync(string network, string cause) =>
             pair.ConfigureUntilAsync(network, report => report.Fault.StartsWith(cause, StringComparison.Ordinal));
     }
+
+    /// <summary>Like firewalld and ufw, it accepts the flows that it knows. The rule applies to all else on the link.</summary>
+    private static string Firewall(string rule) => "nft 'flush ruleset; table inet f { chain i { type filter hook input priority 0; "
+        + $"ct state established,related accept; iifname eth1 {rule}; }}; }}'";
 
     /// <summary>On a busy machine, lost probes can take a working link away for a moment. So the write is repeated.</summary>
     private static async Task WritesOverAsync(CabledPair pair, string device, byte pattern)
