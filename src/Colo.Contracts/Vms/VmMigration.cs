@@ -13,6 +13,10 @@ public sealed record MigrationSpec
     [Bounds(Min = "0", Zero = "no limit")]
     public long MaxBytesPerSecond { get; init; }
 
+    /// <summary>Longest planned pause for the last part of the copy. The default is 300 ms. A change applies at once.</summary>
+    [Bounds(Min = "10ms", Max = "10s")]
+    public Duration? MaxPause { get; init; }
+
     /// <summary>Time after which a copy of the memory is given up. The default is 150 s for each started GiB.</summary>
     [Bounds(Min = "1s", Max = "24h")]
     public Duration? Timeout { get; init; }

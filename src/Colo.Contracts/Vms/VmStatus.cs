@@ -201,6 +201,9 @@ public sealed record VmMachine
     /// <summary>If true, the network cards use vhost and offloads. Such a VM must boot again before it can run in lockstep.</summary>
     public bool Offloads { get; init; }
 
+    /// <summary>If true, the cards have only the offloads of every supported kernel, so the VM can migrate to an older one.</summary>
+    public bool PortableOffloads { get; init; }
+
     /// <summary>If true, the VM has a disk with data for cloud-init.</summary>
     public bool HasSeed { get; init; }
 

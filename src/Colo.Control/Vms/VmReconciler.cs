@@ -172,6 +172,8 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
                 ComparePackets = input.Spec.Protection.ComparePackets,
                 MaxBytesPerSecond = input.Spec.Migration.MaxBytesPerSecond,
                 CopyTimeout = Wire.Duration.FromTimeSpan(input.Spec.CopyTimeout),
+                MaxPause = input.Spec.Migration.MaxPause is { } pause ? Wire.Duration.FromTimeSpan(pause) : null,
+                UsesMultus = record.Machine.Networks.Any(network => network.NetworkAttachmentDefinition is not null),
 
                 // Only an older keeper reports no processor.
                 MayOmitDescription = input.Primary.Report is not { Qemu.Length: > 0, Processor.Length: 0 },
