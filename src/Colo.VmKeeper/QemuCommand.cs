@@ -9,6 +9,14 @@ internal static class QemuCommand
     /// <summary>An option of a tap. With vhost=on, QEMU exits if it cannot open the device.</summary>
     public const string VhostIfAvailable = "vhost=auto";
 
+    /// <summary>
+    /// Options of a virtio card. QEMU silently drops the offloads for UDP segments and tunnels if the node's kernel lacks them, and then
+    /// rejects a guest that arrives with them. An older QEMU does not know these options, and has no such offloads.
+    /// </summary>
+    public const string WithoutRecentOffloads = ",recent-offloads=off";
+
+    private const string RecentOffloads = "host_uso guest_uso4 guest_uso6 host_tunnel host_tunnel_csum guest_tunnel guest_tunnel_csum";
+
     private const string FindVhost = "vhost=off; [ -c /dev/vhost-net ] && (: <>/dev/vhost-net) 2>/dev/null && vhost=on";
 
     private const string PluginMissing =
@@ -33,11 +41,15 @@ internal static class QemuCommand
             "-sandbox", $"on,obsolete=deny,spawn=deny,elevateprivileges={(user is null ? "deny" : "allow")}",
         ];
         string line = string.Join(' ', words.Select(Quote)).Replace(VhostIfAvailable, "vhost='$vhost'", StringComparison.Ordinal);
+        string findOffloads = !line.Contains(WithoutRecentOffloads, StringComparison.Ordinal) ? ""
+            : $"known=$({Quote(qemu)} -device virtio-net-pci,help); offloads=\n"
+                + $"for name in {RecentOffloads}; do case $known in *\" $name=\"*) offloads=$offloads,$name=off ;; esac; done\n";
+        line = line.Replace(WithoutRecentOffloads, "'$offloads'", StringComparison.Ordinal);
         string checkPlugin = needsPlugin ? $"[ -e {Quote(Plugin)} ] || {{ echo {Quote(PluginMissing)} >&2; exit 1; }}\n" : "";
 
         // QEMU 9.1 has renamed the option.
         string findOption = $"case $({Quote(qemu)} -help) in *-runas*) as='-runas ' ;; *) as='-run-with user=' ;; esac";
-        return $"{checkPlugin}{FindVhost}\n{UserNetwork.PreloadFor(words)}"
+        return $"{checkPlugin}{FindVhost}\n{findOffloads}{UserNetwork.PreloadFor(words)}"
             + (user is null ? $"exec {line}\n" : $"{findOption}\nexec {line} ${{as}}{user}:{user}\n");
     }
 

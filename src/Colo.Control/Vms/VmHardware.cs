@@ -12,8 +12,8 @@ internal static partial class VmHardware
         Type = input.Spec.MachineType == VmRules.NewestMachineType ? null : input.Spec.MachineType ?? input.Record.MachineType,
         HardwareVersion = input.Spec.EffectiveHardwareVersion,
         Firmware = input.Spec.Firmware,
-        Offloads = input.Spec is { EffectiveHardwareVersion: > 1, Protection.Mode: ProtectionMode.Restart }
-            && input.Spec.Networks.Any(network => network.Model == NetworkModel.Virtio),
+        Offloads = HasOffloads(input.Spec),
+        PortableOffloads = HasOffloads(input.Spec),
         Cpu = input.Spec.Cpu with { Model = input.Spec.EffectiveCpuModel },
         HasSeed = input.Spec.CloudInit is not null,
         Memory = input.Spec.Memory,
@@ -53,6 +53,9 @@ internal static partial class VmHardware
     public static string EmulationNote(VmInput input) => input.Primary.Report?.KvmFault is [_, ..] fault
         ? $". The VM is emulated, because KVM cannot run a guest on {input.Record.Primary?.Node}: {fault}"
         : "";
+
+    private static bool HasOffloads(VmSpec spec) => spec is { EffectiveHardwareVersion: > 1, Protection.Mode: ProtectionMode.Restart }
+        && spec.Networks.Any(network => network.Model == NetworkModel.Virtio);
 
     [GeneratedRegex(VmRules.MachineTypePattern, RegexOptions.ExplicitCapture, matchTimeoutMilliseconds: 1000)]
     private static partial Regex MachineType();

@@ -9,12 +9,14 @@ internal sealed class VmNetworks(VmMachine machine, KeeperOptions options, Func<
     public IEnumerable<string> QemuArguments => machine.Networks.SelectMany((network, i) => (string[])
     [
         .. BackendOf(network, i).QemuArguments,
-        "-device", $"{(network.Model == NetworkModel.E1000 ? "e1000" : "virtio-net-pci")},netdev=net{i},mac={network.Mac},romfile=",
+        "-device", $"{(network.Model == NetworkModel.E1000 ? "e1000" : VirtioCard)},netdev=net{i},mac={network.Mac},romfile=",
     ]);
 
     public bool HasLostBridge => Backends.OfType<BridgedTap>().Any(tap => tap.HasLostBridge);
 
     public bool NeedsDhcpServer => Backends.OfType<RoutedTap>().Any();
+
+    private string VirtioCard => "virtio-net-pci" + (machine.PortableOffloads ? QemuCommand.WithoutRecentOffloads : "");
 
     private IEnumerable<INetworkBackend> Backends => machine.Networks.Select(BackendOf);
 
