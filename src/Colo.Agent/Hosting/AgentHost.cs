@@ -107,6 +107,7 @@ public static class AgentHost
     private static void AddNetwork(this WebApplicationBuilder builder)
     {
         builder.Services.AddSingleton<MemoryRelay>().AddSingleton<ReplicationNetwork>().AddSingleton<NetworkMetrics>();
+        builder.Services.AddSingleton<GuestArrivals>();
         builder.Services.AddHostedService(services => services.GetRequiredService<ReplicationNetwork>());
     }
 

@@ -18,4 +18,7 @@ internal static partial class NetworkLog
 
     [LoggerMessage(1524, LogLevel.Warning, "the memory of a VM takes the usual network, because {Address} cannot be reached: {Reason}")]
     public static partial void RelayFailed(this ILogger log, string address, string reason);
+
+    [LoggerMessage(1564, LogLevel.Warning, "the connections of a guest that has returned to this node may stall: {Reason}")]
+    public static partial void TrackingUnchanged(this ILogger log, string reason);
 }

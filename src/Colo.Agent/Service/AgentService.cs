@@ -16,6 +16,7 @@ public sealed partial class AgentService(
     NodeReport node,
     VmDirectories vms,
     MemoryRelay relay,
+    GuestArrivals arrivals,
     IHostApplicationLifetime lifetime,
     AgentOptions options,
     TimeProvider time,
@@ -117,6 +118,7 @@ public sealed partial class AgentService(
     public override async Task<VmReport> SyncVm(VmOrder request, ServerCallContext context)
     {
         VmReport report = await VmKeeperCall.SendAsync(options.SocketDirectory, vms, relay, request, context.CancellationToken);
+        arrivals.Notice(request, report);
         report.StalledDisks.Clear();
         report.StalledDisks.Add(request.Disks.Select(uid => replicas.FindStall(uid, request.Token)).OfType<StalledDisk>());
         return report;

@@ -8,6 +8,12 @@ internal static class Netlink
 {
     public const ushort Replace = 0x100, Exclusive = 0x200, Create = 0x400;
 
+    /// <summary>NLA_F_NESTED, a flag in the type of an attribute.</summary>
+    public const ushort Nested = 0x8000;
+
+    /// <summary>The protocol NETLINK_NETFILTER.</summary>
+    public const int Netfilter = 12;
+
     private const int AfNetlink = 16;
     private const int SockRawCloexec = 3 | 0x80000;
     private const int NetlinkRoute = 0;
@@ -21,15 +27,26 @@ internal static class Netlink
     private const int MaxAnswerBytes = 32 << 10;
 
     /// <returns>0, or an errno.</returns>
-    public static int Change(ushort type, ushort flags, ReadOnlySpan<byte> body) => Call(type, (ushort)(flags | Acknowledge), body, []);
+    public static int Change(ushort type, ushort flags, ReadOnlySpan<byte> body, int protocol = NetlinkRoute) =>
+        Call(protocol, type, (ushort)(flags | Acknowledge), body, _ => { });
 
     /// <summary>Returns the body of each object of a kind. The kernel may ignore the filter in the request's body.</summary>
     /// <exception cref="IOException">The kernel has refused the request.</exception>
     public static List<byte[]> List(ushort type, ReadOnlySpan<byte> body)
     {
         List<byte[]> found = [];
-        int errno = Call(type, Dump, body, found);
-        return errno == 0 ? found : throw new IOException(Marshal.GetPInvokeErrorMessage(errno));
+        Visit(type, body, one => found.Add(one.ToArray()));
+        return found;
+    }
+
+    /// <summary>Like <see cref="List"/>, for a table that may be too large to keep.</summary>
+    /// <exception cref="IOException">The kernel has refused the request.</exception>
+    public static void Visit(ushort type, ReadOnlySpan<byte> body, Action<ReadOnlySpan<byte>> visit, int protocol = NetlinkRoute)
+    {
+        if (Call(protocol, type, Dump, body, visit) is not 0 and var errno)
+        {
+            throw new IOException(Marshal.GetPInvokeErrorMessage(errno));
+        }
     }
 
     /// <summary>An attribute is padded to four bytes.</summary>
@@ -44,7 +61,7 @@ internal static class Netlink
     {
         while (attributes.Length >= AttributeHeaderBytes && BitConverter.ToUInt16(attributes) is >= AttributeHeaderBytes and var length)
         {
-            if (BitConverter.ToUInt16(attributes[2..]) == type)
+            if ((BitConverter.ToUInt16(attributes[2..]) & ~Nested) == type)
             {
                 return attributes[AttributeHeaderBytes..length];
             }
@@ -55,13 +72,13 @@ internal static class Netlink
         return [];
     }
 
-    private static int Call(ushort type, ushort flags, ReadOnlySpan<byte> body, List<byte[]> found)
+    private static int Call(int protocol, ushort type, ushort flags, ReadOnlySpan<byte> body, Action<ReadOnlySpan<byte>> visit)
     {
         byte[] request = [.. new byte[HeaderBytes], .. body];
         MemoryMarshal.Write(request, request.Length);
         MemoryMarshal.Write(request.AsSpan(4), type);
         MemoryMarshal.Write(request.AsSpan(6), (ushort)(flags | Request));
-        using FileDescriptor socket = new(Libc.OpenSocket(AfNetlink, SockRawCloexec, NetlinkRoute));
+        using FileDescriptor socket = new(Libc.OpenSocket(AfNetlink, SockRawCloexec, protocol));
         if (socket.IsInvalid || Libc.Send(socket, request, request.Length, 0) < 0)
         {
             return Marshal.GetLastPInvokeError();
@@ -79,7 +96,7 @@ internal static class Netlink
                     return -BitConverter.ToInt32(rest[HeaderBytes..]);
                 }
 
-                found.Add(rest[HeaderBytes..length].ToArray());
+                visit(rest[HeaderBytes..length]);
                 rest = rest[Math.Min(rest.Length, Padded(length))..];
             }
         }

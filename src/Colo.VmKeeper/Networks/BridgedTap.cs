@@ -1,10 +1,18 @@
+using System.Text.Json.Nodes;
 using Colo.Contracts;
+using Colo.Linux;
 
 namespace Colo.VmKeeper;
 
 /// <summary>A tap on a bridge of the node, or on a bridge with an interface that Multus has added to the pod.</summary>
 internal sealed class BridgedTap(VmNetworkSpec network, int index, TapDevice tap) : INetworkBackend
 {
+    /// <summary>A tap accepts no larger MTU.</summary>
+    private const int MaxMtu = 65521;
+
+    /// <summary>A large table of tracked connections must not prolong the guest's pause. TCP repeats what is dropped meanwhile.</summary>
+    private static readonly TimeSpan TrackingWait = TimeSpan.FromMilliseconds(20);
+
     public IEnumerable<string> QemuArguments => tap.QemuArguments;
 
     /// <summary>True if the bridge was deleted. Always false if /sys shows another network namespace.</summary>
@@ -14,9 +22,10 @@ internal sealed class BridgedTap(VmNetworkSpec network, int index, TapDevice tap
 
     public async Task PrepareAsync(CancellationToken token)
     {
-        await Ip.RunAsync($"link show dev {network.Bridge ?? $"net{index + 1}"}", token);
+        JsonNode link = (await ShowAsync($"dev {network.Bridge ?? $"net{index + 1}"}", token))[0];
         if (network.Bridge is null)
         {
+            RequireForeignAddresses(link["linkinfo"]);
             await Task.WhenAny(Ip.RunAsync($"link add {Bridge} type bridge", token)); // fails if it exists
             await Ip.RunAsync($"link set dev net{index + 1} master {Bridge} up", token);
             await Ip.RunAsync($"link set dev {Bridge} up", token);
@@ -30,11 +39,46 @@ internal sealed class BridgedTap(VmNetworkSpec network, int index, TapDevice tap
             await PrepareAsync(token);
         }
 
-        // A bridge takes the lowest address of its ports as its own. The high address of the tap leaves that as it is.
-        await tap.SetUpAsync($"address fe{network.Mac![2..]} master {Bridge}", token);
+        JsonNode[][] links = await Task.WhenAll(ShowAsync($"dev {Bridge}", token), ShowAsync($"master {Bridge}", token));
+        (JsonNode bridge, JsonNode[] ports) = (links[0][0], links[1]);
+        if (network.Bridge is not null && !ports.Any(port => NameOf(port) == tap.Name))
+        {
+            // The guest may have been on this node before. This fails on a node that tracks nothing.
+            await Task.WhenAny(FileThread.RunAsync(TrackedConnections.AcceptBypassed), Task.Delay(TrackingWait, token));
+        }
+
+        // A bridge takes the lowest address and the lowest MTU of its ports. The tap leaves both as they are.
+        await tap.SetUpAsync($"address fe{network.Mac![2..]} mtu {MtuFor(bridge, ports)} master {Bridge}", token);
     }
 
     public Task DisconnectAsync() => tap.SetDownAsync();
 
     public Task DropUnheldFramesAsync(CancellationToken token) => tap.DropUnheldFramesAsync(token);
+
+    /// <summary>The tap of another VM may still hold the bridge below the MTU of its other ports.</summary>
+    private static int MtuFor(JsonNode bridge, JsonNode[] ports)
+    {
+        int? others = ports.Where(port => !NameOf(port).StartsWith(TapDevice.Prefix, StringComparison.Ordinal))
+            .Min(port => (int?)port["mtu"]);
+        return Math.Min(Math.Max((int)bridge["mtu"]!, others ?? 0), MaxMtu);
+    }
+
+    private static void RequireForeignAddresses(JsonNode? info)
+    {
+        if ((string?)info?["info_kind"] is ("macvlan" or "macvtap" or "ipvlan" or "ipvtap") and var kind
+            && (string?)info!["info_data"]?["mode"] != "passthru")
+        {
+            throw new IOException($"its interface of type {kind} receives no frames for the guest's MAC address. "
+                + "Use a NetworkAttachmentDefinition of type bridge");
+        }
+    }
+
+    private static string NameOf(JsonNode link) => (string)link["ifname"]!;
+
+    /// <summary>Some versions of ip print an empty object for each interface that the filter has left out.</summary>
+    private static async Task<JsonNode[]> ShowAsync(string filter, CancellationToken token) =>
+    [
+        .. JsonNode.Parse(await Ip.RunAsync($"-json -details link show {filter}", token))!.AsArray().OfType<JsonNode>()
+            .Where(link => link["ifname"] is not null),
+    ];
 }

@@ -7,6 +7,8 @@ namespace Colo.VmKeeper;
 /// <summary>QEMU creates the tap, so it vanishes with QEMU. A secondary's tap stays down.</summary>
 internal sealed class TapDevice(string vmUid, long instanceToken, int index, bool offloads)
 {
+    public const string Prefix = "colo";
+
     /// <summary>
     /// Filters for `tc`, in their order. Each is a classic BPF program that only returns its verdict: 0 passes, 2 drops. A frame with a
     /// VLAN tag has the protocol of that tag. QEMU announces the VM with RARP.
@@ -15,7 +17,7 @@ internal sealed class TapDevice(string vmUid, long instanceToken, int index, boo
 
     /// <summary>The name of an interface has at most 15 characters.</summary>
     public string Name { get; } =
-        $"colo{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{vmUid}/{instanceToken}")), 0, 5)}{index}";
+        $"{Prefix}{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{vmUid}/{instanceToken}")), 0, 5)}{index}";
 
     /// <summary>The filters of a lockstep see only packets that pass QEMU's own network code, without offloads.</summary>
     public IEnumerable<string> QemuArguments =>

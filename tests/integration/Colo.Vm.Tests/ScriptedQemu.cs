@@ -54,7 +54,7 @@ internal static class ScriptedQemu
         return await KeeperMessage.ReceiveAsync(socket, VmReport.Parser, default);
     }
 
-    private static async Task AnswerAsync(Socket monitor, Func<string, (string Reply, string? Event)> answer)
+    public static async Task AnswerAsync(Socket monitor, Func<string, (string Reply, string? Event)> answer)
     {
         await using NetworkStream stream = new(await monitor.AcceptAsync(), ownsSocket: true);
         using StreamReader reader = new(stream);
