@@ -252,7 +252,7 @@ internal sealed partial class Keeper
         }
         else
         {
-            RequireProgress(await lockstep.AdvanceCopyAsync(own.ComparesPackets != false, token));
+            RequireProgress(await lockstep.AdvanceCopyAsync(own.ComparesPackets != false, convergence, token));
         }
     }
 
