@@ -7,6 +7,7 @@ namespace Colo.VmKeeper;
 // The steps of a live migration. None of them resumes a guest before its disks reject the other instance.
 internal sealed partial class Keeper
 {
+    private readonly Convergence convergence = new();
     private volatile MigrationReport progress = new();
 
     private async Task AwaitSourceAsync(Migration migration, VmOrder current, CancellationToken token)
@@ -72,6 +73,12 @@ internal sealed partial class Keeper
             throw new IOException("a request to a disk has failed");
         }
 
+        if (convergence.IsHopeless(state))
+        {
+            throw new IOException($"the copy of the memory does not catch up. {DescribeRate()}. "
+                + $"Raise spec.migration.maxPause{(current.MaxBytesPerSecond > 0 ? " or maxBytesPerSecond" : "")}");
+        }
+
         if (current.CopyTimeout?.ToTimeSpan() is { } limit && Migration.TimeIn(state, "total-time") > limit)
         {
             throw new IOException(DescribeTimeout(limit));
@@ -88,12 +95,13 @@ internal sealed partial class Keeper
         Enter(VmState.Running);
     }
 
-    private string DescribeTimeout(TimeSpan limit) => $"the memory was not copied within {new Duration(limit)}. "
-        + (progress.ThrottlePercent > 0
-            ? $"The guest changes it faster than the link carries {Rate(progress.BytesPerSecond)}, "
-                + $"although it was throttled by {progress.ThrottlePercent} %"
-            : $"The link carries {Rate(progress.BytesPerSecond)}")
-        + ". Raise spec.migration.timeout or maxBytesPerSecond";
+    private string DescribeTimeout(TimeSpan limit) => $"the memory was not copied within {new Duration(limit)}. {DescribeRate()}. "
+        + "Raise spec.migration.timeout, maxPause or maxBytesPerSecond";
+
+    private string DescribeRate() => progress.ThrottlePercent > 0
+        ? $"The guest changes it faster than the link carries {Rate(progress.BytesPerSecond)}, "
+            + $"although it was throttled by {progress.ThrottlePercent} %"
+        : $"The link carries {Rate(progress.BytesPerSecond)}";
 
     private MigrationReport DescribeMigration() => own switch
     {

@@ -53,8 +53,9 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         {
             foreach (string id in (string[])[$"{Peer}input{i}", $"{Peer}output{i}"])
             {
-                JsonObject settings = new() { ["server"] = true, ["wait"] = false, ["tls-creds"] = MemoryCopy.Key };
-                await AddSocketAsync(id, Tcp(address, 0), settings, token);
+                await ListeningPorts.ListenInQemuAsync(
+                    address, ports => AddSocketAsync(
+                        id, ports, new() { ["server"] = true, ["wait"] = false, ["tls-creds"] = MemoryCopy.Key }, token));
 
                 // The description is "disconnected:tcp:ADDRESS:PORT,server=on".
                 QmpValue devices = await monitor.RunAsync("query-chardev", null, token);
@@ -132,7 +133,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     /// </summary>
     /// <returns>The number of bytes that were copied so far.</returns>
     /// <exception cref="IOException">The copy has failed.</exception>
-    public async Task<long> AdvanceCopyAsync(bool comparesPackets, CancellationToken token)
+    public async Task<long> AdvanceCopyAsync(bool comparesPackets, Convergence convergence, CancellationToken token)
     {
         QmpValue migration = await copy.QueryAsync(token);
         if (migration["status"].OptionalText == "pre-switchover")
@@ -143,6 +144,11 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
             }
 
             await copy.SendLastPassAsync(token);
+        }
+
+        if (convergence.IsHopeless(migration))
+        {
+            throw new IOException("the guest changes its memory faster than the link carries it, although it was throttled by 99 %");
         }
 
         return MemoryCopy.IsOver(migration) ? throw MemoryCopy.FailureOf(migration) : migration["ram"]["transferred"].OptionalNumber ?? 0;

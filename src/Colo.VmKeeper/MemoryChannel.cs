@@ -43,11 +43,8 @@ internal sealed class MemoryChannel(VmDirectory directory) : IDisposable
     {
         Dispose();
         key = Convert.FromHexString(endpoint.Key);
-        IPAddress address = IPAddress.Parse(endpoint.Address);
-        Socket direct = new(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+        Socket direct = ListeningPorts.Listen(IPAddress.Parse(endpoint.Address));
         listeners = [direct, Keeper.Listen(directory.MemorySocket)];
-        direct.Bind(new IPEndPoint(address, 0));
-        direct.Listen();
         (endpoint.MigrationPort, endpoint.AcceptsRelay) = (((IPEndPoint)direct.LocalEndPoint!).Port, true);
     }
 

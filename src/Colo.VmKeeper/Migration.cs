@@ -107,7 +107,10 @@ internal sealed class Migration(Lockstep lockstep, VmDirectory directory)
         throw new IOException("QEMU does not end the migration");
     }
 
+    private static int MaxPauseOf(VmOrder order) =>
+        order.MaxPause is { } pause ? (int)pause.ToTimeSpan().TotalMilliseconds : MemoryCopy.LongestLastPassMilliseconds;
+
     private Task LimitAsync(VmOrder order, long passes, CancellationToken token) => copy.LimitAsync(
         Math.Min(order.MaxBytesPerSecond > 0 ? order.MaxBytesPerSecond : long.MaxValue, MemoryCopy.UnlimitedBytesPerSecond),
-        passes <= PassesWithShortLimit ? ShortLastPassMilliseconds : MemoryCopy.LongestLastPassMilliseconds, token);
+        Math.Min(passes <= PassesWithShortLimit ? ShortLastPassMilliseconds : int.MaxValue, MaxPauseOf(order)), token);
 }

@@ -27,6 +27,7 @@ public sealed class MemoryChannelTests
         using MemoryChannel channel = new(directory);
         VmEndpoint endpoint = MemoryCopy.NewEndpoint("127.0.0.1", new());
         channel.Listen(endpoint);
+        endpoint.MigrationPort.ShouldBeInRange(ListeningPorts.First, ListeningPorts.Last);
 
         using TcpClient scan = new(), silent = new();
         await scan.ConnectAsync(IPAddress.Loopback, endpoint.MigrationPort, Token);

@@ -82,6 +82,23 @@ public sealed class MigrationTests
     }
 
     [Fact, Trait("Run", "rare")]
+    public async Task A_copy_that_does_not_catch_up_ends_before_its_timeout_and_succeeds_with_a_longer_pause()
+    {
+        const string Limits = "maxBytesPerSecond: 10000000, timeout: 1h";
+        await using LocalVmUnderTest vm = await RunningAsync(new("dirtier.s") { Spec = $"migration: {{{Limits}}}" });
+
+        await vm.RequestAsync(VmRequest.Migrate);
+
+        await vm.UntilAsync(status => status.Migration is { ThrottlePercent: >= 60 }, "the guest is throttled");
+        await vm.UntilAsync(status => status.Migration is { ThrottlePercent: 99 }, "the guest is throttled fully");
+        await vm.UntilAsync(status => status.Record.LastMigration is not null, "the migration has ended");
+        vm.Status.Record.LastMigration!.Failure.ShouldNotBeNull().ShouldEndWith("Raise spec.migration.maxPause or maxBytesPerSecond");
+        vm.Guest = vm.Guest with { Spec = $"migration: {{{Limits}, maxPause: 5s}}" };
+        await vm.ApplyAsync(Restart);
+        await MigrateAsync(vm);
+    }
+
+    [Fact, Trait("Run", "rare")]
     public async Task The_source_continues_if_the_target_freezes_after_the_last_pass()
     {
         await using LocalVmUnderTest vm = await RunningAsync(Slow with { NodeTimeout = "20s" });

@@ -17,6 +17,9 @@ internal sealed class NetworkedVm(bool inPods, bool hasAgent = false) : IAsyncDi
     private RunningTool? server;
     private ProtectedVirtualMachine? vm;
 
+    /// <summary>Puts the guest on a bridge of each node, with the address 10.244.0.10.</summary>
+    public bool IsBridged { get; init; }
+
     public VmRecord Record => vm!.Status!.Record;
 
     private LocalLayout Layout => new(directory.File("local"));
@@ -29,8 +32,8 @@ internal sealed class NetworkedVm(bool inPods, bool hasAgent = false) : IAsyncDi
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "network namespaces need root");
         (await Tool.RunAsync(
-            "env", $"GUEST_AGENT={(hasAgent ? 1 : 0)}", Script, "up", prefix, directory.Path, inPods ? "pods" : "machine",
-            Built.Program("Colo.VmKeeper", "colo-vm-keeper"))).EnsureSuccess();
+            "env", $"GUEST_AGENT={(hasAgent ? 1 : 0)}", Script, "up", prefix, directory.Path,
+            IsBridged ? "nodes" : inPods ? "pods" : "machine", Built.Program("Colo.VmKeeper", "colo-vm-keeper"))).EnsureSuccess();
         server = StartOutside("socat", "TCP4-LISTEN:80,fork", "SYSTEM:echo $SOCAT_PEERADDR");
         await RunAsync("up", "-f", directory.File("volume.yaml"));
         (await Tool.RunAsync("nbdcopy", "--flush", directory.File("boot.img"), $"nbd+unix:///?socket={Layout.GuestSocket("boot")}"))
@@ -42,6 +45,7 @@ internal sealed class NetworkedVm(bool inPods, bool hasAgent = false) : IAsyncDi
 
     public async Task<string> ApplyAsync(string protection)
     {
+        string network = IsBridged ? "bridge: hub" : "ports: [{port: 7}, {port: 9, protocol: UDP, localPort: 2009}]";
         await File.WriteAllTextAsync(directory.File("vm.yaml"),
             $$"""
             apiVersion: colo.dev/v1alpha1
@@ -51,7 +55,7 @@ internal sealed class NetworkedVm(bool inPods, bool hasAgent = false) : IAsyncDi
               memory: {{(hasAgent ? 256 : 128)}}Mi
               {{(hasAgent ? "hardwareVersion: 2" : "")}}
               disks: [{name: boot, volume: boot}]
-              networks: [{name: default, ports: [{port: 7}, {port: 9, protocol: UDP, localPort: 2009}]}]
+              networks: [{name: default, {{network}}}]
               protection: {heartbeatTimeout: 30s, {{protection}}}
             """);
         string output = await RunAsync("vm", "up", "-f", directory.File("vm.yaml"));

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Network namespaces without a way out: PREFIX-hub has a bridge, and PREFIX-node-a and PREFIX-node-b are pods on it.
 #
-#   pods.sh up PREFIX DIR pods|machine KEEPER    also writes the guest, its volume and the programs DIR/keeper and DIR/qemu
+#   pods.sh up PREFIX DIR pods|nodes|machine KEEPER    also writes the guest, its volume and the programs DIR/keeper and DIR/qemu
 #   pods.sh down PREFIX
 #
 # With `pods`, these programs run as in a container with NET_ADMIN. With `machine`, they run in the hub without it.
-# Both may change the user.
+# Both may change the user. `nodes` is like `pods`, but each namespace is a node with a bridge and a firewall.
 set -euo pipefail
 readonly verb=$1 prefix=$2 eng=${0%/*}/../../../../eng
 
@@ -32,10 +32,42 @@ COMMANDS
   done
 }
 
+# The firewall opens the ports for VMs that docs/install.md lists. The rule for invalid packets is kube-proxy's.
+make_bridges() {
+  local node number=1
+  for node in node-a node-b; do
+    number=$((number + 1))
+    ip -n "$prefix-hub" link set "$node" mtu 9000
+    ip -n "$prefix-$node" -batch - <<COMMANDS
+address flush dev eth0
+link add hub up type bridge forward_delay 0
+link set eth0 mtu 9000 master hub
+address add 10.244.0.$number/24 dev hub
+COMMANDS
+    ip netns exec "$prefix-$node" nft -f - <<RULES
+table inet node {
+  chain input {
+    type filter hook input priority 0; policy drop;
+    ct state established,related accept
+    tcp dport $(grep -oP 'with a bridge[^|]* \K\d+ to \d+' "$eng/../docs/install.md" | sed 's/ to /-/') accept
+  }
+  chain forward {
+    type filter hook forward priority 0;
+    ct state invalid drop
+  }
+}
+RULES
+  done
+}
+
 up() {
-  local dir=$1 mode=$2
+  local dir=$1 mode=$2 address=dhcp
   make_namespaces
-  GUEST_ADDRESS=dhcp "$eng/vm-guest/make.sh" "$dir"
+  if [[ $mode == nodes ]]; then
+    make_bridges
+    mode=pods address=10.244.0.10/24
+  fi
+  GUEST_ADDRESS=$address "$eng/vm-guest/make.sh" "$dir"
   echo '{apiVersion: colo.dev/v1alpha1, kind: ReplicatedVolume, metadata: {name: boot}, spec: {size: 32Mi}}' >"$dir/volume.yaml"
   printf 'search colo-system.svc.cluster.local svc.cluster.local cluster.local\nnameserver 10.244.0.1\n' >"$dir/resolv.conf"
   printf '#!/bin/bash\nexec %s "$@"\n' "'$0' $mode $prefix '$dir' '$3'" >"$dir/keeper"
