@@ -393,6 +393,11 @@ spec:
                     format: int64
                     minimum: 0
                     default: 0
+                  maxPause:
+                    description: Longest planned pause for the last part of the copy. The default is 300 ms. A change applies at once. This field must be from 10ms to 10s.
+                    type: string
+                    maxLength: 64
+                    pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                   timeout:
                     description: Time after which a copy of the memory is given up. The default is 150 s for each started GiB. This field must be from 1s to 24h.
                     type: string
@@ -422,6 +427,9 @@ spec:
             - rule: "!self.protection.heartbeatTimeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.protection.heartbeatTimeout) >= duration('1s') && duration(self.protection.heartbeatTimeout) <= duration('5m')"
               message: must be from 1s to 5m
               fieldPath: .protection.heartbeatTimeout
+            - rule: "!has(self.migration.maxPause) || (!self.migration.maxPause.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.migration.maxPause) >= duration('10ms') && duration(self.migration.maxPause) <= duration('10s'))"
+              message: must be from 10ms to 10s
+              fieldPath: .migration.maxPause
             - rule: "!has(self.migration.timeout) || (!self.migration.timeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.migration.timeout) >= duration('1s') && duration(self.migration.timeout) <= duration('24h'))"
               message: must be from 1s to 24h
               fieldPath: .migration.timeout
@@ -565,6 +573,9 @@ spec:
                         - Uefi
                       offloads:
                         description: If true, the network cards use vhost and offloads. Such a VM must boot again before it can run in lockstep.
+                        type: boolean
+                      portableOffloads:
+                        description: If true, the cards have only the offloads of every supported kernel, so the VM can migrate to an older one.
                         type: boolean
                       hasSeed:
                         description: If true, the VM has a disk with data for cloud-init.
