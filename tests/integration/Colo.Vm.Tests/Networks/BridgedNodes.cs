@@ -74,6 +74,17 @@ internal sealed class BridgedNodes : IAsyncDisposable
         VmDirectory files = new(sockets, Uid, token);
         Directory.CreateDirectory(files.Qemu);
         await File.WriteAllTextAsync(files.KeeperState, VolumeDocument.ToJson(new KeeperState { State = VmState.Running }));
+        string machine =
+            $$"""
+            {"memory": "1Gi", "disks": [{"name": "root", "volume": "v", "uid": "u1"}],
+             "networks": [{"name": "lan", "mac": "52:54:00:00:00:01", {{network}}}]}
+            """;
+        keeper = StartIn(
+            place, Built.Program("Colo.VmKeeper", "colo-vm-keeper"), "--socket-directory", sockets, "--vm-uid", Uid, "--token", $"{token}",
+            "--machine", machine);
+
+        // Until the keeper listens, an agent would probe the monitor, which takes only one connection.
+        await Eventually.TrueAsync(() => File.Exists(files.KeeperSocket) || keeper.Process.HasExited, "the keeper listens");
         using Socket monitor = Keeper.Listen(Path.Combine(files.Qemu, VmDirectory.MonitorSocketName));
         TaskCompletionSource supervised = new(TaskCreationOptions.RunContinuationsAsynchronously);
         int rounds = 0;
@@ -86,14 +97,6 @@ internal sealed class BridgedNodes : IAsyncDisposable
 
             return (""" "return": {"status": "running", "qemu": {"major": 11, "minor": 0, "micro": 0}} """, null);
         });
-        string machine =
-            $$"""
-            {"memory": "1Gi", "disks": [{"name": "root", "volume": "v", "uid": "u1"}],
-             "networks": [{"name": "lan", "mac": "52:54:00:00:00:01", {{network}}}]}
-            """;
-        keeper = StartIn(
-            place, Built.Program("Colo.VmKeeper", "colo-vm-keeper"), "--socket-directory", sockets, "--vm-uid", Uid, "--token", $"{token}",
-            "--machine", machine);
         await Eventually.TrueAsync(() => supervised.Task.IsCompleted || keeper.Process.HasExited, "the keeper supervises the guest");
         supervised.Task.IsCompleted.ShouldBeTrue(keeper.Error);
 
