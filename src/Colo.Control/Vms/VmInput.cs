@@ -79,6 +79,8 @@ public sealed record ObservedDisk(string Volume)
 
     public long RollbackTerm { get; init; }
 
+    public long SizeBytes { get; init; }
+
     /// <summary>The volume's explanation of a move that has to wait, or null.</summary>
     public string? PendingMove { get; init; }
 
@@ -108,6 +110,7 @@ public sealed record ObservedDisk(string Volume)
             IsManual = volume.Spec.Failover.Policy == FailoverMode.Manual,
             Term = status.Term,
             RollbackTerm = status.RecordRollbackTerm ?? 0,
+            SizeBytes = status.Size?.Bytes ?? 0,
             Obstacle =
                 otherUser is not null ? new(VmStatusReason.VolumeInUse, $"the volume {name} belongs to the VM {otherUser}")
                 : status.Consumers is [_, ..] ? new(VmStatusReason.VolumeInUse, $"a pod uses the volume {name}")

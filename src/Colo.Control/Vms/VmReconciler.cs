@@ -25,6 +25,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
     private const int MaxChanges = 8;
 
     private readonly SeedDelivery seed = new(time);
+    private readonly ConsoleDelivery console = new();
     private readonly Dictionary<long, KeeperLink> links = [];
     private readonly Dictionary<string, (string Node, long At)> switchovers = new(StringComparer.Ordinal);
 
@@ -107,7 +108,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
                 vm.Metadata));
         return new(vm.Metadata.Uid!, vm.Spec, record, [.. disks], time.GetUtcNow())
         {
-            Primary = Seen(record.Primary),
+            Primary = console.Note(Seen(record.Primary)),
             Secondary = Seen(record.Partner),
             Request = request,
             IsDeleted = vm.Metadata.DeletionTimestamp is not null,
@@ -166,6 +167,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
                 Revision = record.Revision,
                 Goal = goal,
                 Disks = { record.Machine!.Disks.Select(disk => disk.Uid) },
+                DiskBytes = { input.Disks.Select(disk => input.StalledDisk is null ? disk.SizeBytes : 0) },
                 Secondary = secondary is null ? null : new(secondary) { Token = record.Partner!.Token },
                 CheckpointInterval = Wire.Duration.FromTimeSpan(input.Spec.Protection.CheckpointInterval),
                 HeartbeatTimeout = Wire.Duration.FromTimeSpan(input.Spec.Protection.HeartbeatTimeout),
@@ -178,6 +180,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
                 HangTimeout = input.StalledDisk is null ? Wire.Duration.FromTimeSpan(input.Spec.HangTimeout) : null,
             };
             seed.AddTo(order, input);
+            console.AddTo(order, input);
             if (links.TryGetValue(instance.Token, out KeeperLink? link))
             {
                 link.Send(order);
@@ -235,15 +238,17 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
 
     private static VmStatus StatusOf(ProtectedVirtualMachine vm, VmInput input, VmPlan plan)
     {
-        bool isReady = input is { StalledDisk: null, Primary: { Answers: true, Report: { Message.Length: 0 } report } }
+        VmReason? trouble = GuestStatus.TroubleOf(input, plan);
+        bool isReady = trouble is null && input is { StalledDisk: null, Primary: { Answers: true, Report: { Message.Length: 0 } report } }
             && (report.State is VmState.Running or VmState.Copying or VmState.Protected or VmState.Migrating
                 || (report.State == VmState.Migrated && report.Migration?.Waiting?.ToTimeSpan() < BriefPause));
         (bool isMigratable, VmReason ofMigration) = MigrationStatus.AbilityOf(input);
         return new()
         {
             Phase = plan.Phase,
-            Reason = plan.Reason.Name,
-            Message = plan.Reason.Message + MigrationStatus.Note(input) + VmHardware.EmulationNote(input),
+            Reason = (trouble ?? plan.Reason).Name,
+            Message = (trouble is null ? "" : $"{trouble.Message}. ")
+                + plan.Reason.Message + MigrationStatus.Note(input) + VmHardware.EmulationNote(input),
             Record = input.Record,
             Checkpoint = input.Record.Secondary is not null
                 && input.Primary.Report is { State: VmState.Protected, LastPause: { } pause } seen
@@ -257,7 +262,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             Conditions =
             [
                 Condition(ConditionType.Ready, isReady,
-                    isReady ? new(VmStatusReason.Running, $"Runs on {input.Record.Primary!.Node}") : plan.Reason),
+                    isReady ? new(VmStatusReason.Running, $"Runs on {input.Record.Primary!.Node}") : trouble ?? plan.Reason),
                 Condition(ConditionType.Protected, plan.Phase == VmPhase.Protected, plan.Reason),
                 Condition(ConditionType.Migratable, isMigratable, ofMigration),
                 .. input.Obstacle is { } obstacle ? [Condition(ConditionType.Bootable, false, obstacle)] : Array.Empty<VolumeCondition>(),

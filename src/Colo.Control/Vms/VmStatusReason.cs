@@ -60,6 +60,12 @@ public static class VmStatusReason
     /// <summary>The VM runs, but its keeper reports a problem.</summary>
     public const string Impaired = "Impaired";
 
+    /// <summary>The guest has waited in its firmware or boot loader for 20 s. Look at its screen or console.</summary>
+    public const string InFirmware = "InFirmware";
+
+    /// <summary>The guest sleeps or has halted, and the keeper has failed to wake it.</summary>
+    public const string GuestAsleep = "GuestAsleep";
+
     /// <summary>Lockstep is suspended. <c>kubectl colo vm protect</c> resumes it.</summary>
     public const string Suspended = "Suspended";
 
