@@ -145,6 +145,7 @@ internal sealed partial class Keeper
     {
         _ = DropSecondaryAsync();
         Enter(VmState.Running, await ConnectAndRunAsync(monitor, token));
+        await Growth.ApplyAsync(monitor, order.DiskBytes, token);
     }
 
     /// <returns>The problem of the VM, or nothing.</returns>

@@ -65,7 +65,7 @@ internal sealed partial class Keeper
             AccessServer access = new(directory, AccessServer.SshOf(keeper.Machine));
             await await Task.WhenAny(
                 keeper.ServeAsync(orders, stop), keeper.reader.RunAsync(keeper.Networks.NeedsDhcpServer, stop), keeper.StepAsync(stop),
-                keeper.WatchGuestAsync(stop), keeper.WatchDisksAsync(errors, stop), access.RunAsync(stop));
+                keeper.WatchGuestAsync(stop), keeper.WatchDisksAsync(errors, stop), access.RunAsync(stop), keeper.WatchBootsAsync(stop));
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
         {
@@ -185,6 +185,7 @@ internal sealed partial class Keeper
                 await Accept(received).WaitAsync(HoldTime, limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 VmReport report = Report(received);
                 report.Seed = received.WantsSeed ? new SeedDisk(directory).Load() : report.Seed;
+                DescribeBoots(received, report);
                 await KeeperMessage.SendAsync(socket, report, limit.Token);
             }
         }

@@ -55,6 +55,9 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
 
     public bool HasPoweredOff { get; private set; }
 
+    /// <summary>Called when the guest reboots in this QEMU.</summary>
+    public Action? OnGuestReset { get; set; }
+
     public bool HasLostLockstep => hasLostLockstep;
 
     /// <summary>The COLO thread still ran when a failover was requested.</summary>
@@ -133,7 +136,7 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
 
         string error = ReadEnd("errors").Split('\n')[^1];
         return (ReadEnd("exit-code") is { Length: > 0 } code ? $"QEMU has exited with code {code}" : "QEMU was killed")
-            + (error.Length > 0 ? $" ({error})" : "");
+            + (error.Length > 0 && !error.Contains(UefiFallback.Warning, StringComparison.Ordinal) ? $" ({error})" : "");
     }
 
     public string DescribeInternalError() =>
@@ -154,7 +157,10 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
             using SafeFileHandle? file = PrivateFile.TryOpenRegular(log);
             if (file is not null && RandomAccess.GetLength(file) > MaxConsoleLogBytes)
             {
-                RandomAccess.SetLength(file, 0);
+                // The end may be the first half of a panic.
+                byte[] end = ReadLastBytes(log, KeeperMessage.MaxConsoleBytes);
+                RandomAccess.Write(file, end, 0);
+                RandomAccess.SetLength(file, end.Length);
             }
         }
     }
@@ -246,6 +252,9 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
                 break;
             case "COLO_EXIT":
                 WasLockstepInterrupted = true;
+                break;
+            case "RESET" when reason.OptionalText == "guest-reset":
+                OnGuestReset?.Invoke();
                 break;
             case "BLOCK_IO_ERROR":
                 NoteDiskError();
