@@ -50,7 +50,7 @@ internal sealed class AccessServer(VmDirectory directory, IPEndPoint? ssh)
             {
                 // QEMU serves one client at a time. A forgotten session must not lock out the next one.
                 await (Interlocked.Exchange(ref console, guest)?.DisposeAsync() ?? ValueTask.CompletedTask);
-                await client.WriteAsync(QemuProcess.ReadLastBytes(directory.ConsoleLog, SerialConsole.ShownLogBytes), stop);
+                await client.WriteAsync(new ConsoleHistory(directory.Qemu).Replay(), stop);
             }
 
             await ByteRelay.JoinAsync(client, guest, stop);

@@ -12,7 +12,7 @@ internal static class QemuArguments
     public const string Geometry = "cyls=16383,heads=16,secs=63";
 
     /// <summary>Requests wait this long for an agent that restarts. Then the VM fails and boots again.</summary>
-    private const int ReconnectSeconds = 300;
+    public const int ReconnectSeconds = 300;
 
     /// <summary>The network cards take the slots from 3.</summary>
     private const int FirstDiskSlot = 8;
@@ -31,7 +31,7 @@ internal static class QemuArguments
         // A checkpoint would abort a QEMU that a panic has paused.
         "-device", "pvpanic", "-action", "panic=exit-failure",
 
-        // Nothing would wake a guest that suspends itself.
+        // A server should not sleep. ActivityProbe wakes a guest that finds another way.
         "-global", "PIIX4_PM.disable_s3=1",
     ];
 
@@ -54,9 +54,7 @@ internal static class QemuArguments
         "-serial", "chardev:console",
         .. machine.HardwareVersion > 1 ? Version2Devices : [],
         .. machine is { HardwareVersion: > 1, Offloads: false } ? LegacyVirtio : [],
-
-        // Without a flash device, OVMF keeps its variables in memory, and saves them on the EFI partition when the guest reboots.
-        .. machine.Firmware == Firmware.Uefi ? ["-bios", "OVMF.fd"] : Array.Empty<string>(),
+        .. machine.Firmware == Firmware.Uefi ? ["-bios", "OVMF.fd", .. UefiFallback.QemuArguments] : Array.Empty<string>(),
 
         // The agent serves a secondary's disk only after its trigger is connected.
         .. own.IsSecondary ? machine.Disks.SelectMany((disk, i) => Trigger(disk, i, token)) : [],
@@ -81,7 +79,8 @@ internal static class QemuArguments
     private static string[] Drive(VmDisk disk, int index, string export) =>
     [
         "-drive",
-        $"if=none,id=disk-{disk.Name},werror=stop,rerror=stop,discard=unmap,driver=raw,file.driver=nbd,file.server.type=unix,"
+        $"if=none,id=disk-{disk.Name},node-name={DiskGrowth.NodeOf(index)},werror=stop,rerror=stop,discard=unmap,driver=raw,"
+            + "file.driver=nbd,file.server.type=unix,"
             + $"file.server.path={VmDirectory.DiskSocketName(index)},file.export={export},file.reconnect-delay={ReconnectSeconds}"
             + (disk.Device == DiskDevice.Cdrom ? ",readonly=on" : ""),
     ];

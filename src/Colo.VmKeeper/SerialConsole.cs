@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using System.Text;
 using Colo.Contracts;
 using Colo.Linux;
 
@@ -7,9 +8,6 @@ namespace Colo.VmKeeper;
 /// <summary>`colo-vm-keeper console`, which needs neither operator nor agent. QEMU serves one client at a time.</summary>
 internal static class SerialConsole
 {
-    /// <summary>About one screen.</summary>
-    public const int ShownLogBytes = 2048;
-
     public static async Task<int> RunAsync(string directory)
     {
         using Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
@@ -24,7 +22,7 @@ internal static class SerialConsole
         }
 
         await using NetworkStream guest = new(socket);
-        await Console.Out.WriteAsync(QemuProcess.ReadEnd(Path.Combine(directory, "console.log"), ShownLogBytes));
+        await Console.Out.WriteAsync(Encoding.UTF8.GetString(new ConsoleHistory(directory).Replay()));
         await Console.Error.WriteLineAsync();
         await SerialTerminal.RunAsync(guest, CancellationToken.None);
         return 0;

@@ -63,7 +63,9 @@ internal static class VmCommands
     }
 
     public static bool IsAsSpecified(ProtectedVirtualMachine vm) =>
-        vm.Spec.Running ? vm.Status is { Phase: VmPhase.Protected } or { Reason: "Suspended" } : vm.Status!.Phase == VmPhase.Stopped;
+        vm.Spec.Running
+            ? vm.Status?.Phase == VmPhase.Protected || vm.Status?.Conditions.Any(condition => condition.Reason == "Suspended") == true
+            : vm.Status!.Phase == VmPhase.Stopped;
 
     private static Command Status()
     {

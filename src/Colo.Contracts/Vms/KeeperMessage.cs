@@ -10,7 +10,10 @@ public static class KeeperMessage
     /// <summary>An agent accepts requests of 64 KiB.</summary>
     public const int MaxSeedBytes = 48 << 10;
 
-    /// <summary>Without a seed, an order takes less than 1 KiB, and a report less than 3 KiB.</summary>
+    /// <summary>A kernel's panic takes about half of this. It must fit into one message with a seed.</summary>
+    public const int MaxConsoleBytes = 12 << 10;
+
+    /// <summary>Without seed and console, an order takes less than 1 KiB, and a report less than 3 KiB.</summary>
     private const int MaxBytes = MaxSeedBytes + (16 << 10);
 
     public static async Task SendAsync(Socket socket, IMessage message, CancellationToken token)

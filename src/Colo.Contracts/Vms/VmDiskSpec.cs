@@ -12,7 +12,7 @@ public sealed record VmDiskSpec
 
     /// <summary>
     /// Size of the disk, such as 20Gi. With a size, the operator creates the volume. It stays if the VM is deleted. You can raise the size
-    /// while the VM runs. The guest sees that at its next boot.
+    /// while the VM runs. The guest sees that at once.
     /// </summary>
     [Bounds(Min = "1Mi", Max = VolumeRules.MaxSize)]
     public ByteQuantity? Size { get; init; }

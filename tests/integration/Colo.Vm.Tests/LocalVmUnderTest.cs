@@ -102,6 +102,15 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
     public string ConsoleOf(VmInstance instance) =>
         ProcessesOf(instance).Files.ConsoleLog is var log && File.Exists(log) ? File.ReadAllText(log) : "";
 
+    public async Task GrowDisksAsync(int mebibytes)
+    {
+        string manifest = await File.ReadAllTextAsync(PathOf("volume.yaml"));
+        await File.WriteAllTextAsync(PathOf("grown.yaml"), manifest.Replace($"size: {Guest.DiskMebibytes}Mi", $"size: {mebibytes}Mi"));
+        await RunAsync("up", "-f", PathOf("grown.yaml"), "--timeout", $"{Eventually.Bound.TotalSeconds}s");
+    }
+
+    public VmDirectory FilesOf(VmInstance instance) => ProcessesOf(instance).Files;
+
     /// <summary>Waits until the guest has compared its disk with its memory a few more times.</summary>
     public async Task UntilGuestCountsAsync(VmInstance instance)
     {
