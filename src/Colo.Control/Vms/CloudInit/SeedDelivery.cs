@@ -49,7 +49,8 @@ internal sealed class SeedDelivery(TimeProvider time)
 
         try
         {
-            forBoot = await BuildAsync(vmName, input.Spec.CloudInit ?? new(), host, token);
+            bool isRestored = (input.MacSeed ?? input.Uid) != input.Uid;
+            forBoot = await BuildAsync(vmName, input.Spec.CloudInit ?? new(), isRestored, host, token);
             (check, obstacleToNextBoot) = ((Task.CompletedTask, time.GetTimestamp()), null);
             return input;
         }
@@ -83,7 +84,7 @@ internal sealed class SeedDelivery(TimeProvider time)
     {
         try
         {
-            await BuildAsync(vmName, spec, host, CancellationToken.None);
+            await BuildAsync(vmName, spec, isRestored: true, host, CancellationToken.None);
             obstacleToNextBoot = null;
         }
         catch (InvalidDataException e)
@@ -96,10 +97,11 @@ internal sealed class SeedDelivery(TimeProvider time)
         }
     }
 
-    private static async Task<ByteString> BuildAsync(string vmName, CloudInitSpec spec, IVmHost host, CancellationToken token)
+    private static async Task<ByteString> BuildAsync(
+        string vmName, CloudInitSpec spec, bool isRestored, IVmHost host, CancellationToken token)
     {
         IReadOnlyDictionary<string, byte[]>? secret = spec.SecretName is { } name ? await host.FindSecretAsync(name, token) : null;
-        return ByteString.CopyFrom(SeedImage.Build(vmName, CloudInitData.Of(spec, secret)));
+        return ByteString.CopyFrom(SeedImage.Build(vmName, CloudInitData.Of(spec, secret), isRestored));
     }
 
     private static VmReason Unusable(Exception cause) => new(VmStatusReason.CloudInitUnusable, cause.Message);

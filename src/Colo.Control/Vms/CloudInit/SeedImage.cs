@@ -16,13 +16,14 @@ public static class SeedImage
     private const int JolietLabelLength = 16;
 
     /// <summary>Returns an ISO 9660 image, compressed with gzip. It contains the time, so two calls give different bytes.</summary>
+    /// <param name="isRestored">The VM continues an earlier one, perhaps under another name.</param>
     /// <exception cref="InvalidDataException">The data is too large.</exception>
-    public static byte[] Build(string vmName, CloudInitData data)
+    public static byte[] Build(string vmName, CloudInitData data, bool isRestored = false)
     {
         // The library would pad the label with U+2020 instead of spaces, and cloud-init would not find the disk.
         CDBuilder disk = new() { UseJoliet = true, VolumeIdentifier = "CIDATA".PadRight(JolietLabelLength) };
         byte[] metaData = MetaData(vmName, data.SshKeys);
-        disk.AddFile("meta-data", metaData);
+        disk.AddFile("meta-data", isRestored ? MarkedAsRestored(metaData) : metaData);
         disk.AddFile("user-data", data.UserData.Length > 0 ? data.UserData : "#cloud-config\n{}\n"u8.ToArray());
         disk.AddFile("vendor-data", VendorData(Convert.ToHexString(SHA256.HashData([.. metaData, .. data.UserData]))));
         if (data.NetworkData.Length > 0)
@@ -51,6 +52,13 @@ public static class SeedImage
         ["public-keys"] = new JsonArray([.. keys.Select(key => $"{string.Concat(key.Where(c => !char.IsSurrogate(c)))} {KeyMark}")]),
     }.ToJsonString());
 
+    private static byte[] MarkedAsRestored(byte[] metaData)
+    {
+        JsonNode marked = JsonNode.Parse(metaData)!;
+        marked[MachineIdHook.RestoredKey] = true;
+        return Encoding.UTF8.GetBytes(marked.ToJsonString());
+    }
+
     /// <summary>By default, cloud-init sets up the network and the keys only once for each instance ID.</summary>
     private static byte[] VendorData(string digest)
     {
@@ -75,6 +83,7 @@ public static class SeedImage
             """;
         JsonArray parts = new(
             new JsonObject { ["type"] = "text/cloud-config", ["content"] = "updates: {network: {when: [boot-new-instance, boot]}}" },
+            new JsonObject { ["type"] = "text/cloud-boothook", ["filename"] = "colo-machine-id", ["content"] = MachineIdHook.Script },
             new JsonObject { ["type"] = "text/cloud-boothook", ["filename"] = "colo-keys", ["content"] = updateKeys });
         return Encoding.UTF8.GetBytes($"#cloud-config-archive\n{parts.ToJsonString()}\n");
     }
