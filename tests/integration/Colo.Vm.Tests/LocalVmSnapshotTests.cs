@@ -80,6 +80,8 @@ public sealed class LocalVmSnapshotTests
             await LocalAsync(first, "up", "-f", files.File("vm.yaml"));
             await LocalAsync(first, "backup", "create", "--vm=shop", $"--to={store}", password);
             Leaks.Contains(await LocalAsync(first, "snapshot", "list", "-o", "json"), Marker).ShouldBeFalse();
+            (await TryAsync(first, "vm", "restore", "shop", $"--from={store}", password)).Error.ShouldContain("another --name");
+            await LocalAsync(first, "vm", "restore", "shop", "--name=former", $"--from={store}", password);
             await LocalAsync(second, "backup", "restore", "shop-root", $"--from={store}", password);
 
             await LocalAsync(second, "vm", "restore", "shop", $"--from={store}", password);

@@ -42,8 +42,10 @@ internal static class LocalVmRestoreCommands
 
         LocalState? state = LocalState.Load(layout);
         bool isReturning = !isClone && wanted.Metadata.Name == snapshot.Definition.Name;
-        ProtectedVirtualMachine? begun =
-            state is null ? null : FindUnfinished(layout, state, wanted, isReturning && backups is null ? snapshot.Name : null);
+        string advice = !isReturning ? "Choose another name"
+            : backups is null ? $"Choose another name, or run `coloctl local vm revert {snapshot.Name}`"
+            : "Give the restored VM another --name or --dir, or get single disks with `coloctl local backup restore`";
+        ProtectedVirtualMachine? begun = state is null ? null : FindUnfinished(layout, state, wanted, advice);
         ProtectedVirtualMachine vm = begun
             ?? (isReturning ? await VmRestoreCommands.WithFreeVolumeNamesAsync(wanted, name => Task.FromResult(IsTaken(name))) : wanted);
         if (begun is null && vm.VolumeNames().FirstOrDefault(IsTaken) is { } taken)
@@ -73,11 +75,9 @@ internal static class LocalVmRestoreCommands
     }
 
     /// <summary>The VM that an earlier run has created, or null. Throws if another VM has its name or its addresses.</summary>
-    /// <param name="revertsTo">The snapshot, if the VM of that name can be reverted to it.</param>
-    private static ProtectedVirtualMachine? FindUnfinished(
-        LocalLayout layout, LocalState state, ProtectedVirtualMachine vm, string? revertsTo)
+    /// <param name="advice">What to do if the name is taken.</param>
+    private static ProtectedVirtualMachine? FindUnfinished(LocalLayout layout, LocalState state, ProtectedVirtualMachine vm, string advice)
     {
-        string advice = revertsTo is null ? "Choose another name" : $"Choose another name, or run `coloctl local vm revert {revertsTo}`";
         if (state.Vms.FirstOrDefault(known => known.Name == vm.Metadata.Name) is { } found)
         {
             return VmRestoreCommands.IsUnfinished(found.Manifest with { Status = new() { Record = found.LoadRecord(layout) } }, vm)
