@@ -204,6 +204,9 @@ public sealed record VmMachine
     /// <summary>If true, the VM has a disk with data for cloud-init.</summary>
     public bool HasSeed { get; init; }
 
+    /// <summary>If true, the firmware offers no suspend to RAM. Hardware version 2 never offers it.</summary>
+    public bool HidesSuspend { get; init; }
+
     /// <summary>The virtual processor.</summary>
     public CpuSpec Cpu { get; init; } = new();
 

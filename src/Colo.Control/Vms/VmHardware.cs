@@ -16,6 +16,7 @@ internal static partial class VmHardware
             && input.Spec.Networks.Any(network => network.Model == NetworkModel.Virtio),
         Cpu = input.Spec.Cpu with { Model = input.Spec.EffectiveCpuModel },
         HasSeed = input.Spec.CloudInit is not null,
+        HidesSuspend = true,
         Memory = input.Spec.Memory,
         Disks =
         [
