@@ -30,9 +30,6 @@ internal static class QemuArguments
 
         // A checkpoint would abort a QEMU that a panic has paused.
         "-device", "pvpanic", "-action", "panic=exit-failure",
-
-        // A server should not sleep. ActivityProbe wakes a guest that finds another way.
-        "-global", "PIIX4_PM.disable_s3=1",
     ];
 
     /// <summary>
@@ -53,6 +50,9 @@ internal static class QemuArguments
         "-chardev", "socket,id=console,path=console.sock,server=on,wait=off,logfile=console.log,logappend=on",
         "-serial", "chardev:console",
         .. machine.HardwareVersion > 1 ? Version2Devices : [],
+
+        // A checkpoint would abort a QEMU whose guest is suspended to RAM. ActivityProbe wakes a guest that finds another way to sleep.
+        .. machine.HardwareVersion > 1 || machine.HidesSuspend ? ["-global", "PIIX4_PM.disable_s3=1"] : Array.Empty<string>(),
         .. machine is { HardwareVersion: > 1, Offloads: false } ? LegacyVirtio : [],
         .. machine.Firmware == Firmware.Uefi ? ["-bios", "OVMF.fd", .. UefiFallback.QemuArguments] : Array.Empty<string>(),
 

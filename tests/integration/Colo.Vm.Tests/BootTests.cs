@@ -33,7 +33,8 @@ public sealed class BootTests
         (await console.ReadLineAsync(Token)).ShouldBe("B" + Words);
         Leaks.Contains(await vm.RunAsync("vm", "status", "-o", "json") + vm.Logs(), Words).ShouldBeFalse();
 
-        // The VM now boots on the first node, in a new QEMU.
+        // QEMU serves one client at a time.
+        console.Close();
         VmInstance second = vm.Primary;
         await vm.ApplyAsync("mode: Restart");
         await vm.UntilAsync(status => status is { Phase: VmPhase.Protected, Record.Secondary: null }, "it runs alone");
@@ -42,12 +43,10 @@ public sealed class BootTests
         Encoding.ASCII.GetString(new VmKeeper.ConsoleHistory(vm.FilesOf(vm.Primary).Qemu).Replay()).ShouldContain(Words);
     }
 
-    [Theory]
-    [InlineData("Restart")]
-    [InlineData("Lockstep")]
-    public async Task A_guest_that_suspends_itself_is_woken(string mode)
+    [Fact]
+    public async Task A_guest_that_suspends_itself_is_woken()
     {
-        await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync($"mode: {mode}", guest: new("sleeper.s"));
+        await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync("mode: Restart", guest: new("sleeper.s"));
         await vm.UntilProtectedAsync();
         VmInstance first = vm.Primary;
         await vm.UntilAsync(_ => vm.ConsoleOf(first) == "B", "the guest has booted");

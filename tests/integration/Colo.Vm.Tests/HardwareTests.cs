@@ -26,17 +26,29 @@ public sealed class HardwareTests
     [Theory]
     [InlineData("Restart")]
     [InlineData("Lockstep")]
-    public void A_released_manifest_gets_the_hardware_of_the_release_3640cc10(string mode)
+    public void A_released_manifest_gets_the_hardware_of_the_release_3640cc10_without_suspend_to_RAM(string mode)
     {
         string[] arguments = ArgumentsOf(Released + $"  protection: {{mode: {mode}}}");
 
         string.Join(' ', arguments.Where((word, i) => !OptionsOfTheNode.Any(o => o == word || o == arguments.ElementAtOrDefault(i - 1))))
             .ShouldBe(
                 "-machine pc -nodefaults -no-user-config -display none -cpu qemu64 -smp 1 -m 1073741824B -serial chardev:console"
+                + " -global PIIX4_PM.disable_s3=1"
                 + " -device virtio-blk-pci,drive=disk-root,serial=root,bootindex=1,cyls=16383,heads=16,secs=63"
                 + " -device virtio-blk-pci,drive=disk-data,serial=data,cyls=16383,heads=16,secs=63"
                 + " -device virtio-net-pci,netdev=net0,mac=52:54:00:00:00:01,romfile= -S");
         After("-netdev", arguments).ShouldEndWith("vhost=off,vnet_hdr=off");
+    }
+
+    [Theory]
+    [InlineData(1, false)]
+    [InlineData(2, true)]
+    public void A_VM_that_an_older_release_has_booted_keeps_its_sleep_states(int version, bool hides)
+    {
+        VmMachine machine = new() { HardwareVersion = version };
+
+        QemuArguments.Of(machine, new(), token: 1, new(machine, new(), _ => throw new NotSupportedException()))
+            .Contains("PIIX4_PM.disable_s3=1", StringComparer.Ordinal).ShouldBe(hides);
     }
 
     [Theory]
