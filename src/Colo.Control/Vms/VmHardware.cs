@@ -16,6 +16,7 @@ internal static partial class VmHardware
         PortableOffloads = HasOffloads(input.Spec),
         Cpu = input.Spec.Cpu with { Model = input.Spec.EffectiveCpuModel },
         HasSeed = input.Spec.CloudInit is not null,
+        HidesSuspend = true,
         Memory = input.Spec.Memory,
         Disks =
         [
