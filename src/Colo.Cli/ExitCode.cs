@@ -20,6 +20,9 @@ public static class ExitCode
 
     /// <summary>The doctor found no problem, but could not run every check.</summary>
     public const int NotChecked = 6;
+
+    /// <summary>A VM has stopped or restarted, but its guest lost its power before it had shut down.</summary>
+    public const int NotClean = 7;
 }
 
 public sealed class CommandException(int code, string message, Exception? cause = null) : Exception(message, cause)

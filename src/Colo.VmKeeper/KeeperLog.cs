@@ -26,6 +26,9 @@ internal static partial class KeeperLog
     [LoggerMessage(9008, LogLevel.Warning, "Thawed {Count} filesystems, whose freeze had been interrupted")]
     public static partial void Thawed(this ILogger log, long count);
 
+    [LoggerMessage(9050, LogLevel.Warning, "The guest's clock is behind after a pause, and its agent cannot set it: {Reason}")]
+    public static partial void ClockFailed(this ILogger log, string reason);
+
     [LoggerMessage(9007, LogLevel.Warning, "The VM is emulated, because KVM cannot run a guest: {Reason}")]
     public static partial void Emulates(this ILogger log, string reason);
 

@@ -37,7 +37,8 @@ internal static class QemuCommand
 
         // QEMU 9.1 has renamed the option.
         string findOption = $"case $({Quote(qemu)} -help) in *-runas*) as='-runas ' ;; *) as='-run-with user=' ;; esac";
-        return $"{checkPlugin}{FindVhost}\n{UserNetwork.PreloadFor(words)}"
+        string sampler = words.Any(word => word.Contains(GuestAgent.SocketName, StringComparison.Ordinal)) ? CpuWaits.Sampler : "";
+        return $"{checkPlugin}{sampler}{FindVhost}\n{UserNetwork.PreloadFor(words)}"
             + (user is null ? $"exec {line}\n" : $"{findOption}\nexec {line} ${{as}}{user}:{user}\n");
     }
 

@@ -25,6 +25,7 @@ internal static class ColoctlCommand
           4  no cluster, CRD, operator or local control loop was found
           5  verify found differences and repaired them
           6  doctor could not run every check
+          7  a guest did not shut down in time, and was powered off
         """;
 
     private const string TraceVariable = "COLOCTL_TRACE";

@@ -18,7 +18,7 @@ internal static class VmCommands
     {
         UpCommand.Create(),
         Status(),
-        Power("start", "Boot the VM, and wait until it runs", "vm-start", _ => VmChange.Start()),
+        Power("start", "Boot the VM, and wait until it runs", "vm-start", vm => VmChange.Start(vm, DateTimeOffset.UtcNow)),
         Power("stop", "Shut the guest down. Its volumes stay", "vm-stop", VmChange.Stop),
         Power(VmRequest.Restart, "Shut the guest down, and boot it again", "vm-request", vm => VmChange.Restart(vm, DateTimeOffset.UtcNow)),
         LocalAccessCommands.SerialConsole(Name()),
@@ -63,7 +63,7 @@ internal static class VmCommands
     }
 
     public static bool IsAsSpecified(ProtectedVirtualMachine vm) =>
-        vm.Spec.Running ? vm.Status is { Phase: VmPhase.Protected } or { Reason: "Suspended" } : vm.Status!.Phase == VmPhase.Stopped;
+        vm.ShouldRun ? vm.Status is { Phase: VmPhase.Protected } or { Reason: "Suspended" } : vm.Status!.Phase == VmPhase.Stopped;
 
     private static Command Status()
     {
@@ -144,7 +144,7 @@ internal static class VmCommands
             VmChangeResult result = change.ResultIn(
                 (await WaitAsync(parsed.Layout(), found, vm => change.ResultIn(vm.Status!) is not null, limit, token))[0].Status!)!;
             string text = Printable.Of($"{change.Requested?.Verb ?? verb} of {found} {result.Text}");
-            Console.WriteLine(result.IsSuccess ? text : throw new CommandException(ExitCode.Failed, text));
+            Console.WriteLine(result.IsSuccess ? text : throw new CommandException(result.Code, text));
         });
         return command;
     }

@@ -200,16 +200,17 @@ public sealed class ControlLoop : IDisposable
             return new(false, fault);
         }
 
-        if (request.VmRequest is { } wanted)
-        {
-            loop.Request(wanted);
-        }
-        else if (request.Verb is "vm-start" or "vm-stop")
+        if (request.Verb is "vm-start" or "vm-stop")
         {
             (string? uid, bool runs) = (loop.Latest.Metadata.Uid, request.Verb == "vm-start");
             LocalVm Changed(LocalVm vm) => vm.With(runs, request.Annotations);
             Save(known => known with { Vms = [.. known.Vms.Select(vm => vm.Uid == uid ? Changed(vm) : vm)] });
             loop.Change(Changed);
+        }
+
+        if (request.VmRequest is { } wanted)
+        {
+            loop.Request(wanted);
         }
 
         return new(true, "") { Vms = [loop.Latest] };

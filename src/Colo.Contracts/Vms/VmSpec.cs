@@ -7,14 +7,17 @@ namespace Colo.Contracts;
 /// <summary>Desired state of a VM.</summary>
 public sealed record VmSpec
 {
-    /// <summary>If true, the VM runs, and boots again whenever it has ended. If you set it to false, the guest shuts down.</summary>
+    /// <summary>If true, the VM runs, and boots again after a failure. If you set it to false, the guest shuts down.</summary>
     public bool Running { get; init; } = true;
+
+    /// <summary>Behaviour of the VM after its guest has powered off by itself.</summary>
+    public PowerOffPolicy OnPowerOff { get; init; } = PowerOffPolicy.StayOff;
 
     /// <summary>Time that the guest gets to shut down before it is powered off. For evictions, a change applies at the next boot.</summary>
     [Bounds(Min = "1s", Max = "1h")]
     public Duration ShutdownTimeout { get; init; } = Duration.FromSeconds(60);
 
-    /// <summary>Time for which a running guest agent may be silent. The guest then boots again. 0 means never.</summary>
+    /// <summary>Time for which a guest with an agent may show no sign of life. It then boots again. 0 means never.</summary>
     [Bounds(Min = "15s", Max = "1h", Zero = "never")]
     public Duration HangTimeout { get; init; } = Duration.FromSeconds(120);
 
@@ -77,6 +80,15 @@ public sealed record VmSpec
     private bool FitsVersion1 =>
         CloudInit is null && Firmware == Firmware.Bios
         && Disks.All(disk => disk.FitsVersion1) && !Networks.Any(network => network.IsPodNetwork);
+}
+
+public enum PowerOffPolicy
+{
+    /// <summary>The VM stays off until you start it.</summary>
+    StayOff,
+
+    /// <summary>The VM boots again.</summary>
+    Restart,
 }
 
 public enum Firmware

@@ -111,6 +111,9 @@ public sealed record VmRecord
     /// <summary>Time at which the guest was requested to shut down.</summary>
     public DateTimeOffset? ShutdownTime { get; init; }
 
+    /// <summary>True while the VM stays off, because its guest has powered off. Otherwise absent.</summary>
+    public bool? PoweredOff { get; init; }
+
     /// <summary>The last end of the guest. A takeover or a migration is none.</summary>
     public VmStop? LastStop { get; init; }
 

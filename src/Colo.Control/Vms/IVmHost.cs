@@ -24,6 +24,9 @@ public interface IVmHost
     /// <summary>False if the node is cordoned or excluded.</summary>
     bool AcceptsVms(string node);
 
+    /// <summary>True if the node's kubelet is ending its pods for a shutdown. It rejects new ones.</summary>
+    bool IsShuttingDown(string node) => false;
+
     /// <summary>False if the node's agent is too old for a migration.</summary>
     bool CanHandOver(string node) => true;
 
@@ -55,13 +58,16 @@ public sealed record HostedInstance(long Token, HostedState State, string Messag
 {
     /// <summary>The keeper gets a new image. It may be silent for any time, because its node pulls the image first.</summary>
     public bool IsKeeperUpgrading { get; init; }
+
+    /// <summary>That of <see cref="VmDirectory.QemuScript"/>, if the host knows it.</summary>
+    public int? ExitCode { get; init; }
 }
 
 public enum HostedState
 {
     Present,
 
-    /// <summary>The pod is evicted or deleted. QEMU runs until the end of its grace period.</summary>
+    /// <summary>The pod is evicted or deleted, or its node shuts down. QEMU may run until the end of its grace period.</summary>
     Terminating,
 
     /// <summary>QEMU has ended, or will never start.</summary>
@@ -73,6 +79,9 @@ public sealed record VmRequest(string Verb, DateTimeOffset Time)
 {
     /// <summary>Moves the VM to the other node. In mode Restart, the guest shuts down and boots there.</summary>
     public const string Failover = "failover";
+
+    /// <summary>Boots a guest that has powered off.</summary>
+    public const string Start = "start";
 
     /// <summary>Shuts the guest down, and boots it again.</summary>
     public const string Restart = "restart";

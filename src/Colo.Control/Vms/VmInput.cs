@@ -30,6 +30,9 @@ public sealed record VmInput(string Uid, VmSpec Spec, VmRecord Record, IReadOnly
     /// <summary>How long <see cref="VmPlanner.IsKeptFromMigrating"/> has been true without a break.</summary>
     public TimeSpan KeptFromMigratingFor { get; init; }
 
+    /// <inheritdoc cref="IVmHost.IsShuttingDown"/>
+    public Func<string, bool> IsShuttingDown { get; init; } = _ => false;
+
     /// <inheritdoc cref="IVmHost.CanHandOver"/>
     public Func<string, bool> CanHandOver { get; init; } = _ => true;
 
@@ -47,7 +50,7 @@ public sealed record VmInput(string Uid, VmSpec Spec, VmRecord Record, IReadOnly
     /// <summary>A disk that has not answered a request of the primary VM for some seconds, or null.</summary>
     public ObservedDisk? StalledDisk => Disks.FirstOrDefault(disk => Primary.StallOf(disk) is not null);
 
-    public bool WantsToRun => Spec.Running && !IsDeleted;
+    public bool WantsToRun => Spec.Running && !IsDeleted && Record.PoweredOff != true;
 
     public bool WantsSecondary => WantsToRun && Spec.Protection is { Mode: ProtectionMode.Lockstep, Suspended: false };
 }
@@ -139,7 +142,14 @@ public sealed record ObservedInstance
     public TimeSpan AgentSilentFor { get; init; }
 
     /// <summary>Null if there is no pod or process.</summary>
-    public HostedInstance? Hosted { get; init; }
+    /// <remarks>A node that shuts down deletes no pod, so only the keeper knows that its pod is ending.</remarks>
+    public HostedInstance? Hosted
+    {
+        get => field is { State: HostedState.Present } && Report is { IsTerminating: true }
+            ? field with { State = HostedState.Terminating }
+            : field;
+        init;
+    }
 
     /// <summary>No disk had its primary on this node when the keeper last answered.</summary>
     public bool HadRemoteDisks { get; init; }

@@ -31,6 +31,7 @@ public static partial class VmPlanner
         ?? RepairRestoredRecord(input)
         ?? NoteProgress(input)
         ?? TakeOver(input)
+        ?? FollowPower(input)
         ?? DropSecondary(input)
         ?? DropPrimary(input)
         ?? AdvanceMigration(input)
@@ -214,7 +215,7 @@ public static partial class VmPlanner
             : (secondary.Stage == InstanceStage.Launching ? seen.AgentSilentFor : seen.SilentFor) >= input.Spec.Protection.HeartbeatTimeout
                 ? $"the secondary VM on {node} does not answer"
             : primary.State == VmState.Isolated && primary.Report!.SecondaryToken == secondary.Token
-                && !input.Disks.Any(d => d.Primary == node)
+                && !input.Disks.Any(d => d.Primary == node) && primary.Hosted?.State != HostedState.Terminating
                 ? $"the primary VM cannot reach the secondary VM on {node}: {primary.Report.Message}"
 
             // No eviction starts a takeover then, and the secondary VM would keep the disks from moving to a third node.
@@ -291,7 +292,7 @@ public static partial class VmPlanner
         string? refusal =
             !request.ConcernsMigration && request.Verb is not (VmRequest.Failover or VmRequest.TestFailover or VmRequest.Restart)
                 ? $"the verb must be {VmRequest.Failover}, {VmRequest.TestFailover}, {VmRequest.Restart}, {VmRequest.Migrate}, "
-                    + $"{VmRequest.Upgrade} or {VmRequest.CancelMigration}"
+                    + $"{VmRequest.Start}, {VmRequest.Upgrade} or {VmRequest.CancelMigration}"
             : input.Now - request.Time > VolumeIntent.RequestLifetime ? "the request has expired"
             : request.ConcernsMigration ? RefusalOfMigrationRequest(input, request.Verb)
             : request.Verb == VmRequest.Restart && input.Obstacle is { } obstacle ? $"it could not boot again: {obstacle.Message}"
@@ -336,7 +337,7 @@ public static partial class VmPlanner
         if (record.Primary is not { } primary)
         {
             return input.WantsToRun ? null
-                : record is { Secondary: null, Failover: null } ? new(VmPhase.Stopped, new(VmStatusReason.Stopped, "Stopped"))
+                : record is { Secondary: null, Failover: null } ? new(VmPhase.Stopped, WhyStopped(record))
                 : Change(record with { Secondary = null, Failover = null });
         }
 
@@ -411,6 +412,11 @@ public static partial class VmPlanner
         if (DiskWithoutCopyOn(input, node) is { } distant)
         {
             return new(VmPhase.Pending, new(VmStatusReason.DisksApart, $"Not running: {Apart(input.Disks[0], distant)}"));
+        }
+
+        if (input.IsShuttingDown(node))
+        {
+            return new(VmPhase.Pending, new(VmStatusReason.NodeShuttingDown, $"Not running: {node} is shutting down"));
         }
 
         VmInstance primary = NewInstance(input, node);

@@ -121,6 +121,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             AcceptsVms = host.AcceptsVms,
             TryReserveMigration = () => host.TryReserveMigration(record.Primary!.Node),
             KeptFromMigratingFor = keptFromMigratingSince is { } kept ? time.GetElapsedTime(kept) : TimeSpan.Zero,
+            IsShuttingDown = host.IsShuttingDown,
             CanHandOver = host.CanHandOver,
             IsDrainAllowed = record.Primary is { } primary && host.IsDrainAllowed(primary.Node),
             ReconciledFor = time.GetElapsedTime(reconciles.First, reconciles.Latest),
@@ -243,7 +244,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         {
             Phase = plan.Phase,
             Reason = plan.Reason.Name,
-            Message = plan.Reason.Message + MigrationStatus.Note(input) + VmHardware.EmulationNote(input),
+            Message = plan.Reason.Message + MigrationStatus.Note(input) + VmHardware.EmulationNote(input) + VmPlanner.ClockNote(input),
             Record = input.Record,
             Checkpoint = input.Record.Secondary is not null
                 && input.Primary.Report is { State: VmState.Protected, LastPause: { } pause } seen

@@ -42,6 +42,12 @@ public static class VmStatusReason
     /// <summary>The VM is stopped.</summary>
     public const string Stopped = "Stopped";
 
+    /// <summary>The guest has powered off. <c>kubectl colo vm start</c> boots it.</summary>
+    public const string PoweredOff = "PoweredOff";
+
+    /// <summary>The VM boots when its disks have left a node that shuts down, or when that node is back.</summary>
+    public const string NodeShuttingDown = "NodeShuttingDown";
+
     /// <summary>The VM has failed. The message gives the cause and the time of the next attempt.</summary>
     public const string BackOff = "BackOff";
 

@@ -24,11 +24,10 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
     private const string Tun = "/dev/net/tun";
 
     /// <summary>
-    /// The container ignores SIGTERM, so that an eviction leaves time for a switchover or a shutdown. It ends with QEMU's exit code and
+    /// The container survives SIGTERM, so that an eviction leaves time for a switchover or a shutdown. It ends with QEMU's exit code and
     /// last errors, which the kubelet copies into the pod's status.
     /// </summary>
-    private const string Script =
-        $"trap '' TERM; {VmDirectory.QemuScript}; tail -c 400 errors >&2; code=1; read -r code <exit-code; exit $code";
+    private const string Script = $"{VmDirectory.QemuScript}; tail -c 400 errors >&2; code=1; read -r code <exit-code; exit $code";
 
     /// <summary>Time for the operator to notice an eviction.</summary>
     private static readonly TimeSpan EvictionDelay = TimeSpan.FromSeconds(10);

@@ -13,7 +13,7 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     : IVmHost, IAsyncDisposable
 {
     /// <summary>
-    /// Request on a VM. The value is <c>failover</c>, <c>test-failover</c>, <c>restart</c>, <c>migrate</c>, <c>upgrade</c> or
+    /// Request on a VM. The value is <c>failover</c>, <c>test-failover</c>, <c>start</c>, <c>restart</c>, <c>migrate</c>, <c>upgrade</c> or
     /// <c>cancel-migration</c>, a space, and the time (RFC 3339). The answer is in <c>status.record.lastRequest</c>, with the same time.
     /// </summary>
     public const string RequestAnnotation = "colo.dev/vm-request";
@@ -146,6 +146,8 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
     public bool AcceptsVms(string node) => watch.Cluster.Node(node)?.Value is not { } found
         || !(found.IsDraining() || watch.Cluster.IsExcluded(found));
+
+    public bool IsShuttingDown(string node) => watch.Cluster.Node(node)?.Value.IsShuttingDown() == true;
 
     public bool CanHandOver(string node) => watch.Cluster.Agents.Describe(node).Status is not { CanHandOver: false };
 
