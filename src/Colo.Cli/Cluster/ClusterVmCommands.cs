@@ -19,7 +19,7 @@ internal static class ClusterVmCommands
     public static Command Create() => new("vm", "Show and control ProtectedVirtualMachines")
     {
         Status(),
-        Change("start", "Boot the VM, and wait until it runs", _ => VmChange.Start()),
+        Change("start", "Boot the VM, and wait until it runs", vm => VmChange.Start(vm, DateTimeOffset.UtcNow)),
         Change("stop", "Shut the guest down, and wait until the VM has stopped", VmChange.Stop),
         Change(VmRequest.Restart, "Shut the guest down, and boot it again", vm => VmChange.Restart(vm, DateTimeOffset.UtcNow)),
         VmSnapshotCommand.Create(Vm),
@@ -117,7 +117,7 @@ internal static class ClusterVmCommands
         }
 
         string text = Printable.Of($"{what} {result.Text}");
-        Console.WriteLine(result.IsSuccess ? text : throw new CommandException(ExitCode.Failed, text));
+        Console.WriteLine(result.IsSuccess ? text : throw new CommandException(result.Code, text));
     }
 
     /// <returns>Null after the timeout.</returns>

@@ -7,7 +7,11 @@ using Colo.Control;
 namespace Colo.Cli.Cluster;
 
 /// <param name="Text">Continues a sentence such as "failover of vms/erp".</param>
-internal sealed record VmChangeResult(bool IsSuccess, string Text);
+internal sealed record VmChangeResult(bool IsSuccess, string Text)
+{
+    /// <summary>The exit code, unless it is a success.</summary>
+    public int Code { get; init; } = ExitCode.Failed;
+}
 
 /// <summary>A command's change of a VM, and the way to find its result in the status.</summary>
 /// <param name="ResultIn">Gets a status that is based on the patched spec. Returns null while the change is in progress.</param>
@@ -26,8 +30,23 @@ internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeRe
 
     public static VmChange Start() => new(Running(true), ResultOfBoot) { Timeout = BootTimeout };
 
+    /// <summary>The spec of a guest that has powered off is unchanged, so it needs a request.</summary>
+    public static VmChange Start(ProtectedVirtualMachine vm, DateTimeOffset now)
+    {
+        if (vm.Status?.Record.PoweredOff != true)
+        {
+            return Start();
+        }
+
+        VmChange request = Request(VmRequest.Start, vm, now);
+        request.MergePatch["spec"] = new JsonObject { ["running"] = true };
+        return request with { ResultIn = ResultOfBoot, Timeout = BootTimeout };
+    }
+
     public static VmChange Stop(ProtectedVirtualMachine vm) =>
-        new(Running(false), status => status.Phase == VmPhase.Stopped ? new(IsSuccess: true, "is done") : null)
+        new(
+            Running(false),
+            status => status.Phase == VmPhase.Stopped ? PowerCutIn(status, vm.Status?.Record) ?? new(IsSuccess: true, "is done") : null)
         {
             Timeout = vm.Spec.ShutdownTimeout.Value + ClusterOptions.RequestTimeout,
         };
@@ -94,8 +113,13 @@ internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeRe
 
     private static VmChangeResult? ResultOfRestart(VmRecord before, VmStatus status) =>
         status.Phase == VmPhase.Stopped ? new(IsSuccess: false, "failed: the VM was stopped meanwhile")
-        : status.Record.Term > before.Term ? ResultOfBoot(status)
+        : status.Record.Term > before.Term && ResultOfBoot(status) is { } booted ? PowerCutIn(status, before) ?? booted
         : null;
+
+    private static VmChangeResult? PowerCutIn(VmStatus status, VmRecord? before) =>
+        status.Record.LastStop is { IsForced: true } stop && stop != before?.LastStop
+            ? new(IsSuccess: false, $"is done, but {stop.Reason}") { Code = ExitCode.NotClean }
+            : null;
 
     private static VmChangeResult? ResultOfMigration(VmRecord before, VmStatus status) =>
         status.Record.LastMigration is not { } last || last.StartTime == before.LastMigration?.StartTime ? null

@@ -149,7 +149,10 @@ internal static class TakeCommand
     public static async Task<string> WaitAsync(ParseResult parsed, SnapshotClient client, SnapshotRow row, CancellationToken token)
     {
         string cancel = $"It is taken as soon as possible. To cancel it, run `{CalledAs.Command} snapshot delete {row.Name}`";
-        await client.UntilAsync(row, status => status?.Time is not null, parsed.TimeoutOfRequest(), cancel, token);
+        TimeSpan timeout = row.Snapshot.Spec.Vm is null
+            ? parsed.TimeoutOfRequest()
+            : parsed.GetValue(ClusterOptions.Timeout)?.Value ?? GuestAgentTimeouts.Snapshot;
+        await client.UntilAsync(row, status => status?.Time is not null, timeout, cancel, token);
         if (row.Snapshot.Spec.BackupTarget is not { } target)
         {
             return "is taken";

@@ -87,7 +87,10 @@ internal static class VmRevertCommand
         VmRestoreCommands.AnnouncePorts(wanted, found);
         ProtectedVirtualMachine vm = found ?? await vms.CreateAsync(wanted with { Metadata = Plain(wanted.Metadata) }, token);
         (bool ran, bool hasBegun) = (Ran(vm), IsReverting(vm));
-        VmChange stop = VmChange.Stop(vm);
+
+        // The revert replaces the disks, so a cut of the power does not end it.
+        VmChange strict = VmChange.Stop(vm);
+        VmChange stop = strict with { ResultIn = status => strict.ResultIn(status) is { } done ? done with { IsSuccess = true } : null };
         stop.MergePatch["metadata"] = Patch(Guard(snapshot.Name, ran));
         await ClusterVmCommands.ApplyAsync(parsed, cluster, vm, "stop", stop, waits: true, token);
 
@@ -128,7 +131,7 @@ internal static class VmRevertCommand
     public static Dictionary<string, string?> Guard(string? snapshot, bool ran) =>
         new(StringComparer.Ordinal) { [ProtectedVirtualMachine.RevertAnnotation] = snapshot, [RanAnnotation] = ran ? "true" : null };
 
-    public static bool Ran(ProtectedVirtualMachine vm) => vm.Spec.Running || vm.Metadata.Annotations?.ContainsKey(RanAnnotation) == true;
+    public static bool Ran(ProtectedVirtualMachine vm) => vm.ShouldRun || vm.Metadata.Annotations?.ContainsKey(RanAnnotation) == true;
 
     public static bool IsReverting(ProtectedVirtualMachine vm) =>
         vm.Metadata.Annotations?.ContainsKey(ProtectedVirtualMachine.RevertAnnotation) == true;

@@ -68,6 +68,9 @@ public static class VmStatusView
         yield return ("Addresses", string.Join(", ", status.Addresses ?? []));
         yield return ("Last failover", record.LastFailover is { } failover ? $"{failover.StartTime:u} {Describe(failover)}" : null);
         yield return ("Last migration", record.LastMigration is { } last ? $"{last.StartTime:u} {last.DescribeResult()}" : null);
+        yield return ("Last stop", record.LastStop is { } stop && stop.Time != record.PrimaryFailure?.Time
+            ? $"{stop.Time:u} {stop.Reason}"
+            : null);
         yield return ("Last failure", record.PrimaryFailure is { } failure ? $"{failure.Time:u} {failure.Message}" : null);
         yield return ("Last request", record.LastRequest is { } request
             ? $"{request.Time:u} {request.Verb} {request.Outcome.ToString().ToLowerInvariant()}: {request.Message}"

@@ -47,7 +47,7 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
     public VmView Of(ProtectedVirtualMachine vm)
     {
         VmStatus status = vm.Status ?? new();
-        List<ActionView> actions = [vm.Spec.Running ? Action("Stop", "stop") : Action("Start", "start")];
+        List<ActionView> actions = [vm.ShouldRun ? Action("Stop", "stop") : Action("Start", "start")];
         if (status.Record.Migration is null && status.Conditions.Any(c => c is { Type: ConditionType.Migratable, Status: "True" }))
         {
             actions.Add(Action("Migrate", "migrate"));

@@ -15,5 +15,10 @@ public static class NodeMarks
         node.Spec?.Unschedulable == true || node.Metadata.DeletionTimestamp is not null
         || node.Spec?.Taints?.Any(taint => DrainTaints.Contains(taint.Key, StringComparer.Ordinal)) == true;
 
+    /// <summary>The kubelet's graceful node shutdown shows only in this text. It stays until the node is back or counts as lost.</summary>
+    public static bool IsShuttingDown(this V1Node node) => node.Status?.Conditions?.Any(condition =>
+        condition is { Type: "Ready", Status: "False", Message: { } message }
+        && message.Contains("node is shutting down", StringComparison.Ordinal)) == true;
+
     public static bool IsAvoided(this V1Node node) => node.Spec?.Taints?.Count > 0 || node.GetLabel(ControlPlaneLabel) is not null;
 }

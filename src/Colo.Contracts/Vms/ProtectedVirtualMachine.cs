@@ -28,6 +28,10 @@ public sealed record ProtectedVirtualMachine
     /// <summary>Current state of the VM. The operator writes it.</summary>
     public VmStatus? Status { get; init; }
 
+    /// <summary>False if a user has stopped the VM, by its spec or in the guest.</summary>
+    [JsonIgnore]
+    public bool ShouldRun => Spec.Running && Status?.Record.PoweredOff != true;
+
     [JsonIgnore]
     public string MacSeed => Metadata.Annotations?.GetValueOrDefault(MacSeedAnnotation) ?? Metadata.Uid!;
 }

@@ -13,9 +13,30 @@ public sealed class VmDirectory(string socketDirectory, string vmUid, long token
     /// The shell script that runs QEMU, in the container "qemu" or as a local process. Its argument is <see cref="Qemu"/>. It waits until
     /// the keeper has written the command line, and runs it once. QEMU may have left a link under the name of the exit code.
     /// </summary>
+    /// <remarks>
+    /// SIGTERM only creates <see cref="TerminationMark"/>. A shell runs a trap during <c>wait</c>, but not during another command.
+    /// QEMU exits with 0 after any shutdown and after a signal, so the script keeps that code only for a shutdown after SIGTERM.
+    /// </remarks>
     public const string QemuScript =
-        """umask 077; cd "$1" && until [ -e command ]; do sleep 0.05; done && mv command started """
-        + "&& { sh started 2>errors; code=$?; rm -rf exit-code; echo $code >exit-code; }";
+        """
+        umask 077; cd "$1" || exit
+        trap 'mkdir -p terminating' TERM
+        (
+          trap '' TERM
+          until [ -e command ] || [ -e terminating ]; do sleep 0.05; done
+          code=0
+          [ -e terminating ] || { mv command started || exit; sh started 2>errors; code=$?; }
+          [ $code != 0 ] || case $(tail -c 400 errors 2>/dev/null) in
+            *'terminating on signal'*) code=143 ;;
+            *) [ -e terminating ] || code=80 ;;
+          esac
+          rm -rf exit-code; echo $code >exit-code
+        ) &
+        until wait; do :; done
+        """;
+
+    /// <summary>The exit code of <see cref="QemuScript"/> if the guest has powered off by itself. It outlasts the keeper.</summary>
+    public const int PowerOffExitCode = 80;
 
     /// <summary>The agent connects to it before it fails a request of the VM. The keeper closes the connection when that is safe.</summary>
     public const string DiskErrorSocketName = "errors.sock";
@@ -40,6 +61,9 @@ public sealed class VmDirectory(string socketDirectory, string vmUid, long token
 
     /// <summary>The only directory that QEMU needs. It has the monitor, the console, and links to the sockets of the disks.</summary>
     public string Qemu => Path.Combine(Root, QemuName);
+
+    /// <summary>Exists once the kubelet has begun to end the pod. It signals the keeper only after QEMU has ended.</summary>
+    public string TerminationMark => Path.Combine(Qemu, "terminating");
 
     public string ConsoleSocket => Path.Combine(Qemu, "console.sock");
 

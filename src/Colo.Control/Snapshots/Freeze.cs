@@ -8,12 +8,13 @@ namespace Colo.Control;
 /// <param name="server">Names the program that answers, such as "its keeper on node-a".</param>
 internal sealed class Freeze(Func<long, bool, CallOptions, Task<FreezeReport?>> order, string server, TimeProvider time)
 {
-    /// <summary>A keeper gives the guest agent 30 s, and may first have to end another command of 10 s.</summary>
-    private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(45);
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(20);
 
     private readonly long id = Random.Shared.NextInt64(1, ReportCheck.MaxNumber);
+
+    /// <summary>For the freeze, and again for the thaw.</summary>
+    public TimeSpan AnswerTimeout { get; init; } = TimeSpan.FromSeconds(45);
 
     /// <summary>Runs the cut while all are frozen. With the policy Required, the caller must discard a cut that has a fault.</summary>
     /// <returns>Null if all were frozen throughout, or else the reason.</returns>

@@ -17,11 +17,17 @@ public static class GuestFreeze
         {
             await cut();
             return IsStopped(before) && vm() is var after && IsStopped(after) && after.Metadata.Generation == before.Metadata.Generation
+                && after.Status!.Record.Term == record.Term
                 ? (SnapshotConsistency.Stopped, null)
                 : (SnapshotConsistency.CrashConsistent, policy == FreezePolicy.Never ? null : "it does not run, but is not stopped");
         }
 
-        string? fault = await Freeze.CutAsync([new(OrderAsync, $"its keeper on {instance.Node}", time)], policy, cut, token);
+        // The keeper may first have to end another command.
+        Freeze freeze = new(OrderAsync, $"its keeper on {instance.Node}", time)
+        {
+            AnswerTimeout = GuestAgentTimeouts.Freeze + (2 * GuestAgentTimeouts.Answer),
+        };
+        string? fault = await Freeze.CutAsync([freeze], policy, cut, token);
         return (fault is null ? SnapshotConsistency.Frozen : SnapshotConsistency.CrashConsistent, fault);
 
         async Task<FreezeReport?> OrderAsync(long id, bool ends, CallOptions options)
@@ -37,6 +43,6 @@ public static class GuestFreeze
             return (await agents.Client(instance.Node).SyncVmAsync(order, options)).Freeze;
         }
 
-        static bool IsStopped(ProtectedVirtualMachine seen) => !seen.Spec.Running && seen.Status?.Phase == VmPhase.Stopped;
+        static bool IsStopped(ProtectedVirtualMachine seen) => !seen.ShouldRun && seen.Status?.Phase == VmPhase.Stopped;
     }
 }

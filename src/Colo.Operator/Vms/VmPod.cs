@@ -97,7 +97,11 @@ internal static class VmPods
         (HostedState state, string message) = EndOf(pod.Value) is { } end ? (HostedState.Ended, end)
             : pod.IsBeingDeleted ? (HostedState.Terminating, "")
             : (HostedState.Present, WaitOf(pod));
-        return new(pod.Token(), state, Printable.Of(message, MaxMessageLength)) { IsKeeperUpgrading = pod.ReplacedKeeper() is not null };
+        return new(pod.Token(), state, Printable.Of(message, MaxMessageLength))
+        {
+            IsKeeperUpgrading = pod.ReplacedKeeper() is not null,
+            ExitCode = pod.Value.Qemu?.State?.Terminated?.ExitCode,
+        };
     }
 
     private static string? EndOf(VmPod pod) => pod switch

@@ -22,7 +22,7 @@ internal static class LocalVmSnapshotCommands
                 Vm = (await VmCommands.SendAsync(parsed.Layout(), new("vm-find", parsed.GetValue(vm)), token))[0].Metadata.Name,
                 Freeze = parsed.GetValue(VmSnapshotCommand.Freeze) ?? FreezePolicy.IfPossible,
             };
-            LocalSnapshot taken = (await request.SendAsync(parsed.Layout(), Timeout, token)).Taken[0];
+            LocalSnapshot taken = (await request.SendAsync(parsed.Layout(), GuestAgentTimeouts.Snapshot, token)).Taken[0];
             Console.WriteLine($"snapshot {taken.Group ?? taken.Name} of {request.Vm} is complete. " + taken.Vm switch
             {
                 { Consistency: SnapshotConsistency.Frozen } => "The guest was frozen",

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using Colo.Cli;
 using Colo.Contracts;
 using Colo.Testing;
 
@@ -20,14 +21,17 @@ public sealed class LocalAccessTests
         await vm.UntilProtectedAsync();
         long term = vm.Status.Record.Term;
 
-        (await AfterAsync("stop")).Primary.ShouldBeNull();
-        (await AfterAsync("start")).Term.ShouldBe(term + 1);
-        (await AfterAsync("restart")).Term.ShouldBe(term + 2);
+        (await AfterAsync("stop", ExitCode.NotClean)).Primary.ShouldBeNull();
+        (await AfterAsync("start", ExitCode.Ok)).Term.ShouldBe(term + 1);
+        (await AfterAsync("restart", ExitCode.NotClean)).Term.ShouldBe(term + 2);
         await vm.UntilGuestCountsAsync(vm.Primary);
 
-        async Task<VmRecord> AfterAsync(string verb)
+        async Task<VmRecord> AfterAsync(string verb, int code)
         {
-            await vm.RunAsync("vm", verb);
+            await using RunningTool command = vm.Start("vm", verb);
+            ToolResult result = await command.WaitAsync();
+            result.ExitCode.ShouldBe(code, result.Error);
+            result.Error.Contains("did not shut down within 1s", StringComparison.Ordinal).ShouldBe(code == ExitCode.NotClean);
             await vm.UntilAsync(_ => true, "the status is read");
             return vm.Status.Record;
         }

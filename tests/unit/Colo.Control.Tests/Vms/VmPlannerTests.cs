@@ -3,7 +3,7 @@ using Colo.Contracts.Yaml;
 
 namespace Colo.Control.Tests;
 
-public sealed class VmPlannerTests
+public sealed partial class VmPlannerTests
 {
     private const string Manifest =
         """
