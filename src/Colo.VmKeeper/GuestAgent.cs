@@ -1,5 +1,5 @@
-using System.Diagnostics;
 using System.Net.Sockets;
+using Colo.Contracts;
 using Colo.Linux;
 
 namespace Colo.VmKeeper;
@@ -11,19 +11,13 @@ internal sealed class GuestAgent(string qemuDirectory, Func<Socket, Socket, Canc
     public const string Id = "guest-agent";
     public const string SocketName = "agent.sock";
 
-    private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(10);
-
-    /// <summary>The guest first writes all its dirty pages, and runs its hooks.</summary>
-    private static readonly TimeSpan FreezeTimeout = TimeSpan.FromSeconds(30);
-
-    /// <summary>Smaller errors are left to the guest's own time service.</summary>
-    private static readonly TimeSpan ClockTolerance = TimeSpan.FromSeconds(1);
-
-    /// <summary>A correction starts a program in the guest, and a busy guest falls behind again at once.</summary>
-    private static readonly TimeSpan ClockStepGap = TimeSpan.FromSeconds(10);
-
     private NetworkStream? reader;
-    private long steppedAt;
+
+    /// <summary>The agent serves one command at a time. This is true if it has been silent since one that may take any time.</summary>
+    public bool IsBlocked { get; private set; }
+
+    /// <summary>True if the last command has got nothing from the guest. False if that may be the fault of the keeper's reader.</summary>
+    public bool IsSilent { get; private set; }
 
     /// <summary>True if a process of the guest has the port open. It stays open if the guest's kernel hangs.</summary>
     public static async Task<bool> IsStartedAsync(QmpClient monitor, CancellationToken token) =>
@@ -35,35 +29,21 @@ internal sealed class GuestAgent(string qemuDirectory, Func<Socket, Socket, Canc
         [.. (await RunAsync(new(AgentCommand.ReadAddresses), token)).Addresses.Select(address => address.ToString())];
 
     /// <returns>The number of filesystems that are frozen.</returns>
-    public async Task<long> FreezeAsync(CancellationToken token) =>
-        (await RunAsync(new(AgentCommand.Freeze), FreezeTimeout, token)).Number;
+    public async Task<long> FreezeAsync(CancellationToken token) => (await RunAsync(new(AgentCommand.Freeze), token)).Number;
 
     /// <returns>The number of filesystems that were frozen.</returns>
     public async Task<long> ThawAsync(CancellationToken token) => (await RunAsync(new(AgentCommand.Thaw), token)).Number;
 
     public async Task<bool> IsFrozenAsync(CancellationToken token) => (await RunAsync(new(AgentCommand.IsFrozen), token)).Number != 0;
 
-    /// <summary>The guest's clock stands still in each checkpoint. This sets it forward to the node's time.</summary>
-    public async Task CorrectClockAsync(CancellationToken token)
-    {
-        if (Stopwatch.GetElapsedTime(steppedAt) < ClockStepGap || !await IsBehindAsync(token))
-        {
-            return;
-        }
+    public async Task<DateTimeOffset> ReadTimeAsync(CancellationToken token) =>
+        DateTimeOffset.UnixEpoch.AddTicks((await RunAsync(new(AgentCommand.ReadTime), token)).Number / TimeSpan.NanosecondsPerTick);
 
-        // Without a time, the agent reads the hardware clock, which never stands still. With one it also writes that clock, and spins
-        // for up to a second. The first correction needs that, because the guest may expect local time there.
-        if (steppedAt != 0)
-        {
-            await Task.WhenAny(RunAsync(new(AgentCommand.SetTime), token));
-        }
+    /// <param name="time">With null, the agent reads the hardware clock.</param>
+    public Task SetTimeAsync(DateTimeOffset? time, CancellationToken token) =>
+        RunAsync(new(AgentCommand.SetTime, (time - DateTimeOffset.UnixEpoch)?.Ticks * TimeSpan.NanosecondsPerTick ?? 0), token);
 
-        steppedAt = Stopwatch.GetTimestamp();
-        if (await IsBehindAsync(token))
-        {
-            await RunAsync(new(AgentCommand.SetTime, NanosecondsOf(DateTimeOffset.UtcNow)), token);
-        }
-    }
+    public Task ShutDownAsync(CancellationToken token) => RunAsync(new(AgentCommand.ShutDown), token);
 
     public void Dispose()
     {
@@ -71,17 +51,7 @@ internal sealed class GuestAgent(string qemuDirectory, Func<Socket, Socket, Canc
         reader = null;
     }
 
-    private static long NanosecondsOf(DateTimeOffset time) => (time - DateTimeOffset.UnixEpoch).Ticks * TimeSpan.NanosecondsPerTick;
-
-    private async Task<bool> IsBehindAsync(CancellationToken token)
-    {
-        long earliest = NanosecondsOf(DateTimeOffset.UtcNow - ClockTolerance);
-        return (await RunAsync(new(AgentCommand.ReadTime), token)).Number < earliest;
-    }
-
-    private Task<AgentAnswer> RunAsync(AgentRequest request, CancellationToken token) => RunAsync(request, AnswerTimeout, token);
-
-    private async Task<AgentAnswer> RunAsync(AgentRequest request, TimeSpan timeout, CancellationToken token)
+    private async Task<AgentAnswer> RunAsync(AgentRequest request, CancellationToken token)
     {
         AgentAnswer answer = new();
         try
@@ -90,12 +60,18 @@ internal sealed class GuestAgent(string qemuDirectory, Func<Socket, Socket, Canc
             if (reader is null || reader.Socket.Poll(0, SelectMode.SelectRead))
             {
                 await ConnectAsync(token);
+                await ExchangeAsync(reader!, new(AgentCommand.Synchronize)).WaitAsync(GuestAgentTimeouts.Answer, token);
             }
 
-            await ExchangeAsync(reader!).WaitAsync(timeout, token);
+            bool isSlow = request.Command is AgentCommand.Freeze or AgentCommand.Thaw;
+            IsBlocked = isSlow || request.Command is AgentCommand.SetTime or AgentCommand.ShutDown;
+            await ExchangeAsync(reader!, request).WaitAsync(isSlow ? GuestAgentTimeouts.Freeze : GuestAgentTimeouts.Answer, token);
+            (IsBlocked, IsSilent) = (false, false);
         }
         catch (Exception e) when (e is TimeoutException or SocketException or IOException)
         {
+            // QEMU accepts no connection while the guest leaves the bytes of earlier ones unread.
+            IsSilent = e is TimeoutException or SocketException { SocketErrorCode: SocketError.WouldBlock or SocketError.TryAgain };
             bool wasAsked = reader is not null;
             Dispose();
             throw new IOException(e is IOException && !wasAsked ? e.Message : "the guest agent does not answer", e);
@@ -108,9 +84,9 @@ internal sealed class GuestAgent(string qemuDirectory, Func<Socket, Socket, Canc
             _ => throw new IOException("the guest agent's answer is malformed"),
         };
 
-        async Task ExchangeAsync(NetworkStream stream)
+        async Task ExchangeAsync(NetworkStream stream, AgentRequest sent)
         {
-            await stream.WriteAsync(request.ToFrame(), token);
+            await stream.WriteAsync(sent.ToFrame(), token);
             await stream.ReadExactlyAsync(answer.Frame, token);
         }
     }

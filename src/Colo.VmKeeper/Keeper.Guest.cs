@@ -8,15 +8,15 @@ internal sealed partial class Keeper
 {
     private static readonly TimeSpan GuestPoll = TimeSpan.FromSeconds(2);
 
+    private readonly HangDetector hang = new(TimeProvider.System);
+    private readonly GuestClock clock = new(TimeProvider.System);
+    private readonly GuestShutdown shutdown;
+
     /// <summary>Null until the first poll of the running guest.</summary>
     private IReadOnlyList<string>? addresses;
-    private volatile bool isGuestHung;
     private volatile FreezeLease? freeze;
-    private TaskCompletionSource freezeRequested = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private TaskCompletionSource agentNeeded = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long orderedAt;
-
-    /// <summary>The last time at which the agent has answered, or at which its silence proved nothing.</summary>
-    private long guestExcusedAt = Stopwatch.GetTimestamp();
 
     private bool IsLive =>
         own is { IsSecondary: false, State: VmState.Running or VmState.Copying or VmState.Protected or VmState.Migrating };
@@ -26,26 +26,58 @@ internal sealed partial class Keeper
     private async Task WatchGuestAsync(CancellationToken stop)
     {
         using GuestAgent agent = new(directory.Qemu, reader.HandOverAsync);
+        CpuWaits waits = new(directory);
         while (true)
         {
-            await Volatile.Read(ref freezeRequested).Task.WaitAsync(GuestPoll, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Volatile.Read(ref agentNeeded).Task.WaitAsync(GuestPoll, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             stop.ThrowIfCancellationRequested();
             await FreezeIfRequestedAsync(agent, stop);
-            bool isSilent = await IsAgentExpectedAsync(stop) && !await AnswersAsync(agent, stop) && qemu.PausedFor < GuestPoll
-                && own.Message.Length == 0;
-            lock (guard)
+            bool isExpected = await IsAgentExpectedAsync(stop);
+            bool answers = isExpected && await AnswersAsync(agent, stop);
+            await shutdown.AskAsync(answers ? agent : null, stop);
+            if (answers)
             {
-                // A guest also falls silent while a disk stalls. Only a recent order says whether one does. A migration throttles it.
-                TimeSpan limit = order.HangTimeout?.ToTimeSpan() ?? TimeSpan.Zero;
-                if (!isSilent || limit == TimeSpan.Zero || !HasRecentOrder || own.State == VmState.Migrating)
-                {
-                    guestExcusedAt = Stopwatch.GetTimestamp();
-                }
-                else
-                {
-                    isGuestHung = Stopwatch.GetElapsedTime(guestExcusedAt) > limit;
-                }
+                await CorrectClockAsync(agent, stop);
             }
+            else if (!isExpected || !await TryNoteSilenceAsync(agent, waits, stop))
+            {
+                hang.Excuse();
+            }
+        }
+    }
+
+    /// <returns>False if the silence proves nothing.</returns>
+    private async Task<bool> TryNoteSilenceAsync(GuestAgent agent, CpuWaits waits, CancellationToken stop)
+    {
+        // A guest also falls silent while a disk stalls. Only a recent order says whether one does. A migration throttles it.
+        TimeSpan limit = order.HangTimeout?.ToTimeSpan() ?? TimeSpan.Zero;
+        if (!agent.IsSilent || limit == TimeSpan.Zero || !HasRecentOrder || own is { State: VmState.Migrating } or { Message.Length: > 0 }
+            || qemu.PausedFor >= GuestPoll || !await IsAgentExpectedAsync(stop))
+        {
+            return false;
+        }
+
+        try
+        {
+            GuestActivity activity = await qemu.ReadActivityAsync(Networks.CountSentPackets(), stop).WaitAsync(CallTimeout, stop);
+            hang.NoteSilence(qemu.Resets, activity, waits.Take(), agent.IsBlocked, limit);
+            return true;
+        }
+        catch (Exception e) when (e is IOException or TimeoutException)
+        {
+            // The steps deal with a QEMU that fails.
+            return false;
+        }
+    }
+
+    private async Task CorrectClockAsync(GuestAgent agent, CancellationToken stop)
+    {
+        string before = clock.Fault;
+        clock.NotePause(qemu.TakePauses());
+        await Task.WhenAny(clock.CorrectAsync(agent, stop));
+        if (clock.Fault.Length > 0 && before.Length == 0)
+        {
+            log.ClockFailed(clock.Fault);
         }
     }
 
@@ -62,7 +94,7 @@ internal sealed partial class Keeper
             // An operator runs one freeze of a VM at a time, so the former one has been given up.
             freeze?.End();
             freeze = new(received.FreezeId);
-            freezeRequested.TrySetResult();
+            agentNeeded.TrySetResult();
         }
 
         if (received.EndsFreeze)
@@ -75,7 +107,7 @@ internal sealed partial class Keeper
 
     private async Task FreezeIfRequestedAsync(GuestAgent agent, CancellationToken stop)
     {
-        Volatile.Write(ref freezeRequested, new(TaskCreationOptions.RunContinuationsAsynchronously));
+        Volatile.Write(ref agentNeeded, new(TaskCreationOptions.RunContinuationsAsynchronously));
         if (freeze is not { IsOver: false } lease)
         {
             return;
@@ -87,10 +119,7 @@ internal sealed partial class Keeper
             return;
         }
 
-        // A slow freeze is no hang, so its time does not count.
-        long start = Stopwatch.GetTimestamp();
         await lease.RunAsync(agent, stop);
-        guestExcusedAt += Stopwatch.GetTimestamp() - start;
     }
 
     private async Task<bool> IsAgentExpectedAsync(CancellationToken stop)
@@ -101,7 +130,7 @@ internal sealed partial class Keeper
             await Task.Delay(BusyPause, stop);
         }
 
-        if (Machine.HardwareVersion == 1 || !IsLive || qemu.Monitor is not { IsBusy: false } monitor)
+        if (Machine.HardwareVersion == 1 || !(IsLive || shutdown.IsWanted) || qemu.Monitor is not { IsBusy: false } monitor)
         {
             return false;
         }
@@ -137,21 +166,22 @@ internal sealed partial class Keeper
 
     private async Task<bool> AnswersAsync(GuestAgent agent, CancellationToken stop)
     {
+        long boot = qemu.Resets;
         try
         {
             await ThawIfFrozenAsync(agent, stop);
             addresses = await agent.ReadAddressesAsync(stop);
-            if (own.WasInLockstep || own.MigratedAt is not null)
-            {
-                // The guest has answered, whatever becomes of this.
-                await Task.WhenAny(agent.CorrectClockAsync(stop));
-            }
-
-            return true;
         }
-        catch (IOException e)
+        catch (QmpException)
         {
-            return e.InnerException is not TimeoutException;
+            // A rejection is an answer too.
         }
+        catch (IOException)
+        {
+            return false;
+        }
+
+        hang.NoteAnswer(boot);
+        return true;
     }
 }

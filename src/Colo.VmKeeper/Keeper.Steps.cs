@@ -51,6 +51,9 @@ internal sealed partial class Keeper
 
                 await StartAsync(step, token);
                 return;
+            case KeeperStep.Abandon when own.State == VmState.Idle:
+                Enter(VmState.PoweredOff);
+                return;
             case KeeperStep.Abandon:
                 Enter(VmState.Failed, "it was ended before it had started");
                 return;
@@ -61,9 +64,9 @@ internal sealed partial class Keeper
                 return;
         }
 
-        if (isGuestHung)
+        if (hang.IsHung)
         {
-            await DisconnectAndEnterAsync(VmState.PoweredOff, "the guest hangs. Its agent has not answered within spec.hangTimeout");
+            await DisconnectAndEnterAsync(VmState.PoweredOff, "the guest hangs. It has shown no sign of life within spec.hangTimeout");
             return;
         }
 
@@ -84,7 +87,7 @@ internal sealed partial class Keeper
         await (step switch
         {
             KeeperStep.GoLive or KeeperStep.Supervise => SuperviseAsync(lockstep.Monitor, token),
-            KeeperStep.PressPowerButton => PressPowerButtonAsync(lockstep.Monitor, token),
+            KeeperStep.PressPowerButton => ShutDownAsync(lockstep, token),
             KeeperStep.Listen => ListenAsync(lockstep, current, token),
             KeeperStep.WaitForPrimary => WaitForPrimaryAsync(lockstep, token),
             KeeperStep.BeginProtection => BeginProtectionAsync(lockstep, current, token),
@@ -94,7 +97,7 @@ internal sealed partial class Keeper
             KeeperStep.TakeOver => TakeOverAsync(lockstep, token),
             KeeperStep.AwaitSource => AwaitSourceAsync(new(lockstep, directory), current, token),
             KeeperStep.ReceiveMemory => ReceiveMemoryAsync(new(lockstep, directory), token),
-            KeeperStep.ResumeOnTarget => ResumeOnTargetAsync(lockstep.Monitor, token),
+            KeeperStep.ResumeOnTarget => ResumeAfterMigrationAsync(lockstep.Monitor, token),
             KeeperStep.BeginMigration => BeginMigrationAsync(new(lockstep, directory), current, token),
             KeeperStep.WatchMigration => WatchMigrationAsync(new(lockstep, directory), current, token),
             KeeperStep.EndMigration => EndMigrationAsync(new(lockstep, directory), token),
@@ -171,10 +174,40 @@ internal sealed partial class Keeper
         return pause ?? (problem.Length > 0 ? problem : reader.Fault);
     }
 
-    private async Task PressPowerButtonAsync(QmpClient monitor, CancellationToken token)
+    private async Task ShutDownAsync(Lockstep lockstep, CancellationToken token)
     {
-        await SuperviseAsync(monitor, token);
-        await monitor.RunAsync("system_powerdown", null, token);
+        if (own.State == VmState.Running)
+        {
+            await SuperviseAsync(lockstep.Monitor, token);
+        }
+        else if (!shutdown.IsWanted)
+        {
+            // The record still has the secondary, which may continue from the last checkpoint. So no client may see anything later.
+            isConnected = false;
+            await Networks.DisconnectAsync();
+            Enter(VmState.Isolated, "its pod is ending");
+            await lockstep.ContinueAsPrimaryAsync(token);
+        }
+        else
+        {
+            await KeepRunningAsync(lockstep.Monitor, token);
+        }
+
+        bool isFirst = !shutdown.IsWanted;
+        if (shutdown.TakePress())
+        {
+            await lockstep.Monitor.RunAsync("system_powerdown", null, token);
+        }
+
+        _ = isFirst && Volatile.Read(ref agentNeeded).TrySetResult();
+    }
+
+    private async Task ResumeAfterMigrationAsync(QmpClient monitor, CancellationToken token)
+    {
+        await ResumeOnTargetAsync(monitor, token);
+
+        // Only the source knows the length of the last pass.
+        clock.NotePause((own.MigrationPause?.Value ?? TimeSpan.Zero) + GuestClock.Tolerance);
     }
 
     /// <summary>Resumes a VM that is paused. QEMU also pauses it if a disk fails. Only a full pool is worth waiting for.</summary>

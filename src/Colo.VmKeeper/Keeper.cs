@@ -43,6 +43,7 @@ internal sealed partial class Keeper
     {
         (this.options, this.directory, this.qemu, this.memory, this.log) = (options, directory, qemu, memory, log);
         reader = new(options, directory, log);
+        shutdown = new(directory, TimeProvider.System);
         own = Paths.Exists(StateFile) ? VolumeDocument.FromJson<KeeperState>(File.ReadAllText(StateFile)) : new();
     }
 
@@ -94,7 +95,7 @@ internal sealed partial class Keeper
 
             using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(goalToken, stop);
             (VmState, string?) before = (own.State, own.MigrationFault);
-            KeeperStep step = KeeperPolicy.Next(own, current.Goal, current.Secondary?.Token ?? 0);
+            KeeperStep step = shutdown.Next(own, KeeperPolicy.Next(own, current.Goal, current.Secondary?.Token ?? 0), HasRecentOrder);
             try
             {
                 await RunStepAsync(step, current, either.Token);
@@ -248,6 +249,8 @@ internal sealed partial class Keeper
                 MachineType = qemu.MachineType,
                 Migration = DescribeMigration(),
                 Freeze = received.FreezeId == 0 ? null : AcceptFreeze(received),
+                IsTerminating = shutdown.IsTerminating,
+                ClockFault = clock.Fault,
                 HasAskedGuest = addresses is not null,
                 Addresses = { addresses ?? [] },
                 Endpoint = own.State == VmState.Listening ? VmEndpoint.Parser.ParseFrom(own.Endpoint) : null,

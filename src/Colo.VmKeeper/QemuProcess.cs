@@ -26,6 +26,8 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     /// <summary>The script writes the exit code a moment after QEMU has closed its monitor.</summary>
     private static readonly TimeSpan ExitCodeTimeout = TimeSpan.FromMilliseconds(200);
 
+    private static readonly string[] DiskCounters = ["rd_operations", "wr_operations", "flush_operations", "unmap_operations"];
+
     private volatile bool usesKvm;
     private volatile string version = "";
     private TaskCompletionSource news = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -33,6 +35,7 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     private Task? negotiation;
     private TimeSpan? stoppedAt;
     private long pausedSince;
+    private long pausedTicks;
     private volatile bool hasLostLockstep;
     private volatile bool hasPanicked;
 
@@ -53,7 +56,16 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
 
     public bool HasEnded => HasPoweredOff || monitor is { Closed.IsCompleted: true } || Paths.Exists(PathOf("exit-code"));
 
-    public bool HasPoweredOff { get; private set; }
+    /// <summary>A keeper that has restarted may have missed the event.</summary>
+    public bool HasPoweredOff
+    {
+        get => field || (ReadEnd("exit-code") is [_, ..] code
+            && (code == $"{VmDirectory.PowerOffExitCode}" || (code == "0" && Paths.Exists(directory.TerminationMark))));
+        private set;
+    }
+
+    /// <summary>The number of reboots of the guest that this keeper has seen.</summary>
+    public long Resets { get; private set; }
 
     public bool HasLostLockstep => hasLostLockstep;
 
@@ -140,6 +152,19 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
         ReadEnd(PathOf("errors"), maxBytes: 8 << 10).Split('\n').LastOrDefault(KvmProbe.ReportsFailure) is { } line
             ? $"the node's KVM cannot run the guest ({line})"
             : "QEMU reports internal-error";
+
+    /// <summary>The sum of the guest's pauses since the last call.</summary>
+    public TimeSpan TakePauses() => new(Interlocked.Exchange(ref pausedTicks, 0));
+
+    /// <exception cref="IOException">QEMU has ended.</exception>
+    public async Task<GuestActivity> ReadActivityAsync(long sentPackets, CancellationToken token)
+    {
+        QmpValue disks = await (await ConnectAsync(token)).RunAsync("query-blockstats", null, token);
+        using SafeFileHandle? console = PrivateFile.TryOpenRegular(directory.ConsoleLog);
+        return new(
+            disks.Items.Sum(disk => DiskCounters.Sum(name => (uint)(disk["stats"][name].OptionalNumber ?? 0))),
+            sentPackets, console is null ? 0 : RandomAccess.GetLength(console));
+    }
 
     public void NoteDiskError() => HasDiskError = true;
 
@@ -232,8 +257,12 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
                 (stoppedAt, pausedSince) = (time, Stopwatch.GetTimestamp());
                 break;
             case "RESUME":
+                Interlocked.Add(ref pausedTicks, pausedSince > 0 && time > stoppedAt ? (time - stoppedAt.Value).Ticks : 0);
                 pausedSince = 0;
                 (Checkpoints, LastPause) = (Checkpoints + 1, time > stoppedAt ? time - stoppedAt : LastPause);
+                break;
+            case "RESET":
+                Resets++;
                 break;
             case "SHUTDOWN" when reason.OptionalText is "guest-shutdown" or "guest-panic":
                 // The VM has ended now, however long QEMU takes to exit.

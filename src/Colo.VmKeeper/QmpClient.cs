@@ -24,7 +24,7 @@ internal sealed class QmpClient : IDisposable
     private readonly Action<string, QmpValue> onEvent;
     private readonly ConcurrentDictionary<long, TaskCompletionSource<QmpValue>> waiting = new();
 
-    /// <summary>Starts at random, because a guest agent may still answer the commands of an earlier connection.</summary>
+    /// <summary>Starts at random, because QEMU may still answer a command of the former keeper.</summary>
     private long lastId = Random.Shared.Next();
     private int unanswered;
 

@@ -13,6 +13,10 @@ internal enum AgentCommand : long
     IsFrozen,
     ReadTime,
     SetTime,
+    ShutDown,
+
+    /// <summary>The first command of each connection.</summary>
+    Synchronize,
 }
 
 /// <summary>From the keeper to its reader.</summary>

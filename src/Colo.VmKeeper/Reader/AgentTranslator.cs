@@ -8,12 +8,12 @@ namespace Colo.VmKeeper;
 /// <summary>Runs in the reader. It speaks QMP with qemu-guest-agent, and gives the keeper only an <see cref="AgentAnswer"/>.</summary>
 internal static class AgentTranslator
 {
-    /// <summary>Ends, and closes both sockets, when either side closes or the guest sends something that is not QMP.</summary>
+    /// <summary>Ends, and closes both sockets, when the keeper closes its side, or if an answer is missing or malformed.</summary>
     public static async Task RunAsync(Socket keeper, Socket guest)
     {
         await using NetworkStream stream = new(keeper, ownsSocket: true);
-        using QmpClient client = new(guest, (_, _) => { });
-        await Task.WhenAny(ServeAsync(stream, client), client.Closed);
+        using AgentClient client = new(guest);
+        await Task.WhenAny(ServeAsync(stream, client));
     }
 
     /// <summary>The addresses with which other machines may reach the guest, IPv4 first.</summary>
@@ -23,33 +23,50 @@ internal static class AgentTranslator
             .Where(address => !IPAddress.IsLoopback(address) && !address.IsIPv6LinkLocal)
             .Distinct().OrderBy(address => address.AddressFamily).Take(VmRules.MaxAddresses);
 
-    private static async Task ServeAsync(NetworkStream keeper, QmpClient client)
+    private static async Task ServeAsync(NetworkStream keeper, AgentClient client)
     {
         byte[] frame = new byte[AgentRequest.Bytes];
-        while (await keeper.ReadAtLeastAsync(frame, frame.Length, throwOnEndOfStream: false) == frame.Length)
+        for (Task next = ReadAsync(); ;)
         {
+            await next;
+            Task<AgentAnswer> answer = AnswerAsync(client, AgentRequest.From(frame));
+
             // The keeper sends one request at a time. It closes the socket if the answer is late, and this loop must notice that.
-            _ = AnswerAsync(keeper, client, AgentRequest.From(frame));
+            if (await Task.WhenAny(next = ReadAsync(), answer) != answer)
+            {
+                return;
+            }
+
+            await keeper.WriteAsync((await answer).Frame);
+            if ((await answer).Result == AgentAnswer.Outcome.Malformed)
+            {
+                return;
+            }
         }
+
+        Task ReadAsync() => keeper.ReadExactlyAsync(frame).AsTask();
     }
 
-    private static async Task AnswerAsync(NetworkStream keeper, QmpClient client, AgentRequest request)
+    private static async Task<AgentAnswer> AnswerAsync(AgentClient client, AgentRequest request)
     {
-        AgentAnswer answer;
         try
         {
-            answer = await AskAsync(client, request);
+            return await AskAsync(client, request);
         }
-        catch (IOException e)
+        catch (IOException e) when (e is not EndOfStreamException)
         {
-            answer = e is QmpException ? new() { Result = AgentAnswer.Outcome.Rejected, Reason = e.Message } : new();
+            return e is QmpException ? new() { Result = AgentAnswer.Outcome.Rejected, Reason = e.Message } : new();
         }
-
-        await keeper.WriteAsync(answer.Frame);
     }
 
-    private static async Task<AgentAnswer> AskAsync(QmpClient client, AgentRequest request)
+    private static async Task<AgentAnswer> AskAsync(AgentClient client, AgentRequest request)
     {
+        if (request.Command is AgentCommand.Synchronize or AgentCommand.ShutDown)
+        {
+            await (request.Command == AgentCommand.ShutDown ? client.RunWithoutReplyAsync("guest-shutdown") : client.SynchronizeAsync());
+            return new() { Result = AgentAnswer.Outcome.Done };
+        }
+
         string command = request.Command switch
         {
             AgentCommand.ReadAddresses => "guest-network-get-interfaces",
@@ -60,7 +77,7 @@ internal static class AgentTranslator
             _ => "guest-set-time",
         };
         JsonObject? arguments = request.Nanoseconds == 0 ? null : new() { ["time"] = request.Nanoseconds };
-        QmpValue value = await client.RunAsync(command, arguments, CancellationToken.None);
+        QmpValue value = await client.RunAsync(command, arguments);
         return new()
         {
             Result = AgentAnswer.Outcome.Done,

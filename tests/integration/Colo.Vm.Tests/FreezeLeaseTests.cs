@@ -1,9 +1,4 @@
-using System.Collections.Concurrent;
-using System.Net.Sockets;
-using System.Text.Json.Nodes;
 using Colo.Contracts;
-using Colo.Linux;
-using Colo.Linux.Devices;
 using Colo.Testing;
 using Colo.VmKeeper;
 
@@ -39,53 +34,16 @@ public sealed class FreezeLeaseTests
 
     private static async Task<(FreezeReport Report, string[] Commands)> RunAsync(string toFreeze, string toThaw, bool isEnded)
     {
-        using TempDirectory qemu = new(onTmpfs: true);
-        using Socket port = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
-        port.Bind(new UnixDomainSocketEndPoint(qemu.File(GuestAgent.SocketName)));
-        port.Listen();
-        ConcurrentQueue<string> commands = [];
-        Task guest = AnswerAsync();
+        await using OldGuestAgent guest = new((command, _) => command == "guest-fsfreeze-freeze" ? toFreeze : toThaw);
         FreezeLease lease = new(1);
-        using (GuestAgent agent = new(qemu.Path, TranslateHere))
+        Task running = lease.RunAsync(guest.Client, TestContext.Current.CancellationToken);
+        await Eventually.TrueAsync(() => lease.Report.State == FreezeState.Frozen || lease.IsOver, "the guest has answered");
+        if (isEnded)
         {
-            Task running = lease.RunAsync(agent, TestContext.Current.CancellationToken);
-            await Eventually.TrueAsync(() => lease.Report.State == FreezeState.Frozen || lease.IsOver, "the guest has answered");
-            if (isEnded)
-            {
-                lease.End();
-            }
-
-            await running;
+            lease.End();
         }
 
-        await guest;
-        return (lease.Report, [.. commands]);
-
-        static Task TranslateHere(Socket answers, Socket toGuest, CancellationToken token)
-        {
-            _ = AgentTranslator.RunAsync(Take(answers), Take(toGuest));
-            return Task.CompletedTask;
-        }
-
-        static Socket Take(Socket socket)
-        {
-            (Socket sender, Socket receiver) = SocketPair.Create();
-            using DescriptorSocket from = new(sender), to = new(receiver);
-            DescriptorSocket.Send(sender, [0], [socket.SafeHandle], "test");
-            return ReaderProgram.Adopt(to.Receive()!.Descriptors[0]);
-        }
-
-        async Task AnswerAsync()
-        {
-            await using NetworkStream stream = new(await port.AcceptAsync(), ownsSocket: true);
-            using StreamReader reader = new(stream);
-            await using StreamWriter writer = new(stream) { AutoFlush = true };
-            while (await reader.ReadLineAsync() is { } line)
-            {
-                JsonNode request = JsonNode.Parse(line[line.IndexOf('{', StringComparison.Ordinal)..])!;
-                commands.Enqueue($"{request["execute"]}");
-                await writer.WriteLineAsync($$"""{"id": {{request["id"]}}, {{(commands.Count == 1 ? toFreeze : toThaw)}}}""");
-            }
-        }
+        await running;
+        return (lease.Report, [.. guest.Commands]);
     }
 }

@@ -171,6 +171,9 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
 
     public Task SignalKeeperAsync(VmInstance instance, string signal) => Tool.SignalAsync($"{ProcessesOf(instance).Pids.Last()}", signal);
 
+    /// <summary>The script stands for the first process of QEMU's container.</summary>
+    public Task SignalScriptAsync(VmInstance instance, string signal) => Tool.SignalAsync($"{ProcessesOf(instance).Pids.First()}", signal);
+
     public string QemuPidOf(VmInstance instance) => File.ReadAllText(Path.Combine(ProcessesOf(instance).Files.Qemu, "pid")).Trim();
 
     /// <summary>Runs `coloctl local`, and requires that it succeeds.</summary>

@@ -106,6 +106,44 @@ public sealed class VmTests(KubeCluster cluster) : Scenario(cluster)
         await vm.VerifyAsync(client);
     }
 
+    /// <summary>The pod's grace period is longer than the wait, so only the guest's own shutdown can end it in time.</summary>
+    [Fact]
+    public async Task Vm_whose_pod_is_evicted_without_an_operator()
+    {
+        const string Operators = "app.kubernetes.io/component=operator";
+        Vm vm = await VmAsync(withLeader: false);
+        await vm.ApplyVolumesAsync();
+        await vm.ApplyAsync(ProtectionMode.Restart, "shutdownTimeout: 10m");
+        string firstBoot = await vm.BootIdAsync();
+        await vm.WaitProtectedAsync(vm.First, secondary: null);
+        await using RecordClient client = new();
+        await client.WaitForRecordsAsync();
+        await KubeCluster.RunAsync("kubectl", "scale", "deployment", "-l", Operators, "--replicas=0");
+        try
+        {
+            await UntilGoneAsync(Operators);
+            await KubeCluster.RunAsync("kubectl", "delete", "pod", "-l", $"colo.dev/vm-name={vm.Name}", "--wait=false");
+            long evicted = Stopwatch.GetTimestamp();
+            await UntilGoneAsync($"colo.dev/vm-name={vm.Name}");
+            Measurements.Add("eviction to the end of the pod", Stopwatch.GetElapsedTime(evicted));
+        }
+        finally
+        {
+            await KubeCluster.RunAsync("kubectl", "scale", "deployment", "-l", Operators, "--replicas=2");
+        }
+
+        VmRecord record = (await vm.WaitAsync("booted again", s => s is { Phase: VmPhase.Protected, Record.Term: > 1 })).Record;
+        (record.PrimaryFailure, record.PoweredOff).ShouldBe((null, null));
+        (await vm.BootIdAsync()).ShouldNotBe(firstBoot);
+        await vm.VerifyAsync(client);
+
+        Task UntilGoneAsync(string label) => Poll.UntilAsync(
+            $"no pod has the label {label}",
+            async () => (await Cluster.Kubectl.OutputAsync("get", "pods", "-A", "-l", label, "-o", "name")).Trim() is [_, ..] left
+                ? left
+                : null);
+    }
+
     [Fact]
     public async Task Vm_whose_secondary_loses_its_node()
     {
