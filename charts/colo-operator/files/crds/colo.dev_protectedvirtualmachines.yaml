@@ -82,9 +82,16 @@ spec:
             - disks
             properties:
               running:
-                description: If true, the VM runs, and boots again whenever it has ended. If you set it to false, the guest shuts down.
+                description: If true, the VM runs, and boots again after a failure. If you set it to false, the guest shuts down.
                 type: boolean
                 default: true
+              onPowerOff:
+                description: "Behaviour of the VM after its guest has powered off by itself. StayOff: The VM stays off until you start it. Restart: The VM boots again."
+                type: string
+                enum:
+                - StayOff
+                - Restart
+                default: StayOff
               shutdownTimeout:
                 description: Time that the guest gets to shut down before it is powered off. For evictions, a change applies at the next boot. This field must be from 1s to 1h.
                 type: string
@@ -92,7 +99,7 @@ spec:
                 pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                 default: "1m"
               hangTimeout:
-                description: Time for which a running guest agent may be silent. The guest then boots again. 0 means never. This field must be 0 (never) or from 15s to 1h.
+                description: Time for which a guest with an agent may show no sign of life. It then boots again. 0 means never. This field must be 0 (never) or from 15s to 1h.
                 type: string
                 maxLength: 64
                 pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
@@ -900,6 +907,23 @@ spec:
                     description: Time at which the guest was requested to shut down.
                     type: string
                     format: date-time
+                  poweredOff:
+                    description: True while the VM stays off, because its guest has powered off. Otherwise absent.
+                    type: boolean
+                  lastStop:
+                    description: The last end of the guest. A takeover or a migration is none.
+                    type: object
+                    properties:
+                      time:
+                        description: Time at which the control plane has noticed the end.
+                        type: string
+                        format: date-time
+                      isForced:
+                        description: True if the guest has lost its power before it had shut down.
+                        type: boolean
+                      reason:
+                        description: Description of the end.
+                        type: string
                   primaryFailure:
                     description: The reason why the last primary ended.
                     type: object
