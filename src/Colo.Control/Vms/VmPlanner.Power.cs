@@ -30,7 +30,8 @@ public static partial class VmPlanner
             ? Change(
                 input.Record with
                 {
-                    PoweredOff = null, LastRequest = answer with { Outcome = RequestOutcome.Accepted, Message = "The VM may run" },
+                    PoweredOff = null,
+                    LastRequest = answer with { Outcome = RequestOutcome.Accepted, Message = "The VM may run" },
                 },
                 new(VmEventReason.RequestAccepted, "The VM may run"))
             : Change(
