@@ -66,23 +66,23 @@ public sealed class VmTests(VmCluster vms) : IClassFixture<VmCluster>, IDisposab
     [Fact]
     public async Task A_guest_whose_pod_says_that_it_has_powered_off_raises_no_alert_and_boots_on_request()
     {
-        await vms.Cluster.CreateVolumeAsync("off");
-        string uid = await vms.CreateAsync("off", "off");
-        VmInstance first = (await vms.StatusAsync("off", s => s.Record.Primary is not null, "has a primary")).Record.Primary!;
+        await vms.Cluster.CreateVolumeAsync("halted");
+        string uid = await vms.CreateAsync("halted", "halted");
+        VmInstance first = (await vms.StatusAsync("halted", s => s.Record.Primary is not null, "has a primary")).Record.Primary!;
         await vms.PodAsync(PodPath(uid, first), _ => true, "exists");
 
         string ended = $"{{'name': 'qemu', 'state': {{'terminated': {{'exitCode': {VmDirectory.PowerOffExitCode}}}}}}}";
         await vms.SendAsync(HttpMethod.Patch, PodPath(uid, first) + "/status", $"{{'status': {{'containerStatuses': [{ended}]}}}}");
 
-        (await vms.StatusAsync("off", s => s.Reason == "PoweredOff", "is off")).Record.PrimaryFailure.ShouldBeNull();
-        string ready = $"colo_vm_ready{{namespace=\"{vms.Cluster.Namespace}\",vm=\"off\"}}";
+        (await vms.StatusAsync("halted", s => s.Reason == "PoweredOff", "is off")).Record.PrimaryFailure.ShouldBeNull();
+        string ready = $"colo_vm_ready{{namespace=\"{vms.Cluster.Namespace}\",vm=\"halted\"}}";
         await Eventually.TrueAsync(
             async () => !(await vms.Operator.GetAsync("/metrics")).Contains(ready, StringComparison.Ordinal), "the VM is not missed");
         await vms.SendAsync(
-            HttpMethod.Patch, $"{vms.Vms}/off",
+            HttpMethod.Patch, $"{vms.Vms}/halted",
             $"{{'metadata': {{'annotations': {{'{VmSession.RequestAnnotation}': 'start 2020-01-01T00:00:00Z'}}}}}}");
-        await vms.StatusAsync("off", s => s.Record.Primary?.Token > first.Token, "boots again");
-        await vms.SendAsync(HttpMethod.Delete, $"{vms.Vms}/off");
+        await vms.StatusAsync("halted", s => s.Record.Primary?.Token > first.Token, "boots again");
+        await vms.SendAsync(HttpMethod.Delete, $"{vms.Vms}/halted");
     }
 
     [Fact]

@@ -17,6 +17,9 @@ internal sealed class NetworkedVm(bool inPods, bool hasAgent = false) : IAsyncDi
     private RunningTool? server;
     private ProtectedVirtualMachine? vm;
 
+    /// <summary>One more line of the VM's spec.</summary>
+    public string MoreSpec { get; init; } = "";
+
     public VmRecord Record => vm!.Status!.Record;
 
     private LocalLayout Layout => new(directory.File("local"));
@@ -51,6 +54,7 @@ internal sealed class NetworkedVm(bool inPods, bool hasAgent = false) : IAsyncDi
               memory: {{(hasAgent ? 256 : 128)}}Mi
               {{(hasAgent ? "hardwareVersion: 2" : "")}}
               disks: [{name: boot, volume: boot}]
+              {{MoreSpec}}
               networks: [{name: default, ports: [{port: 7}, {port: 9, protocol: UDP, localPort: 2009}]}]
               protection: {heartbeatTimeout: 30s, {{protection}}}
             """);
