@@ -127,6 +127,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             AcceptsVms = host.AcceptsVms,
             TryReserveMigration = () => host.TryReserveMigration(record.Primary!.Node),
             KeptFromMigratingFor = keptFromMigratingSince is { } kept ? time.GetElapsedTime(kept) : TimeSpan.Zero,
+            IsShuttingDown = host.IsShuttingDown,
             CanHandOver = host.CanHandOver,
             Group = host.Group,
             IsDrainAllowed = record.Primary is { } primary && host.IsDrainAllowed(primary.Node),
@@ -270,7 +271,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             Phase = plan.Phase,
             Reason = (trouble ?? plan.Reason).Name,
             Message = (trouble is null ? "" : $"{trouble.Message}. ")
-                + plan.Reason.Message + MigrationStatus.Note(input) + VmHardware.EmulationNote(input),
+                + plan.Reason.Message + MigrationStatus.Note(input) + VmHardware.EmulationNote(input) + VmPlanner.ClockNote(input),
             Record = input.Record,
             Checkpoint = input.Record.Secondary is not null
                 && input.Primary.Report is { State: VmState.Protected, LastPause: { } pause } seen

@@ -20,6 +20,9 @@ internal sealed class NetworkedVm(bool inPods, bool hasAgent = false) : IAsyncDi
     /// <summary>Puts the guest on a bridge of each node, with the address 10.244.0.10.</summary>
     public bool IsBridged { get; init; }
 
+    /// <summary>One more line of the VM's spec.</summary>
+    public string MoreSpec { get; init; } = "";
+
     public VmRecord Record => vm!.Status!.Record;
 
     private LocalLayout Layout => new(directory.File("local"));
@@ -55,6 +58,7 @@ internal sealed class NetworkedVm(bool inPods, bool hasAgent = false) : IAsyncDi
               memory: {{(hasAgent ? 256 : 128)}}Mi
               {{(hasAgent ? "hardwareVersion: 2" : "")}}
               disks: [{name: boot, volume: boot}]
+              {{MoreSpec}}
               networks: [{name: default, {{network}}}]
               protection: {heartbeatTimeout: 30s, {{protection}}}
             """);
