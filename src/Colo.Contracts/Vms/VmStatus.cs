@@ -111,6 +111,9 @@ public sealed record VmRecord
     /// <summary>Time at which the guest was requested to shut down.</summary>
     public DateTimeOffset? ShutdownTime { get; init; }
 
+    /// <summary>The last end of the guest. A takeover or a migration is none.</summary>
+    public VmStop? LastStop { get; init; }
+
     /// <summary>The reason why the last primary ended.</summary>
     public VmFailure? PrimaryFailure { get; init; }
 
@@ -169,6 +172,18 @@ public sealed record VmFailover
 
     /// <summary>Time from the decision until the VM ran on the new node.</summary>
     public Duration? Duration { get; init; }
+}
+
+public sealed record VmStop
+{
+    /// <summary>Time at which the control plane has noticed the end.</summary>
+    public DateTimeOffset Time { get; init; }
+
+    /// <summary>True if the guest has lost its power before it had shut down.</summary>
+    public bool IsForced { get; init; }
+
+    /// <summary>Description of the end.</summary>
+    public string Reason { get; init; } = "";
 }
 
 public sealed record VmFailure

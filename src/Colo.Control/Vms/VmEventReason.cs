@@ -48,8 +48,11 @@ public static class VmEventReason
     /// <summary>Normal on a VM. The guest is requested to shut down.</summary>
     public const string ShuttingDown = "ShuttingDown";
 
-    /// <summary>Normal on a VM. The guest has shut down, or was powered off.</summary>
+    /// <summary>Normal on a VM. The guest has shut down.</summary>
     public const string Stopped = "Stopped";
+
+    /// <summary>Warning on a VM. The guest was requested to shut down, and has lost its power before it had done so.</summary>
+    public const string PowerCut = "PowerCut";
 
     /// <summary>Warning on a VM. A step of the operator has failed, and will be retried.</summary>
     public const string ActionFailed = "ActionFailed";

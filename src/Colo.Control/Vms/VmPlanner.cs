@@ -235,10 +235,7 @@ public static partial class VmPlanner
             ?? (RolledBack(input) is { } disk ? $"a forced failover has discarded writes of the volume {disk.Volume}" : null);
         if (record.ShutdownTime is { } since && (end is not null || input.Now - since > input.Spec.ShutdownTimeout))
         {
-            // The disks of a requested failover begin to move only now.
-            return Change(
-                next with { Failover = record.Failover is { } moving ? moving with { StartTime = input.Now } : null },
-                new(VmEventReason.Stopped, end is null ? "The guest did not shut down, so it was powered off" : "The VM has stopped"));
+            return EndShutdown(input, end);
         }
 
         // The volumes decide whether their node is dead. They wait longer for an agent that restarts, and may be set to Manual.
@@ -269,6 +266,7 @@ public static partial class VmPlanner
             {
                 Failover = failover,
                 Secondary = failover is { Reboots: false } ? record.Secondary : null,
+                LastStop = failover is { Reboots: false } ? record.LastStop : NewStop(input, isForced: true, reason),
 
                 // The guest survives a takeover, so that does not lengthen the pause before a later boot.
                 PrimaryFailure = Failure(input, reason, failover is { Reboots: false } ? earlierFailures - 1 : earlierFailures),
