@@ -14,7 +14,7 @@ internal static class ListedFields
         machineType maxSize medium misdatedUntil mode model nbd networkAttachmentDefinition nextScheduleTime nextSecondary node nodes
         observedPrimaryNode onFull outcome pause policy pool primaryNode pvc quiesce ranges recordContent recordId recoveryPoint reference
         remaining replaceAfter request requestedAt revert role secondaryNode secondaryState secondaryUri selector serviceType shutdownTime
-        repairedBytes
+        repairedBytes startTimeout
         shutdownTimeout size sizeLimit snapshot source sourceUid specChangeTime stage started state step storagePool target targetPrimary
         tcp time timeZone timeout unix uri url used verb version vm volume
         """);
@@ -41,7 +41,7 @@ internal static class ListedFields
             access-modes agent-instance agent-stopping agent-storage allow-drain allow-drain-until before-revert bound-through
             check-backup checkpoint claim consistency data-uid failover filesystem given-name group-ids grpc-address keep-backup mac-seed
             ran-before-revert replaced-keeper replication-address replication-network restoring resync revert revert-plan reverting-to
-            snapshot-id storage-class switchover trust unconfirmed-volumes verify version vm-disk vm-request vmi volume-mode
+            site-request snapshot-id storage-class switchover trust unconfirmed-volumes verify version vm-disk vm-request vmi volume-mode
             """).Select(name => "colo.dev/" + name),
         .. Words("""
             csi.volume.kubernetes.io/nodeid deployment.kubernetes.io/revision meta.helm.sh/release-name meta.helm.sh/release-namespace

@@ -14,6 +14,16 @@ public sealed record VmSpec
     [Bounds(Min = "1s", Max = "1h")]
     public Duration ShutdownTimeout { get; init; } = Duration.FromSeconds(60);
 
+    /// <summary>
+    /// VMs of a namespace with a lower number boot first, and stop last when the site shuts down. VMs without a number boot last.
+    /// </summary>
+    [Bounds(Min = "1", Max = "100")]
+    public int? StartOrder { get; init; }
+
+    /// <summary>Longest time for which VMs with a later startOrder wait for this one. Its guest agent can end the wait.</summary>
+    [Bounds(Min = "1s", Max = "1h")]
+    public Duration StartTimeout { get; init; } = Duration.FromSeconds(120);
+
     /// <summary>Time for which a running guest agent may be silent. The guest then boots again. 0 means never.</summary>
     [Bounds(Min = "15s", Max = "1h", Zero = "never")]
     public Duration HangTimeout { get; init; } = Duration.FromSeconds(120);

@@ -29,6 +29,7 @@ public static class Replacement
             : input.Facts(record.Secondary) switch
             {
                 { Excluded: true } => $"{record.Secondary} is excluded from placement",
+                _ when input.IsSiteShutDown => null,
                 { Schedulable: false } or { IsRemoved: true } when input.Facts(record.Primary) is { Schedulable: false } =>
                     $"neither {record.Primary} nor {record.Secondary} is schedulable",
                 null when secondary is { Answers: false } && secondary.SilentFor >= GoneGrace => $"the node {record.Secondary} is gone",

@@ -9,6 +9,12 @@ public interface IVmHost
     /// <summary>The image for a VM that boots now.</summary>
     string Image { get; }
 
+    /// <summary>Null unless the site is shut down.</summary>
+    SiteStop? Site => null;
+
+    /// <summary>The other VMs of the namespace that should run.</summary>
+    IEnumerable<VmNeighbour> Neighbours() => [];
+
     /// <summary>The volume of this name in the VM's namespace, or null. Its status must show the latest known record.</summary>
     ReplicatedVolume? FindVolume(string name);
 

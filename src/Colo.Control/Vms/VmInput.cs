@@ -41,6 +41,15 @@ public sealed record VmInput(string Uid, VmSpec Spec, VmRecord Record, IReadOnly
     /// <inheritdoc cref="IVmHost.TryReserveMigration"/>
     public Func<bool> TryReserveMigration { get; init; } = () => true;
 
+    /// <inheritdoc cref="IVmHost.Site"/>
+    public SiteStop? Site { get; init; }
+
+    /// <inheritdoc cref="IVmHost.Neighbours"/>
+    public Func<IEnumerable<VmNeighbour>> Neighbours { get; init; } = () => [];
+
+    /// <summary>How long the boot has waited for VMs with an earlier start order.</summary>
+    public TimeSpan WaitedForVms { get; init; }
+
     /// <summary>How long this control plane has reconciled the VM without a pause.</summary>
     public TimeSpan ReconciledFor { get; init; } = TimeSpan.MaxValue;
 

@@ -31,6 +31,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
     /// <summary>The token of the primary if <see cref="ObservedInstance.HadRemoteDisks"/> is true for it.</summary>
     private long withRemoteDisks;
     private long? cutOffSince;
+    private long? waitsForVmsSince;
     private long? keptFromMigratingSince;
     private (long First, long Latest) reconciles = (time.GetTimestamp(), time.GetTimestamp());
 
@@ -61,6 +62,9 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             withRemoteDisks = input.Disks.Any(disk => disk.Primary == primary.Node) ? 0 : primary.Token;
         }
 
+        waitsForVmsSince = plan is { Phase: VmPhase.Pending, Reason.Name: VmStatusReason.WaitingForVm } ? waitsForVmsSince ?? now
+            : input.Record.Primary is not null || plan.Phase == VmPhase.Stopped ? null
+            : waitsForVmsSince;
         bool hasNewRecord = input.Record.Revision != status.Record.Revision;
         status = plan.Next is null ? StatusOf(vm, input, plan) : status with { Record = input.Record };
         if (hasNewRecord)
@@ -84,6 +88,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         return new(status, events, isSteady || plan.Phase == VmPhase.Pending ? IdleRecheck : BusyRecheck)
         {
             WaitOfDrain = MigrationStatus.WaitOfDrain(input),
+            UpToken = VmPlanner.IsUp(input) ? input.Record.Primary!.Token : null,
         };
     }
 
@@ -105,7 +110,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             : record.Machine!.Disks.Select(disk => ObservedDisk.Of(
                 disk.Volume, host.FindVolume(disk.Volume) is { } found && found.DataUid == disk.Uid ? found : null, otherUser: null,
                 vm.Metadata));
-        return new(vm.Metadata.Uid!, vm.Spec, record, [.. disks], time.GetUtcNow())
+        return new(vm.Metadata.Uid!, VmPlanner.WithinDeadline(vm.Spec, record, host.Site), record, [.. disks], time.GetUtcNow())
         {
             Primary = Seen(record.Primary),
             Secondary = Seen(record.Partner),
@@ -113,6 +118,9 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             IsDeleted = vm.Metadata.DeletionTimestamp is not null,
             Image = host.Image,
             MacSeed = vm.MacSeed,
+            Site = host.Site,
+            Neighbours = host.Neighbours,
+            WaitedForVms = waitsForVmsSince is { } waiting ? time.GetElapsedTime(waiting) : TimeSpan.Zero,
             Obstacle = vm.Metadata.Annotations?.GetValueOrDefault(ProtectedVirtualMachine.RevertAnnotation) is { } snapshot
                 ? new(
                     VmStatusReason.Reverting,
@@ -283,4 +291,7 @@ public sealed record VmOutcome(VmStatus Status, IReadOnlyList<VolumeEvent> Event
 {
     /// <summary>The VM's activity while a drain or an evacuation waits for it, or null.</summary>
     public string? WaitOfDrain { get; init; }
+
+    /// <summary>The token of the primary if <see cref="VmPlanner.IsUp"/> is true.</summary>
+    public long? UpToken { get; init; }
 }

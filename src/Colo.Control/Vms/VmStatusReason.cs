@@ -42,6 +42,12 @@ public static class VmStatusReason
     /// <summary>The VM is stopped.</summary>
     public const string Stopped = "Stopped";
 
+    /// <summary>The VM waits for the VMs that the message names, because of <c>spec.startOrder</c>.</summary>
+    public const string WaitingForVm = "WaitingForVm";
+
+    /// <summary>The VM is stopped until the power returns, or until you run <c>kubectl colo site start</c>.</summary>
+    public const string SiteShutDown = "SiteShutDown";
+
     /// <summary>The VM has failed. The message gives the cause and the time of the next attempt.</summary>
     public const string BackOff = "BackOff";
 

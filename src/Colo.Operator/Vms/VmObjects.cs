@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -33,6 +34,9 @@ internal sealed class VmObjects(IKubernetes api, OperatorOptions options, VmPoli
     public VmPolicyController Policies => policies;
 
     public MigrationSlots Migrations { get; } = new();
+
+    /// <summary>The <see cref="Control.VmOutcome.UpToken"/> of each VM, by its UID. A stored one would outlive a loss of power.</summary>
+    public ConcurrentDictionary<string, long?> UpTokens { get; } = new(StringComparer.Ordinal);
 
     public VmSecrets Secrets { get; } = new(api, time);
 

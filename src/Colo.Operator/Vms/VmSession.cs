@@ -55,6 +55,8 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
     public string Image => objects.Options.Image;
 
+    public SiteStop? Site => watch.Cluster.Site.Stop;
+
     public Resource<VmPod>? PrimaryPod => PodOf(Record.Primary?.Token);
 
     private VmRecord Record => Vm.Value.Status?.Record ?? new();
@@ -83,6 +85,7 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
         VmRequest? request = ReadRequest(out VolumeEvent? refusal);
         VmOutcome outcome = await reconciler.ReconcileAsync(Vm.Value, request, this, token);
+        objects.UpTokens[Uid] = outcome.UpToken;
         objects.Migrations.Set(key, Record.Migration?.Target is null ? null : Record.Primary?.Node);
 
         VolumeEvent[] ofBudget = PrimaryPod is { } pod
@@ -123,6 +126,7 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     public ValueTask DisposeAsync()
     {
         objects.Migrations.Set(key, node: null);
+        objects.UpTokens.TryRemove(Uid, out _);
         return reconciler.DisposeAsync();
     }
 
@@ -131,6 +135,10 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     public string? OtherUserOf(string volume) => VmWatch.OwnerAmong(
         watch.UsersOf(new(key.Namespace, volume)).Where(vm => vm.Metadata.Name != key.Name).Append(Vm.Value with { Status = null }),
         volume)!.Metadata.Name is var owner && owner != key.Name ? owner : null;
+
+    public IEnumerable<VmNeighbour> Neighbours() => VmNeighbour.Of(
+        Vm.Value.Metadata, watch.VmsIn(key.Namespace).Select(vm => vm.Value),
+        vm => watch.Cluster.IsUnreachable(vm.Status?.Record.Primary?.Node) ? null : objects.UpTokens.GetValueOrDefault(vm.Metadata.Uid!));
 
     public VmReason? ObstacleTo(VmSpec spec) =>
         VmRules.FaultsOf(spec).FirstOrDefault() is { } fault ? new(VmStatusReason.InvalidSpec, fault)
