@@ -20,6 +20,9 @@ public static class ExitCode
 
     /// <summary>The doctor found no problem, but could not run every check.</summary>
     public const int NotChecked = 6;
+
+    /// <summary>The site is shut down, but a guest lost power or a volume is not in sync.</summary>
+    public const int NotClean = 7;
 }
 
 public sealed class CommandException(int code, string message, Exception? cause = null) : Exception(message, cause)

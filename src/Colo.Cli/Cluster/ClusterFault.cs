@@ -25,8 +25,8 @@ internal static class ClusterFault
     internal static CommandException Explain(ApiException e, ClusterConnection cluster) => e.Kind switch
     {
         ApiErrorKind.Unreachable when e.InnerException is OperationCanceledException =>
-            new CommandException(ExitCode.NotRunning, $"{Where(cluster)} did not answer within {new Duration(cluster.Timeout)}"),
-        ApiErrorKind.Unreachable => new CommandException(ExitCode.NotRunning, $"{Where(cluster)} cannot be reached: {Cause.Of(e)}"),
+            new CommandException(ExitCode.NotRunning, $"{Where(cluster)} did not answer within {new Duration(cluster.Timeout)}", e),
+        ApiErrorKind.Unreachable => new CommandException(ExitCode.NotRunning, $"{Where(cluster)} cannot be reached: {Cause.Of(e)}", e),
         ApiErrorKind.Forbidden => new CommandException(ExitCode.Failed, $"no access: {AfterForbidden(e.Message)}", e),
         ApiErrorKind.Unauthorized => new CommandException(ExitCode.Failed,
             $"{Where(cluster)} does not accept the credentials{(cluster.Context is null ? "" : $" of context '{cluster.Context}'")}"),
@@ -35,7 +35,7 @@ internal static class ClusterFault
             + $"({VolumeClient.Plural}.{ReplicatedVolume.Group}/{ReplicatedVolume.Version}). "
             + "Install the chart colo-operator"),
         ApiErrorKind.Conflict => new CommandException(ExitCode.Failed, $"the volume was just changed or recreated: {e.Message}"),
-        _ => new CommandException(ExitCode.Failed, $"{Where(cluster)} refused: {e.Message}"),
+        _ => new CommandException(ExitCode.Failed, $"{Where(cluster)} refused: {e.Message}", e),
     };
 
     /// <summary>Removes the prefix of the server's message, which only repeats the resource.</summary>

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Diagnostics;
 using System.Text.Json.Nodes;
 using Colo.Cli.Commands;
+using Colo.Cli.Site;
 using Colo.Cli.Status;
 using Colo.Kubernetes;
 using Spectre.Console;
@@ -73,7 +74,7 @@ internal static class ClusterStatusCommand
         }
         else
         {
-            string? warning = await OperatorLease.WarningAsync(query.Client.Cluster, volumes, token);
+            string? warning = await WarningAsync(query.Client.Cluster, volumes, token);
             query.Render(Terminal.Output, volumes, await query.EventsAsync(volumes, token), warning);
 
             // These warnings can be permanent, so they stay out of the table that scripts read.
@@ -126,7 +127,7 @@ internal static class ClusterStatusCommand
 
                 if (forPeople && (isNew || Stopwatch.GetElapsedTime(checkedAt) > CheckOperatorEvery))
                 {
-                    operatorWarning = await OperatorLease.WarningAsync(query.Client.Cluster, volumes, token);
+                    operatorWarning = await WarningAsync(query.Client.Cluster, volumes, token);
                     checkedAt = Stopwatch.GetTimestamp();
                 }
 
@@ -172,4 +173,9 @@ internal static class ClusterStatusCommand
     private static string? SilenceOf(Informer<JsonObject> informer) => informer.SilentFor is { TotalSeconds: > 90 } silent
         ? $"the cluster has not answered for {Age.Span(silent)}. This status may be outdated"
         : null;
+
+    private static async Task<string?> WarningAsync(
+        ClusterConnection cluster, IEnumerable<ClusterVolume> volumes, CancellationToken token) =>
+        await OperatorLease.WarningAsync(cluster, volumes, token)
+        ?? (await SiteClient.IsShutDownAsync(cluster, token) ? SiteClient.Notice : null);
 }

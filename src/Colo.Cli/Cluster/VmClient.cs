@@ -64,7 +64,7 @@ internal sealed class VmClient(ClusterConnection cluster)
     }
 
     /// <summary>Fails instead of omitting a VM. A cluster without the CRD has none.</summary>
-    public Task<IReadOnlyList<ProtectedVirtualMachine>> ListWholeAsync(string @namespace, CancellationToken token) =>
+    public Task<IReadOnlyList<ProtectedVirtualMachine>> ListWholeAsync(string? @namespace, CancellationToken token) =>
         ClusterFault.ExplainedAsync<IReadOnlyList<ProtectedVirtualMachine>>(cluster, async () =>
         {
             try

@@ -5,6 +5,7 @@ using Colo.Cli.Local;
 using Colo.Cli.Nodes;
 using Colo.Cli.Reports;
 using Colo.Cli.Restores;
+using Colo.Cli.Site;
 using Colo.Cli.Snapshots;
 using Colo.Cli.Ui;
 using Colo.Contracts;
@@ -25,6 +26,7 @@ internal static class ColoctlCommand
           4  no cluster, CRD, operator or local control loop was found
           5  verify found differences and repaired them
           6  doctor could not run every check
+          7  site shutdown cut the power of a guest, or left a volume out of sync
         """;
 
     private const string TraceVariable = "COLOCTL_TRACE";
@@ -103,6 +105,7 @@ internal static class ColoctlCommand
             EventsCommand.Create(),
             NodesCommand.Create(),
             EvacuateCommand.Create(),
+            SiteCommands.Create(),
             OrphansCommand.Create(),
             AdoptCommand.Create(),
             DoctorCommand.Create(),

@@ -35,6 +35,7 @@ internal sealed record Diagnosis(string? Namespace, CheckResult Result, IReadOnl
             .. Run("crds", checks.Crds),
             .. Run("pod-security", checks.PodSecurity),
             .. Run("operator", checks.Operator),
+            .. Run("site", () => SiteCheck.Of(installation)),
             .. Run("agents", checks.Agents),
             .. Run("keepers", checks.Keepers),
             .. Run("versions", checks.Versions),

@@ -89,9 +89,10 @@ public sealed class ControlLoop : IDisposable
 
         foreach (LocalVm vm in state.Vms)
         {
-            vmLoops.Add(vm.Name, new(layout, state, vm, loops, polled, log));
-            running.Add(vmLoops[vm.Name].RunAsync(token));
+            vmLoops.Add(vm.Name, new(layout, state, vm, loops, polled, log) { All = vmLoops.Values });
         }
+
+        running.AddRange(vmLoops.Values.Select(loop => loop.RunAsync(token)));
     }
 
     private void Save(string name, Func<LocalVolume, LocalVolume> change) =>

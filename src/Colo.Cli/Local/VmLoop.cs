@@ -17,10 +17,14 @@ public sealed class VmLoop(
     private volatile LocalVm? changed;
     private volatile VmStatus status = new() { Record = vm.LoadRecord(layout), Message = "not reconciled yet" };
     private volatile VmRequest? request;
+    private volatile VmOutcome? last;
 
     public ProtectedVirtualMachine Latest => WithStatus((changed ?? vm).Manifest);
 
     public string Image => "";
+
+    /// <summary>The loops of all VMs, for their start order.</summary>
+    public IEnumerable<VmLoop> All { get; init; } = [];
 
     private IEnumerable<VmProcesses> Processes => VmProcesses.Find(layout, state.Nodes, [vm]);
 
@@ -38,7 +42,7 @@ public sealed class VmLoop(
             TimeSpan pause = LongestPause;
             try
             {
-                VmOutcome outcome = await reconciler.ReconcileAsync(Latest, request, this, token);
+                VmOutcome outcome = last = await reconciler.ReconcileAsync(Latest, request, this, token);
                 (status, pause) = (outcome.Status, outcome.Recheck < pause ? outcome.Recheck : pause);
                 outcome.Events.ToList().ForEach(events.Add);
                 Processes.ToList().ForEach(instance => instance.RestartKeeperIfExited());
@@ -98,6 +102,10 @@ public sealed class VmLoop(
 
     public Task<IReadOnlyDictionary<string, byte[]>?> FindSecretAsync(string name, CancellationToken token) =>
         Task.FromResult(state.FindSecret(vm, name));
+
+    public IEnumerable<VmNeighbour> Neighbours() => VmNeighbour.Of(
+        Latest.Metadata, All.Select(loop => loop.Latest),
+        other => All.First(loop => loop.Latest.Metadata.Uid == other.Metadata.Uid).last?.UpToken);
 
     public bool AcceptsVms(string node) => true;
 

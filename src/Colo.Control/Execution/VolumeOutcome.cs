@@ -17,6 +17,9 @@ public sealed record ReconcileRequest(ReplicatedVolume Volume, VolumeIntent Inte
     /// <inheritdoc cref="VolumeInput.UnconfirmedNodes"/>
     public IReadOnlyCollection<string> UnconfirmedNodes { get; init; } = [];
 
+    /// <inheritdoc cref="VolumeInput.IsSiteShutDown"/>
+    public bool IsSiteShutDown { get; init; }
+
     /// <inheritdoc cref="VolumeInput.Pods"/>
     public IReadOnlyDictionary<string, PodCheck> Pods { get; init; } = ReadOnlyDictionary<string, PodCheck>.Empty;
 

@@ -162,6 +162,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             Holders = request.Holders,
             UnheardNodes = request.UnheardNodes,
             UnconfirmedNodes = request.UnconfirmedNodes,
+            IsSiteShutDown = request.IsSiteShutDown,
             PrimaryNodeBefore = request.Volume.Status?.ObservedPrimaryNode,
             PrimaryChosenAtRevision = request.Volume.Status?.PrimaryChosenAtRevision,
             TargetPrimaryBefore =

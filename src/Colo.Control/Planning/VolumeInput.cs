@@ -35,6 +35,9 @@ public sealed record VolumeInput(
 
     public bool IsRecordConfirmed { get; init; }
 
+    /// <summary>The nodes are expected to lose power and to return, so none counts as lost.</summary>
+    public bool IsSiteShutDown { get; init; }
+
     /// <summary>Nodes whose reports the user allows to overrule the record.</summary>
     public IReadOnlyCollection<string> TrustedNodes { get; init; } = [];
 

@@ -59,6 +59,10 @@ public sealed class ClusterWatch : IDisposable
             api, ResourceTypes.Leases, new() { Namespace = options.Namespace, LabelSelector = AgentLease.Label, IsTrusted = true }, time,
             logs.CreateLogger<Informer<V1Lease>>());
         Restores = new(leases, watcher);
+        Site = new(new(
+            api, ResourceTypes.Leases, new() { Namespace = options.Namespace, LabelSelector = SiteShutdown.Label, IsTrusted = true }, time,
+            logs.CreateLogger<Informer<V1Lease>>()));
+        Site.Started += () => AddAll(Volumes.Select(volume => volume.Key));
         nodes = new(api, ResourceTypes.Nodes, new InformerOptions(), time, logs.CreateLogger<Informer<V1Node>>());
         foreach (Informer<ReplicatedVolume> informer in volumes)
         {
@@ -93,7 +97,9 @@ public sealed class ClusterWatch : IDisposable
 
     public RestoreDoubts Restores { get; }
 
-    public Task Synced => Task.WhenAll([.. volumes.Select(v => v.Synced), leases.Synced, nodes.Synced]);
+    public SiteWatch Site { get; }
+
+    public Task Synced => Task.WhenAll([.. volumes.Select(v => v.Synced), leases.Synced, nodes.Synced, Site.Synced]);
 
     /// <summary>
     /// Completes when every agent has answered or timed out. An earlier reconcile would see healthy nodes as unreachable.
@@ -170,7 +176,11 @@ public sealed class ClusterWatch : IDisposable
     /// <summary>Stops when any watch stops, because the cached state would otherwise stay outdated.</summary>
     public Task RunAsync(CancellationToken token) =>
         Together.RunAsync(
-            token, [.. volumes.Select(v => (Func<CancellationToken, Task>)v.RunAsync), leases.RunAsync, nodes.RunAsync, ListenAsync]);
+            token,
+            [
+                .. volumes.Select(v => (Func<CancellationToken, Task>)v.RunAsync), leases.RunAsync, nodes.RunAsync, Site.RunAsync,
+                ListenAsync,
+            ]);
 
     /// <summary>Reads the agent's Lease from the API server, because a broken watch looks like a silent agent.</summary>
     public async Task<bool> IsStillSilentAsync(string uid, ObservedReplica seen, CancellationToken token)

@@ -14,6 +14,7 @@ using Colo.Operator.LostNodes;
 using Colo.Operator.Nodes;
 using Colo.Operator.Options;
 using Colo.Operator.Schedules;
+using Colo.Operator.Site;
 using Colo.Operator.Snapshots;
 using Colo.Operator.Tls;
 using Colo.Operator.VmAccess;
@@ -154,6 +155,7 @@ public static class OperatorHost
         services.AddSingleton<VolumeInputs>().AddSingleton<VolumeAdmission>().AddSingleton<VolumeReports>();
         services.AddSingleton<VolumeWorker>();
         services.AddSingleton<IControllerSource, VolumeController>();
+        services.AddSingleton<IControllerSource, SiteController>();
     }
 
     private static void AddSnapshots(this IServiceCollection services)

@@ -40,7 +40,7 @@ internal sealed class LostNodeController(
 
         NodeHeartbeats[] observed =
             [.. cluster.Nodes.Select(n => n.Key.Name).Intersect(cluster.Agents.Nodes, StringComparer.Ordinal).Select(Observe)];
-        NodeHeartbeats[] lost = [.. NodeLoss.Lost(observed, cluster.RenewalsArriveFor)];
+        NodeHeartbeats[] lost = cluster.Site.IsShutDown ? [] : [.. NodeLoss.Lost(observed, cluster.RenewalsArriveFor)];
         losses = lost.ToDictionary(n => n.Node, n => losses.GetValueOrDefault(n.Node) ?? new Loss(), StringComparer.Ordinal);
         await Parallel.ForEachAsync(
             lost.Where(n => losses[n.Node].TryBegin(time)),

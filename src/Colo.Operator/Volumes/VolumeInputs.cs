@@ -25,6 +25,7 @@ internal sealed class VolumeInputs(
             Candidates = nodes.Facts(),
             UnheardNodes = cluster.UnheardNodesFor(volume),
             UnconfirmedNodes = cluster.Restores.UnconfirmedNodesOf(volume.Value),
+            IsSiteShutDown = cluster.Site.IsShutDown,
             Pods = pods.Results(session.PodChecks),
         };
         foreach (IVolumeInput feature in features)

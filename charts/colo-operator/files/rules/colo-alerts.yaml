@@ -336,6 +336,14 @@ groups:
           runbook: Check the disks and the memory of both nodes, and choose a version with kubectl colo verify --keep.
           runbook_url: http://localhost:4173/runbooks/ColoCopiesDiffered.html
 
+      - alert: ColoSiteShutDown
+        expr: max(colo_site_shut_down) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The site is shut down
+          description: The VMs are stopped, and no lost node causes a failover.
+          runbook: If the power will stay on, run `kubectl colo site start`.
+          runbook_url: http://localhost:4173/runbooks/ColoSiteShutDown.html
       - alert: ColoVmDown
         expr: |-
           max by (namespace, vm) (colo_vm_ready) == 0

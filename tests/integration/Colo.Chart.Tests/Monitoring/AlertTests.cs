@@ -18,7 +18,7 @@ public sealed partial class AlertTests
         "ColoVolumeNotProtected", "ColoVolumeSuspended", "ColoVolumeStale", "ColoCheckpointTooOld", "ColoBufferNearlyFull",
         "ColoResyncWithoutProgress", "ColoReplicationError", "ColoCopiesDiffered", "ColoAgentDown", "ColoFailoverFailed",
         "ColoVmDown", "ColoVmNotProtected", "ColoCertificateExpiresSoon", "ColoMountDead", "ColoPoolNearlyFull",
-        "ColoBackupFailing", "ColoBackupLate", "ColoReconcileFailing",
+        "ColoBackupFailing", "ColoBackupLate", "ColoReconcileFailing", "ColoSiteShutDown",
         "ColoBackupPruneFailing", "ColoBackupDamaged", "ColoBackupCheckFailing", "ColoReplicationNetworkDown",
         "ColoVolumeDamaged", "ColoDiskFailing",
     ];

@@ -429,6 +429,29 @@ tests:
         eval_time: 40m
         exp_samples: []
 
+  - name: ColoSiteShutDown fires while the leader reports a shutdown
+    interval: 1m
+    input_series:
+      - series: 'colo_site_shut_down{instance="leader"}'
+        values: '0 1x5'
+      - series: 'colo_site_shut_down{instance="standby"}'
+        values: '0x6'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoSiteShutDown",alertstate="firing"}
+        eval_time: 2m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoSiteShutDown",alertstate="firing",severity="critical"}'
+            value: 1
+  - name: ColoSiteShutDown does not fire after the start
+    interval: 1m
+    input_series:
+      - series: 'colo_site_shut_down{instance="leader"}'
+        values: '1 0x5'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoSiteShutDown",alertstate="firing"}
+        eval_time: 2m
+        exp_samples: []
+
   - name: ColoVmDown fires alone for a VM that does not run
     interval: 1m
     input_series:

@@ -27,6 +27,10 @@ internal sealed class FakeKeeper : IAsyncDisposable
     /// <summary>Set it to let this secondary follow.</summary>
     public bool HasPrimary { get; set; }
 
+    public bool IgnoresShutdown { get; init; }
+
+    public bool HasGuestAgent { get; set; }
+
     public async ValueTask DisposeAsync()
     {
         await end.CancelAsync();
@@ -58,10 +62,17 @@ internal sealed class FakeKeeper : IAsyncDisposable
             VmGoal.Run => VmState.Running,
             VmGoal.Protect => VmState.Protected,
             VmGoal.Follow => HasPrimary ? VmState.Following : VmState.Listening,
-            VmGoal.ShutDown => VmState.PoweredOff,
+            VmGoal.ShutDown when !IgnoresShutdown => VmState.PoweredOff,
             _ => state,
         };
         SecondaryToken = order.Secondary?.Token ?? 0;
-        return new() { Version = (long)state + 1, State = state, Qemu = "fake", SecondaryToken = SecondaryToken };
+        return new()
+        {
+            Version = (long)state + 1,
+            State = state,
+            Qemu = "fake",
+            SecondaryToken = SecondaryToken,
+            Addresses = { HasGuestAgent ? ["192.0.2.7"] : Array.Empty<string>() },
+        };
     }
 }

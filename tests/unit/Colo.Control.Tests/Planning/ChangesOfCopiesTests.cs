@@ -68,6 +68,7 @@ public sealed class ChangesOfCopiesTests
             Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded), Given.Silent("node-b", silentSeconds), spec);
 
         VolumePlanner.Plan(input with { Candidates = [A, B, C] }).State.ShouldBe(expected);
+        VolumePlanner.Plan(input with { Candidates = [A, B, C], IsSiteShutDown = true }).State.ShouldBe(VolumeState.SecondaryLost);
     }
 
     [Theory]

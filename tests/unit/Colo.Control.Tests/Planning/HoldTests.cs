@@ -11,6 +11,7 @@ public sealed class HoldTests
     {
         ["SilentDisk"] = (Of(Given.Primary(stage: ReplicaState.Faulted) with { IsDiskHung = true }, Copy), 120, true),
         ["SharedOutage"] = (Of(Dead, Copy with { AnswersFor = TimeSpan.FromSeconds(1) }), 15, true),
+        ["SiteShutDown"] = (Of(Dead, Copy) with { IsSiteShutDown = true }, null, true),
         ["BetterCopy"] = (Of(Dead, Copy with { MayMissWrites = true }), 30, false),
         ["NoSecondary"] = (Of(Dead, Copy) with { Record = Given.Record(SecondaryState.None) with { Secondary = "" } }, null, false),
         ["NotInSync"] = (Of(Dead, Copy) with { Record = Given.Record(SecondaryState.Stale) }, null, false),
