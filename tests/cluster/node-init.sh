@@ -22,6 +22,9 @@ boot() {
   make_devices
   make_cgroups
   hide_shared_sysctls
+  # The kubelet reports a new ID after each boot. Containers mount their own /proc, and see that of the shared kernel.
+  cp proc/sys/kernel/random/uuid run/boot_id
+  mount --bind run/boot_id proc/sys/kernel/random/boot_id
   pivot_root . old
   cd /
   umount -l /old

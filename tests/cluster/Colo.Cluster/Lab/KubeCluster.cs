@@ -54,7 +54,7 @@ public sealed class KubeCluster : IDisposable
         string? holder = null;
         foreach (JsonNode? lease in (await kubectl.JsonAsync("-n", ClusterSettings.Namespace, "get", "leases"))["items"]!.AsArray())
         {
-            if ((string?)lease!["metadata"]!["labels"]?["app.kubernetes.io/component"] != "agent")
+            if ((string?)lease!["metadata"]!["name"] == "colo-operator")
             {
                 holder = (string?)lease["spec"]?["holderIdentity"];
             }

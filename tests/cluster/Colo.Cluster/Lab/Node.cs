@@ -17,6 +17,23 @@ internal sealed record Node(string Name)
     /// <summary>Cuts the power. Nothing is flushed, and no connection is closed.</summary>
     public Task KillAsync() => ClusterSettings.ScriptAsync("node.sh", "kill", Name);
 
+    /// <summary>Restarts the kubelet with a graceful shutdown, for this boot only.</summary>
+    public async Task EnableGracefulShutdownAsync()
+    {
+        await ShellAsync("bash /colo/cluster/graceful.sh enable");
+        await SignalAsync("TERM", "/colo/programs/kubelet");
+        await Poll.UntilAsync(
+            $"the kubelet of {Name} delays a shutdown",
+            async () => await ShellAsync("bash /colo/cluster/graceful.sh is-ready || echo no lock") is [_, ..] fault ? fault : null);
+    }
+
+    /// <summary>Lets the kubelet stop its pods, and then cuts the power.</summary>
+    public async Task ShutDownAsync()
+    {
+        await ShellAsync("bash /colo/cluster/graceful.sh shutdown");
+        await KillAsync();
+    }
+
     public Task BootAsync() => ClusterSettings.ScriptAsync("node.sh", "boot", Name);
 
     public Task<string> ShellAsync(string script) => ClusterSettings.ScriptAsync("node.sh", "sh", Name, "sh", "-c", script);
