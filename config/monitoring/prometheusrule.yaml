@@ -349,6 +349,15 @@ spec:
             * on (namespace, volume) group_left (claim) colo:volume:claim
           labels:
             severity: warning
+        - alert: ColoSiteShutDown
+          annotations:
+            description: The VMs are stopped, and no lost node causes a failover.
+            runbook: If the power will stay on, run `kubectl colo site start`.
+            runbook_url: http://localhost:4173/runbooks/ColoSiteShutDown.html
+            summary: The site is shut down
+          expr: max(colo_site_shut_down) == 1
+          labels:
+            severity: critical
         - alert: ColoVmDown
           annotations:
             description: The operator has no report that this VM runs, although spec.running
