@@ -82,29 +82,24 @@ spec:
             - disks
             properties:
               running:
-                description: If true, the VM runs, and boots again whenever it has ended. If you set it to false, the guest shuts down.
+                description: If true, the VM runs, and boots again after a failure. If you set it to false, the guest shuts down.
                 type: boolean
                 default: true
+              onPowerOff:
+                description: "Behaviour of the VM after its guest has powered off by itself. StayOff: The VM stays off until you start it. Restart: The VM boots again."
+                type: string
+                enum:
+                - StayOff
+                - Restart
+                default: StayOff
               shutdownTimeout:
                 description: Time that the guest gets to shut down before it is powered off. For evictions, a change applies at the next boot. This field must be from 1s to 1h.
                 type: string
                 maxLength: 64
                 pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                 default: "1m"
-              startOrder:
-                description: VMs of a namespace with a lower number boot first, and stop last when the site shuts down. VMs without a number boot last. This field must be from 1 to 100.
-                type: integer
-                format: int32
-                minimum: 1
-                maximum: 100
-              startTimeout:
-                description: Longest time for which VMs with a later startOrder wait for this one. They boot sooner if its guest agent answers. This field must be from 1s to 1h.
-                type: string
-                maxLength: 64
-                pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
-                default: "2m"
               hangTimeout:
-                description: Time for which a running guest agent may be silent. The guest then boots again. 0 means never. This field must be 0 (never) or from 15s to 1h.
+                description: Time for which a guest with an agent may show no sign of life. It then boots again. 0 means never. This field must be 0 (never) or from 15s to 1h.
                 type: string
                 maxLength: 64
                 pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
@@ -422,9 +417,6 @@ spec:
             - rule: "!self.shutdownTimeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.shutdownTimeout) >= duration('1s') && duration(self.shutdownTimeout) <= duration('1h')"
               message: must be from 1s to 1h
               fieldPath: .shutdownTimeout
-            - rule: "!self.startTimeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.startTimeout) >= duration('1s') && duration(self.startTimeout) <= duration('1h')"
-              message: must be from 1s to 1h
-              fieldPath: .startTimeout
             - rule: "!self.hangTimeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.hangTimeout) == duration('0') || duration(self.hangTimeout) >= duration('15s') && duration(self.hangTimeout) <= duration('1h')"
               message: must be 0 (never) or from 15s to 1h
               fieldPath: .hangTimeout
@@ -915,6 +907,9 @@ spec:
                     description: Time at which the guest was requested to shut down.
                     type: string
                     format: date-time
+                  poweredOff:
+                    description: True while the VM stays off, because its guest has powered off. Otherwise absent.
+                    type: boolean
                   lastStop:
                     description: The last end of the guest. A takeover or a migration is none.
                     type: object
