@@ -103,7 +103,7 @@ internal sealed class ShutdownProgress(ClusterConnection cluster, SiteClient sit
     private bool IsOwn(ProtectedVirtualMachine vm) => site.Has(vm.Status?.Record.Primary?.Node)
         || vm.Status?.Record.Machine?.Disks.Any(disk => ownVolumes!.Contains((vm.Metadata.Namespace, disk.Volume))) == true;
 
-    private static DateTimeOffset CreationOf(Resource<V1Lease> lease) => lease.Metadata.CreationTimestamp!.Value.ToUniversalTime();
+    private static DateTimeOffset CreationOf(Resource<V1Lease> lease) => new(lease.Metadata.CreationTimestamp!.Value.ToUniversalTime());
 
     private static string NameOf(ProtectedVirtualMachine vm) => $"{vm.Metadata.Namespace}/{vm.Metadata.Name}";
 

@@ -48,5 +48,5 @@ public sealed class SiteWatch
 
 public sealed record ActiveShutdown(Resource<V1Lease> Lease, SiteShutdown Request)
 {
-    public DateTimeOffset StartTime => Lease.Metadata.CreationTimestamp!.Value.ToUniversalTime();
+    public DateTimeOffset StartTime => new(Lease.Metadata.CreationTimestamp!.Value.ToUniversalTime());
 }
