@@ -98,6 +98,18 @@ spec:
                 maxLength: 64
                 pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                 default: "1m"
+              startOrder:
+                description: VMs of a namespace with a lower number boot first, and stop last when the site shuts down. VMs without a number boot last. This field must be from 1 to 100.
+                type: integer
+                format: int32
+                minimum: 1
+                maximum: 100
+              startTimeout:
+                description: Longest time for which VMs with a later startOrder wait for this one. Its guest agent can end the wait. This field must be from 1s to 1h.
+                type: string
+                maxLength: 64
+                pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
+                default: "2m"
               hangTimeout:
                 description: Time for which a guest with an agent may show no sign of life. It then boots again. 0 means never. This field must be 0 (never) or from 15s to 1h.
                 type: string
@@ -417,6 +429,9 @@ spec:
             - rule: "!self.shutdownTimeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.shutdownTimeout) >= duration('1s') && duration(self.shutdownTimeout) <= duration('1h')"
               message: must be from 1s to 1h
               fieldPath: .shutdownTimeout
+            - rule: "!self.startTimeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.startTimeout) >= duration('1s') && duration(self.startTimeout) <= duration('1h')"
+              message: must be from 1s to 1h
+              fieldPath: .startTimeout
             - rule: "!self.hangTimeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.hangTimeout) == duration('0') || duration(self.hangTimeout) >= duration('15s') && duration(self.hangTimeout) <= duration('1h')"
               message: must be 0 (never) or from 15s to 1h
               fieldPath: .hangTimeout
