@@ -40,7 +40,7 @@ public sealed class DependencyTests
     private static readonly string[][] OperatorLayers =
     [
         ["Hosting", "Crd"],
-        ["Schedules", "Backups", "Drains", "LostNodes", "DeadMounts", "Nodes", "Keepers", "Tls", "VmAccess", "ControlPlane"],
+        ["Schedules", "Backups", "Drains", "Site", "LostNodes", "DeadMounts", "Nodes", "Keepers", "Tls", "VmAccess", "ControlPlane"],
         ["Csi"],
         ["Snapshots", "Vms"],
         ["Volumes"],
