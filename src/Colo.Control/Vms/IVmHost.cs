@@ -12,6 +12,12 @@ public interface IVmHost
     /// <summary>The VM's anti-affinity group, or null. A host whose nodes are on one machine has none.</summary>
     ObservedGroup? Group => null;
 
+    /// <summary>Null unless the site is shut down.</summary>
+    SiteStop? Site => null;
+
+    /// <summary>The other VMs of the namespace that should run.</summary>
+    IEnumerable<VmNeighbour> Neighbours() => [];
+
     /// <summary>The volume of this name in the VM's namespace, or null. Its status must show the latest known record.</summary>
     ReplicatedVolume? FindVolume(string name);
 

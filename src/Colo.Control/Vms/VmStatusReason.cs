@@ -60,6 +60,12 @@ public static class VmStatusReason
     /// <summary>The VM boots when its disks have left a node that shuts down, or when that node is back.</summary>
     public const string NodeShuttingDown = "NodeShuttingDown";
 
+    /// <summary>The VM waits for the VMs that the message names, because of <c>spec.startOrder</c>.</summary>
+    public const string WaitingForVm = "WaitingForVm";
+
+    /// <summary>The VM is stopped until the power returns, or until you run <c>kubectl colo site start</c>.</summary>
+    public const string SiteShutDown = "SiteShutDown";
+
     /// <summary>The VM has failed. The message gives the cause and the time of the next attempt.</summary>
     public const string BackOff = "BackOff";
 

@@ -32,6 +32,10 @@ internal sealed class FakeKeeper : IAsyncDisposable
     /// <summary>Set it to let this secondary follow.</summary>
     public bool HasPrimary { get; set; }
 
+    public bool IgnoresShutdown { get; init; }
+
+    public bool HasGuestAgent { get; set; }
+
     public async ValueTask DisposeAsync()
     {
         await end.CancelAsync();
@@ -64,7 +68,7 @@ internal sealed class FakeKeeper : IAsyncDisposable
             VmGoal.Protect => VmState.Protected,
             VmGoal.Migrate => VmState.Migrating,
             VmGoal.Follow => HasPrimary ? VmState.Following : VmState.Listening,
-            VmGoal.ShutDown => VmState.PoweredOff,
+            VmGoal.ShutDown when !IgnoresShutdown => VmState.PoweredOff,
             _ => state,
         };
         SecondaryToken = order.Secondary?.Token ?? 0;
@@ -76,6 +80,7 @@ internal sealed class FakeKeeper : IAsyncDisposable
             Qemu = "fake",
             SecondaryToken = SecondaryToken,
             MachineType = machineType,
+            Addresses = { HasGuestAgent ? ["192.0.2.7"] : Array.Empty<string>() },
         };
     }
 }
