@@ -32,10 +32,21 @@ public sealed record GroupDisk(string Name, ReplicatedVolumeSpec Spec, string Pr
 /// <param name="VmNode">The node on which the VM runs, or null.</param>
 public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string? VmNode = null)
 {
-    public bool IsApart => Disks.SelectMany(disk => new[] { disk.Primary, disk.Secondary })
-        .Where(node => node.Length > 0).Distinct(StringComparer.Ordinal).Skip(2).Any();
+    public IReadOnlyList<AvoidedNode> Avoided { get; init; } = [];
 
-    private bool IsNew => !Disks.Any(disk => disk.IsPlaced);
+    public bool IsApart => Holders.Skip(2).Any();
+
+    /// <summary>The weightiest reason to leave a node that holds a copy, or null.</summary>
+    public string? ReasonToLeave =>
+        Avoided.Where(avoided => avoided.Node != VmNode && Holders.Contains(avoided.Node)).MaxBy(avoided => avoided.Weight)?.Reason;
+
+    public bool IsNew => !Disks.Any(disk => disk.IsPlaced);
+
+    private IEnumerable<string> Holders =>
+        Disks.SelectMany(disk => new[] { disk.Primary, disk.Secondary }).Where(node => node.Length > 0).Distinct(StringComparer.Ordinal);
+
+    /// <summary>True if these nodes are less avoided than the present ones. An equal pair is not worth a copy.</summary>
+    public bool GainsBy(IEnumerable<string> pair) => pair.Sum(WeightOf) < Holders.Sum(WeightOf);
 
     /// <summary>Chooses the nodes of a new volume of the group.</summary>
     /// <exception cref="PlacementException">The volume must wait.</exception>
@@ -115,11 +126,16 @@ public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string
         });
     }
 
+    private int WeightOf(string node) => node == VmNode ? 0 : Avoided.Where(avoided => avoided.Node == node).Sum(avoided => avoided.Weight);
+
+    private static bool IsNamedBy(PlacementSpec placement, string node) => placement.PrimaryNode == node || placement.SecondaryNode == node;
+
     private bool MayPair(NodeFacts first, NodeFacts second) => first.Name != second.Name
         && Disks.Select(d => d.Spec.Placement.TopologyKey).All(key => NodeFilter.Domain(first, key) != NodeFilter.Domain(second, key));
 
     private IOrderedEnumerable<NodeFacts> Ranked(IEnumerable<NodeFacts> nodes, NodeFacts? partner) => nodes
         .OrderByDescending(node => node.Name == VmNode)
+        .ThenBy(node => IsNew && Disks.Any(disk => IsNamedBy(disk.Spec.Placement, node.Name)) ? 0 : WeightOf(node.Name))
         .ThenByDescending(node => Disks.Where(disk => disk.HasSpaceOn(node.Name)).Sum(disk => disk.Spec.Size.Bytes))
         .ThenBy(node => Disks.TakeWhile(disk => !disk.HasSpaceOn(node.Name)).Count())
         .ThenByDescending(node => partner is null && Disks.Any(disk => disk.Spec.Placement.PrimaryNode == node.Name))

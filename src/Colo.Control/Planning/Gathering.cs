@@ -16,17 +16,24 @@ internal sealed record Gathering(string Message)
     /// <summary>Null if the volume stays on its nodes.</summary>
     public static Gathering? Of(VolumeInput input, VolumeRecord record)
     {
-        if (input.Candidates is null || input.Group?.With(input.Metadata.Name, record) is not { IsApart: true } group)
+        if (input.Candidates is null || input.Group?.With(input.Metadata.Name, record) is not { } group
+            || group is { IsApart: false, ReasonToLeave: null })
         {
             return null;
         }
 
         if (group.Destination(input.Candidates, out string refusal) is not [_, _] pair)
         {
-            return new(refusal);
+            return group.IsApart ? new(refusal) : null;
         }
 
-        string goal = $"the disks of the VM {group.Vm} move to {pair[0]} and {pair[1]}";
+        if (!group.IsApart && !group.GainsBy(pair))
+        {
+            return null;
+        }
+
+        string goal = $"the disks of the VM {group.Vm} move to {pair[0]} and {pair[1]}"
+            + (group.ReasonToLeave is { } reason ? $" ({reason})" : "");
         if (pair.Contains(record.Secondary))
         {
             return pair.Contains(record.Primary) ? null : new(goal) { SwitchesOver = record.Primary != group.VmNode };

@@ -80,7 +80,7 @@ public static class Replacement
     /// <summary>Null unless moves to the node keep failing. The disks of a VM must not choose different nodes.</summary>
     private static string? AlternativeTo(string node, VolumeInput input, VolumeRecord record)
     {
-        if (!input.FailedTargets.Contains(node) || input.Group is not null)
+        if (!input.FailedTargets.Contains(node) || input.Group is { Disks.Count: > 1 })
         {
             return null;
         }

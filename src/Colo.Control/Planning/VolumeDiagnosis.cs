@@ -153,7 +153,10 @@ internal sealed record VolumeDiagnosis(VolumeState State, Failover Failover)
             {
                 null => WithRebuild(input, record),
                 { NewSecondary: { } node } move => WithNewSecondary(input, record, node, move.Message),
-                var wait => WithRebuild(input, record) with { ReplacementRefusal = $". The disks are apart: {wait.Message}" },
+                var wait => WithRebuild(input, record) with
+                {
+                    ReplacementRefusal = $". {(input.Group!.IsApart ? "The disks are apart" : "A move is due")}: {wait.Message}",
+                },
             };
         }
 

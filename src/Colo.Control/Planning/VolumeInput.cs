@@ -81,7 +81,7 @@ public sealed record VolumeInput(
     /// <summary>Set while a revert must not complete. See <see cref="GroupRevert"/>.</summary>
     public string? RevertAwaits { get; init; }
 
-    /// <summary>The disks of this volume's VM, including this one. Null if it has no others.</summary>
+    /// <summary>The disks of this volume's VM, including this one. Null if it has no others, and avoids no node.</summary>
     public DiskGroup? Group { get; init; }
 
     /// <summary>The primary seems silent in <see cref="Nodes"/>, but a direct check has found a newer heartbeat.</summary>

@@ -10,10 +10,11 @@ internal sealed class DiskGroups : IVolumeInput
 {
     private readonly VmWatch watch;
     private readonly WorkQueue volumes;
+    private readonly IEnumerable<INodeAvoidance> avoidances;
 
-    public DiskGroups(VmWatch watch, WorkQueue volumes)
+    public DiskGroups(VmWatch watch, WorkQueue volumes, IEnumerable<INodeAvoidance> avoidances)
     {
-        (this.watch, this.volumes) = (watch, volumes);
+        (this.watch, this.volumes, this.avoidances) = (watch, volumes, avoidances);
         watch.VmChanged += OnVm;
         watch.Cluster.VolumeChanged += OnVolume;
     }
@@ -24,7 +25,7 @@ internal sealed class DiskGroups : IVolumeInput
         return new(request with { Group = Of(session.Volume.Key), Vm = vm?.Metadata.Name, NodeHeldByVm = NodeHeldBy(vm) });
     }
 
-    /// <summary>Null unless the volume is one of several disks of a VM.</summary>
+    /// <summary>Null unless the volume is one of several disks of a VM, or its VM avoids a node.</summary>
     private DiskGroup? Of(ObjectKey volume)
     {
         if (OwnerOf(volume) is not { } vm)
@@ -33,8 +34,9 @@ internal sealed class DiskGroups : IVolumeInput
         }
 
         GroupDisk[] disks = [.. vm.Spec.Disks.Select(disk => Describe(vm, disk)).OfType<GroupDisk>()];
-        return disks.Length > 1 && disks.Any(disk => disk.Exists && disk.Name == volume.Name)
-            ? new(vm.Metadata.Name, disks, NodeOf(vm))
+        AvoidedNode[] avoided = [.. avoidances.SelectMany(avoidance => avoidance.AvoidedBy(vm))];
+        return (disks.Length > 1 || avoided.Length > 0) && disks.Any(disk => disk.Exists && disk.Name == volume.Name)
+            ? new(vm.Metadata.Name, disks, NodeOf(vm)) { Avoided = avoided }
             : null;
     }
 

@@ -95,6 +95,30 @@ public sealed class DiskGroupTests
         }
     }
 
+    [Fact]
+    public void A_new_disk_gets_an_avoided_node_only_by_name_or_if_no_other_fits()
+    {
+        DiskGroup group = new("vm", [Disk("root", 1)]) { Avoided = [new("a", "full", 2), new("b", "taken"), new("c", "full", 2)] };
+        GroupDisk named = group.Disks[0] with { Spec = group.Disks[0].Spec with { Placement = new() { PrimaryNode = "a" } } };
+
+        group.Place("root", Nodes[..4]).ShouldBe(("d", "b"));
+        (group with { Disks = [named] }).Place("root", Nodes[..4]).ShouldBe(("a", "d"));
+    }
+
+    [Theory]
+    [InlineData("b", "c")]
+    [InlineData("bc", "b")]
+    [InlineData("a", "b")]
+    public void A_copy_leaves_an_avoided_node_only_for_a_better_one_and_never_leaves_the_VM(string avoided, string expected)
+    {
+        DiskGroup group = new("vm", [Disk("root", 1, "a", "b")], "a") { Avoided = [.. avoided.Select(n => new AvoidedNode($"{n}", "full"))] };
+
+        GroupDisk moved = Step(group, group.Disks[0], Nodes[..3]);
+
+        (moved.Primary, moved.Secondary).ShouldBe(("a", expected));
+        Step(group with { Disks = [moved] }, moved, Nodes[..3]).ShouldBe(moved);
+    }
+
     /// <summary>Completes the switchover or the replacement that the volume's planner begins.</summary>
     private static GroupDisk Step(DiskGroup group, GroupDisk disk, NodeFacts[] nodes)
     {
