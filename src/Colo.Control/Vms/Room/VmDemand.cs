@@ -1,0 +1,77 @@
+using Colo.Contracts;
+
+namespace Colo.Control;
+
+/// <summary>One VM as the <see cref="RoomLedger"/> sees it.</summary>
+/// <param name="Id">Its namespace and name.</param>
+/// <param name="Boot">The pod of its next boot.</param>
+public sealed record VmDemand(string Id, VmRoom Boot)
+{
+    public bool WantsToRun { get; init; } = true;
+
+    /// <summary>The pod of its secondary VM. Null unless it wants lockstep.</summary>
+    public VmRoom? Secondary { get; init; }
+
+    /// <summary>The node on which it runs, or null.</summary>
+    public string? Node { get; init; }
+
+    /// <summary>The primary and the secondary of its disks.</summary>
+    public IReadOnlyList<string> Copies { get; init; } = [];
+
+    /// <summary>The nodes to which its disks move, or on which they are being placed.</summary>
+    public IReadOnlyList<string> NextCopies { get; init; } = [];
+
+    /// <summary>Its present pods.</summary>
+    public IReadOnlyList<(VmInstance Instance, VmRoom Requests)> Pods { get; init; } = [];
+
+    /// <summary>It has lost its node, and has not booted again.</summary>
+    public bool IsDisplaced { get; init; }
+
+    /// <summary>Its spec needs more than its last boot did.</summary>
+    public bool HasGrown { get; init; }
+
+    /// <summary>Follows the time at which its newest instance was created.</summary>
+    public long Token { get; init; }
+
+    /// <summary>
+    /// The VM that has run for longest keeps its room. So no tenant gets the room of another by starting, moving or enlarging a VM.
+    /// </summary>
+    internal (bool, long) Rank => (HasGrown, Token == 0 ? long.MaxValue : Token);
+
+    public static string IdOf(ProtectedVirtualMachine vm) => $"{vm.Metadata.Namespace}/{vm.Metadata.Name}";
+
+    /// <param name="volumeOf">Finds a volume in the VM's namespace by its name.</param>
+    public static VmDemand Of(ProtectedVirtualMachine vm, Func<string, ReplicatedVolume?> volumeOf, Func<string, bool> isUnreachable)
+    {
+        (VmSpec spec, VmRecord record) = (vm.Spec, vm.Status?.Record ?? new());
+        (ByteQuantity memory, CpuSpec cpu) = record is { Primary: not null, Machine: { } machine }
+            ? (machine.Memory, machine.Cpu)
+            : (spec.Memory, spec.Cpu);
+        ReplicatedVolumeStatus[] disks =
+        [
+            .. vm.VolumeNames().Select(name => volumeOf(name)?.Status).OfType<ReplicatedVolumeStatus>()
+                .Where(disk => disk.CurrentPrimary.Length > 0),
+        ];
+        return new(IdOf(vm), VmRequests.Of(spec.Memory, spec.Cpu))
+        {
+            WantsToRun = spec.Running && vm.Metadata.DeletionTimestamp is null,
+            Secondary = spec.Protection is { Mode: ProtectionMode.Lockstep, Suspended: false } ? VmRequests.Of(memory, cpu, true) : null,
+            Node = record.Primary?.Node,
+            Copies = [.. disks.Take(1).SelectMany(disk => new[] { disk.CurrentPrimary, disk.CurrentSecondary }).Where(n => n.Length > 0)],
+            NextCopies = [.. disks.Select(disk => disk.NextSecondary).OfType<string>().Distinct(StringComparer.Ordinal)],
+            Pods =
+            [
+                .. new[] { record.Primary, record.Partner }.OfType<VmInstance>()
+                    .Select(instance => (instance, VmRequests.Of(memory, cpu, isSecondary: instance == record.Secondary))),
+            ],
+            IsDisplaced = record.Primary is { } primary ? isUnreachable(primary.Node) : record.Failover is not null,
+            HasGrown = record.Machine is { } last && (spec.Memory.Bytes > last.Memory.Bytes || spec.Cpu.Cores > last.Cpu.Cores),
+            Token = record.LastToken,
+        };
+    }
+
+    internal bool HasPodOn(string node) => Pods.Any(pod => pod.Instance.Node == node);
+
+    internal bool GoesBefore(VmDemand other) =>
+        Rank == other.Rank ? string.CompareOrdinal(Id, other.Id) < 0 : Rank.CompareTo(other.Rank) < 0;
+}

@@ -1,0 +1,27 @@
+using Colo.Contracts;
+
+namespace Colo.Control;
+
+// A VM starts only where its kubelet would admit it, and is Protected only if its other node would.
+public static partial class VmPlanner
+{
+    /// <summary>The VM boots on the secondary of its disks if their primary lacks room. The disks then follow it.</summary>
+    private static string NodeWithRoom(VmInput input, string node) =>
+        input.Room.LackNow(node) is not null && OtherNode(input.Disks[0], node) is [_, ..] other && input.AcceptsVms(other)
+        && input.Disks.All(disk => disk.IsProtected) && DiskWithoutCopyOn(input, other) is null && input.Room.LackNow(other) is null
+            ? other
+            : node;
+
+    private static VmPlan? WaitForRoom(VmInput input, string node) => input.Room.LackNow(node) is { } lack
+        ? new(VmPhase.Pending, new(VmStatusReason.NoRoom, $"Not running: {lack}"))
+        : null;
+
+    private static VmPlan? WithoutRoomOn(VmInput input, string other) =>
+        input.WantsSecondary
+            ? input.Room.LackNow(other, isSecondary: true) is { } ofSecondary
+                ? NotProtected(VmStatusReason.NoRoom, $"no secondary VM can start, because {ofSecondary}")
+                : null
+        : input.Room.LackAfterLoss(input.Record.Primary!.Node, other) is { } lack
+            ? NotProtected(VmStatusReason.NoRoom, $"it could not boot again if {input.Record.Primary.Node} is lost, because {lack}")
+        : null;
+}
