@@ -24,6 +24,8 @@ public interface IVmHost
     /// <summary>False if the node is cordoned or excluded.</summary>
     bool AcceptsVms(string node);
 
+    RoomForVm RoomFor(ProtectedVirtualMachine vm) => RoomForVm.Unlimited;
+
     /// <summary>False if the node's agent is too old for a migration.</summary>
     bool CanHandOver(string node) => true;
 

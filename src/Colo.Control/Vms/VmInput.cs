@@ -24,6 +24,8 @@ public sealed record VmInput(string Uid, VmSpec Spec, VmRecord Record, IReadOnly
 
     public Func<string, bool> AcceptsVms { get; init; } = _ => true;
 
+    public RoomForVm Room { get; init; } = RoomForVm.Unlimited;
+
     /// <summary>How long <see cref="VmPlanner.IsCutOffFromDisks"/> has been true without a break.</summary>
     public TimeSpan CutOffFor { get; init; }
 

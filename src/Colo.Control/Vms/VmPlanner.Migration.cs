@@ -52,6 +52,7 @@ public static partial class VmPlanner
             ? new(VmStatusReason.NeedsSecondNode, $"the volume {behind.Volume} is not in sync on {node}")
         : input.Disks.Select(disk => disk.Primary).Append(node).FirstOrDefault(each => !input.CanHandOver(each)) is { } old
             ? new(VmStatusReason.AgentOutdated, $"the agent on {old} is not upgraded yet")
+        : input.Room.LackNow(node) is { } lack ? new(VmStatusReason.NoRoom, lack)
         : null;
 
     /// <summary>If both nodes are drained, the VM joins the primary of its disks. Its own copy can then move to a third node.</summary>
@@ -62,7 +63,7 @@ public static partial class VmPlanner
             .. new[] { input.Disks[0].Primary, input.Disks[0].Secondary }
                 .Where(node => node.Length > 0 && node != input.Record.Primary?.Node && DiskWithoutCopyOn(input, node) is null),
         ];
-        return nodes.FirstOrDefault(input.AcceptsVms)
+        return nodes.OrderBy(node => input.Room.LackNow(node) is not null).FirstOrDefault(input.AcceptsVms)
             ?? nodes.FirstOrDefault(node => ReasonToLeave(input) is not null && input.Disks.All(disk => disk.Primary == node));
     }
 
@@ -86,7 +87,7 @@ public static partial class VmPlanner
 
     private static bool HasWaitedEnough(VmInput input) =>
         (input.KeptFromMigratingFor >= MigrationWait && IsKeptFromMigrating(input))
-        || (input.IsDrainAllowed && ObstacleToMigration(input)?.Name == VmStatusReason.NeedsSecondNode);
+        || (input.IsDrainAllowed && ObstacleToMigration(input)?.Name is VmStatusReason.NeedsSecondNode or VmStatusReason.NoRoom);
 
     /// <summary>The disks cannot leave drained nodes while their copies on the VM's node are the secondaries.</summary>
     private static bool MustReturn(VmInput input, ObservedDisk disk, string node) => disk.Secondary == node && disk.IsProtected

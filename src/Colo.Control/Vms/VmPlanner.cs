@@ -415,6 +415,12 @@ public static partial class VmPlanner
             return new(VmPhase.Pending, new(VmStatusReason.DisksApart, $"Not running: {Apart(input.Disks[0], distant)}"));
         }
 
+        node = NodeWithRoom(input, node);
+        if (WaitForRoom(input, node) is { } full)
+        {
+            return full;
+        }
+
         VmInstance primary = NewInstance(input, node);
         return Change(
             record with
@@ -512,7 +518,7 @@ public static partial class VmPlanner
             return input.Obstacle is { } toBoot ? NotProtected(toBoot.Name, $"it could not boot again: {toBoot.Message}")
                 : input.Spec.Protection.Suspended
                 ? NotProtected(VmStatusReason.Suspended, $"protection is suspended. If {node} is lost, the VM boots again on {other}")
-                : Protected(input, $"runs on {node}, and boots again on {other} if {node} is lost");
+                : WithoutRoomOn(input, other) ?? Protected(input, $"runs on {node}, and boots again on {other} if {node} is lost");
         }
 
         if (record.Machine is { Offloads: true })
@@ -524,6 +530,11 @@ public static partial class VmPlanner
         if (!input.AcceptsVms(other))
         {
             return NotProtected(VmStatusReason.NeedsSecondNode, $"needs a second node. {other} is cordoned or excluded");
+        }
+
+        if (WithoutRoomOn(input, other) is { } full)
+        {
+            return full;
         }
 
         if (input.Disks.FirstOrDefault(disk => disk.Secondary != other) is { } away)

@@ -69,7 +69,8 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         }
 
         await SendOrdersAsync(input);
-        bool isSteady = plan is { Next: null, Phase: VmPhase.Protected or VmPhase.Stopped } && input.Record.Migration is null;
+        bool isSteady = plan is { Next: null, Phase: VmPhase.Protected or VmPhase.Stopped } or { Reason.Name: VmStatusReason.NoRoom }
+            && input.Record.Migration is null;
         try
         {
             await LaunchAndRemoveAsync(input, host, token);
@@ -119,6 +120,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
                     $"it is being reverted. Run `vm revert {Printable.Of(snapshot, 63)}` to complete that, or name another snapshot")
                 : host.ObstacleTo(vm.Spec),
             AcceptsVms = host.AcceptsVms,
+            Room = host.RoomFor(vm with { Status = new() { Record = record } }),
             TryReserveMigration = () => host.TryReserveMigration(record.Primary!.Node),
             KeptFromMigratingFor = keptFromMigratingSince is { } kept ? time.GetElapsedTime(kept) : TimeSpan.Zero,
             CanHandOver = host.CanHandOver,

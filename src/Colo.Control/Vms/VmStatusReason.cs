@@ -57,6 +57,9 @@ public static class VmStatusReason
     /// <summary>A volume has no secondary in sync, or the other node is cordoned or excluded.</summary>
     public const string NeedsSecondNode = "NeedsSecondNode";
 
+    /// <summary>The node on which the VM would start lacks memory, CPU, pods or devices, or its kubelet admits no pods.</summary>
+    public const string NoRoom = "NoRoom";
+
     /// <summary>The VM runs, but its keeper reports a problem.</summary>
     public const string Impaired = "Impaired";
 

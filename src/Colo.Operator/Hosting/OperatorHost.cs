@@ -20,6 +20,7 @@ using Colo.Operator.VmAccess;
 using Colo.Operator.Vms;
 using Colo.Operator.Vms.Disks;
 using Colo.Operator.Vms.Policies;
+using Colo.Operator.Vms.Room;
 using Colo.Operator.Vms.Services;
 using Colo.Operator.Volumes;
 using Colo.Operator.Volumes.Adoption;
@@ -199,6 +200,8 @@ public static class OperatorHost
             services.AddSingleton<VmWatch>();
             services.AddSingleton<IVolumeInput, DiskGroups>().AddSingleton<IVolumeUser, DiskUsers>();
             services.AddSingleton<VmObjects>();
+            services.AddSingleton<VmRooms>();
+            services.AddSingleton<NodeUsage>().AddSingleton<IControllerSource>(s => s.GetRequiredService<NodeUsage>());
             services.AddSingleton<ISnapshotVms, SnapshotVms>();
             services.AddSingleton<IControllerSource, VmController>();
             services.AddSingleton<IControllerSource, VmServiceController>();

@@ -147,6 +147,8 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     public bool AcceptsVms(string node) => watch.Cluster.Node(node)?.Value is not { } found
         || !(found.IsDraining() || watch.Cluster.IsExcluded(found));
 
+    public RoomForVm RoomFor(ProtectedVirtualMachine vm) => objects.Rooms.For(vm);
+
     public bool CanHandOver(string node) => watch.Cluster.Agents.Describe(node).Status is not { CanHandOver: false };
 
     public bool IsDrainAllowed(string node) =>

@@ -35,7 +35,7 @@ public sealed class RenderTests
             ((string?)labels["app.kubernetes.io/name"]).ShouldBe("colo-operator", manifest.Id);
             ((string?)labels["team"]).ShouldBe("storage", manifest.Id);
             bool isClusterWide = manifest.Kind is "ClusterRole" or "ClusterRoleBinding" or "CSIDriver" or "StorageClass" or "APIService"
-                || manifest.Kind.StartsWith("ValidatingAdmissionPolicy", StringComparison.Ordinal);
+                or "PriorityClass" || manifest.Kind.StartsWith("ValidatingAdmissionPolicy", StringComparison.Ordinal);
             string expected = manifest.Name == "colo-operator-lost-nodes" ? "kube-node-lease" : ColoChart.Namespace;
             ((string?)manifest.Content["metadata"]!["namespace"]).ShouldBe(isClusterWide ? null : expected, manifest.Id);
         }
