@@ -75,7 +75,7 @@ public sealed class NodeMetrics
             poolHealthy.WithLabels(labels).Set(pool.IsHealthy ? 1 : 0);
             poolFree.WithLabels(labels).Set(pool.FreeBytes);
             poolTotal.WithLabels(labels).Set(pool.TotalBytes);
-            poolMinFree.WithLabels(labels).Set(limits.MinFreeOf(pool.TotalBytes));
+            poolMinFree.WithLabels(labels).Set(pool.MinFreeBytes);
             poolCapacity.WithLabels(labels).Set(Math.Max(pool.TotalBytes, limits.CapacityOf(pool.TotalBytes)));
             poolReserved.WithLabels(labels).Set(pools.Spaces[pool.Name].Reservations().Sum(copy => copy.ReservedBytes));
             snapshots.WithLabels(labels).Set(pool.Snapshots.UsedBytes);

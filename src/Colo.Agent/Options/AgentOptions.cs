@@ -17,7 +17,8 @@ public sealed partial class AgentOptions : IProgramOptions
 
     [Option(
         "NAME=SIZE",
-        "free space, such as 50Gi or 10%, below which a pool gets no new copy (can be repeated). The default is 15% for a thin pool")]
+        "free space, such as 50Gi or 10%, below which a pool gets no new copy (can be repeated). The default is 15% for a thin pool, "
+            + "and for one on the kubelet's filesystem")]
     public Dictionary<string, string> PoolMinFree { get; init; } = new(StringComparer.Ordinal);
 
     [Option(

@@ -13,7 +13,8 @@ public sealed record PoolHealth(
     long MaxFileBytes = 0,
     bool HasTimedOut = false,
     SnapshotSpace Snapshots = default,
-    long? RepairedBlocks = null);
+    long? RepairedBlocks = null,
+    long MinFreeBytes = 0);
 
 /// <summary>
 /// Periodically writes and syncs a few bytes in each pool, with a timeout, so that hung storage does not look healthy. A pool has at most
@@ -230,10 +231,12 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log, IHos
 
             Write(directory);
             DriveInfo drive = new(directory);
+            Spaces[name].KeptBytes = KubeletDisk.KeptBytes(options, name, drive.TotalSize);
             return new(
                 name, directory, true, "", Stopwatch.GetElapsedTime(start), drive.AvailableFreeSpace, drive.TotalSize,
                 FileSizeLimit.Of(Path.Combine(directory, FileName)), Snapshots: Spaces[name].Measure(),
-                RepairedBlocks: PoolRepairs.Count(directory, RepairsIn(name)));
+                RepairedBlocks: PoolRepairs.Count(directory, RepairsIn(name)),
+                MinFreeBytes: Math.Max(Spaces[name].KeptBytes, options.LimitsOf(name).MinFreeOf(drive.TotalSize)));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -33,6 +33,9 @@ internal sealed class PoolSpace(string name, string directory, bool isThin = fal
 
     public Func<IReadOnlyList<Reservation>> Reservations { get; set; } = () => [];
 
+    /// <summary>See <see cref="KubeletDisk"/>. Each probe sets it.</summary>
+    public long KeptBytes { get; set; }
+
     public ILayerRoom RoomOf(string uid) => new Room(this, uid);
 
     /// <summary>The space that a copy's disk took at the last measurement. 0 unless the pool is thin.</summary>
@@ -56,15 +59,16 @@ internal sealed class PoolSpace(string name, string directory, bool isThin = fal
             long takenBefore = Volatile.Read(ref takenBytes);
             Reservation[] copies = [.. Reservations().Select(copy => copy.Uid == candidate ? copy with { HasLayers = true } : copy)];
             DriveInfo drive = new(directory);
-            bool isAmple = !isThin && !Array.Exists(copies, copy => copy.HasLayers)
+            bool isAmple = !isThin && KeptBytes == 0 && !Array.Exists(copies, copy => copy.HasLayers)
                 && copies.Sum(copy => copy.UnwrittenBytes) <= drive.AvailableFreeSpace;
             copies = isAmple ? [] : [.. copies.Select(WithUsage)];
             dataBytes = isThin ? copies.ToDictionary(copy => copy.Uid, copy => copy.DataBytes, StringComparer.Ordinal) : dataBytes;
             long expiringBytes = isAmple ? 0 : SetAsideReplicas.ExpiringBytes(directory);
 
             // The free space is read last, so that a write in between makes the room smaller and not larger.
-            SnapshotBudget budget =
-                new(copies, drive.TotalSize, drive.AvailableFreeSpace, drive.TotalSize - drive.TotalFreeSpace, expiringBytes, isThin);
+            SnapshotBudget budget = new(
+                copies, drive.TotalSize, drive.AvailableFreeSpace, drive.TotalSize - drive.TotalFreeSpace, expiringBytes, isThin,
+                KeptBytes);
             lock (guard)
             {
                 (limitBytes, hardLimitBytes) = (takenBefore + budget.Space.RoomBytes, takenBefore + budget.UsableBytes);

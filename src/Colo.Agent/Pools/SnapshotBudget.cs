@@ -23,8 +23,10 @@ internal sealed class SnapshotBudget
     /// <param name="occupiedBytes">The space of all files, also those of other programs.</param>
     /// <param name="expiringBytes">Set-aside copies. They are deleted when the volumes need their space.</param>
     /// <param name="isThin">A thin pool keeps no space for the unwritten parts of its volumes.</param>
+    /// <param name="keptBytes">See <see cref="KubeletDisk"/>. Only saves that are owed may take it.</param>
     public SnapshotBudget(
-        IReadOnlyList<Reservation> copies, long totalBytes, long freeBytes, long occupiedBytes, long expiringBytes = 0, bool isThin = false)
+        IReadOnlyList<Reservation> copies, long totalBytes, long freeBytes, long occupiedBytes, long expiringBytes = 0, bool isThin = false,
+        long keptBytes = 0)
     {
         Reservation[] layered = [.. copies.Where(copy => copy.HasLayers)];
         long used = copies.Sum(copy => copy.SnapshotBytes), data = layered.Sum(copy => copy.DataBytes);
@@ -32,7 +34,7 @@ internal sealed class SnapshotBudget
         long other = Math.Max(0, occupiedBytes - expiringBytes - used - (reserved - unwritten));
         UsableBytes = freeBytes - Math.Min(MaxMarginBytes, totalBytes / MarginDivisor);
         long uncovered = isThin ? 0 : Math.Max(0, unwritten - expiringBytes);
-        long room = UsableBytes - uncovered - layered.Sum(copy => copy.DiskBytes / TableDivisor);
+        long room = UsableBytes - keptBytes - uncovered - layered.Sum(copy => copy.DiskBytes / TableDivisor);
 
         // Only the newest layer grows, and holes take no space in it.
         long maxHeadroom = totalBytes / HeadroomDivisor, headroom = Math.Min(data, maxHeadroom);
@@ -44,17 +46,22 @@ internal sealed class SnapshotBudget
         }
 
         // Neither sum changes when snapshots grow, so they cannot overcommit a pool.
-        bool isOvercommitted = !isThin && (freeBytes + used < uncovered || (other > totalBytes / SharedDivisor && room + used < headroom));
+        bool isOvercommitted = !isThin
+            && (freeBytes + used < uncovered || (other > totalBytes / SharedDivisor && room + keptBytes + used < headroom));
         long withheld = isOvercommitted || isThin ? used + headroom : totalBytes - reserved - (room - headroom);
-        room = isOvercommitted ? Math.Max(room, (UsableBytes - used) / 2) : room;
+        room = isOvercommitted ? Math.Max(room, (UsableBytes - keptBytes - used) / 2) : room;
         SnapshotSpace space = layered.Length > 0 ? new(used, room, headroom, withheld) : default;
         Space = space with
         {
+            WithheldBytes = keptBytes > 0 && !isThin
+                ? Math.Max(space.WithheldBytes, totalBytes - reserved - (freeBytes - keptBytes - uncovered))
+                : space.WithheldBytes,
             IsOvercommitted = isOvercommitted,
             IsNearlyExhausted = layered.Length > 0 && Math.Min(UsableBytes, Math.Max(room, OwedBytes.Values.Sum())) < headroom / 10,
         };
         usage = $"{Display(freeBytes)} is free, "
             + (isThin ? "" : $"its volumes have reserved {Display(unwritten)} that they have not written yet, ")
+            + (keptBytes > 0 ? $"the kubelet needs {Display(keptBytes)}, " : "")
             + $"and other files take {Display(other)}";
     }
 

@@ -80,7 +80,7 @@ public sealed class NodeReport(
             LacksSnapshotRoom = p.Snapshots.IsNearlyExhausted,
             Overcommitted = p.Snapshots.IsOvercommitted,
             CapacityBytes = options.LimitsOf(p.Name).CapacityOf(p.TotalBytes),
-            MinFreeBytes = options.LimitsOf(p.Name).MinFreeOf(p.TotalBytes),
+            MinFreeBytes = p.MinFreeBytes,
         };
         if (p.RepairedBlocks is { } repaired)
         {
