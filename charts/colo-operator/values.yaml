@@ -62,7 +62,8 @@ agent:
       mount: /var/lib/colo
       type: DirectoryOrCreate     # Directory (without mount): the agent does not start if the path is missing, such as on an unmounted disk
       overcommit: 1               # above 1, the pool is thin: its copies may have this multiple of its size (docs/sizing.md)
-      minFree: ""                 # with less free space, such as 50Gi or 10%, it gets no new copy. Empty: 15% if it is thin, otherwise none
+      # With less free space, such as 50Gi or 10%, it gets no new copy. On the kubelet's filesystem, volumes and snapshots also leave this much.
+      minFree: ""                 # empty: 15% if it is thin or on that filesystem, otherwise none
   # HostToContainer: the agent sees a disk that is mounted later. None is for nodes whose mounts are not shared. The agent then restarts.
   poolPropagation: HostToContainer
   # A directory on the root disk. The agent notes each pool's disk there, to reject a pool whose disk is not mounted.
@@ -192,7 +193,8 @@ vm:
   kvmResource: ""                 # empty: QEMU starts in a privileged container, unless the accelerator is tcg
   # The resource of a device plugin, such as devices.kubevirt.io/tun.
   tunResource: ""                 # empty: the pods mount /dev/net/tun from the node, which the container runtime must allow
-  priorityClassName: ""           # priority class of the VMs' pods
+  # The priority class of the VMs' pods. It must not be a critical one, or a node's shutdown stops the agent under its VMs.
+  priorityClassName: ""           # empty: the chart creates a high one, which no other namespace may use
 
 # Backups of snapshots to S3 (docs/backups.md).
 backup:

@@ -116,9 +116,7 @@ spec:
             {{- with .Values.vm.tunResource }}
             - --vm-tun-resource={{ . }}
             {{- end }}
-            {{- with .Values.vm.priorityClassName }}
-            - --vm-priority-class={{ . }}
-            {{- end }}
+            - --vm-priority-class={{ .Values.vm.priorityClassName | default (printf "%s-vm" (include "colo-operator.fullname" .)) }}
             {{- end }}
             - --log-format={{ .Values.operator.logFormat }}
             {{- if include "colo-operator.hasTls" . }}
