@@ -61,6 +61,7 @@ internal sealed class ClusterForecast(
         Excluded = node.Status.Excluded,
         IsWithoutStorage = node.Status.WithoutStorage,
         IsRemoved = node.Status.Removed,
+        VmRoom = node.Status.VmRoom,
         Primaries = volumes.Count(volume => volume.Status?.CurrentPrimary == node.Metadata.Name),
         Secondaries = volumes.Count(volume => volume.Status?.CurrentSecondary == node.Metadata.Name),
         Pools = node.Status.Pools.ToDictionary(

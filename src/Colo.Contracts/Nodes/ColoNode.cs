@@ -54,6 +54,9 @@ public sealed record ColoNodeStatus
 
     public IReadOnlyList<NodePool> Pools { get; init; } = [];
 
+    /// <summary>Null if the installation runs no VMs, or the node's pods were not read yet.</summary>
+    public VmRoom? VmRoom { get; init; }
+
     public IReadOnlyList<Orphan> Orphans { get; init; } = [];
 
     /// <summary>Why <see cref="Orphans"/> may be incomplete or outdated. Null if it is neither.</summary>

@@ -52,9 +52,15 @@ public sealed class LossForecast
                select loss with { LosesPod = hasPod },
         ];
         ILookup<(string, string), VolumeLoss> byVolume = losses.ToLookup(loss => KeyOf(loss.Volume));
-        return new(
-            dead, controlPlaneStops, losses,
-            [.. machines.Select(vm => forecast.Of(vm, [.. DisksOf(vm).SelectMany(disk => byVolume[disk])])).OfType<VmLoss>()]);
+        RoomLedger ledger = new(
+            forecast.nodes.Where(node => node.VmRoom is not null).ToDictionary(n => n.Name, n => n.VmRoom!, StringComparer.Ordinal),
+            machines.Select(DemandOf));
+        IEnumerable<VmLoss?> ofVms =
+            machines.Select(vm => forecast.Of(vm, [.. DisksOf(vm).SelectMany(disk => byVolume[disk])], new(ledger, DemandOf(vm))));
+        return new(dead, controlPlaneStops, losses, [.. ofVms.OfType<VmLoss>()]);
+
+        VmDemand DemandOf(ProtectedVirtualMachine vm) =>
+            VmDemand.Of(vm, name => placed.GetValueOrDefault((vm.Metadata.Namespace, name)), node => node == dead);
     }
 
     private VolumeLoss Of(ReplicatedVolume volume)
@@ -117,7 +123,7 @@ public sealed class LossForecast
     }
 
     /// <summary>Null if the VM is off, or does not use the node.</summary>
-    private VmLoss? Of(ProtectedVirtualMachine vm, VolumeLoss[] disks)
+    private VmLoss? Of(ProtectedVirtualMachine vm, VolumeLoss[] disks, RoomForVm room)
     {
         if (vm.Status?.Record is not { Primary: { } primary } record || disks is not [var first, ..])
         {
@@ -128,6 +134,7 @@ public sealed class LossForecast
                 ? new(vm, LossOutcome.Stops, $"its volume {stopped.Volume.Metadata.Name} stops")
             : primary.Node != dead ? new(vm, LossOutcome.Continues, primary.Node)
             : record.Secondary is { Stage: InstanceStage.InSync } secondary ? new(vm, LossOutcome.FailsOver, secondary.Node)
+            : room.LackAfterLoss(dead, first.Detail) is { } lack ? new(vm, LossOutcome.Stops, lack)
             : new(vm, LossOutcome.Reboots, first.Detail);
     }
 

@@ -13,6 +13,9 @@ internal sealed record Gathering(string Message)
 
     public string? NewSecondary { get; private init; }
 
+    /// <summary>The primary belongs on the VM's node until the other copy has left an avoided node, even during a drain.</summary>
+    public bool StaysWithVm { get; private init; }
+
     /// <summary>Null if the volume stays on its nodes.</summary>
     public static Gathering? Of(VolumeInput input, VolumeRecord record)
     {
@@ -34,14 +37,17 @@ internal sealed record Gathering(string Message)
 
         string goal = $"the disks of the VM {group.Vm} move to {pair[0]} and {pair[1]}"
             + (group.ReasonToLeave is { } reason ? $" ({reason})" : "");
+        Gathering step = new(goal) { StaysWithVm = !group.IsApart && pair.Contains(group.VmNode) };
         if (pair.Contains(record.Secondary))
         {
-            return pair.Contains(record.Primary) ? null : new(goal) { SwitchesOver = record.Primary != group.VmNode };
+            return pair.Contains(record.Primary) ? null : step with { SwitchesOver = record.Primary != group.VmNode };
         }
 
         string? target = pair.FirstOrDefault(node => Replacement.Target(input, record, node, out _) == node);
         string? obstacle = target is null ? "neither can take its secondary now" : ObstacleTo(input, record, group, target);
-        return obstacle is null ? new(goal) { NewSecondary = target } : new($"{goal}. {input.Metadata.Name} waits, because {obstacle}");
+        return obstacle is null
+            ? step with { NewSecondary = target }
+            : new($"{goal}. {input.Metadata.Name} waits, because {obstacle}");
     }
 
     /// <summary>The node that the group prefers for a secondary that must be replaced anyway, or null.</summary>

@@ -63,6 +63,9 @@ public sealed record NodeFacts(string Name)
     /// <summary>The number of additional replicas that the agent accepts. Null for an older agent.</summary>
     public int? FreeVolumes { get; init; }
 
+    /// <summary>What the node has left for the pods of VMs. Only a forecast reads it. Null: unknown.</summary>
+    public VmRoom? VmRoom { get; init; }
+
     public int Primaries { get; init; }
 
     public int Secondaries { get; init; }

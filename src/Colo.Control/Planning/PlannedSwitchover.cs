@@ -36,6 +36,12 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
                 : null;
         }
 
+        Gathering? gathering = Gathering.Of(input, record);
+        if (gathering is { StaysWithVm: true })
+        {
+            return gathering.SwitchesOver ? new(record.Secondary, false, gathering.Message) : null;
+        }
+
         if (input.Facts(record.Secondary) is { Schedulable: false })
         {
             return null;
@@ -47,7 +53,7 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
                 record.Secondary, false, $"{record.Primary} is {(input.Facts(record.Primary)!.Schedulable ? "excluded" : "cordoned")}");
         }
 
-        if (Gathering.Of(input, record) is { SwitchesOver: true } gathering)
+        if (gathering is { SwitchesOver: true })
         {
             return new(record.Secondary, false, gathering.Message);
         }

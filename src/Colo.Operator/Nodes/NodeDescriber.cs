@@ -1,11 +1,13 @@
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Operator.Cluster;
+using Colo.Operator.Vms.Room;
 
 namespace Colo.Operator.Nodes;
 
 /// <summary>Builds the status of a ColoNode. An unreachable node keeps its last pools and orphans.</summary>
-internal sealed class NodeDescriber(ClusterWatch cluster, CopyLists lists, Orphans orphans, NodeConfigurator settings, TimeProvider time)
+internal sealed class NodeDescriber(
+    ClusterWatch cluster, CopyLists lists, Orphans orphans, NodeConfigurator settings, TimeProvider time, VmRooms? rooms = null)
 {
     /// <summary>A smaller change of the free space is not worth a write.</summary>
     private const double MinChangeRatio = 0.01;
@@ -42,6 +44,7 @@ internal sealed class NodeDescriber(ClusterWatch cluster, CopyLists lists, Orpha
             Pools = list.Copies is { } copies && agent.Status is { } report
                 ? [.. report.Pools.Select(pool => Describe(pool, facts, copies, before))]
                 : before.Pools,
+            VmRoom = rooms?.FreeOn(node),
             Orphans = [.. found.Take(ColoNode.MaxOrphans)],
             Incomplete = found.Length > ColoNode.MaxOrphans ? $"only {ColoNode.MaxOrphans} orphans are listed" : list.Incomplete,
         };

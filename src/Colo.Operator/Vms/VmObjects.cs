@@ -7,13 +7,14 @@ using Colo.Operator.Cluster;
 using Colo.Operator.Options;
 using Colo.Operator.Vms.Disks;
 using Colo.Operator.Vms.Policies;
+using Colo.Operator.Vms.Room;
 using Colo.Operator.Volumes.Requests;
 using k8s;
 
 namespace Colo.Operator.Vms;
 
 /// <summary>The requests that the VM controller sends to the API server. Failures throw <see cref="ApiException"/>.</summary>
-internal sealed class VmObjects(IKubernetes api, OperatorOptions options, VmPolicyController policies, TimeProvider time)
+internal sealed class VmObjects(IKubernetes api, OperatorOptions options, VmPolicyController policies, VmRooms rooms, TimeProvider time)
 {
     /// <summary>The shortest grace period with which a pod stays until its kubelet has killed it.</summary>
     private const int KillGraceSeconds = 1;
@@ -31,6 +32,8 @@ internal sealed class VmObjects(IKubernetes api, OperatorOptions options, VmPoli
     public VmOptions Options => options.Vm;
 
     public VmPolicyController Policies => policies;
+
+    public VmRooms Rooms => rooms;
 
     public MigrationSlots Migrations { get; } = new();
 

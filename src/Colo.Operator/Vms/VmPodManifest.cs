@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Operator.Options;
 
 namespace Colo.Operator.Vms;
@@ -9,17 +10,8 @@ namespace Colo.Operator.Vms;
 /// <summary>The pod of one instance of a VM. README.md gives the reasons for its form.</summary>
 internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInstance instance, VmMachine machine)
 {
-    /// <summary>QEMU's own code, device models and buffers.</summary>
-    private const long QemuOverheadBytes = 256 << 20;
-
-    /// <summary>Page tables and dirty bitmaps grow with the guest. They take less than this fraction of its memory.</summary>
-    private const int MappingOverheadDivisor = 128;
-
     /// <summary>Without KVM, QEMU may cache this much translated code. Only the limit includes it, because few guests fill it.</summary>
     private const long TranslationCacheBytes = 1 << 30;
-
-    /// <summary>Most guests are idle most of the time. There is no limit.</summary>
-    private const int MilliCpusPerCore = 100;
 
     private const string Tun = "/dev/net/tun";
 
@@ -127,15 +119,14 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
 
         // Only the accelerator auto makes the keeper run a test guest.
         securityContext = SecurityContext(IsPrivileged && Accelerator == "auto"),
-        resources = Resources(milliCpus: 10, requestBytes: 80 << 20, limitBytes: 256 << 20, options.TunResource),
+        resources = Resources(VmRequests.KeeperMilliCpus, VmRequests.KeeperBytes, limitBytes: 256 << 20, options.TunResource),
         volumeMounts = Mounts("keeper", directory.Root),
     };
 
     private object Qemu(bool isSecondary)
     {
-        int milliCpus = machine.Cpu.Cores * (ReservesCores ? 1000 : MilliCpusPerCore);
-        long guestBytes = machine.Memory.Bytes * (isSecondary ? 2 : 1);
-        long requestBytes = guestBytes + (guestBytes / MappingOverheadDivisor) + QemuOverheadBytes;
+        int milliCpus = machine.Cpu.Cores * (ReservesCores ? 1000 : VmRequests.MilliCpusPerCore);
+        long requestBytes = VmRequests.QemuBytes(machine.Memory, isSecondary);
         long limitBytes = requestBytes + (Accelerator == "kvm" ? 0 : TranslationCacheBytes);
         return new
         {

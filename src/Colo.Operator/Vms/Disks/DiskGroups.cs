@@ -1,6 +1,7 @@
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
+using Colo.Operator.Vms.Room;
 using Colo.Operator.Volumes;
 
 namespace Colo.Operator.Vms.Disks;
@@ -10,11 +11,12 @@ internal sealed class DiskGroups : IVolumeInput
 {
     private readonly VmWatch watch;
     private readonly WorkQueue volumes;
+    private readonly VmRooms rooms;
     private readonly IEnumerable<INodeAvoidance> avoidances;
 
-    public DiskGroups(VmWatch watch, WorkQueue volumes, IEnumerable<INodeAvoidance> avoidances)
+    public DiskGroups(VmWatch watch, WorkQueue volumes, VmRooms rooms, IEnumerable<INodeAvoidance> avoidances)
     {
-        (this.watch, this.volumes, this.avoidances) = (watch, volumes, avoidances);
+        (this.watch, this.volumes, this.rooms, this.avoidances) = (watch, volumes, rooms, avoidances);
         watch.VmChanged += OnVm;
         watch.Cluster.VolumeChanged += OnVolume;
     }
@@ -22,11 +24,12 @@ internal sealed class DiskGroups : IVolumeInput
     public ValueTask<ReconcileRequest> AddAsync(ReconcileRequest request, VolumeSession session, CancellationToken token)
     {
         ProtectedVirtualMachine? vm = OwnerOf(session.Volume.Key);
-        return new(request with { Group = Of(session.Volume.Key), Vm = vm?.Metadata.Name, NodeHeldByVm = NodeHeldBy(vm) });
+        DiskGroup? group = Of(session.Volume.Key, request.Candidates ?? []);
+        return new(request with { Group = group, Vm = vm?.Metadata.Name, NodeHeldByVm = NodeHeldBy(vm) });
     }
 
     /// <summary>Null unless the volume is one of several disks of a VM, or its VM avoids a node.</summary>
-    private DiskGroup? Of(ObjectKey volume)
+    private DiskGroup? Of(ObjectKey volume, IReadOnlyList<NodeFacts> nodes)
     {
         if (OwnerOf(volume) is not { } vm)
         {
@@ -34,10 +37,14 @@ internal sealed class DiskGroups : IVolumeInput
         }
 
         GroupDisk[] disks = [.. vm.Spec.Disks.Select(disk => Describe(vm, disk)).OfType<GroupDisk>()];
+        if (!disks.Any(disk => disk.Exists && disk.Name == volume.Name))
+        {
+            return null;
+        }
+
         AvoidedNode[] avoided = [.. avoidances.SelectMany(avoidance => avoidance.AvoidedBy(vm))];
-        return (disks.Length > 1 || avoided.Length > 0) && disks.Any(disk => disk.Exists && disk.Name == volume.Name)
-            ? new(vm.Metadata.Name, disks, NodeOf(vm)) { Avoided = avoided }
-            : null;
+        DiskGroup group = rooms.Steer(vm, new(vm.Metadata.Name, disks, NodeOf(vm)) { Avoided = avoided }, nodes);
+        return disks.Length > 1 || group.Avoided.Count > 0 ? group : null;
     }
 
     /// <summary>A volume is in one group at most. Otherwise two VMs could move it back and forth.</summary>
@@ -66,7 +73,8 @@ internal sealed class DiskGroups : IVolumeInput
     private void OnVm(ResourceChange<ProtectedVirtualMachine> change)
     {
         (ProtectedVirtualMachine? old, ProtectedVirtualMachine? now) = (change.Old?.Value, change.New?.Value);
-        if (old?.Metadata.Generation != now?.Metadata.Generation || NodeOf(old) != NodeOf(now) || NodeHeldBy(old) != NodeHeldBy(now))
+        if (old?.Metadata.Generation != now?.Metadata.Generation || NodeOf(old) != NodeOf(now) || NodeHeldBy(old) != NodeHeldBy(now)
+            || (old?.Status?.Reason == VmStatusReason.NoRoom) != (now?.Status?.Reason == VmStatusReason.NoRoom))
         {
             // The deletion of a former disk may wait for the VM.
             Array.ForEach([.. new[] { old, now }.OfType<ProtectedVirtualMachine>()], QueueDisksOf);

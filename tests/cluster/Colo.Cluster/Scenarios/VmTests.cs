@@ -226,20 +226,86 @@ public sealed class VmTests(KubeCluster cluster) : Scenario(cluster)
     public async Task Vm_whose_second_node_lacks_memory()
     {
         Vm vm = await VmAsync();
-        await Cluster.Kubectl.ApplyAsync(
-            $$$$"""
-            apiVersion: v1
-            kind: Pod
-            metadata: {name: ballast, namespace: default}
-            spec:
-              nodeName: {{{{vm.Second.Name}}}}
-              containers:
-                - name: pause
-                  image: localhost/colo/pause:1
-                  resources: {requests: {memory: "{{{{await FreeMemoryAsync(vm.Second) - (128 << 20)}}}}"}}
-            """);
-        await RunsUnprotectedAsync(vm, cause: "free memory", repair: () => Cluster.Kubectl.OutputAsync("delete", "pod", "ballast"));
+        await FillAsync(vm.Second, vm.Third);
+        await RunsUnprotectedAsync(vm, cause: "free memory", repair: () => EmptyAsync(vm.Second, vm.Third));
     }
+
+    [Fact]
+    public async Task Vm_whose_node_is_killed_while_pods_fill_the_others()
+    {
+        Vm vm = await ProtectedAsync(ProtectionMode.Restart);
+        await using RecordClient client = new();
+        await client.WaitForRecordsAsync();
+        try
+        {
+            await FillAsync(vm.Second, vm.Third);
+            Measurements.Add((await vm.WaitAsync("NoRoom", s => s is { Phase: VmPhase.NotProtected, Reason: "NoRoom" })).Message);
+
+            await vm.First.KillAsync();
+            await vm.WaitAsync("waits for room", s => s is { Phase: VmPhase.Pending, Reason: "NoRoom" });
+            await EmptyAsync(vm.Third);
+
+            await vm.WaitRunsOnAsync(vm.Third);
+            await vm.BootIdAsync();
+        }
+        finally
+        {
+            await EmptyAsync(vm.Second, vm.Third);
+        }
+
+        await vm.VerifyAsync(client);
+    }
+
+    [Fact]
+    public async Task Vm_whose_copy_leaves_a_node_that_pods_have_filled()
+    {
+        Vm vm = await ProtectedAsync(ProtectionMode.Restart);
+        await using RecordClient client = new();
+        await client.WaitForRecordsAsync();
+        try
+        {
+            await FillAsync(vm.Second);
+            long filled = Stopwatch.GetTimestamp();
+            await vm.WaitAsync("NoRoom", s => s.Reason == "NoRoom");
+            await vm.WaitAsync("Protected by the third node", s => s.Phase == VmPhase.Protected && s.Message.Contains(vm.Third.Name));
+            Measurements.Add("the pod to Protected by the third node", Stopwatch.GetElapsedTime(filled));
+
+            await vm.First.KillAsync();
+
+            await vm.WaitRunsOnAsync(vm.Third);
+            await vm.BootIdAsync();
+        }
+        finally
+        {
+            await EmptyAsync(vm.Second);
+        }
+
+        await vm.VerifyAsync(client);
+    }
+
+    /// <summary>Leaves too little memory for the VM, but enough for an operator, whose pod would otherwise preempt the ballast.</summary>
+    private async Task FillAsync(params Node[] nodes)
+    {
+        foreach (Node node in nodes)
+        {
+            await Cluster.Kubectl.ApplyAsync(
+                $$$$"""
+                apiVersion: v1
+                kind: Pod
+                metadata: {name: ballast-{{{{node.Name}}}}, namespace: default}
+                spec:
+                  nodeName: {{{{node.Name}}}}
+                  terminationGracePeriodSeconds: 1
+                  containers:
+                    - name: pause
+                      image: localhost/colo/pause:1
+                      resources: {requests: {memory: "{{{{await FreeMemoryAsync(node) - (256 << 20)}}}}"}}
+                """);
+        }
+    }
+
+    private Task<string> EmptyAsync(params Node[] nodes) =>
+        Cluster.Kubectl.OutputAsync(["delete", "pod", "--ignore-not-found", .. nodes.Select(node => $"ballast-{node.Name}")]);
 
     /// <summary>The VM must run and name the cause. After the repair, it must become protected without a new boot.</summary>
     private static async Task RunsUnprotectedAsync(Vm vm, string cause, Func<Task> repair)

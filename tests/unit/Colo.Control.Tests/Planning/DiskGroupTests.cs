@@ -111,7 +111,8 @@ public sealed class DiskGroupTests
     [InlineData("a", "b")]
     public void A_copy_leaves_an_avoided_node_only_for_a_better_one_and_never_leaves_the_VM(string avoided, string expected)
     {
-        DiskGroup group = new("vm", [Disk("root", 1, "a", "b")], "a") { Avoided = [.. avoided.Select(n => new AvoidedNode($"{n}", "full"))] };
+        DiskGroup group =
+            new("vm", [Disk("root", 1, "a", "b")], "a") { Avoided = [.. avoided.Select(n => new AvoidedNode($"{n}", "full"))] };
 
         GroupDisk moved = Step(group, group.Disks[0], Nodes[..3]);
 

@@ -85,6 +85,18 @@ public sealed class LossForecastTests
     }
 
     [Fact]
+    public void Of_two_vms_that_do_not_fit_together_one_stops()
+    {
+        NodeFacts[] nodes = [Nodes[0], Nodes[1] with { VmRoom = new(2L << 30, 4000, 100, 100) }];
+        ProtectedVirtualMachine[] vms = [Vm(null), Vm(null) with { Metadata = new() { Name = "vm2" } }];
+
+        NodeLoss loss = LossForecast.Of("a", nodes, [Volume("root", "a", "b"), Volume("data", "a", "b")], vms, null);
+
+        loss.Vms.Select(vm => vm.Outcome).ShouldBe([LossOutcome.Reboots, LossOutcome.Stops]);
+        loss.Vms[1].Detail.ShouldBe("b has too little free memory after the other VMs that would move there");
+    }
+
+    [Fact]
     public void The_disks_of_a_vm_are_rebuilt_on_one_node()
     {
         ReplicatedVolume[] disks = [Volume("root", "a", "b"), Volume("data", "a", "b")];
