@@ -21,6 +21,9 @@ internal static class SecondaryPlanner
             _ when primary.DefersStale && (record.AwaitsFill || secondary is { Answers: true, IsStopping: false, Connected: false }) =>
                 Act(state, $"{record.Secondary} was stopped, and needs a resync",
                     new VolumeAction.DetachSecondary(primary.Node, record.Term)),
+            _ when primary.DefersStale && diagnosis.Move is not null && input.Group is { VmNode: null, ReasonToLeave: not null } =>
+                Act(state, $"{record.Secondary} was stopped, and the VM needs another node",
+                    new VolumeAction.DetachSecondary(primary.Node, record.Term)),
             _ when primary.DefersStale =>
                 Wait(state, $"{record.Secondary} was stopped. Its copy stays in sync until the volume is used", IdleRecheck),
             VolumeState.SecondaryLost when IsFailingInSync(input.Spec, record, primary, secondary) => Act(state,

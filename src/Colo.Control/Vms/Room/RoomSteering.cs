@@ -11,6 +11,9 @@ public sealed class RoomSteering
     /// <summary>A short job on the other node is not worth a copy of the disks.</summary>
     public static readonly TimeSpan Delay = TimeSpan.FromMinutes(1);
 
+    /// <summary>The same for a VM that is down. A node that has just booted reports itself as ready within this time.</summary>
+    public static readonly TimeSpan DelayIfDown = TimeSpan.FromSeconds(20);
+
     /// <summary>After a move, pods that come and go must not drive the copies of a running VM on at once.</summary>
     public static readonly TimeSpan Rest = TimeSpan.FromMinutes(30);
 
@@ -19,6 +22,7 @@ public sealed class RoomSteering
 
     private readonly Dictionary<string, (string[] Nodes, DateTimeOffset At)> choices = new(StringComparer.Ordinal);
     private readonly Dictionary<string, (AvoidedNode From, DateTimeOffset At)> moves = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, (DateTimeOffset Since, DateTimeOffset At)> waits = new(StringComparer.Ordinal);
 
     /// <summary>Adds the nodes that lack room to those that the group avoids.</summary>
     /// <param name="status">The VM's last status.</param>
@@ -29,6 +33,17 @@ public sealed class RoomSteering
         AvoidedNode[] toLeave = !vm.WantsToRun ? []
             : vm.Node is null ? OfWaitingVm(group, vm, ledger, nodes)
             : OfRunningVm(vm, status, ledger, nodes, now);
+        if (vm.Node is null && toLeave.Length > 0)
+        {
+            DateTimeOffset since = waits.TryGetValue(vm.Id, out (DateTimeOffset Since, DateTimeOffset At) wait) ? wait.Since : now;
+            waits[vm.Id] = (since, now);
+            toLeave = now - since >= DelayIfDown ? toLeave : [];
+        }
+        else
+        {
+            waits.Remove(vm.Id);
+        }
+
         bool isSettled = group is { IsNew: false, IsApart: false, ReasonToLeave: null } && group.Disks.All(disk => disk.IsInSync)
             && vm.Copies.All(node => Find(nodes, node) is { AgentAnswers: true, Schedulable: true, Excluded: false });
         if ((isSettled && toLeave.Length == 0) || !nodes.Any(node => ledger.FreeOn(node.Name) is not null))
@@ -109,6 +124,7 @@ public sealed class RoomSteering
     private void Forget(DateTimeOffset now)
     {
         choices.Where(choice => now - choice.Value.At > ChoiceLifetime).ToList().ForEach(choice => choices.Remove(choice.Key));
+        waits.Where(wait => now - wait.Value.At > ChoiceLifetime).ToList().ForEach(wait => waits.Remove(wait.Key));
         moves.Where(move => now - move.Value.At > Rest).ToList().ForEach(move => moves.Remove(move.Key));
     }
 

@@ -147,8 +147,10 @@ public sealed class RoomTests
         VmDemand down = Erp with { Node = null, Copies = ["b", "a"], IsDisplaced = true };
         NodeFacts[] nodes = [Nodes(1)[0] with { AgentAnswers = false }, .. Nodes(3)[1..]];
         ReplicatedVolumeSpec spec = new() { Size = new(Gi), Failover = new() { ReplaceAfter = new(TimeSpan.FromSeconds(replaceAfter)) } };
-        DiskGroup group =
-            new RoomSteering().Steer(new("erp", [new("root", spec, "b", "a")]), down, null, Ledger([down], 9, 1, onC), nodes, Now);
+        (RoomSteering steering, RoomLedger ledger) = (new(), Ledger([down], 9, 1, onC));
+        DiskGroup disks = new("erp", [new("root", spec, "b", "a")]);
+        steering.Steer(disks, down, null, ledger, nodes, Now).ReasonToLeave.ShouldBeNull();
+        DiskGroup group = steering.Steer(disks, down, null, ledger, nodes, Now + RoomSteering.DelayIfDown);
 
         VolumePlan plan = VolumePlanner.Plan(Volume(group, nodes) with
         {
