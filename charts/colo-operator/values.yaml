@@ -62,7 +62,7 @@ agent:
       mount: /var/lib/colo
       type: DirectoryOrCreate     # Directory (without mount): the agent does not start if the path is missing, such as on an unmounted disk
       overcommit: 1               # above 1, the pool is thin: its copies may have this multiple of its size (docs/sizing.md)
-      # With less free space, such as 50Gi or 10%, it gets no new copy. On the kubelet's filesystem, volumes and snapshots also leave this much.
+      # With less free space, such as 50Gi or 10%, it gets no new copy. On the kubelet's filesystem, copies also leave this much.
       minFree: ""                 # empty: 15% if it is thin or on that filesystem, otherwise none
   # HostToContainer: the agent sees a disk that is mounted later. None is for nodes whose mounts are not shared. The agent then restarts.
   poolPropagation: HostToContainer
