@@ -94,6 +94,16 @@ spec:
                     copies: {type: integer, format: int32, description: Number of all copies in the pool.}
                     repairedBlocks: {type: integer, format: int64, description: Number of damaged blocks that were repaired on this disk.}
                     fault: {type: string, description: The reason why the pool cannot be used.}
+              vmRoom:
+                description: What the node has left for the pods of more VMs. Absent without vm.enabled.
+                type: object
+                required: [memoryBytes, milliCpus, pods, devices]
+                properties:
+                  memoryBytes: {type: integer, format: int64, description: Allocatable memory that no pod has requested.}
+                  milliCpus: {type: integer, format: int64, description: Allocatable CPU that no pod has requested.}
+                  pods: {type: integer, format: int64, description: Number of additional pods that the kubelet admits.}
+                  devices: {type: integer, format: int64, description: Number of VMs for which the device plugins have devices.}
+                  fault: {type: string, description: The reason why the kubelet admits no VM.}
               orphans:
                 description: The copies that belong to no volume. At most 1000 are listed.
                 type: array
