@@ -36,6 +36,8 @@ public interface IVmHost
     /// <summary>True if the node's kubelet is ending its pods for a shutdown. It rejects new ones.</summary>
     bool IsShuttingDown(string node) => false;
 
+    RoomForVm RoomFor(ProtectedVirtualMachine vm) => RoomForVm.Unlimited;
+
     /// <summary>False if the node's agent is too old for a migration.</summary>
     bool CanHandOver(string node) => true;
 

@@ -417,9 +417,15 @@ public static partial class VmPlanner
             return new(VmPhase.Pending, new(VmStatusReason.DisksApart, $"Not running: {Apart(input.Disks[0], distant)}"));
         }
 
+        node = NodeWithRoom(input, node);
         if (input.IsShuttingDown(node))
         {
             return new(VmPhase.Pending, new(VmStatusReason.NodeShuttingDown, $"Not running: {node} is shutting down"));
+        }
+
+        if (WaitForRoom(input, node) is { } full)
+        {
+            return full;
         }
 
         VmInstance primary = NewInstance(input, node);
@@ -519,7 +525,7 @@ public static partial class VmPlanner
             return input.Obstacle is { } toBoot ? NotProtected(toBoot.Name, $"it could not boot again: {toBoot.Message}")
                 : input.Spec.Protection.Suspended
                 ? NotProtected(VmStatusReason.Suspended, $"protection is suspended. If {node} is lost, the VM boots again on {other}")
-                : Protected(input, $"runs on {node}, and boots again on {other} if {node} is lost");
+                : WithoutRoomOn(input, other) ?? Protected(input, $"runs on {node}, and boots again on {other} if {node} is lost");
         }
 
         if (record.Machine is { Offloads: true })
@@ -531,6 +537,11 @@ public static partial class VmPlanner
         if (!input.AcceptsVms(other))
         {
             return NotProtected(VmStatusReason.NeedsSecondNode, $"needs a second node. {other} is cordoned or excluded");
+        }
+
+        if (WithoutRoomOn(input, other) is { } full)
+        {
+            return full;
         }
 
         if (input.Disks.FirstOrDefault(disk => disk.Secondary != other) is { } away)

@@ -160,6 +160,8 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
     public bool IsShuttingDown(string node) => watch.Cluster.Node(node)?.Value.IsShuttingDown() == true;
 
+    public RoomForVm RoomFor(ProtectedVirtualMachine vm) => objects.Rooms.For(vm);
+
     public bool CanHandOver(string node) => watch.Cluster.Agents.Describe(node).Status is not { CanHandOver: false };
 
     public bool IsDrainAllowed(string node) =>
