@@ -180,7 +180,7 @@ spec:
                       maxLength: 63
                       pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
                     size:
-                      description: Size of the disk, such as 20Gi. With a size, the operator creates the volume. It stays if the VM is deleted. You can raise the size while the VM runs. The guest sees that at its next boot. This field must be from 1Mi to 64Ti.
+                      description: Size of the disk, such as 20Gi. With a size, the operator creates the volume. It stays if the VM is deleted. You can raise the size while the VM runs. The guest sees that at once. This field must be from 1Mi to 64Ti.
                       anyOf:
                       - type: integer
                       - type: string
@@ -606,6 +606,9 @@ spec:
                         type: boolean
                       hasSeed:
                         description: If true, the VM has a disk with data for cloud-init.
+                        type: boolean
+                      hidesSuspend:
+                        description: If true, the firmware offers no suspend to RAM. Hardware version 2 never offers it.
                         type: boolean
                       cpu:
                         description: The virtual processor.

@@ -143,6 +143,9 @@ install_chart() {
     --set "agent.extraArgs={$(printf -- "--%s-timeout=$((4 * COLO_PATIENCE))s," peer probe kubernetes)--csi-device-reuse-delay=30s}"
     --set "operator.leaderLease=$((6 * COLO_PATIENCE))s")
   [[ -z ${COLO_MACHINE:-} ]] || slow+=(--set vm.accelerator=auto,operator.nodeSelector.speed=native)
+  # The pools are on this machine's disk. By default they take no copy if less than 15 % of it is free.
+  (($(stat --file-system --format '100 * %a / %b' "$COLO_STATE") >= 20)) || slow+=(--set-json
+    'agent.pools=[{"name":"default","path":"/var/lib/colo/default","mount":"/var/lib/colo","type":"DirectoryOrCreate","minFree":"1Gi"}]')
   if [[ -n ${FROM:-} ]]; then
     chart=artifacts/upgrade/$FROM/charts/colo-operator
     ! grep -q 'freePodsOfLostNodes: false' "$chart/values.yaml" || slow+=(--set csi.freePodsOfLostNodes=true)

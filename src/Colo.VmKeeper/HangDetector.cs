@@ -1,7 +1,7 @@
 namespace Colo.VmKeeper;
 
 /// <summary>Counters that stand still if the guest's kernel has stopped.</summary>
-internal readonly record struct GuestActivity(long DiskRequests, long SentPackets, long ConsoleBytes);
+internal readonly record struct GuestCounters(long DiskRequests, long SentPackets, long ConsoleBytes);
 
 /// <summary>
 /// Decides whether a guest hangs. Its agent must have answered in this boot, and the guest must then have shown no sign of life for the
@@ -16,7 +16,7 @@ internal sealed class HangDetector(TimeProvider time)
     private static readonly TimeSpan LongestPoll = TimeSpan.FromSeconds(30);
 
     private long? answeredInBoot;
-    private (GuestActivity Activity, long At)? lastSilence;
+    private (GuestCounters Activity, long At)? lastSilence;
     private TimeSpan quiet;
     private volatile bool isHung;
 
@@ -34,7 +34,7 @@ internal sealed class HangDetector(TimeProvider time)
 
     /// <param name="starved">The time since the last call for which QEMU has waited for a processor.</param>
     /// <param name="isBlocked">See <see cref="GuestAgent.IsBlocked"/>.</param>
-    public void NoteSilence(long boot, GuestActivity activity, TimeSpan starved, bool isBlocked, TimeSpan timeout)
+    public void NoteSilence(long boot, GuestCounters activity, TimeSpan starved, bool isBlocked, TimeSpan timeout)
     {
         TimeSpan gap = lastSilence is { } last ? time.GetElapsedTime(last.At) : TimeSpan.Zero;
         TimeSpan sum = quiet + (gap < LongestPoll ? gap : LongestPoll) - starved;

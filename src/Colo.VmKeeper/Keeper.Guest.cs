@@ -59,7 +59,7 @@ internal sealed partial class Keeper
 
         try
         {
-            GuestActivity activity = await qemu.ReadActivityAsync(Networks.CountSentPackets(), stop).WaitAsync(CallTimeout, stop);
+            GuestCounters activity = await qemu.ReadActivityAsync(Networks.CountSentPackets(), stop).WaitAsync(CallTimeout, stop);
             hang.NoteSilence(qemu.Resets, activity, waits.Take(), agent.IsBlocked, limit);
             return true;
         }

@@ -160,7 +160,7 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     public TimeSpan TakePauses() => new(Interlocked.Exchange(ref pausedTicks, 0));
 
     /// <exception cref="IOException">QEMU has ended.</exception>
-    public async Task<GuestActivity> ReadActivityAsync(long sentPackets, CancellationToken token)
+    public async Task<GuestCounters> ReadActivityAsync(long sentPackets, CancellationToken token)
     {
         QmpValue disks = await (await ConnectAsync(token)).RunAsync("query-blockstats", null, token);
         using SafeFileHandle? console = PrivateFile.TryOpenRegular(directory.ConsoleLog);
@@ -267,6 +267,10 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
                 pausedSince = 0;
                 (Checkpoints, LastPause) = (Checkpoints + 1, time > stoppedAt ? time - stoppedAt : LastPause);
                 break;
+            case "RESET" when reason.OptionalText == "guest-reset":
+                Resets++;
+                OnGuestReset?.Invoke();
+                break;
             case "RESET":
                 Resets++;
                 break;
@@ -281,9 +285,6 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
                 break;
             case "COLO_EXIT":
                 WasLockstepInterrupted = true;
-                break;
-            case "RESET" when reason.OptionalText == "guest-reset":
-                OnGuestReset?.Invoke();
                 break;
             case "BLOCK_IO_ERROR":
                 NoteDiskError();

@@ -71,7 +71,7 @@ public static partial class VmPlanner
 
         string other = OtherNode(input.Disks[0], primary.Node);
         bool isOtherBetter = group.CountOn(other) < group.CountOn(primary.Node) && group.Nodes.Contains(other, StringComparer.Ordinal)
-            && DiskWithoutCopyOn(input, other) is null && input.Disks.All(disk => disk.IsProtected);
+            && DiskWithoutCopyOn(input, other) is null && input.Disks.All(disk => disk.IsProtected) && input.Room.LackNow(other) is null;
         string node = isOtherBetter ? other : primary.Node;
 
         // A VM that has run before may be missed, so only the first boot waits.

@@ -67,7 +67,7 @@ public sealed class HangDetectorTests
     }
 
     private bool HangsWithin(
-        double minutes, long boot = 0, Func<int, GuestActivity>? activity = null, double starved = 0, bool isBlocked = false)
+        double minutes, long boot = 0, Func<int, GuestCounters>? activity = null, double starved = 0, bool isBlocked = false)
     {
         for (int poll = 0; poll < TimeSpan.FromMinutes(minutes) / Poll && !detector.IsHung; poll++)
         {
