@@ -71,7 +71,7 @@ internal sealed class PoolSpace(string name, string directory, bool isThin = fal
                 KeptBytes);
             lock (guard)
             {
-                (limitBytes, hardLimitBytes) = (takenBefore + budget.Space.RoomBytes, takenBefore + budget.UsableBytes);
+                (limitBytes, hardLimitBytes) = (takenBefore + budget.RoomForSavesBytes, takenBefore + budget.UsableBytes);
                 (headroomBytes, owedBytes, allOwedBytes) = (budget.Space.HeadroomBytes, budget.OwedBytes, budget.OwedBytes.Values.Sum());
                 foreach (string uid in refusedBytes.Keys.Where(id => !owedBytes.ContainsKey(id) || Fits(id, refusedBytes[id])).ToArray())
                 {

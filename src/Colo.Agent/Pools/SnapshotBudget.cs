@@ -23,7 +23,7 @@ internal sealed class SnapshotBudget
     /// <param name="occupiedBytes">The space of all files, also those of other programs.</param>
     /// <param name="expiringBytes">Set-aside copies. They are deleted when the volumes need their space.</param>
     /// <param name="isThin">A thin pool keeps no space for the unwritten parts of its volumes.</param>
-    /// <param name="keptBytes">See <see cref="KubeletDisk"/>. Only saves that are owed may take it.</param>
+    /// <param name="keptBytes">See <see cref="KubeletDisk"/>. It refuses new snapshots and copies, but no write.</param>
     public SnapshotBudget(
         IReadOnlyList<Reservation> copies, long totalBytes, long freeBytes, long occupiedBytes, long expiringBytes = 0, bool isThin = false,
         long keptBytes = 0)
@@ -49,6 +49,7 @@ internal sealed class SnapshotBudget
         bool isOvercommitted = !isThin
             && (freeBytes + used < uncovered || (other > totalBytes / SharedDivisor && room + keptBytes + used < headroom));
         long withheld = isOvercommitted || isThin ? used + headroom : totalBytes - reserved - (room - headroom);
+        RoomForSavesBytes = isOvercommitted ? Math.Max(room + keptBytes, (UsableBytes - used) / 2) : room + keptBytes;
         room = isOvercommitted ? Math.Max(room, (UsableBytes - keptBytes - used) / 2) : room;
         SnapshotSpace space = layered.Length > 0 ? new(used, room, headroom, withheld) : default;
         Space = space with
@@ -66,6 +67,9 @@ internal sealed class SnapshotBudget
     }
 
     public SnapshotSpace Space { get; }
+
+    /// <summary>The room, and the space that is kept for the kubelet.</summary>
+    public long RoomForSavesBytes { get; }
 
     /// <summary>The free space less the margin.</summary>
     public long UsableBytes { get; }

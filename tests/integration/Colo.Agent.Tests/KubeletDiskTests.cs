@@ -29,6 +29,16 @@ public sealed class KubeletDiskTests
         KubeletDisk.KeptBytes(options, "p", 1000, mounts).ShouldBe(kept);
     }
 
+    [Theory]
+    [InlineData(70), InlineData(18), InlineData(3)]
+    public void The_kept_space_refuses_no_write_that_a_pool_without_it_accepts(long freeGiB)
+    {
+        Reservation[] copies = [new("a", DiskBytes: 20 * Gi, BufferBytes: 0, HasLayers: true) { DataBytes = 10 * Gi }];
+
+        new SnapshotBudget(copies, 100 * Gi, freeGiB * Gi, (100 - freeGiB) * Gi, keptBytes: 15 * Gi).RoomForSavesBytes
+            .ShouldBe(new SnapshotBudget(copies, 100 * Gi, freeGiB * Gi, (100 - freeGiB) * Gi).Space.RoomBytes);
+    }
+
     /// <summary>Other files take 20 GiB, and a volume of 30 GiB has written 10.</summary>
     [Theory]
     [InlineData(false, 35)]
