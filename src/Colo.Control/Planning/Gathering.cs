@@ -19,7 +19,7 @@ internal sealed record Gathering(string Message)
     /// <summary>Null if the volume stays on its nodes.</summary>
     public static Gathering? Of(VolumeInput input, VolumeRecord record)
     {
-        if (input.Candidates is null || input.Group?.With(input.Metadata.Name, record) is not { } group
+        if (input.Candidates is null || input.IsSiteShutDown || input.Group?.With(input.Metadata.Name, record) is not { } group
             || group is { IsApart: false, ReasonToLeave: null })
         {
             return null;

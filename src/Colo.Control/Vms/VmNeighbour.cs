@@ -20,4 +20,8 @@ public sealed record VmNeighbour(string Name, VmSpec Spec, bool Runs, bool IsUp)
 }
 
 /// <summary>The site is shut down. No VM boots, and the guests have from <paramref name="StartTime"/> until they are powered off.</summary>
-public sealed record SiteStop(DateTimeOffset StartTime, DateTimeOffset PowerOffTime);
+public sealed record SiteStop(DateTimeOffset StartTime, DateTimeOffset PowerOffTime)
+{
+    /// <summary>From then on it only waits for nodes, and stops no guest. An operator may see it late, or restored from a backup.</summary>
+    public DateTimeOffset EndTime { get; init; } = DateTimeOffset.MaxValue;
+}

@@ -13,7 +13,7 @@ public static partial class VmPlanner
         input is { Record: { Primary: { } primary, ShutdownTime: null }, Primary: { Answers: true, Report: { } report } }
         && input.Primary.Hosted?.State == HostedState.Present
         && report.State is not (VmState.Idle or VmState.Starting or VmState.PoweredOff or VmState.Failed)
-        && (report.Addresses.Count > 0 || input.Now - primary.CreationTime >= input.Spec.StartTimeout.Value);
+        && (report.Addresses.Count > 0 || input.Now - BootTime(input, primary) >= input.Spec.StartTimeout.Value);
 
     /// <summary>Ends the guest's time with that of the site. A guest whose shutdown begins after that keeps its own time.</summary>
     public static VmSpec WithinDeadline(VmSpec spec, VmRecord record, SiteStop? site) =>
@@ -22,9 +22,13 @@ public static partial class VmPlanner
             : spec;
 
     /// <summary>Each earlier VM is awaited for its own timeout and those before it. So no VM waits for ever.</summary>
+    /// <remarks>After a failover, the VM waits in its pod. Otherwise the pods of the lost node could take its room meanwhile.</remarks>
     private static VmPlan? AwaitEarlierVms(VmInput input)
     {
-        if (input.Record.Primary is not null || Boot(input)?.Next?.Primary is null)
+        bool isAboutToBoot = input.Record.Primary is null
+            ? Boot(input)?.Next is { Primary: not null, Failover: null }
+            : input is { Record.Failover.Reboots: true, Primary.Report: null or { State: VmState.Idle } };
+        if (!isAboutToBoot)
         {
             return null;
         }
@@ -60,6 +64,11 @@ public static partial class VmPlanner
                 : Change(record with { Secondary = null, Failover = null });
         }
 
+        if (input.Now >= site.EndTime)
+        {
+            return null;
+        }
+
         if (primary.Stage == InstanceStage.Launching)
         {
             return Change(record with { Primary = null, Secondary = null });
@@ -86,6 +95,11 @@ public static partial class VmPlanner
         return site.PowerOffTime - TimeSpan.FromTicks(groups.Where(group => group.Key <= RankOf(own))
             .Sum(group => Math.Min(shareTicks, group.Max(spec => spec.ShutdownTimeout.Value.Ticks))));
     }
+
+    private static DateTimeOffset BootTime(VmInput input, VmInstance primary) =>
+        input.Record.LastFailover is { Reboots: true, Duration.Value: var taken } last && last.StartTime + taken > primary.CreationTime
+            ? last.StartTime + taken
+            : primary.CreationTime;
 
     private static int RankOf(VmSpec spec) => spec.StartOrder ?? int.MaxValue;
 

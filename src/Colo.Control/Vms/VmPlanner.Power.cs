@@ -17,6 +17,10 @@ public static partial class VmPlanner
 
     private static VmPlan? FollowPower(VmInput input) => AnswerStart(input) ?? EndPowerOff(input) ?? NoteShutdown(input);
 
+    /// <summary>A kubelet that shuts down ends its pods one priority after the other. The guest need not wait for its turn.</summary>
+    private static bool IsEvicted(VmInput input, VmInstance primary) =>
+        input.Primary.Hosted?.State == HostedState.Terminating || input.IsShuttingDown(primary.Node);
+
     /// <summary>This request does not expire, so that it can be part of a manifest.</summary>
     private static VmPlan? AnswerStart(VmInput input)
     {
@@ -55,7 +59,9 @@ public static partial class VmPlanner
         VmRecord off = record with { Primary = null, Secondary = null, Failover = null };
         if (ShutdownOf(input.Primary) == Shutdown.ByGuest)
         {
-            return Ended(off with { PoweredOff = true }, NewStop(input, isForced: false, "the guest has powered off"));
+            // A guest that watches the UPS itself must return with the power.
+            bool isForGood = input.Site is null && !input.IsShuttingDown(primary.Node);
+            return Ended(off with { PoweredOff = isForGood ? true : null }, NewStop(input, isForced: false, "the guest has powered off"));
         }
 
         // Both VMs execute a poweroff, and the secondary may be faster.

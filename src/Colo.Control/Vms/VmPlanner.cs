@@ -58,6 +58,7 @@ public static partial class VmPlanner
         // The lockstep may have begun, and the reports may not show it yet.
         { Secondary: not null } => VmGoal.Unspecified,
         { ShutdownTime: not null } => VmGoal.ShutDown,
+        { Primary: not null } when AwaitEarlierVms(input) is not null => VmGoal.Unspecified,
 
         // The keeper must leave the networks itself, because a node without the API server does not stop a deleted pod.
         _ when input.CutOffFor >= CutOffTimeout && IsCutOffFromDisks(input) => VmGoal.GiveUp,
@@ -299,6 +300,8 @@ public static partial class VmPlanner
             : input.Now - request.Time > VolumeIntent.RequestLifetime ? "the request has expired"
             : request.ConcernsMigration ? RefusalOfMigrationRequest(input, request.Verb)
             : request.Verb == VmRequest.Restart && input.Obstacle is { } obstacle ? $"it could not boot again: {obstacle.Message}"
+            : request.Verb == VmRequest.Restart && record.Primary is { Node: var own }
+                && input.Room.LackNow(NodeWithRoom(input, own)) is { } lack ? $"it could not boot again: {lack}"
             : (state.Phase, request.Verb) is (VmPhase.Protected, _) or (VmPhase.NotProtected, VmRequest.Restart) ? null
             : state.Reason.Message;
         RequestStatus answer = new() { Verb = request.Verb, Time = request.Time };
@@ -349,7 +352,7 @@ public static partial class VmPlanner
             return new(VmPhase.Stopping, new(VmStatusReason.ShuttingDown, $"The guest on {primary.Node} is shutting down"));
         }
 
-        bool isEvicted = input.Primary.Hosted?.State == HostedState.Terminating && record.Secondary?.Stage != InstanceStage.InSync;
+        bool isEvicted = IsEvicted(input, primary) && record.Secondary?.Stage != InstanceStage.InSync;
 
         // The agent of a node without a replica does not offer the disk again after its link breaks.
         bool followsDisks = input.Primary.Answers && !HoldsNode(input)
@@ -370,7 +373,7 @@ public static partial class VmPlanner
             string? reason =
                 input.Disks.FirstOrDefault(disk => HasMovedTo(input, disk, secondary.Node)) is { } moved
                     ? $"the volume {moved.Volume} has moved to {secondary.Node}"
-                : input.Primary.Hosted?.State == HostedState.Terminating ? $"its pod on {primary.Node} is being deleted"
+                : IsEvicted(input, primary) ? $"its pod on {primary.Node} is being deleted"
                 : !input.AcceptsVms(primary.Node) && input.AcceptsVms(secondary.Node) ? $"{primary.Node} is cordoned or excluded"
                 : null;
             return reason is null ? null : Change(record with { Failover = NewFailover(input, secondary.Node, reason) });

@@ -64,7 +64,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         }
 
         waitsForVmsSince = plan is { Phase: VmPhase.Pending, Reason.Name: VmStatusReason.WaitingForVm } ? waitsForVmsSince ?? now
-            : input.Record.Primary is not null || plan.Phase == VmPhase.Stopped ? null
+            : input.Record is { Primary: not null, Failover: null } || plan.Phase == VmPhase.Stopped ? null
             : waitsForVmsSince;
         bool hasNewRecord = input.Record.Revision != status.Record.Revision;
         status = plan.Next is null ? StatusOf(vm, input, plan) : status with { Record = input.Record };

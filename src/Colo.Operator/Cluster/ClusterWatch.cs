@@ -59,7 +59,7 @@ public sealed class ClusterWatch : IDisposable
             api, ResourceTypes.Leases, new() { Namespace = options.Namespace, LabelSelector = AgentLease.Label, IsTrusted = true }, time,
             logs.CreateLogger<Informer<V1Lease>>());
         Restores = new(leases, watcher);
-        Site = new(new(
+        Site = new(time, new(
             api, ResourceTypes.Leases, new() { Namespace = options.Namespace, LabelSelector = SiteShutdown.Label, IsTrusted = true }, time,
             logs.CreateLogger<Informer<V1Lease>>()));
         Site.Started += () => AddAll(Volumes.Select(volume => volume.Key));

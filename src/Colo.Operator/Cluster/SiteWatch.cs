@@ -9,11 +9,12 @@ namespace Colo.Operator.Cluster;
 public sealed class SiteWatch
 {
     private readonly Informer<V1Lease> leases;
+    private readonly TimeProvider time;
     private volatile ActiveShutdown[] shutdowns = [];
 
-    public SiteWatch(Informer<V1Lease> leases)
+    public SiteWatch(TimeProvider time, Informer<V1Lease> leases)
     {
-        this.leases = leases;
+        (this.time, this.leases) = (time, leases);
         leases.Changed += OnLease;
     }
 
@@ -24,10 +25,13 @@ public sealed class SiteWatch
 
     public IReadOnlyList<ActiveShutdown> Shutdowns => shutdowns;
 
-    /// <summary>The shutdown with the earliest deadline, or null.</summary>
+    /// <summary>The shutdown with the earliest deadline, or null. One that is over comes last.</summary>
     public SiteStop? Stop => shutdowns
-        .Select(shutdown => new SiteStop(shutdown.StartTime, shutdown.StartTime + shutdown.Request.TimeForGuests()))
-        .MinBy(stop => stop.PowerOffTime);
+        .Select(shutdown => new SiteStop(shutdown.StartTime, shutdown.StartTime + shutdown.Request.TimeForGuests())
+        {
+            EndTime = shutdown.StartTime + shutdown.Request.Deadline.Value + shutdown.Request.ResumeAfter.Value,
+        })
+        .MinBy(stop => (stop.EndTime <= time.GetUtcNow(), stop.PowerOffTime));
 
     public bool IsShutDown => shutdowns.Length > 0;
 

@@ -91,6 +91,13 @@ internal sealed class VmObjects(
         {
             // An earlier attempt has created it.
         }
+        catch (ApiException e)
+            when (e.Kind == ApiErrorKind.Forbidden && e.Message.Contains("no PriorityClass with name", StringComparison.Ordinal))
+        {
+            // A VM without its priority is better than one that cannot fail over.
+            manifest["spec"]!.AsObject().Remove("priorityClassName");
+            await pods.CreateAsync(options.Namespace, manifest, token);
+        }
     }
 
     /// <summary>Call it until the pod is gone.</summary>

@@ -255,8 +255,9 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
             .FirstOrDefault(pod => pod.Value.KeeperImage != Image && pod.Value.FitsCurrentKeeper);
 
         // A keeper that is stuck in an upgrade gets a corrected image at once.
-        if (outdated is not null
-            && (upgrading is null ? status is { Phase: VmPhase.Protected, Record.Migration: null } : upgrading == outdated))
+        bool isSteady = status is { Record.Migration: null }
+            and ({ Phase: VmPhase.Protected } or { Phase: VmPhase.NotProtected, Reason: VmStatusReason.NoRoom });
+        if (outdated is not null && (upgrading is null ? isSteady : upgrading == outdated))
         {
             await objects.BeginKeeperUpgradeAsync(outdated, token);
         }

@@ -29,6 +29,9 @@ public sealed class RoomLedger
             .ToLookup(claim => claim.node, claim => claim.vm, StringComparer.Ordinal);
     }
 
+    /// <summary>Nodes whose pods cannot be listed. They refuse no pod, but promise no room either.</summary>
+    public IReadOnlyCollection<string> Unknown { get; init; } = [];
+
     public VmRoom? FreeOn(string node) => free.GetValueOrDefault(node);
 
     /// <summary>For a pod that starts now. The kubelet admits pods as they come, so the VMs of a lost node must not be overtaken.</summary>
@@ -37,8 +40,9 @@ public sealed class RoomLedger
         claims[node].Where(other => other.IsDisplaced && (!vm.IsDisplaced || other.GoesBefore(vm))));
 
     /// <summary>For the boot on <paramref name="node"/> after the death of <paramref name="lost"/>.</summary>
-    public string? LackAfterLoss(VmDemand vm, string lost, string node) =>
-        Lack(vm, node, vm.Boot, claims[node].Where(other => other.Node == lost && other.GoesBefore(vm)));
+    public string? LackAfterLoss(VmDemand vm, string lost, string node) => Unknown.Contains(node, StringComparer.Ordinal)
+        ? $"the operator cannot list the pods of {node}"
+        : Lack(vm, node, vm.Boot, claims[node].Where(other => (other.Node == lost || other.IsDisplaced) && other.GoesBefore(vm)));
 
     /// <summary>
     /// The nodes that should get no new copy of the VM's disks. A newcomer ranks last, also behind the VMs that are about to start or move.

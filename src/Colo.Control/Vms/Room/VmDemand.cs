@@ -7,6 +7,9 @@ namespace Colo.Control;
 /// <param name="Boot">The pod of its next boot.</param>
 public sealed record VmDemand(string Id, VmRoom Boot)
 {
+    /// <summary>A failover that takes longer waits for a person, as after the loss of a disk.</summary>
+    private static readonly TimeSpan LongestFailover = TimeSpan.FromMinutes(10);
+
     public bool WantsToRun { get; init; } = true;
 
     /// <summary>The pod of its secondary VM. Null unless it wants lockstep.</summary>
@@ -24,7 +27,7 @@ public sealed record VmDemand(string Id, VmRoom Boot)
     /// <summary>Its present pods.</summary>
     public IReadOnlyList<(VmInstance Instance, VmRoom Requests)> Pods { get; init; } = [];
 
-    /// <summary>It has lost its node, and has not booted again.</summary>
+    /// <summary>It has lost its node or is losing it, and nothing but room and the start order keeps it from booting again.</summary>
     public bool IsDisplaced { get; init; }
 
     /// <summary>Its spec needs more than its last boot did.</summary>
@@ -41,7 +44,9 @@ public sealed record VmDemand(string Id, VmRoom Boot)
     public static string IdOf(ProtectedVirtualMachine vm) => $"{vm.Metadata.Namespace}/{vm.Metadata.Name}";
 
     /// <param name="volumeOf">Finds a volume in the VM's namespace by its name.</param>
-    public static VmDemand Of(ProtectedVirtualMachine vm, Func<string, ReplicatedVolume?> volumeOf, Func<string, bool> isUnreachable)
+    /// <param name="isLost">True for a node that is unreachable, or shuts down.</param>
+    public static VmDemand Of(
+        ProtectedVirtualMachine vm, Func<string, ReplicatedVolume?> volumeOf, Func<string, bool> isLost, DateTimeOffset? now = null)
     {
         (VmSpec spec, VmRecord record) = (vm.Spec, vm.Status?.Record ?? new());
         (ByteQuantity memory, CpuSpec cpu) = record is { Primary: not null, Machine: { } machine }
@@ -52,19 +57,27 @@ public sealed record VmDemand(string Id, VmRoom Boot)
             .. vm.VolumeNames().Select(name => volumeOf(name)?.Status).OfType<ReplicatedVolumeStatus>()
                 .Where(disk => disk.CurrentPrimary.Length > 0),
         ];
+        string[] copies = [.. disks.Take(1).SelectMany(d => new[] { d.CurrentPrimary, d.CurrentSecondary }).Where(n => n.Length > 0)];
+        bool isHeld = vm.Status?.Reason switch
+        {
+            null or "" or VmStatusReason.NoRoom or VmStatusReason.WaitingForVm or VmStatusReason.NodeShuttingDown => false,
+            _ => vm.Status.Phase is VmPhase.Pending or VmPhase.Stopped || now - record.Failover?.StartTime > LongestFailover,
+        };
         return new(IdOf(vm), VmRequests.Of(spec.Memory, spec.Cpu))
         {
-            WantsToRun = spec.Running && vm.Metadata.DeletionTimestamp is null,
+            WantsToRun = vm.ShouldRun && vm.Metadata.DeletionTimestamp is null,
             Secondary = spec.Protection is { Mode: ProtectionMode.Lockstep, Suspended: false } ? VmRequests.Of(memory, cpu, true) : null,
             Node = record.Primary?.Node,
-            Copies = [.. disks.Take(1).SelectMany(disk => new[] { disk.CurrentPrimary, disk.CurrentSecondary }).Where(n => n.Length > 0)],
+            Copies = copies,
             NextCopies = [.. disks.Select(disk => disk.NextSecondary).OfType<string>().Distinct(StringComparer.Ordinal)],
             Pods =
             [
                 .. new[] { record.Primary, record.Partner }.OfType<VmInstance>()
                     .Select(instance => (instance, VmRequests.Of(memory, cpu, isSecondary: instance == record.Secondary))),
             ],
-            IsDisplaced = record.Primary is { } primary ? isUnreachable(primary.Node) : record.Failover is not null,
+            IsDisplaced = record.Primary is { } primary
+                ? isLost(primary.Node)
+                : !isHeld && (record.Failover is not null || (record.LastToken > 0 && copies.Any(isLost))),
             HasGrown = record.Machine is { } last && (spec.Memory.Bytes > last.Memory.Bytes || spec.Cpu.Cores > last.Cpu.Cores),
             Token = record.LastToken,
         };

@@ -10,7 +10,7 @@ namespace Colo.Operator.Vms.Room;
 
 /// <summary>
 /// Sums the requests of the pods on each storage node. It lists them in turn and keeps only the sums, so its memory does not grow with the
-/// pods of tenants. A node whose list fails keeps its last sums.
+/// pods of tenants. A node whose list fails keeps its last sums for a while.
 /// </summary>
 internal sealed class NodeUsage(IKubernetes api, ClusterWatch cluster, OperatorOptions options, TimeProvider time)
     : IControllerSource, IReconciler
@@ -26,8 +26,15 @@ internal sealed class NodeUsage(IKubernetes api, ClusterWatch cluster, OperatorO
     private static readonly TimeSpan ShortestPause = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan LongestPause = TimeSpan.FromMinutes(1);
 
+    /// <summary>Longer than an outage of one API server.</summary>
+    private static readonly TimeSpan LongestFailure = TimeSpan.FromMinutes(1);
+
+    private readonly ConcurrentDictionary<string, long> failsSince = new(StringComparer.Ordinal);
     private readonly ResourceClient<SizedPod> pods = new(api, SizedPod.Type, time);
     private readonly ConcurrentDictionary<string, Sums> byNode = new(StringComparer.Ordinal);
+
+    /// <inheritdoc cref="Control.RoomLedger.Unknown"/>
+    public string[] Unknown => [.. failsSince.Where(node => time.GetElapsedTime(node.Value) >= LongestFailure).Select(node => node.Key)];
 
     public IEnumerable<ControllerDefinition> DefineControllers() =>
         [ControllerDefinition.OfPasses("vmroom", this, LongestPause) with { Synced = cluster.Synced }];
@@ -38,16 +45,19 @@ internal sealed class NodeUsage(IKubernetes api, ClusterWatch cluster, OperatorO
         string[] nodes =
             [.. cluster.Nodes.Where(n => cluster.IsStorageNode(n.Value) && Allocatable(n.Value, "memory") > 0).Select(n => n.Key.Name)];
         byNode.Keys.Except(nodes, StringComparer.Ordinal).ToList().ForEach(gone => byNode.TryRemove(gone, out _));
+        failsSince.Keys.Except(nodes, StringComparer.Ordinal).ToList().ForEach(gone => failsSince.TryRemove(gone, out _));
         ApiException? failure = null;
         foreach (string node in nodes)
         {
             try
             {
                 byNode[node] = await ReadAsync(node, token);
+                failsSince.TryRemove(node, out _);
             }
             catch (ApiException e)
             {
                 failure = e;
+                failsSince.TryAdd(node, time.GetTimestamp());
             }
         }
 
@@ -55,12 +65,12 @@ internal sealed class NodeUsage(IKubernetes api, ClusterWatch cluster, OperatorO
         return failure is null ? ReconcileResult.After(new(pauseTicks)) : throw failure;
     }
 
-    /// <summary>What each node has left for VMs. A node that was not read yet is missing.</summary>
+    /// <summary>What each node has left for VMs. A node that was not read yet, or is unknown, is missing.</summary>
     /// <param name="isOfVm">True for the name of a pod in the operator's namespace that the caller counts itself.</param>
     public Dictionary<string, VmRoom> Rooms(Func<string, bool> isOfVm)
     {
         Dictionary<string, VmRoom> rooms = new(StringComparer.Ordinal);
-        foreach ((string name, Sums sums) in byNode)
+        foreach ((string name, Sums sums) in byNode.ExceptBy(Unknown, node => node.Key, StringComparer.Ordinal))
         {
             if (cluster.Node(name)?.Value is { } node)
             {

@@ -57,13 +57,14 @@ internal sealed class VmRooms(VmWatch watch, NodeUsage usage, TimeProvider time)
             }
         }
 
-        return (new(free, demands), [.. demands.Select(vm => vm.Id)], time.GetTimestamp());
+        return (new(free, demands) { Unknown = usage.Unknown }, [.. demands.Select(vm => vm.Id)], time.GetTimestamp());
     }
 
     private VmDemand DemandOf(ProtectedVirtualMachine vm)
     {
-        VmDemand demand =
-            VmDemand.Of(vm, name => watch.Cluster.Volume(new(vm.Metadata.Namespace, name))?.Value, watch.Cluster.IsUnreachable);
+        VmDemand demand = VmDemand.Of(
+            vm, name => watch.Cluster.Volume(new(vm.Metadata.Namespace, name))?.Value,
+            node => watch.Cluster.IsUnreachable(node) || watch.Cluster.Node(node)?.Value.IsShuttingDown() == true, time.GetUtcNow());
         return demand with
         {
             Pods =

@@ -49,10 +49,10 @@ public sealed class SiteTests(VmCluster vms) : IClassFixture<VmCluster>, IAsyncD
         (await vms.Operator.GetAsync("/metrics")).ShouldContain("colo_site_shut_down 1");
         (await ColoctlAsync("status", "-n", vms.Cluster.Namespace)).Output.ShouldContain("The site is shut down");
 
-        // The operator loses its power too.
+        // The operator loses its power too. A PriorityClass that does not exist must not keep the VMs down.
         await vms.Operator.DisposeAsync();
         await RebootAsync("a", "b");
-        vms.StartOperator("colo-vm:1");
+        vms.StartOperator("colo-vm:1", "--vm-priority-class=deleted");
 
         await BootInOrderAsync(ignoresShutdown: false);
         (await vms.StatusAsync("idle", _ => true, "has a status")).Record.Term.ShouldBe(0);

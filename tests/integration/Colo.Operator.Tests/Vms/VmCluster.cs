@@ -46,9 +46,9 @@ public sealed class VmCluster(KubeApiServerFixture kube) : IAsyncLifetime
         StartOperator("colo-vm:1");
     }
 
-    public void StartOperator(string image) =>
+    public void StartOperator(string image, params string[] more) =>
         Operator = Cluster.StartOperator(
-            $"--vm-image={image}", "--vm-allowed-bridges=br0", "--vm-service-subnets=192.0.2.0/24", "--vm-accelerator=tcg");
+            [$"--vm-image={image}", "--vm-allowed-bridges=br0", "--vm-service-subnets=192.0.2.0/24", "--vm-accelerator=tcg", .. more]);
 
     public async Task<string> CreateAsync(string name, string volume, string more = "")
     {

@@ -46,6 +46,44 @@ public sealed class RoomTests
         ledger.LackNow(Erp with { IsDisplaced = true }, "b").ShouldBeNull();
     }
 
+    [Theory]
+    [InlineData(VmPhase.Pending, "NoRoom", true, 60, true)]
+    [InlineData(VmPhase.Pending, "SecretMissing", true, 0, false)]
+    [InlineData(VmPhase.FailingOver, "FailingOver", true, 0, true)]
+    [InlineData(VmPhase.FailingOver, "FailingOver", true, 60, false)]
+    [InlineData(VmPhase.Pending, "NodeShuttingDown", false, 0, true)]
+    public void Only_a_VM_that_could_boot_claims_room_after_the_loss_of_its_node(
+        VmPhase phase, string reason, bool failsOver, int minutes, bool claims)
+    {
+        VmRecord record = new() { LastToken = 5, Failover = failsOver ? new() { Node = "b", StartTime = Now } : null };
+        ProtectedVirtualMachine vm =
+            new() { Metadata = new() { Name = "erp" }, Spec = Spec, Status = new() { Phase = phase, Reason = reason, Record = record } };
+        ReplicatedVolume disk = new()
+        {
+            Metadata = new() { Name = "root" }, Spec = new() { Size = new(Gi) }, Status = new() { CurrentPrimary = "b", CurrentSecondary = "a" },
+        };
+
+        VmDemand.Of(vm, _ => disk, node => node == "a", Now.AddMinutes(minutes)).IsDisplaced.ShouldBe(claims);
+    }
+
+    [Fact]
+    public void A_VM_is_not_promised_the_room_that_one_of_another_lost_node_waits_for() =>
+        Ledger([Vm("older", 2, token: 1) with { Node = null, Copies = ["b", "c"], IsDisplaced = true }, Erp], 0, 3)
+            .LackAfterLoss(Erp, "a", "b").ShouldNotBeNull();
+
+    [Fact]
+    public void A_node_whose_pods_are_unknown_promises_no_room_and_refuses_no_boot()
+    {
+        RoomLedger ledger = new(new Dictionary<string, VmRoom>(), [Erp]) { Unknown = ["b"] };
+
+        (ledger.LackAfterLoss(Erp, "a", "b"), ledger.LackNow(Erp, "b")).ShouldBe(("the operator cannot list the pods of b", null));
+    }
+
+    [Theory]
+    [InlineData(1, RequestOutcome.Refused), InlineData(2, RequestOutcome.Accepted)]
+    public void A_guest_restarts_only_if_it_has_room_to_boot(long freeGiB, RequestOutcome outcome) =>
+        VmPlanner.Plan(Running(freeGiB, 1) with { Request = new(VmRequest.Restart, Now) }).Next!.LastRequest!.Outcome.ShouldBe(outcome);
+
     [Fact]
     public void A_pod_that_a_VM_has_on_the_node_is_not_counted_twice()
     {
@@ -175,6 +213,7 @@ public sealed class RoomTests
 
         VolumePlan plan = VolumePlanner.Plan(Volume(group, nodes));
 
+        VolumePlanner.Plan(Volume(group, nodes) with { IsSiteShutDown = true }).NewCopies.ShouldBeEmpty();
         (plan.State == VolumeState.SwitchingOver).ShouldBe(switches);
         string.Concat(plan.NewCopies).ShouldBe(switches ? "" : "c");
     }

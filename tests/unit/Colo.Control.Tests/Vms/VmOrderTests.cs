@@ -36,13 +36,41 @@ public sealed class VmOrderTests
     }
 
     [Fact]
-    public void The_boot_after_the_death_of_a_node_waits_too()
+    public void The_boot_after_the_death_of_a_node_waits_in_its_pod()
     {
         VmInput moved = Off with { Record = new() { Failover = new() { Node = "a", Reboots = true, StartTime = Now } } };
 
-        VmPlanner.Plan(Among(moved, 2, Other("dc", 1))).Reason.Name.ShouldBe(VmStatusReason.WaitingForVm);
-        VmPlanner.Plan(Among(moved, 2, Other("dc", 1) with { IsUp = true })).Next!.Primary.ShouldNotBeNull();
+        VmRecord launched = VmPlanner.Plan(Among(moved, 2, Other("dc", 1))).Next!;
+        VmInput idle = moved with
+        {
+            Record = launched with { Primary = launched.Primary! with { Stage = InstanceStage.Started } },
+            Primary = Running.Primary with { Report = new() { State = VmState.Idle } },
+        };
+
+        VmPlanner.Plan(Among(idle, 2, Other("dc", 1))).Reason.Name.ShouldBe(VmStatusReason.WaitingForVm);
+        VmPlanner.PrimaryGoal(Among(idle, 2, Other("dc", 1))).ShouldBe(VmGoal.Unspecified);
+        VmPlanner.PrimaryGoal(Among(idle, 2, Other("dc", 1) with { IsUp = true })).ShouldBe(VmGoal.Run);
+        VmPlanner.PrimaryGoal(Among(idle, 2, Other("dc", 1)) with { WaitedForVms = Spec.StartTimeout.Value }).ShouldBe(VmGoal.Run);
     }
+
+    [Fact]
+    public void A_shutdown_of_the_site_that_is_over_stops_no_guest() =>
+        VmPlanner.Plan(Running with { Site = Site with { EndTime = Now.AddMinutes(30) }, Now = Now.AddHours(1) })
+            .Phase.ShouldBe(VmPhase.Protected);
+
+    [Fact]
+    public void A_guest_that_powers_off_by_itself_during_a_shutdown_of_the_site_returns_with_it()
+    {
+        VmInput off = Running with { Site = Site, Primary = Running.Primary with { Report = new() { State = VmState.PoweredOff } } };
+
+        VmRecord record = VmPlanner.Plan(off).Next!;
+
+        VmPlanner.Plan(Off with { Record = record }).Next!.Primary.ShouldNotBeNull();
+    }
+
+    [Fact]
+    public void A_guest_shuts_down_with_its_node_also_if_its_pod_ignores_the_signal() =>
+        VmPlanner.Plan(Running with { IsShuttingDown = node => node == "a" }).Next!.ShutdownTime.ShouldBe(Now);
 
     [Fact]
     public void A_vm_is_up_when_its_agent_answers_or_its_timeout_has_passed()
