@@ -126,8 +126,10 @@ public sealed class KubeCluster : IDisposable
     /// <param name="component">agent, keeper or operator.</param>
     internal async Task<IReadOnlyList<Pod>> PodsAsync(string component)
     {
+        // The pods that a graceful node shutdown has ended stay beside their replacements.
         JsonNode found = await kubectl.JsonAsync(
-            "-n", ClusterSettings.Namespace, "get", "pods", "-l", $"app.kubernetes.io/component={component}");
+            "-n", ClusterSettings.Namespace, "get", "pods", "-l", $"app.kubernetes.io/component={component}",
+            "--field-selector=status.phase!=Succeeded,status.phase!=Failed");
         return [.. found["items"]!.AsArray().Select(Pod.Parse!)];
     }
 
