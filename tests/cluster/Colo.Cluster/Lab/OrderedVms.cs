@@ -76,12 +76,20 @@ internal sealed class OrderedVms(KubeCluster cluster) : IAsyncDisposable
         return output;
     }
 
+    public async Task RequireInSyncAsync(string name)
+    {
+        foreach (string disk in Disks)
+        {
+            JsonNode volume = await cluster.Kubectl.JsonAsync("get", "rvol", $"{name}-{disk}");
+            ((string?)volume["status"]!["secondaryState"]).ShouldBe("InSync", $"{name}-{disk}");
+        }
+    }
+
     /// <summary>Both copies of the data disk are equal, and the guest has unmounted its filesystem.</summary>
     public async Task RequireCleanAsync(string name)
     {
         JsonNode volume = await cluster.Kubectl.JsonAsync("get", "rvol", $"{name}-data");
         string[] copies = [CopyOn("currentPrimary"), CopyOn("currentSecondary")];
-        ((string?)volume["status"]!["secondaryState"]).ShouldBe("InSync", name);
         (await Tool.RunAsync("cmp", copies)).EnsureSuccess();
         (await Tool.RunAsync("/sbin/dumpe2fs", "-h", copies[0])).EnsureSuccess().ShouldNotContain("needs_recovery", customMessage: name);
 

@@ -24,7 +24,9 @@ public sealed class VmSiteTests(KubeCluster cluster) : Scenario(cluster)
         output.ShouldContain("cleanly: 3 of 3");
         (await Task.WhenAll(OrderedVms.Names.Select(vms.StatusAsync))).Select(status => status.Record.LastStop!.Time)
             .ShouldBeInOrder(SortDirection.Descending);
+        await Task.WhenAll(OrderedVms.Names.Select(vms.RequireInSyncAsync));
 
+        // A primary that outlives its secondary's loss of power records Stale. The disks must stay equal.
         string primaries = await PrimariesAsync();
         foreach (Node node in nodes)
         {
@@ -37,12 +39,13 @@ public sealed class VmSiteTests(KubeCluster cluster) : Scenario(cluster)
     });
 
     [Fact]
-    public Task A_site_returns_after_the_graceful_shutdown_of_each_node() => SurviveAsync(async (_, nodes) =>
+    public Task A_site_returns_after_the_graceful_shutdown_of_each_node() => SurviveAsync(async (vms, nodes) =>
     {
         await Task.WhenAll(nodes.Select(node => node.EnableGracefulShutdownAsync()));
         long start = Stopwatch.GetTimestamp();
         await Task.WhenAll(nodes.Select(node => node.ShutDownAsync()));
         Measurements.Add("shutdown", Stopwatch.GetElapsedTime(start));
+        await Task.WhenAll(OrderedVms.Names.Select(vms.RequireInSyncAsync));
     });
 
     /// <param name="switchOff">Gets the nodes in a random order.</param>
