@@ -165,7 +165,7 @@ internal sealed class PoolSpace(string name, string directory, bool isThin = fal
     {
         lock (guard)
         {
-            return limitBytes - takenBytes > headroomBytes / 2 ? Task.CompletedTask : RequireAsync(uid, headroomDivisor: 2);
+            return limitBytes - KeptBytes - takenBytes > headroomBytes / 2 ? Task.CompletedTask : RequireAsync(uid, headroomDivisor: 2);
         }
     }
 

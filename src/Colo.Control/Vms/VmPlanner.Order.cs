@@ -69,7 +69,7 @@ public static partial class VmPlanner
             return null;
         }
 
-        if (primary.Stage == InstanceStage.Launching)
+        if (primary.Stage == InstanceStage.Launching || input.Primary is { Answers: true, State: VmState.Idle })
         {
             return Change(record with { Primary = null, Secondary = null });
         }

@@ -21,6 +21,12 @@ public static partial class VmPlanner
     private static bool IsEvicted(VmInput input, VmInstance primary) =>
         input.Primary.Hosted?.State == HostedState.Terminating || input.IsShuttingDown(primary.Node);
 
+    private static VmFailover? FailoverOfShutdown(VmInput input, string node) =>
+        input.Record.LastStop is { } stop && input.Now - stop.Time < RecoveryTime
+        && OtherNode(input.Disks[0], node) is var former && input.IsShuttingDown(former)
+            ? NewFailover(input, node, $"{former} shuts down") with { Reboots = true }
+            : null;
+
     /// <summary>This request does not expire, so that it can be part of a manifest.</summary>
     private static VmPlan? AnswerStart(VmInput input)
     {

@@ -441,7 +441,8 @@ public static partial class VmPlanner
                 Primary = primary,
                 Secondary = null,
                 SecondaryFailure = null,
-                Failover = record.Failover is { } moving ? moving with { Node = node, Reboots = true } : FailoverOfDisks(input, node),
+                Failover = record.Failover is { } moving ? moving with { Node = node, Reboots = true }
+                    : FailoverOfDisks(input, node) ?? FailoverOfShutdown(input, node),
             },
             new(VmEventReason.Booting, $"The VM boots on {node}"));
     }

@@ -57,7 +57,13 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
     public ObservedGroup? Group => objects.Groups.Observe(Vm.Value);
 
-    public SiteStop? Site => watch.Cluster.Site.Stop;
+    /// <summary>No VM boots during a shutdown. So one whose node has booted since shows that the request is a restored one.</summary>
+    public SiteStop? Site =>
+        watch.Cluster.Site.Stop is not { } stop ? null
+        : Record.Primary?.Node is { } node && watch.Cluster.Node(node)?.Value.Status?.NodeInfo?.BootID is [_, ..] boot
+            && watch.Cluster.Site.Shutdowns.All(one => one.Request.BootIds.TryGetValue(node, out string? then) && then != boot)
+            ? stop with { EndTime = stop.StartTime }
+        : stop;
 
     public Resource<VmPod>? PrimaryPod => PodOf(Record.Primary?.Token);
 

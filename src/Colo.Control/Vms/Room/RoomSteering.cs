@@ -88,7 +88,7 @@ public sealed class RoomSteering
     {
         bool hasMoved = moves.TryGetValue(vm.Id, out (AvoidedNode From, DateTimeOffset At) last) && now - last.At < Rest;
         if (vm.IsDisplaced || vm.Copies.Where(node => node != vm.Node).ToArray() is not [var other]
-            || Find(nodes, other) is not { AgentAnswers: true } || vm.HasPodOn(other))
+            || Find(nodes, other) is not { AgentAnswers: true } || vm.HasPodOn(other) || ledger.FreeOn(other) is null)
         {
             return [];
         }

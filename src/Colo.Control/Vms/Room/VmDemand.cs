@@ -77,7 +77,7 @@ public sealed record VmDemand(string Id, VmRoom Boot)
             ],
             IsDisplaced = record.Primary is { } primary
                 ? isLost(primary.Node)
-                : !isHeld && (record.Failover is not null || (record.LastToken > 0 && copies.Any(isLost))),
+                : !isHeld && (record.Failover is not null || (now - record.LastStop?.Time < LongestFailover && copies.Any(isLost))),
             HasGrown = record.Machine is { } last && (spec.Memory.Bytes > last.Memory.Bytes || spec.Cpu.Cores > last.Cpu.Cores),
             Token = record.LastToken,
         };

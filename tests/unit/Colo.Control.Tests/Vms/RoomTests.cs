@@ -52,10 +52,12 @@ public sealed class RoomTests
     [InlineData(VmPhase.FailingOver, "FailingOver", true, 0, true)]
     [InlineData(VmPhase.FailingOver, "FailingOver", true, 60, false)]
     [InlineData(VmPhase.Pending, "NodeShuttingDown", false, 0, true)]
+    [InlineData(VmPhase.Pending, "NoRoom", false, 60, false)]
     public void Only_a_VM_that_could_boot_claims_room_after_the_loss_of_its_node(
         VmPhase phase, string reason, bool failsOver, int minutes, bool claims)
     {
-        VmRecord record = new() { LastToken = 5, Failover = failsOver ? new() { Node = "b", StartTime = Now } : null };
+        VmRecord record =
+            new() { LastStop = new() { Time = Now }, Failover = failsOver ? new() { Node = "b", StartTime = Now } : null };
         ProtectedVirtualMachine vm =
             new() { Metadata = new() { Name = "erp" }, Spec = Spec, Status = new() { Phase = phase, Reason = reason, Record = record } };
         ReplicatedVolume disk = new()

@@ -51,6 +51,15 @@ public sealed class VmOrderTests
         VmPlanner.PrimaryGoal(Among(idle, 2, Other("dc", 1))).ShouldBe(VmGoal.Unspecified);
         VmPlanner.PrimaryGoal(Among(idle, 2, Other("dc", 1) with { IsUp = true })).ShouldBe(VmGoal.Run);
         VmPlanner.PrimaryGoal(Among(idle, 2, Other("dc", 1)) with { WaitedForVms = Spec.StartTimeout.Value }).ShouldBe(VmGoal.Run);
+        VmPlanner.Plan(Among(idle, 2, Other("web", null)) with { Site = Site }).Next!.Primary.ShouldBeNull();
+    }
+
+    [Fact]
+    public void The_boot_after_the_shutdown_of_a_node_takes_its_room_before_it_waits()
+    {
+        VmInput left = Off with { Record = new() { LastStop = new() { Time = Now } }, IsShuttingDown = node => node == "b" };
+
+        VmPlanner.Plan(Among(left, 2, Other("dc", 1))).Next!.Failover!.Reboots.ShouldBeTrue();
     }
 
     [Fact]
