@@ -21,7 +21,7 @@ public static class ExitCode
     /// <summary>The doctor found no problem, but could not run every check.</summary>
     public const int NotChecked = 6;
 
-    /// <summary>A guest lost its power before it had shut down, or a site's shutdown left a volume out of sync.</summary>
+    /// <summary>A site's shutdown has cut a guest's power, or left a volume out of sync.</summary>
     public const int NotClean = 7;
 }
 

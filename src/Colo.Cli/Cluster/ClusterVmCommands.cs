@@ -117,7 +117,7 @@ internal static class ClusterVmCommands
         }
 
         string text = Printable.Of($"{what} {result.Text}");
-        Console.WriteLine(result.IsSuccess ? text : throw new CommandException(result.Code, text));
+        Console.WriteLine(result.IsSuccess ? text : throw new CommandException(ExitCode.Failed, text));
     }
 
     /// <returns>Null after the timeout.</returns>

@@ -7,11 +7,7 @@ using Colo.Control;
 namespace Colo.Cli.Cluster;
 
 /// <param name="Text">Continues a sentence such as "failover of vms/erp".</param>
-internal sealed record VmChangeResult(bool IsSuccess, string Text)
-{
-    /// <summary>The exit code, unless it is a success.</summary>
-    public int Code { get; init; } = ExitCode.Failed;
-}
+internal sealed record VmChangeResult(bool IsSuccess, string Text);
 
 /// <summary>A command's change of a VM, and the way to find its result in the status.</summary>
 /// <param name="ResultIn">Gets a status that is based on the patched spec. Returns null while the change is in progress.</param>
@@ -113,12 +109,13 @@ internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeRe
 
     private static VmChangeResult? ResultOfRestart(VmRecord before, VmStatus status) =>
         status.Phase == VmPhase.Stopped ? new(IsSuccess: false, "failed: the VM was stopped meanwhile")
-        : status.Record.Term > before.Term && ResultOfBoot(status) is { } booted ? PowerCutIn(status, before) ?? booted
+        : status.Record.Term > before.Term && ResultOfBoot(status) is { } booted
+            ? (booted.IsSuccess ? PowerCutIn(status, before) : null) ?? booted
         : null;
 
     private static VmChangeResult? PowerCutIn(VmStatus status, VmRecord? before) =>
         status.Record.LastStop is { IsForced: true } stop && stop != before?.LastStop
-            ? new(IsSuccess: false, $"is done, but {stop.Reason}") { Code = ExitCode.NotClean }
+            ? new(IsSuccess: true, $"has ended, but {stop.Reason}")
             : null;
 
     private static VmChangeResult? ResultOfMigration(VmRecord before, VmStatus status) =>

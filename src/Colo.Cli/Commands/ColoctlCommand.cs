@@ -26,7 +26,7 @@ internal static class ColoctlCommand
           4  no cluster, CRD, operator or local control loop was found
           5  verify found differences and repaired them
           6  doctor could not run every check
-          7  a guest was powered off before it had shut down, or site shutdown left a volume out of sync
+          7  site shutdown has cut a guest's power, or left a volume out of sync
         """;
 
     private const string TraceVariable = "COLOCTL_TRACE";

@@ -146,7 +146,7 @@ internal static class VmCommands
             VmChangeResult result = change.ResultIn(
                 (await WaitAsync(parsed.Layout(), found, vm => change.ResultIn(vm.Status!) is not null, limit, token))[0].Status!)!;
             string text = Printable.Of($"{change.Requested?.Verb ?? verb} of {found} {result.Text}");
-            Console.WriteLine(result.IsSuccess ? text : throw new CommandException(result.Code, text));
+            Console.WriteLine(result.IsSuccess ? text : throw new CommandException(ExitCode.Failed, text));
         });
         return command;
     }

@@ -21,17 +21,17 @@ public sealed class LocalAccessTests
         await vm.UntilProtectedAsync();
         long term = vm.Status.Record.Term;
 
-        (await AfterAsync("stop", ExitCode.NotClean)).Primary.ShouldBeNull();
-        (await AfterAsync("start", ExitCode.Ok)).Term.ShouldBe(term + 1);
-        (await AfterAsync("restart", ExitCode.NotClean)).Term.ShouldBe(term + 2);
+        (await AfterAsync("stop", cutsPower: true)).Primary.ShouldBeNull();
+        (await AfterAsync("start", cutsPower: false)).Term.ShouldBe(term + 1);
+        (await AfterAsync("restart", cutsPower: true)).Term.ShouldBe(term + 2);
         await vm.UntilGuestCountsAsync(vm.Primary);
 
-        async Task<VmRecord> AfterAsync(string verb, int code)
+        async Task<VmRecord> AfterAsync(string verb, bool cutsPower)
         {
             await using RunningTool command = vm.Start("vm", verb);
             ToolResult result = await command.WaitAsync();
-            result.ExitCode.ShouldBe(code, result.Error);
-            result.Error.Contains("did not shut down within 1s", StringComparison.Ordinal).ShouldBe(code == ExitCode.NotClean);
+            result.ExitCode.ShouldBe(ExitCode.Ok, result.Error);
+            result.Output.Contains("did not shut down within 1s", StringComparison.Ordinal).ShouldBe(cutsPower);
             await vm.UntilAsync(_ => true, "the status is read");
             return vm.Status.Record;
         }

@@ -62,7 +62,9 @@ public sealed class RoomTests
             new() { Metadata = new() { Name = "erp" }, Spec = Spec, Status = new() { Phase = phase, Reason = reason, Record = record } };
         ReplicatedVolume disk = new()
         {
-            Metadata = new() { Name = "root" }, Spec = new() { Size = new(Gi) }, Status = new() { CurrentPrimary = "b", CurrentSecondary = "a" },
+            Metadata = new() { Name = "root" },
+            Spec = new() { Size = new(Gi) },
+            Status = new() { CurrentPrimary = "b", CurrentSecondary = "a" },
         };
 
         VmDemand.Of(vm, _ => disk, node => node == "a", Now.AddMinutes(minutes)).IsDisplaced.ShouldBe(claims);
