@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using Colo.Cluster.Lab;
+using Colo.Contracts;
 
 namespace Colo.Cluster.Scenarios;
 
@@ -87,12 +88,16 @@ public sealed class VmSiteTests(KubeCluster cluster) : Scenario(cluster)
 
         Measurements.Add("power to all guests", Stopwatch.GetElapsedTime(start));
         await Task.WhenAll(OrderedVms.Names.Select(vms.WaitProtectedAsync));
-        (await Task.WhenAll(OrderedVms.Names.Select(vms.StatusAsync))).Select(status => status.Record.Primary!.CreationTime)
+        (await Task.WhenAll(OrderedVms.Names.Select(vms.StatusAsync))).Select(status => BootTime(status.Record))
             .Prepend(powerOn).ShouldBeInOrder(SortDirection.Ascending);
         await claim.WaitProtectedAsync();
         await client.WaitForCommitsAsync();
         await client.VerifyAsync(await claim.NodeAsync());
         FullCopies().Except(fullCopies, StringComparer.Ordinal).ShouldBeEmpty();
+
+        // A VM that fails over waits for the earlier ones in its pod.
+        static DateTimeOffset BootTime(VmRecord record) =>
+            new[] { record.Primary!.CreationTime, record.LastFailover?.StartTime + record.LastFailover?.Duration?.Value }.Max()!.Value;
     }
 
     private Task<string> PrimariesAsync() =>
