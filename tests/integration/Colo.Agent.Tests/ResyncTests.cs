@@ -106,8 +106,12 @@ public class ResyncTests
         await using AgentPair pair = await AgentPair.StartAsync("--peer-timeout", "20s");
         string uid = await CreateAsync(pair, "compared");
         await WriteGrainsAsync(pair.A.GuestUri(uid), 0x51, count: 500);
+
+        // On a busy machine, the first of those writes may be settled by now.
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x51, "0", "4k");
         await pair.A.KillAsync();
         File.Delete(JournalOf(pair.A, uid));
+        File.Delete(Path.Combine(pair.A.BufferDirectory, pair.A.Node, uid, "sums.journal"));
 
         // Two writes that never reached the secondary: one over data, and one into a hole.
         await WriteBehindAsync(pair.A.DiskPath(uid), 0, 0x99);

@@ -20,7 +20,7 @@ public sealed class SecretPrintingTests
         FieldDescriptor[] secrets =
             [.. messages.SelectMany(one => one.Descriptor.Fields.InDeclarationOrder()).Where(f => f.GetOptions()?.DebugRedact == true)];
         secrets.Select(field => field.Name).Distinct()
-            .ShouldBe(["authorization", "export", "key", "seed", "url", "vm_definition"], ignoreOrder: true);
+            .ShouldBe(["authorization", "console", "export", "former_console", "key", "seed", "url", "vm_definition"], ignoreOrder: true);
         foreach (FieldDescriptor field in secrets)
         {
             IMessage message = field.ContainingType.Parser.ParseFrom([]);

@@ -28,7 +28,7 @@ public sealed class LocalDamagedSnapshotTests : IAsyncLifetime
         directory.Dispose();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Each_reader_combines_two_copies_that_are_damaged_in_hundreds_of_different_blocks()
     {
         DamageBothDisks(at: 0);

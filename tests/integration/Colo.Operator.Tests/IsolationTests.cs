@@ -17,8 +17,8 @@ public sealed class IsolationTests(KubeApiServerFixture kube) : ClusterTest(kube
     [
         "agentcertificate", "backupcatalog", "backupmetrics", "clone", "colonode", "deadmount", "deletedclaim", "drain", "driverlabels",
         "formerclaims", "formerprovisioner", "keeperrollout", "lostnode", "nodesettings", "protectedvirtualmachine", "provisioner",
-        "removednode", "replicatedvolumesnapshot", "resizer", "restore", "snapshotcut", "snapshotschedule", "storageclass", "vmpolicy",
-        "vmroom", "vmservice", "volumegroupsnapshotcontent", "volumesnapshotcontent",
+        "removednode", "replicatedvolumesnapshot", "resizer", "restore", "site", "snapshotcut", "snapshotschedule", "storageclass",
+        "vmpolicy", "vmroom", "vmservice", "volumegroupsnapshotcontent", "volumesnapshotcontent",
     ];
 
     private readonly PlantedBugs bugs = new(Broken);

@@ -113,7 +113,8 @@ internal sealed class Incident
 
     /// <summary>Runs a file of unit tests. The variables reduce the CPU time of promtool's garbage collector.</summary>
     public static async Task RunAsync(string file) =>
-        (await Tool.RunAsync("env", "GOGC=400", "GOMAXPROCS=1", "promtool", "test", "rules", file)).EnsureSuccess();
+        (await Tool.RunAsync("env", ["GOGC=400", "GOMAXPROCS=1", "promtool", "test", "rules", file], TimeSpan.FromMinutes(5)))
+        .EnsureSuccess();
 
     private static string Text(long? value) => value?.ToString(CultureInfo.InvariantCulture) ?? "stale";
 }

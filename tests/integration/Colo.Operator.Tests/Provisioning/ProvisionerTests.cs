@@ -263,6 +263,7 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
         await CreatePersistentVolumeAsync(volume, "Delete");
         await cluster.CreateAsync(Claims, ClaimJson(name, "16Mi", $""" "volumeName": "{volume}" """));
         await BoundAsync();
+        await IsNotedAsBoundAsync();
         await cluster.DeleteAsync(Claim);
 
         await EventAsync(volume, "because the driver did not create it");
