@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.VmKeeper;
 
-// What the keeper knows about the guest's boots without its agent.
+// Observes the guest's boots without its agent.
 internal sealed partial class Keeper
 {
     /// <summary>Null until the first sample of this boot.</summary>

@@ -11,7 +11,7 @@ public readonly record struct ActionOutcome(bool Done, string Message)
     /// <summary>The agent has answered that its replica cannot do this. Any other failure says nothing about that replica.</summary>
     public bool IsRejection { get; init; }
 
-    /// <summary>The agent was told to keep the replica instead of deleting it.</summary>
+    /// <summary>The replica is set aside instead of being deleted.</summary>
     public bool IsSetAside { get; init; }
 
     public static ActionOutcome Success(string message) => new(true, message);

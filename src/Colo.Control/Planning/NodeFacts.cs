@@ -63,7 +63,7 @@ public sealed record NodeFacts(string Name)
     /// <summary>The number of additional replicas that the agent accepts. Null for an older agent.</summary>
     public int? FreeVolumes { get; init; }
 
-    /// <summary>What the node has left for the pods of VMs. Only a forecast reads it. Null: unknown.</summary>
+    /// <summary>The node's free room for the pods of VMs, or null if unknown. Only a forecast reads it.</summary>
     public VmRoom? VmRoom { get; init; }
 
     public int Primaries { get; init; }

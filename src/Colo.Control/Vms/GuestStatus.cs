@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>What keeps a running guest from its work. That matters more than its protection, so the status names it first.</summary>
+/// <summary>Finds why a running guest does not work. That matters more than its protection, so the status names it first.</summary>
 internal static class GuestStatus
 {
     /// <summary>Null if nothing is known, or if the plan has a more urgent reason.</summary>

@@ -65,7 +65,7 @@ internal sealed class NodeUsage(IKubernetes api, ClusterWatch cluster, OperatorO
         return failure is null ? ReconcileResult.After(new(pauseTicks)) : throw failure;
     }
 
-    /// <summary>What each node has left for VMs. A node that was not read yet, or is unknown, is missing.</summary>
+    /// <summary>Each node's free room for VMs. A node that was not read yet, or is unknown, is missing.</summary>
     /// <param name="isOfVm">True for the name of a pod in the operator's namespace that the caller counts itself.</param>
     public Dictionary<string, VmRoom> Rooms(Func<string, bool> isOfVm)
     {
