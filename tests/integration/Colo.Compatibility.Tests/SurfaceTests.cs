@@ -19,6 +19,6 @@ public sealed class SurfaceTests
         string[] released = [.. (await File.ReadAllLinesAsync(Path.Combine(Folder, release))).Where(line => !line.StartsWith('#'))];
 
         released.ShouldNotBeEmpty();
-        released.Except(offered).ShouldBeEmpty("users of the release depend on these. Keep the old name, hidden and with a warning");
+        released.Except(offered).ShouldBeEmpty("keep these, or put an upgrade step into CHANGELOG.md and remove them from the list");
     }
 }
