@@ -1,5 +1,4 @@
 using System.Net.Security;
-using System.Net.Sockets;
 using Colo.Contracts;
 using Grpc.Core;
 using Grpc.Core.Interceptors;
@@ -10,12 +9,7 @@ namespace Colo.Control;
 /// <summary>gRPC to one agent at <c>unix:/path</c> or <c>host:port</c>. Each call has a deadline and is not retried.</summary>
 public sealed class AgentConnection : IDisposable
 {
-    private const string UnixPrefix = "unix:";
-
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
-
-    /// <summary>Pings detect a node that died without closing its connections.</summary>
-    private static readonly TimeSpan PingInterval = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan PingTimeout = TimeSpan.FromSeconds(2);
 
     private readonly GrpcChannel channel;
@@ -25,33 +19,14 @@ public sealed class AgentConnection : IDisposable
     public AgentConnection(string address, SslClientAuthenticationOptions? tls = null, Action<int>? received = null)
     {
         Address = address;
-        bool unix = address.StartsWith(UnixPrefix, StringComparison.Ordinal);
-        SocketsHttpHandler handler = new()
+        channel = new GrpcTarget(address)
         {
+            Tls = tls,
             ConnectTimeout = ReplyTimeout,
-            AllowAutoRedirect = false,
-            UseCookies = false,
-            EnableMultipleHttp2Connections = true,
-            KeepAlivePingDelay = PingInterval,
-            KeepAlivePingTimeout = PingTimeout,
-        };
-        if (unix)
-        {
-            handler.ConnectCallback = (_, token) => ConnectAsync(address[UnixPrefix.Length..], token);
-        }
-        else if (tls is not null)
-        {
-            handler.SslOptions = tls;
-        }
-
-        channel =
-            GrpcChannel.ForAddress(unix ? "http://localhost" : $"{(tls is null ? "http" : "https")}://{address}", new GrpcChannelOptions
-        {
-            HttpHandler = new SmallReplyHandler(handler),
-            CompressionProviders = [],
-            DisposeHttpClient = true,
-            MaxReceiveMessageSize = ReportLimits.MaxMessageBytes,
-        });
+            PingTimeout = PingTimeout,
+            MaxReplyBytes = ReportLimits.MaxMessageBytes,
+            AddsConnections = true,
+        }.OpenChannel(handler => new SmallReplyHandler(handler));
         Client = new Contracts.Agent.AgentClient(channel.Intercept(new ReplyCheck(received)));
     }
 
@@ -60,7 +35,7 @@ public sealed class AgentConnection : IDisposable
     public Contracts.Agent.AgentClient Client { get; }
 
     /// <summary>A unix socket has no TLS, so it is invalid if TLS is needed.</summary>
-    public static bool IsValidAddress(string address, bool needsTls) => address.StartsWith(UnixPrefix, StringComparison.Ordinal)
+    public static bool IsValidAddress(string address, bool needsTls) => address.StartsWith(GrpcTarget.UnixPrefix, StringComparison.Ordinal)
         ? !needsTls
         : address.All(c => char.IsAsciiLetterOrDigit(c) || c is '.' or '-' or '_' or ':' or '[' or ']')
             && Uri.TryCreate($"http://{address}", UriKind.Absolute, out _);
@@ -79,19 +54,4 @@ public sealed class AgentConnection : IDisposable
     }
 
     public void Dispose() => channel.Dispose();
-
-    private static async ValueTask<Stream> ConnectAsync(string path, CancellationToken token)
-    {
-        Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
-        try
-        {
-            await socket.ConnectAsync(new UnixDomainSocketEndPoint(path), token);
-            return new NetworkStream(socket, ownsSocket: true);
-        }
-        catch
-        {
-            socket.Dispose();
-            throw;
-        }
-    }
 }

@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Security;
-using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
 using Colo.Contracts;
 using Colo.Hosting;
@@ -22,11 +21,8 @@ internal sealed class BackupConnection : IDisposable
     /// <summary>A page of a list reads several repositories.</summary>
     private static readonly TimeSpan CallTimeout = TimeSpan.FromMinutes(2);
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(10);
-
-    /// <summary>Pings detect a node that died without closing its connections.</summary>
     private static readonly TimeSpan PingTimeout = TimeSpan.FromSeconds(5);
 
-    private readonly string address;
     private readonly string ownNamespace;
     private readonly ResourceClient<V1EndpointSlice> slices;
     private readonly GrpcChannel channel;
@@ -37,20 +33,15 @@ internal sealed class BackupConnection : IDisposable
     public BackupConnection(
         string target, string address, string ownNamespace, ResourceClient<V1EndpointSlice> slices, CertificateFiles? certificates)
     {
-        (Target, this.address, this.ownNamespace, this.slices) = (target, address, ownNamespace, slices);
-        SocketsHttpHandler handler = new()
+        (Target, this.ownNamespace, this.slices) = (target, ownNamespace, slices);
+        channel = new GrpcTarget(CertificateNames.Backup)
         {
-            ConnectCallback = (_, token) => ConnectAsync(token),
+            Find = async token =>
+                BackupAddress.ServiceOf(address) is { } service ? await FindPodAsync(service, token) : BackupAddress.Parse(address)!,
+            Tls = certificates is null ? null : Mutual(certificates),
             ConnectTimeout = ConnectTimeout,
-            UseProxy = false,
-            AllowAutoRedirect = false,
-            KeepAlivePingDelay = PingTimeout,
-            KeepAlivePingTimeout = PingTimeout,
-            SslOptions = certificates is null ? new() : Mutual(certificates),
-        };
-        channel = GrpcChannel.ForAddress(
-            $"{(certificates is null ? "http" : "https")}://{CertificateNames.Backup}",
-            new GrpcChannelOptions { HttpHandler = handler, DisposeHttpClient = true });
+            PingTimeout = PingTimeout,
+        }.OpenChannel();
         client = new(channel);
     }
 
@@ -115,23 +106,6 @@ internal sealed class BackupConnection : IDisposable
                 Message = $"colo-backup of the target {Target} does not answer: {Cause.Of(e).TrimEnd('.')}. "
                     + $"Run: kubectl -n {ownNamespace} describe pods -l colo.dev/backup-target={Target}",
             });
-        }
-    }
-
-    private async ValueTask<Stream> ConnectAsync(CancellationToken token)
-    {
-        EndPoint endpoint =
-            BackupAddress.ServiceOf(address) is { } service ? await FindPodAsync(service, token) : BackupAddress.Parse(address)!;
-        Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
-        try
-        {
-            await socket.ConnectAsync(endpoint, token);
-            return new NetworkStream(socket, ownsSocket: true);
-        }
-        catch
-        {
-            socket.Dispose();
-            throw;
         }
     }
 

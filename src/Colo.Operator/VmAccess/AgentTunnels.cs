@@ -34,20 +34,13 @@ internal sealed class AgentTunnels(AgentWatcher agents, TimeProvider time, Agent
             throw new AccessRefusedException(HttpStatusCode.BadGateway, $"the agent on {node} has no known TCP address");
         }
 
-        return GrpcChannel.ForAddress($"{(tls is null ? "http" : "https")}://{address}", new()
+        return new GrpcTarget(address)
         {
-            HttpHandler = new SocketsHttpHandler
-            {
-                SslOptions = tls?.For(node) ?? new(),
-                AllowAutoRedirect = false,
-                ConnectTimeout = AnswerTimeout,
-                KeepAlivePingDelay = AnswerTimeout,
-                KeepAlivePingTimeout = AnswerTimeout,
-            },
-            CompressionProviders = [],
-            DisposeHttpClient = true,
-            MaxReceiveMessageSize = 2 * ByteRelay.ChunkBytes,
-        });
+            Tls = tls?.For(node),
+            ConnectTimeout = AnswerTimeout,
+            PingTimeout = AnswerTimeout,
+            MaxReplyBytes = 2 * ByteRelay.ChunkBytes,
+        }.OpenChannel();
     }
 
     private static async Task OpenAsync(

@@ -55,12 +55,7 @@ internal sealed class BackupProcess : IAsyncDisposable
         process = Process.Start(info)!;
         process.OutputDataReceived += (_, line) => Remember(line.Data);
         process.BeginOutputReadLine();
-        channel = GrpcChannel.ForAddress("http://localhost", new()
-        {
-            HttpHandler = new SocketsHttpHandler { UseProxy = false, ConnectCallback = (_, token) => ConnectAsync(ApiSocket, token) },
-            DisposeHttpClient = true,
-            MaxReceiveMessageSize = null,
-        });
+        channel = new GrpcTarget(GrpcTarget.UnixPrefix + ApiSocket) { MaxReplyBytes = null }.OpenChannel();
     }
 
     private string ApiSocket => Path.Combine(sockets.FullName, "grpc.sock");
@@ -174,20 +169,8 @@ internal sealed class BackupProcess : IAsyncDisposable
         }
     }
 
-    private static async ValueTask<Stream> ConnectAsync(string path, CancellationToken token)
-    {
-        Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
-        try
-        {
-            await socket.ConnectAsync(new UnixDomainSocketEndPoint(path), token);
-            return new NetworkStream(socket, ownsSocket: true);
-        }
-        catch
-        {
-            socket.Dispose();
-            throw;
-        }
-    }
+    private static ValueTask<Stream> ConnectAsync(string path, CancellationToken token) =>
+        GrpcTarget.ConnectAsync(new UnixDomainSocketEndPoint(path), token);
 
     private void Remember(string? line)
     {
