@@ -346,6 +346,5 @@ public abstract partial class Front
 
     private void SignalLinked() => Interlocked.Exchange(ref linked, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
 
-    private static TimeSpan Longer(TimeSpan pause) =>
-        TimeSpan.FromTicks(Math.Clamp(pause.Ticks * 3 / 2, FirstPause.Ticks, PollInterval.Ticks));
+    private static TimeSpan Longer(TimeSpan pause) => new Backoff(FirstPause, PollInterval, Factor: 1.5).After(pause);
 }

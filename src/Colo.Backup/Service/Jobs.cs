@@ -6,7 +6,7 @@ namespace Colo.Backup.Service;
 /// <summary>Runs the operations that outlast a call. The first call starts one, and later calls poll or repeat it. Thread-safe.</summary>
 internal sealed class Jobs(TimeProvider time, ILogger<Jobs> log) : IAsyncDisposable
 {
-    private static readonly TimeSpan FirstPause = TimeSpan.FromSeconds(2), LongestPause = TimeSpan.FromMinutes(5);
+    private static readonly Backoff Pauses = new(TimeSpan.FromSeconds(2), TimeSpan.FromMinutes(5));
 
     /// <summary>The call that starts a job waits this long, so that a short job needs only one call.</summary>
     private static readonly TimeSpan FirstWait = TimeSpan.FromSeconds(1);
@@ -107,8 +107,7 @@ internal sealed class Jobs(TimeProvider time, ILogger<Jobs> log) : IAsyncDisposa
         {
             if (!job.Cancellation.IsCancellationRequested)
             {
-                TimeSpan pause = FirstPause * (1 << Math.Min(job.Failures++, 10));
-                job.Pause = Task.Delay(pause < LongestPause ? pause : LongestPause, time, job.Cancellation.Token);
+                job.Pause = Task.Delay(Pauses.AfterFailures(++job.Failures), time, job.Cancellation.Token);
                 job.Failure = log.Report(name, e);
             }
         }

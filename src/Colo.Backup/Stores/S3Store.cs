@@ -3,6 +3,7 @@ using System.Net;
 using System.Security.Cryptography;
 using Amazon.S3;
 using Amazon.S3.Model;
+using Colo.Contracts;
 
 namespace Colo.Backup.Stores;
 
@@ -20,7 +21,7 @@ internal sealed class S3Store : IObjectStore, IDisposable
     /// <summary>Sorts after the names in a repository, and after those of repositories.</summary>
     private const string AfterAllNames = "~";
 
-    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(250);
+    private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(250), TimeSpan.FromSeconds(16));
 
     private readonly S3Options options;
     private readonly TimeProvider time;
@@ -193,7 +194,7 @@ internal sealed class S3Store : IObjectStore, IDisposable
                 }
             }
 
-            await Task.Delay(FirstPause * (1 << (attempt - 1)) * (0.75 + (Random.Shared.NextDouble() / 2)), time, token);
+            await Task.Delay(Pauses.AfterFailures(attempt) * (0.75 + (Random.Shared.NextDouble() / 2)), time, token);
         }
     }
 

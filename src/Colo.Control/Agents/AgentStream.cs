@@ -112,7 +112,7 @@ internal sealed class AgentStream : IAsyncDisposable
             // Reconnect quickly if the agent answered. Otherwise back off.
             wait = state.MessageCount != heardBefore
                 ? options.FirstReconnect
-                : wait * 2 < options.LongestReconnect ? wait * 2 : options.LongestReconnect;
+                : new Backoff(options.FirstReconnect, options.LongestReconnect).After(wait);
             await Task.Delay(wait, time, token)
                 .ContinueWith(_ => { }, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
         }

@@ -14,11 +14,10 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     /// <summary>A primary changes the record a few times for each attach. So one of these polls usually sees no change.</summary>
     private const int MaxPolls = 5;
 
-    private static readonly TimeSpan FirstBackoff = TimeSpan.FromMilliseconds(200);
+    private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(200), TimeSpan.FromSeconds(5));
 
     /// <summary>How often the record is read during a call that needs it. Most calls end sooner, and cost no read.</summary>
     private static readonly TimeSpan RecordCheck = TimeSpan.FromSeconds(3);
-    private static readonly TimeSpan LongestBackoff = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(5);
 
     /// <summary>Enough for a slow flush before the primary records Stale. After that, a failover may be the only way on.</summary>
@@ -339,7 +338,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
 
         Failed(plan, failure, WaitsForFollower(plan, decision.Input));
         ReplicatedVolumeStatus status = decision.Status with { Message = Message(plan) };
-        return new(plan, status, decision.Seen, events, settled, Worked: false, Remaining(plan) ?? FirstBackoff) { Deleted = deleted };
+        return new(plan, status, decision.Seen, events, settled, Worked: false, Remaining(plan) ?? Pauses.First) { Deleted = deleted };
     }
 
     /// <summary>A degraded primary may have recovered since the observation. Its writes do not change the record.</summary>
@@ -477,9 +476,9 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     private void Failed(VolumePlan plan, string message, bool retriesSoon)
     {
         TimeSpan wait = retriesSoon ? VolumePlanner.BusyRecheck
-            : backoff is { } last && last.Actions == Text(plan) ? last.Wait * 2
-            : FirstBackoff;
-        backoff = (Text(plan), wait < LongestBackoff ? wait : LongestBackoff, time.GetTimestamp());
+            : backoff is { } last && last.Actions == Text(plan) ? Pauses.After(last.Wait)
+            : Pauses.First;
+        backoff = (Text(plan), wait, time.GetTimestamp());
         (lastFailure, lastDone) = (message, null);
     }
 

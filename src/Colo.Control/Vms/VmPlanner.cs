@@ -24,7 +24,7 @@ public static partial class VmPlanner
     private static readonly TimeSpan StableAfter = TimeSpan.FromMinutes(1);
 
     /// <summary>Each attempt to protect a VM holds its packets for a moment, so attempts that fail become rare.</summary>
-    private static readonly TimeSpan LongestBackoff = TimeSpan.FromMinutes(5);
+    private static readonly Backoff Pauses = new(TimeSpan.FromSeconds(1), TimeSpan.FromMinutes(5));
 
     public static VmPlan Plan(VmInput input) =>
         KeepSecondaryThatMayBeNewer(input)
@@ -612,8 +612,7 @@ public static partial class VmPlanner
     private static bool BacksOff(VmFailure failure, DateTimeOffset now) =>
         now < RetryTime(failure) && !StoredTime.IsAhead(failure.Time, now);
 
-    private static DateTimeOffset RetryTime(VmFailure failure) =>
-        failure.Time + TimeSpan.FromSeconds(Math.Min(Math.Pow(2, failure.Count - 1), LongestBackoff.TotalSeconds));
+    private static DateTimeOffset RetryTime(VmFailure failure) => failure.Time + Pauses.AfterFailures(failure.Count);
 
     private static string Detail(string? message) => string.IsNullOrEmpty(message) ? "" : $". {Sentence(message)}";
 

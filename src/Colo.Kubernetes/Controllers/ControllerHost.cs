@@ -1,3 +1,4 @@
+using Colo.Contracts;
 using Microsoft.Extensions.Logging;
 
 namespace Colo.Kubernetes;
@@ -6,8 +7,7 @@ namespace Colo.Kubernetes;
 /// <param name="gate">Awaited before each reconcile, outside its timeout. Watches keep running while it blocks.</param>
 public sealed class ControllerHost(Func<CancellationToken, Task> gate, TimeProvider time, ILogger log)
 {
-    private static readonly TimeSpan FirstRestartDelay = TimeSpan.FromMilliseconds(200);
-    private static readonly TimeSpan LongestRestartDelay = TimeSpan.FromSeconds(30);
+    private static readonly Backoff RestartDelays = new(TimeSpan.FromMilliseconds(200), TimeSpan.FromSeconds(30));
 
     /// <summary>Runs until it is cancelled, or until a controller has finished after <paramref name="stop"/>.</summary>
     /// <param name="stop">Affects only a controller with <see cref="ControllerDefinition.FinishesOnStop"/>.</param>
@@ -45,8 +45,7 @@ public sealed class ControllerHost(Func<CancellationToken, Task> gate, TimeProvi
 
     private Func<CancellationToken, Task> Restarting(string controller, Func<CancellationToken, Task> part) => async token =>
     {
-        Backoff backoff = new(FirstRestartDelay, LongestRestartDelay);
-        while (true)
+        for (int attempt = 1; ; attempt++)
         {
             try
             {
@@ -60,7 +59,7 @@ public sealed class ControllerHost(Func<CancellationToken, Task> gate, TimeProvi
                 log.ControllerFailed(e, controller);
             }
 
-            await Task.Delay(backoff.Next(), time, token);
+            await Task.Delay(RestartDelays.WithJitter(attempt), time, token);
         }
     };
 }

@@ -1,4 +1,5 @@
 using System.Threading.Channels;
+using Colo.Contracts;
 
 namespace Colo.Kubernetes;
 
@@ -90,9 +91,8 @@ public sealed class WorkQueue : IDisposable
         }
 
         KubernetesMetrics.QueueRetries.WithLabels(Name).Inc();
-        double whole =
-            Math.Min(options.MaxDelay.TotalMilliseconds, options.BaseDelay.TotalMilliseconds * Math.Pow(2, Math.Min(before, 40)));
-        delayed.Add(key, TimeSpan.FromMilliseconds(whole * (1 + (options.Jitter * Random.Shared.NextDouble()))));
+        TimeSpan delay = new Backoff(options.BaseDelay, options.MaxDelay).AfterFailures(before + 1);
+        delayed.Add(key, delay * (1 + (options.Jitter * Random.Shared.NextDouble())));
     }
 
     public void Forget(ObjectKey key)

@@ -1,3 +1,4 @@
+using Colo.Contracts;
 using Microsoft.Extensions.Logging;
 using k8s;
 
@@ -20,6 +21,7 @@ public sealed class Informer<T>
     private readonly TimeProvider time;
     private readonly ILogger log;
     private readonly Backoff backoff;
+    private int failuresInARow;
     private readonly ResourceCache<T> cache;
     private readonly TaskCompletionSource synced = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
@@ -90,13 +92,13 @@ public sealed class Informer<T>
                 if (!await WatchAsync(token))
                 {
                     // A server or proxy that closes each watch at once must not cause a tight loop.
-                    await WaitAsync(backoff.Next(), token);
+                    await WaitAsync(backoff.WithJitter(++failuresInARow), token);
                 }
             }
             catch (ApiException e)
             {
                 HandleFailure(e);
-                TimeSpan delay = backoff.Next(e.RetryAfter);
+                TimeSpan delay = backoff.WithJitter(++failuresInARow, e.RetryAfter);
                 await WaitAsync(e.Kind == ApiErrorKind.Unreachable && delay > LongestReconnect ? LongestReconnect : delay, token);
             }
             catch (OperationCanceledException) when (token.IsCancellationRequested)
@@ -107,7 +109,7 @@ public sealed class Informer<T>
             {
                 // No response, however malformed, may stop the informer.
                 HandleFailure(new ApiException(ApiErrorKind.Malformed, e.Message, inner: e));
-                await WaitAsync(backoff.Next(), token);
+                await WaitAsync(backoff.WithJitter(++failuresInARow), token);
             }
         }
     }
@@ -134,7 +136,7 @@ public sealed class Informer<T>
         while (await NextAsync(stream, token) is { } watchEvent)
         {
             receivedAny = true;
-            backoff.Reset();
+            failuresInARow = 0;
             refusals = 0;
             RecordActivity();
             Apply(watchEvent);

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text.Json.Nodes;
+using Colo.Contracts;
 using k8s;
 using k8s.Models;
 
@@ -26,7 +27,7 @@ internal sealed class EventSender(IKubernetes client, EventRecorderOptions optio
             }
             catch (ApiException e) when (e.IsTransient && attempt < MaxAttempts)
             {
-                await Task.Delay(backoff.Next(e.RetryAfter), time, token);
+                await Task.Delay(backoff.WithJitter(attempt, e.RetryAfter), time, token);
             }
         }
     }

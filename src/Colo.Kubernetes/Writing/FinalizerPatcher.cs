@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Colo.Contracts;
 using k8s;
 
 namespace Colo.Kubernetes;
@@ -10,8 +11,7 @@ namespace Colo.Kubernetes;
 public sealed class FinalizerPatcher<T>(IKubernetes client, ResourceType<T> type, TimeProvider time)
 {
     private const int MaxAttempts = 10;
-    private static readonly TimeSpan MinBackoff = TimeSpan.FromMilliseconds(20);
-    private static readonly TimeSpan MaxBackoff = TimeSpan.FromSeconds(1);
+    private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(20), TimeSpan.FromSeconds(1));
 
     private readonly ResourceClient<T> objects = new(client, type, time);
 
@@ -32,7 +32,6 @@ public sealed class FinalizerPatcher<T>(IKubernetes client, ResourceType<T> type
     private async Task<Resource<T>?> PatchAsync(
         Resource<T> seen, Func<IList<string>, IList<string>> change, bool isAdded, CancellationToken token)
     {
-        Backoff backoff = new(MinBackoff, MaxBackoff);
         Resource<T> latest = seen;
         for (int attempt = 1; ; attempt++)
         {
@@ -63,7 +62,7 @@ public sealed class FinalizerPatcher<T>(IKubernetes client, ResourceType<T> type
             catch (ApiException e) when (
                 (e.Kind is ApiErrorKind.Conflict or ApiErrorKind.Invalid || e.IsTransient) && attempt < MaxAttempts)
             {
-                await Task.Delay(backoff.Next(e.RetryAfter), time, token);
+                await Task.Delay(Pauses.WithJitter(attempt, e.RetryAfter), time, token);
             }
 
             if (await objects.FindAsync(latest.Key, token) is not { } now || now.Uid != seen.Uid)

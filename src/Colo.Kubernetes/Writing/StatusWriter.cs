@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Colo.Contracts;
 using k8s;
 
 namespace Colo.Kubernetes;
@@ -29,8 +30,7 @@ public sealed record StatusWriterOptions
 /// <summary>Writes changed fields as a merge patch that is conditional on the resource version. Retries on the latest object.</summary>
 public sealed class StatusWriter<T>(IKubernetes client, ResourceType<T> type, StatusWriterOptions options, TimeProvider time)
 {
-    private static readonly TimeSpan MinBackoff = TimeSpan.FromMilliseconds(50);
-    private static readonly TimeSpan MaxBackoff = TimeSpan.FromSeconds(2);
+    private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(50), TimeSpan.FromSeconds(2));
 
     private readonly ResourceClient<T> objects = new(client, type, time);
 
@@ -45,7 +45,6 @@ public sealed class StatusWriter<T>(IKubernetes client, ResourceType<T> type, St
     /// </summary>
     public async Task<StatusWriteResult<T>> WriteAsync(Resource<T> seen, JsonObject desired, CancellationToken token)
     {
-        Backoff backoff = new(MinBackoff, MaxBackoff);
         Resource<T> latest = seen;
         for (int attempt = 1; ; attempt++)
         {
@@ -68,12 +67,12 @@ public sealed class StatusWriter<T>(IKubernetes client, ResourceType<T> type, St
             catch (ApiException e) when (e.IsTransient && attempt < options.MaxAttempts)
             {
                 // The patch may have been applied. Its resource version makes the retry safe.
-                await Task.Delay(backoff.Next(e.RetryAfter), time, token);
+                await Task.Delay(Pauses.WithJitter(attempt, e.RetryAfter), time, token);
                 continue;
             }
             catch (ApiException e) when (e.Kind == ApiErrorKind.Conflict && attempt < options.MaxAttempts)
             {
-                await Task.Delay(backoff.Next(), time, token);
+                await Task.Delay(Pauses.WithJitter(attempt), time, token);
             }
 
             if (await objects.FindAsync(latest.Key, token) is not { } now || now.Uid != seen.Uid)

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Colo.Contracts;
 
 namespace Colo.Operator.DeadMounts;
 
@@ -8,8 +9,7 @@ internal readonly record struct MountPlace(string Node, string VolumeUid);
 /// <summary>Slows the replacements down if each new pod fails too, for example on a damaged filesystem. Thread-safe.</summary>
 internal sealed class ReplacementBackOff(TimeProvider time)
 {
-    private static readonly TimeSpan FirstPause = TimeSpan.FromSeconds(30);
-    private static readonly TimeSpan LongestPause = TimeSpan.FromMinutes(30);
+    private static readonly Backoff Pauses = new(TimeSpan.FromSeconds(30), TimeSpan.FromMinutes(30));
 
     private readonly ConcurrentDictionary<MountPlace, (long At, TimeSpan Pause)> replaced = new();
 
@@ -20,13 +20,12 @@ internal sealed class ReplacementBackOff(TimeProvider time)
     {
         foreach (KeyValuePair<MountPlace, (long At, TimeSpan Pause)> earlier in replaced)
         {
-            if (time.GetElapsedTime(earlier.Value.At) >= 2 * LongestPause)
+            if (time.GetElapsedTime(earlier.Value.At) >= 2 * Pauses.Longest)
             {
                 replaced.TryRemove(earlier);
             }
         }
 
-        long ticks = Math.Clamp(2 * replaced.GetValueOrDefault(place).Pause.Ticks, FirstPause.Ticks, LongestPause.Ticks);
-        replaced[place] = (time.GetTimestamp(), TimeSpan.FromTicks(ticks));
+        replaced[place] = (time.GetTimestamp(), Pauses.After(replaced.GetValueOrDefault(place).Pause));
     }
 }

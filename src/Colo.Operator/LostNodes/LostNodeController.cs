@@ -1,3 +1,4 @@
+using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using k8s;
@@ -131,7 +132,7 @@ internal sealed class LostNodeController(
             }
 
             listedAt = time.GetTimestamp();
-            pause = TimeSpan.FromTicks(Math.Clamp(pause.Ticks * 2, PassInterval.Ticks, LongestPause.Ticks));
+            pause = new Backoff(PassInterval, LongestPause).After(pause);
             return true;
         }
     }

@@ -26,8 +26,8 @@ internal sealed class SnapshotWorker(
 
     private readonly ConcurrentDictionary<ObjectKey, SnapshotSession> sessions = new();
 
-    /// <summary>Doubles from half a second to 32 seconds.</summary>
-    public static TimeSpan RetryDelay(int failures) => TimeSpan.FromSeconds(0.25 * (1 << Math.Min(failures, 7)));
+    public static TimeSpan RetryDelay(int failures) =>
+        new Backoff(TimeSpan.FromSeconds(0.5), TimeSpan.FromSeconds(32)).AfterFailures(failures);
 
     public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {

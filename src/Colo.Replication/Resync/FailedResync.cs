@@ -1,4 +1,5 @@
 using Colo.Blocks;
+using Colo.Contracts;
 
 namespace Colo.Replication;
 
@@ -41,10 +42,8 @@ internal sealed class FailedResync(TimeProvider time)
         {
             bool isFull = status == BlockStatus.NoSpace;
             TimeSpan longest = isFull ? LongestPauseIfFull : status is null ? LongestPauseIfLate : LongestPauseIfFailing;
-            TimeSpan pause = former is null && !isFull ? TimeSpan.Zero
-                : former?.Pause >= FirstPause ? former.Pause + former.Pause
-                : FirstPause;
-            last = new(secondary, status, reason, time.GetTimestamp(), pause < longest ? pause : longest);
+            TimeSpan pause = former is null && !isFull ? TimeSpan.Zero : new Backoff(FirstPause, longest).After(former?.Pause ?? default);
+            last = new(secondary, status, reason, time.GetTimestamp(), pause);
         }
     }
 

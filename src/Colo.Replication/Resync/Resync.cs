@@ -1,4 +1,5 @@
 using Colo.Blocks;
+using Colo.Contracts;
 
 namespace Colo.Replication;
 
@@ -27,8 +28,7 @@ internal abstract class Resync
     private const int SmallestComparisonBytes = 256 << 10;
 
     /// <summary>Doubles with each read of a bad sector, because a drive may block all I/O for seconds on each attempt.</summary>
-    private static readonly TimeSpan FirstReadPause = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan LongestReadPause = TimeSpan.FromSeconds(30);
+    private static readonly Backoff ReadPauses = new(TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(30));
 
     private readonly Resyncs owner;
     private readonly ResyncThrottle throttle;
@@ -345,7 +345,7 @@ internal abstract class Resync
     private async ValueTask<bool> CopyChunkAsync(BlockRange chunk)
     {
         BlockRange rest = chunk;
-        TimeSpan pause = FirstReadPause;
+        TimeSpan pause = ReadPauses.First;
         while (Continues)
         {
             if (await CopyPartAsync(rest, findsHoles: chunk.Length > SmallBytes) is { } part)
@@ -363,7 +363,7 @@ internal abstract class Resync
                 // The only copy of this part is unreadable. The other workers continue. A guest write to the sector makes it readable.
                 Publish(ResyncState.Copying);
                 await Task.Delay(pause, Time, Peer.Stopped);
-                pause = pause + pause < LongestReadPause ? pause + pause : LongestReadPause;
+                pause = ReadPauses.After(pause);
             }
         }
 

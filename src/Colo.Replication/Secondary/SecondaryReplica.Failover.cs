@@ -8,11 +8,10 @@ public sealed partial class SecondaryReplica
     private const string LostCheckpoint = "the buffer failed a flush or is gone, so the last checkpoint is lost";
 
     /// <summary>
-    /// The first pause between commit attempts. It doubles, because each attempt copies the whole buffer, and a full or disconnected disk
+    /// The pauses between commit attempts double, because each attempt copies the whole buffer, and a full or disconnected disk
     /// rarely recovers sooner.
     /// </summary>
-    private static readonly TimeSpan FirstCommitPause = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan LongestCommitPause = TimeSpan.FromSeconds(30);
+    private static readonly Backoff CommitPauses = new(TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(30));
 
     /// <summary>Longer than the control plane takes from its check to the promotion.</summary>
     private static readonly TimeSpan KeepCheckpointFor = TimeSpan.FromMinutes(1);
@@ -253,7 +252,7 @@ public sealed partial class SecondaryReplica
     private async Task<bool> CommitAsync()
     {
         FailoverCommit commit = failoverCommit!;
-        for (TimeSpan pause = FirstCommitPause; await commit.RunAsync(closing.Token) is { } copied; pause = Longer(pause))
+        for (TimeSpan pause = CommitPauses.First; await commit.RunAsync(closing.Token) is { } copied; pause = CommitPauses.After(pause))
         {
             if (await EndCommitAsync(commit, copied))
             {
@@ -312,14 +311,12 @@ public sealed partial class SecondaryReplica
             catch (IOException e)
             {
                 errors.Report(ReplicationError.FailoverCommit, BlockStatus.IoError, $"storing the end of the commit: {e.Message}");
-                await Task.Delay(FirstCommitPause, time, closing.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(CommitPauses.First, time, closing.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
         while (!closing.IsCancellationRequested);
         return false;
     }
-
-    private static TimeSpan Longer(TimeSpan pause) => pause + pause < LongestCommitPause ? pause + pause : LongestCommitPause;
 
     /// <summary>Switches to serving the secondary disk only. The caller holds the gate.</summary>
     private void Promote(ReplicationState next)

@@ -21,8 +21,7 @@ internal sealed class ArbiterClient(
     PrimaryReplicaOptions options, IArbiter arbiter, TimeProvider time, IReplicationObserver observer, ReplicaLineage? lineage = null)
 {
     /// <summary>Pause between checks whether a change is allowed yet. The wait usually takes milliseconds.</summary>
-    private static readonly TimeSpan FirstPollPause = TimeSpan.FromMilliseconds(2);
-    private static readonly TimeSpan LongestPollPause = TimeSpan.FromSeconds(1);
+    private static readonly Backoff PollPauses = new(TimeSpan.FromMilliseconds(2), TimeSpan.FromSeconds(1));
 
     private readonly SemaphoreSlim mutex = new(1);
     private VolumeRecord? current;
@@ -212,7 +211,7 @@ internal sealed class ArbiterClient(
         CancellationToken token,
         Func<bool>? isAllowed = null)
     {
-        TimeSpan pollPause = FirstPollPause;
+        TimeSpan pollPause = PollPauses.First;
         await mutex.WaitAsync(token);
         try
         {
@@ -250,8 +249,8 @@ internal sealed class ArbiterClient(
                 if (isAllowed?.Invoke() == false)
                 {
                     await Task.Delay(pollPause, time, token);
-                    pollPause = pollPause + pollPause < LongestPollPause ? pollPause + pollPause : LongestPollPause;
-                    if (pollPause == LongestPollPause && await ReadAsync(token) is { } newest && newest != known)
+                    pollPause = PollPauses.After(pollPause);
+                    if (pollPause == PollPauses.Longest && await ReadAsync(token) is { } newest && newest != known)
                     {
                         Remember(newest);
                     }
@@ -328,5 +327,5 @@ internal sealed class ArbiterClient(
         }
     }
 
-    private TimeSpan Longer(TimeSpan pause) => pause + pause < options.ArbiterRetryLast ? pause + pause : options.ArbiterRetryLast;
+    private TimeSpan Longer(TimeSpan pause) => new Backoff(options.ArbiterRetryFirst, options.ArbiterRetryLast).After(pause);
 }

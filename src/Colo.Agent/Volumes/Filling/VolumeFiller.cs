@@ -19,8 +19,7 @@ public sealed class VolumeFiller(
     TimeProvider time,
     ILogger<VolumeFiller> log)
 {
-    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(30);
+    private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(500), TimeSpan.FromSeconds(30));
 
     /// <summary>A pause after rejected content is this many times as long as the attempt, in case its server keeps changing it.</summary>
     private const int RejectionPauseFactor = 10;
@@ -50,7 +49,7 @@ public sealed class VolumeFiller(
     {
         await primary.Served.Replica.Confirmed.WaitAsync(token);
         string? logged = null;
-        for (TimeSpan pause = FirstPause; ; pause = Shorter(pause * 2, LongestPause))
+        for (TimeSpan pause = Pauses.First; ; pause = Pauses.After(pause))
         {
             if (slots.CurrentCount == 0 && target.Report.Step != FillStep.Failed)
             {
@@ -87,7 +86,7 @@ public sealed class VolumeFiller(
                 log.FillInterrupted(request.Volume.Uid, Printable.Of(logged = failure.Message));
             }
 
-            pause = target.Report.DoneBytes > doneBefore ? FirstPause : pause;
+            pause = target.Report.DoneBytes > doneBefore ? Pauses.First : pause;
             target.Failed(failure);
             int factor = failure.RejectsContent || failure.LacksRoom ? RejectionPauseFactor : 0;
             await Task.Delay(pause + (time.GetElapsedTime(start) * factor), time, token);
@@ -216,6 +215,4 @@ public sealed class VolumeFiller(
         : request.SourceUid.Length > 0 && !new[] { request.SourceUid, request.SourceNamespace, request.SourceName }.All(VolumeRules.IsName)
             ? "source_uid, source_namespace and source_name: expected 1-63 of [a-z0-9-]"
         : null;
-
-    private static TimeSpan Shorter(TimeSpan first, TimeSpan second) => first < second ? first : second;
 }

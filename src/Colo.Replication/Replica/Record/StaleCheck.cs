@@ -55,7 +55,7 @@ internal sealed class StaleCheck(IReplicaEnvironment environment, ReplicaMetadat
 
                 // Back off, so that a node failure does not load the API server. This delays nothing, because Start checks again.
                 await Task.Delay(pause, environment.Time, token);
-                pause = pause + pause < LongestPause ? pause + pause : LongestPause;
+                pause = new Backoff(environment.Limits.RetryInterval, LongestPause).After(pause);
             }
             while (!isOver());
         }
