@@ -1,6 +1,6 @@
-{{- /* The names of the backup targets, separated by spaces. The value is absent after `helm upgrade --reuse-values` from an older chart. */ -}}
+{{- /* The names of the backup targets, separated by spaces. */ -}}
 {{- define "colo-operator.backupTargets" -}}
-{{- keys (default dict (default dict .Values.backup).targets) | sortAlpha | join " " -}}
+{{- keys (default dict .Values.backup.targets) | sortAlpha | join " " -}}
 {{- end -}}
 
 {{- /* The name of a target's Deployment and Service, which may have 63 characters. Call it with (list $ "offsite"). */ -}}

@@ -30,10 +30,10 @@
 {{- end -}}
 
 {{- define "colo-operator.keeperServiceAccount" -}}
-{{- default (include "colo-operator.keeperName" .) (dig "keeper" "name" "" .Values.serviceAccounts) -}}
+{{- default (include "colo-operator.keeperName" .) .Values.serviceAccounts.keeper.name -}}
 {{- end -}}
 
-{{- /* Resolves a value under `cluster`, which is absent after --reuse-values from an older chart. Call it with (list $ "sccRole"). */ -}}
+{{- /* Resolves a value under `cluster`. Call it with (list $ "sccRole"). */ -}}
 {{- define "colo-operator.clusterNeeds" -}}
 {{- $root := index . 0 -}}
 {{- $key := index . 1 -}}
@@ -41,7 +41,7 @@
 {{- $isOpenShift := $apis.Has "security.openshift.io/v1" -}}
 {{- $isGke := or (contains "-gke" $root.Capabilities.KubeVersion.Version) ($apis.Has "networking.gke.io/v1") -}}
 {{- $detected := dict "criticalPodQuota" $isGke "sccRole" $isOpenShift "fixedIds" (not $isOpenShift) -}}
-{{- $value := toString (dig $key "auto" (default dict $root.Values.cluster)) -}}
+{{- $value := toString (get $root.Values.cluster $key) -}}
 {{- if or (eq $value "true") (and (eq $value "auto") (get $detected $key)) }}true{{ end -}}
 {{- end -}}
 
@@ -86,7 +86,7 @@ annotations:
 {{- end -}}
 {{- end -}}
 
-{{- /* True if the operator keeps the CA. `helm upgrade --reuse-values` brings selfSigned, the default of older charts. */ -}}
+{{- /* True if the operator keeps the CA. `helm upgrade --reuse-values` brings selfSigned, the default of the previous chart. */ -}}
 {{- define "colo-operator.managesAuthority" -}}
 {{- if has .Values.tls.mode (list "managed" "selfSigned") }}true{{ end -}}
 {{- end -}}
@@ -116,9 +116,4 @@ annotations:
 {{- $all = append $all (dict "key" "colo.dev/node-lost" "operator" "Exists") -}}
 {{- end -}}
 {{- with $all }}{{ toYaml . }}{{ end -}}
-{{- end -}}
-
-{{- /* The value is absent after `helm upgrade --reuse-values` from a chart without it. */ -}}
-{{- define "colo-operator.guardsDrains" -}}
-{{- if dig "enabled" true (default dict .Values.drainGuard) }}true{{ end -}}
 {{- end -}}

@@ -1,6 +1,6 @@
 {{- $securityContext := dict "runAsUser" 0 "runAsGroup" 0 "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL") "add" (list "KILL" "SETGID" "SETUID")) -}}
 {{- if .Values.replicationNetwork -}}
-{{- if has (int (default 9544 .Values.agent.ports.link)) (list (int .Values.agent.ports.grpc) (int .Values.agent.ports.replication) (int .Values.agent.ports.guest) (int .Values.agent.ports.metrics)) -}}
+{{- if has (int .Values.agent.ports.link) (list (int .Values.agent.ports.grpc) (int .Values.agent.ports.replication) (int .Values.agent.ports.guest) (int .Values.agent.ports.metrics)) -}}
 {{- fail "agent.ports.link must differ from the agents' other ports" -}}
 {{- end -}}
 {{- /* The agent adds routes. */ -}}
@@ -10,7 +10,7 @@
 {{- /* Only a privileged container may open /dev/fuse and the loop devices. */ -}}
 {{- $securityContext = dict "runAsUser" 0 "runAsGroup" 0 "privileged" true "readOnlyRootFilesystem" true -}}
 {{- end -}}
-{{- $state := clean (default "/var/lib/colo-agent" .Values.agent.stateDirectory) -}}
+{{- $state := clean .Values.agent.stateDirectory -}}
 {{- $poolMounts := list -}}
 {{- $mounted := dict -}}
 {{- range .Values.agent.pools -}}
@@ -162,10 +162,9 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIPs}}
             - name: POD_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-            # An older image ignores these variables. It would reject them as flags.
             - {name: COLO_AGENT_STATE_DIRECTORY, value: {{ quote $state }}}
             - {name: COLO_AGENT_NODE_MOUNTS_FILE, value: /node-mountinfo}
-            - {name: COLO_AGENT_LINK_PORT, value: {{ default 9544 .Values.agent.ports.link | quote }}}
+            - {name: COLO_AGENT_LINK_PORT, value: {{ quote .Values.agent.ports.link }}}
             {{- if .Values.agent.source.proxySecret }}
             # Without the Secret, the reference stays unresolved. The agent then starts, and its imports fail.
             - name: PROXY_OF_SECRET

@@ -1,7 +1,7 @@
 {{- /* Label on a pod of colo-backup. The name of its target. */}}
 {{- $targetLabel := "colo.dev/backup-target" }}
 {{- $hasTls := include "colo-operator.hasTls" . }}
-{{- range $target, $values := (default dict .Values.backup).targets }}
+{{- range $target, $values := .Values.backup.targets }}
 {{- $name := include "colo-operator.backupName" (list $ $target) }}
 {{- $proxy := default "" $values.proxy }}
 {{- /* The schema does not check this, because its error would print a password. */}}

@@ -135,7 +135,7 @@ spec:
   policyName: {{ include "colo-operator.fullname" . }}-storage-profiles
   validationActions: [Deny]
 {{- end }}
-{{- if and .Values.admissionPolicy.enabled (or .Values.csi.enabled (include "colo-operator.guardsDrains" .)) }}
+{{- if and .Values.admissionPolicy.enabled (or .Values.csi.enabled .Values.drainGuard.enabled) }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

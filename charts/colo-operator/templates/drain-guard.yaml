@@ -1,4 +1,4 @@
-{{- if include "colo-operator.guardsDrains" . }}
+{{- if .Values.drainGuard.enabled }}
 {{- $name := printf "%s-drain-guard" (include "colo-operator.fullname" .) }}
 # The operator runs this pod on each node that holds a copy, with a PodDisruptionBudget. It deletes both when a drain may end.
 apiVersion: v1

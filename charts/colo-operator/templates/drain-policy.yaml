@@ -1,4 +1,4 @@
-{{- if and .Values.admissionPolicy.enabled (include "colo-operator.guardsDrains" .) (not .Values.vm.enabled) }}
+{{- if and .Values.admissionPolicy.enabled .Values.drainGuard.enabled (not .Values.vm.enabled) }}
 {{- $name := printf "%s-drain-guard" (include "colo-operator.fullname" .) }}
 # The operator may create the guards' pods. Without this policy, that right would make its token root on every node.
 # The pods of VMs need such privileges, so vm.enabled omits the policy.

@@ -139,7 +139,7 @@ spec:
             - --backup-tls-secret={{ include "colo-operator.backupTlsSecret" . }}
             {{- end }}
             {{- end }}
-            {{- range $target, $_ := (default dict .Values.backup).targets }}
+            {{- range $target, $_ := .Values.backup.targets }}
             - --backup-target={{ $target }}=service/{{ include "colo-operator.backupName" (list $ $target) }}
             {{- end }}
             {{- range .Values.operator.extraArgs }}
@@ -155,11 +155,10 @@ spec:
             - name: POD_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             {{- if .Values.csi.enabled }}
-            # An older image ignores these variables. It would reject them as flags.
             - {name: COLO_OPERATOR_KEEPER_DAEMON_SET, value: {{ include "colo-operator.keeperName" . }}}
             - {name: COLO_OPERATOR_AGENT_DAEMON_SET, value: {{ include "colo-operator.agentName" . }}}
             {{- end }}
-            {{- if include "colo-operator.guardsDrains" . }}
+            {{- if .Values.drainGuard.enabled }}
             - {name: COLO_OPERATOR_DRAIN_GUARD, value: {{ include "colo-operator.fullname" . }}-drain-guard}
             {{- end }}
             {{- if include "colo-operator.servesVmAccess" . }}

@@ -41,7 +41,7 @@ rules:
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list, watch]
-  {{- if and (include "colo-operator.guardsDrains" .) (not .Values.csi.enabled) }}
+  {{- if and .Values.drainGuard.enabled (not .Values.csi.enabled) }}
   # The operator ends colo.dev/allow-drain. The admission policy limits this right, which the driver's role grants too.
   - apiGroups: [""]
     resources: [nodes/status]

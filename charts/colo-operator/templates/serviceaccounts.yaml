@@ -8,7 +8,7 @@ metadata:
   labels:
     {{- include "colo-operator.labels" $ | nindent 4 }}
     app.kubernetes.io/component: {{ $role }}
-  {{- with merge (dict) (dig $role "annotations" (dict) $.Values.serviceAccounts) $.Values.commonAnnotations }}
+  {{- with merge (dict) (default dict (get $.Values.serviceAccounts $role).annotations) $.Values.commonAnnotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}

@@ -203,8 +203,8 @@ groups:
           runbook: >-
             Run `kubectl colo status -n {{ $labels.namespace }} {{ $labels.volume }}`, which names the ranges, and restore their files.
           runbook_url: http://localhost:4173/runbooks/ColoVolumeDamaged.html
-      # Every restart of a secondary causes Forward errors, so they count only if they recur. Older agents export a counter only after its
-      # first error.
+      # Every restart of a secondary causes Forward errors, so they count only if they recur. A counter may already have an error at
+      # its first scrape.
       - record: colo:replica:failing
         expr: |-
           group by (namespace, volume, node, error) (

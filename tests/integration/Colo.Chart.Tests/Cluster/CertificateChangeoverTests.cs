@@ -86,6 +86,21 @@ public sealed class CertificateChangeoverTests
         (await cluster.SecretAsync(TrustSecret, "ca.crt")).ShouldBeEmpty();
     }
 
+    [Theory]
+    [InlineData("--reuse-values")]
+    [InlineData("--reset-then-reuse-values")]
+    public async Task The_upgrade_step_removes_a_value_that_no_longer_exists(string reuse)
+    {
+        using TempDirectory tree = new();
+        string former = await ReleasedChartAsync(tree);
+        await using InstalledChart cluster = new() { FirstChart = former };
+        await cluster.InitializeAsync();
+        (await cluster.HelmAsync("upgrade", ColoChart.Release, former, "--set", "agent.memoryBuffer.type=emptyDir")).EnsureSuccess();
+
+        (await cluster.InstallAsync("upgrade", reuse)).ExitCode.ShouldNotBe(0);
+        (await cluster.InstallAsync("upgrade", reuse, "--set", "agent.memoryBuffer.type=null")).EnsureSuccess();
+    }
+
     private static async Task<string> ReleasedChartAsync(TempDirectory tree)
     {
         (await Tool.RunAsync("git", "-C", Built.Repository, "archive", "-o", tree.File("chart.tar"), Release, "charts")).EnsureSuccess();

@@ -77,10 +77,9 @@ public sealed class ReleaseTests
     {
         ToolResult install = await ColoChart.HelmAsync(
             "install", "colo-operator", ColoChart.Folder, "--dry-run=client", "--namespace", "storage",
-            "--set", "admissionPolicy.enabled=false", "--set", "agent.memoryBuffer.type=emptyDir,agent.memoryBuffer.sizeLimit=4Gi",
+            "--set", "admissionPolicy.enabled=false",
             "--set", "tls.mode=none", "--set", "agent.guestTcp.enabled=true", "--set", "operator.replicas=1");
         string notes = install.EnsureSuccess();
-        notes.ShouldContain("agent.memoryBuffer.type and .sizeLimit are deprecated");
         notes.ShouldContain("kubectl -n storage rollout status deployment/colo-operator");
         notes.ShouldContain("kubectl wait --for=condition=Protected replicatedvolume/db-disk");
         notes.ShouldContain("WARNING: tls.mode is none");

@@ -4,7 +4,7 @@ namespace Colo.Chart.Tests.Render;
 public sealed class DistributionTests
 {
     [Theory]
-    [InlineData("v1.31.14-gke.2700", "cluster=null,serviceAccounts.keeper=null", true)]
+    [InlineData("v1.31.14-gke.2700", "cluster.criticalPodQuota=auto", true)]
     [InlineData("v1.31.14-gke.2700", "cluster.criticalPodQuota=false", false)]
     [InlineData("1.31", "cluster.criticalPodQuota=true", true)]
     public async Task GKE_gets_a_quota_for_the_priority_classes_of_all_pods(string version, string values, bool hasQuota)

@@ -66,12 +66,8 @@ public sealed class SchemaTests
         List<string> differences = [];
         Compare((JsonObject)Manifest.ToJson(values.Documents[0].RootNode)!, schema, schema, "", differences);
 
-        // All but the first are deprecated.
-        differences.ShouldBe(
-        [
-            "/global: no default", "/agent/memoryBuffer/type: no default", "/agent/memoryBuffer/sizeLimit: no default",
-            "/tls/selfSigned: no default",
-        ]);
+        // The previous release's defaults have tls.selfSigned, and `helm upgrade --reuse-values` passes them on.
+        differences.ShouldBe(["/global: no default", "/tls/selfSigned: no default"]);
     }
 
     private static void Compare(JsonObject values, JsonObject schema, JsonObject root, string path, List<string> differences)

@@ -12,7 +12,7 @@ public sealed class TwoServerTests
     [InlineData($"{Pool},agent.pools[0].overcommit=3,agent.pools[0].minFree=0", "--pool-overcommit=p=3", "--pool-min-free=p=0")]
     public async Task Only_a_value_that_is_set_adds_its_flags(string values, params string[] expected)
     {
-        string with = await WorkloadsAsync(values), without = await WorkloadsAsync("csi.enabled=false,agent.ports.link=null");
+        string with = await WorkloadsAsync(values), without = await WorkloadsAsync("csi.enabled=false");
 
         expected.ShouldAllBe(text => with.Contains(text) && !without.Contains(text));
         without.ShouldNotContain("--pool-");

@@ -3,7 +3,7 @@ namespace Colo.Chart.Tests.Render;
 public sealed class VmAccessTests
 {
     [Theory]
-    [InlineData("vm.accessApi=null", true)]
+    [InlineData("vm.accessApi=auto", true)]
     [InlineData("vm.accessApi=false", false)]
     [InlineData("vm.enabled=false", false)]
     [InlineData("vm.enabled=false,vm.accessApi=true", true)]
