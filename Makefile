@@ -16,7 +16,7 @@
 #   KUBEVIRT=FOLDER           e2e-kubevirt: KubeVirt's manifest and image archives (docs/kubevirt.md)
 #   BENCH='--rounds 3'        bench: arguments
 #   SCALE='--volumes 200'     scale: arguments
-#   REPOSITORY=... TAG=0.1.0  images
+#   REPOSITORY=... TAG=0.2.0  images
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c

@@ -5,7 +5,7 @@
 # PLATFORMS=linux/amd64,linux/arm64 builds for both, which needs Docker's containerd image store.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-: "${REPOSITORY:?for example registry.example/colo}" "${TAG:?for example 0.1.0}"
+: "${REPOSITORY:?for example registry.example/colo}" "${TAG:?for example 0.2.0}"
 
 pinned() {
   local image=${!1:-$(sed -n "s/^ARG $1=//p" Dockerfile)}

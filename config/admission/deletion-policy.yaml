@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/instance: colo-operator
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/name: colo-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -43,7 +43,7 @@ metadata:
     app.kubernetes.io/instance: colo-operator
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/name: colo-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   # Without the CRD the policy fails, and there is nothing to protect.
   failurePolicy: Ignore
@@ -80,7 +80,7 @@ metadata:
     app.kubernetes.io/instance: colo-operator
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/name: colo-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: colo.dev/v1alpha1, kind: ColoNode}
@@ -118,7 +118,7 @@ metadata:
     app.kubernetes.io/instance: colo-operator
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/name: colo-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: colo.dev/v1alpha1, kind: ProtectedVirtualMachine}
@@ -158,7 +158,7 @@ metadata:
     app.kubernetes.io/instance: colo-operator
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/name: colo-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: colo.dev/v1alpha1, kind: ReplicatedVolumeSnapshot}
@@ -190,7 +190,7 @@ metadata:
     app.kubernetes.io/instance: colo-operator
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/name: colo-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -219,7 +219,7 @@ metadata:
     app.kubernetes.io/instance: colo-operator
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/name: colo-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: colo.dev/v1alpha1, kind: ReplicatedVolume}
@@ -250,7 +250,7 @@ metadata:
     app.kubernetes.io/instance: colo-operator
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/name: colo-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   policyName: colo-operator-bound-volumes
   validationActions: [Deny]
@@ -266,7 +266,7 @@ metadata:
     app.kubernetes.io/instance: colo-operator
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/name: colo-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   policyName: colo-operator-namespace
   paramRef:
@@ -286,7 +286,7 @@ metadata:
     app.kubernetes.io/instance: colo-operator
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/name: colo-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   policyName: colo-operator-installation
   paramRef:
@@ -306,7 +306,7 @@ metadata:
     app.kubernetes.io/instance: colo-operator
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/name: colo-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   policyName: colo-operator-vm-disks
   paramRef:
@@ -325,7 +325,7 @@ metadata:
     app.kubernetes.io/instance: colo-operator
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/name: colo-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   policyName: colo-operator-snapshot-volumes
   paramRef:
@@ -344,7 +344,7 @@ metadata:
     app.kubernetes.io/instance: colo-operator
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/name: colo-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   policyName: colo-operator-guest-volumes
   validationActions: [Warn]
@@ -360,7 +360,7 @@ metadata:
     app.kubernetes.io/instance: colo-operator
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/name: colo-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   policyName: colo-operator-source-volumes
   paramRef:

@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/component: agent
 spec:
@@ -25,7 +25,7 @@ spec:
       labels:
         app.kubernetes.io/name: colo-operator
         app.kubernetes.io/instance: colo-operator
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.2.0"
         app.kubernetes.io/managed-by: kustomize
         app.kubernetes.io/component: agent
       annotations:
@@ -42,7 +42,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: agent
-          image: ghcr.io/colo-operator/colo-agent:0.1.0
+          image: ghcr.io/colo-operator/colo-agent:0.2.0
           imagePullPolicy: IfNotPresent
           args:
             - --kubernetes=true
@@ -74,7 +74,6 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIPs}}
             - name: POD_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-            # An older image ignores these variables. It would reject them as flags.
             - {name: COLO_AGENT_STATE_DIRECTORY, value: "/var/lib/colo-agent"}
             - {name: COLO_AGENT_NODE_MOUNTS_FILE, value: /node-mountinfo}
             - {name: COLO_AGENT_LINK_PORT, value: "9544"}

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/component: keeper
 spec:
@@ -25,7 +25,7 @@ spec:
       labels:
         app.kubernetes.io/name: colo-operator
         app.kubernetes.io/instance: colo-operator
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.2.0"
         app.kubernetes.io/managed-by: kustomize
         app.kubernetes.io/component: keeper
       annotations:
@@ -44,7 +44,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: keeper
-          image: ghcr.io/colo-operator/colo-agent:0.1.0
+          image: ghcr.io/colo-operator/colo-agent:0.2.0
           imagePullPolicy: IfNotPresent
           command: [dotnet, /app/colo-keeper.dll, /run/colo/csi/keeper/devices.sock]
           args: ["10248", "360"]
@@ -60,7 +60,7 @@ spec:
             - {name: sockets, mountPath: /run/colo/csi/keeper}
         # A container of its own, so that a failure of mkfs or fsck cannot end the keeper.
         - name: tools
-          image: ghcr.io/colo-operator/colo-agent:0.1.0
+          image: ghcr.io/colo-operator/colo-agent:0.2.0
           imagePullPolicy: IfNotPresent
           command: [dotnet, /app/colo-keeper.dll, tools, /run/colo/csi/keeper/tools.sock]
           securityContext: {privileged: true, readOnlyRootFilesystem: true}

@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
 spec:
   isCA: true
@@ -26,7 +26,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/component: operator
 spec:
@@ -50,7 +50,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/component: agent
 spec:
@@ -74,7 +74,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
 spec:
   selfSigned: {}
@@ -87,7 +87,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
 spec:
   ca:

@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: colo-operator
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/name: colo-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 provisioner: csi.colo.dev
 reclaimPolicy: Delete
 volumeBindingMode: WaitForFirstConsumer
@@ -23,7 +23,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/component: csi
 spec:

@@ -6,5 +6,5 @@ resources:
   - ../lost-nodes
 # To use another registry:
 # images:
-#   - {name: ghcr.io/colo-operator/colo-operator, newName: registry.example/colo-operator, newTag: 0.1.0}
-#   - {name: ghcr.io/colo-operator/colo-agent, newName: registry.example/colo-agent, newTag: 0.1.0}
+#   - {name: ghcr.io/colo-operator/colo-operator, newName: registry.example/colo-operator, newTag: 0.2.0}
+#   - {name: ghcr.io/colo-operator/colo-agent, newName: registry.example/colo-agent, newTag: 0.2.0}

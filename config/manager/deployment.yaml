@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/component: operator
 spec:
@@ -25,7 +25,7 @@ spec:
       labels:
         app.kubernetes.io/name: colo-operator
         app.kubernetes.io/instance: colo-operator
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.2.0"
         app.kubernetes.io/managed-by: kustomize
         app.kubernetes.io/component: operator
       annotations:
@@ -42,7 +42,7 @@ spec:
       terminationGracePeriodSeconds: 30
       containers:
         - name: operator
-          image: ghcr.io/colo-operator/colo-operator:0.1.0
+          image: ghcr.io/colo-operator/colo-operator:0.2.0
           imagePullPolicy: IfNotPresent
           args:
             - --namespace=$(POD_NAMESPACE)
@@ -71,7 +71,6 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIPs}}
             - name: POD_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-            # An older image ignores these variables. It would reject them as flags.
             - {name: COLO_OPERATOR_KEEPER_DAEMON_SET, value: colo-operator-keeper}
             - {name: COLO_OPERATOR_AGENT_DAEMON_SET, value: colo-operator-agent}
             - {name: COLO_OPERATOR_DRAIN_GUARD, value: colo-operator-drain-guard}

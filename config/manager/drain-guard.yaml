@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/component: operator
 rules:
@@ -30,7 +30,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/component: operator
 roleRef:
@@ -51,7 +51,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/component: drain-guard
 template:
@@ -81,7 +81,7 @@ template:
     containers:
       - name: guard
         # The node already has this image.
-        image: ghcr.io/colo-operator/colo-agent:0.1.0
+        image: ghcr.io/colo-operator/colo-agent:0.2.0
         imagePullPolicy: IfNotPresent
         # A first process without a handler ignores SIGTERM, and systemd would wait 90 s for it in each shutdown.
         command: [sh, -c, "trap exit TERM; sleep infinity & wait"]

@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/component: operator
 rules:
@@ -77,7 +77,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
@@ -92,7 +92,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
@@ -108,7 +108,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/component: operator
 roleRef:
@@ -129,7 +129,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/component: operator
 rules:
@@ -148,7 +148,7 @@ metadata:
   labels:
     app.kubernetes.io/name: colo-operator
     app.kubernetes.io/instance: colo-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: kustomize
     app.kubernetes.io/component: operator
 roleRef:

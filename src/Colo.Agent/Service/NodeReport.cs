@@ -20,8 +20,6 @@ public sealed class NodeReport(
     /// <summary>This many dead mounts fit into the status even beside the largest number of fronts.</summary>
     private const int MinDeadMounts = 64;
 
-    public static string Version { get; } = typeof(NodeReport).Assembly.GetName().Version?.ToString(3) ?? "0";
-
     /// <inheritdoc cref="FrontReports.Changed"/>
     public Task FrontsChanged => fronts.Changed;
 
@@ -30,7 +28,7 @@ public sealed class NodeReport(
         NodeStatus node = new()
         {
             Node = options.NodeName,
-            Version = Version,
+            Version = BuildVersion.Full,
             ReplicationAddress = addresses.Replication,
             GuestAddress = addresses.Guest,
             LinkAddresses = { addresses.Links ?? [] },

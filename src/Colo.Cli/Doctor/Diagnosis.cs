@@ -10,8 +10,6 @@ internal sealed record Diagnosis(string? Namespace, CheckResult Result, IReadOnl
     /// <summary>A message may quote a log or an Event.</summary>
     private const int MaxMessageLength = 700;
 
-    public static string ClientVersion => typeof(Diagnosis).Assembly.GetName().Version!.ToString(3);
-
     public static async Task<Diagnosis> OfAsync(ClusterConnection cluster, Installation installation, CancellationToken token)
     {
         PodAnswers answers = await PodAnswers.CollectAsync(cluster, installation, token);

@@ -106,9 +106,14 @@ internal sealed class InstallationChecks(Installation installation, PodAnswers a
             : Finding.Problem($"Kubernetes {installation.KubernetesVersion} is too old.", $"Upgrade it to {OldestKubernetes} or later.");
 
         string? release = Deployment?.GetLabel("app.kubernetes.io/version");
-        yield return release is null || release == Diagnosis.ClientVersion
-            ? Finding.Ok($"coloctl {Diagnosis.ClientVersion}")
-            : Finding.Warning($"The chart is {release}, but coloctl is {Diagnosis.ClientVersion}.", "Use the same release for both.");
+        yield return release is null || release == BuildVersion.Release
+            ? Finding.Ok($"coloctl {BuildVersion.Full}")
+            : Finding.Warning($"The chart is {release}, but coloctl is {BuildVersion.Full}.", "Use the same release for both.");
+
+        foreach (V1Lease lease in (installation.Leases.OrNull ?? []).Where(lease => lease.Is(Workloads.Agent)))
+        {
+            yield return Finding.Ok($"agent {lease.GetAnnotation("colo.dev/version")}");
+        }
 
         foreach (string component in (string[])[Workloads.Operator, Workloads.Agent, Workloads.Keeper])
         {

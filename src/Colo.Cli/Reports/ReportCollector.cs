@@ -30,7 +30,7 @@ internal sealed class ReportCollector(ClusterConnection cluster, Installation in
     public async Task CollectAsync(CancellationToken token)
     {
         Diagnosis diagnosis = await Diagnosis.OfAsync(cluster, installation, token);
-        archive.Add("about.txt", $"{DateTime.UtcNow:u}\ncoloctl {Diagnosis.ClientVersion}\nKubernetes {installation.KubernetesVersion}\n");
+        archive.Add("about.txt", $"{DateTime.UtcNow:u}\ncoloctl {BuildVersion.Full}\nKubernetes {installation.KubernetesVersion}\n");
         archive.Add("doctor.txt", DiagnosisText.Of(diagnosis, wide: true));
         archive.Add("doctor.json", VolumeDocument.ToJson(diagnosis));
 

@@ -21,7 +21,10 @@ public sealed class DoctorTests(KubeApiServerFixture kube) : IClassFixture<KubeA
         await using OperatorProcess leader = StartLeader(chart);
         await AddTwoHealthyNodesAsync(chart);
 
-        (await TextAsync(chart.Admin, exitCode: 0)).ShouldMatch("OK +ports +the agents reach each other");
+        string healthy = await TextAsync(chart.Admin, exitCode: 0);
+        healthy.ShouldMatch("OK +ports +the agents reach each other");
+        string version = System.Text.RegularExpressions.Regex.Escape((await chart.Admin.RunAsync("--version")).Output.Trim());
+        healthy.ShouldMatch($@"(?s)OK +versions .*coloctl\s+{version}.*agent\s+{version}");
 
         await kube.Admin.OutputAsync("create", "clusterrole", "lister", "--verb=list", "--resource=*.*");
         await kube.Admin.OutputAsync("create", "clusterrolebinding", "lister", "--clusterrole=lister", "--user=lister");
