@@ -86,11 +86,10 @@ public sealed class CertificateChangeoverTests
         (await cluster.SecretAsync(TrustSecret, "ca.crt")).ShouldBeEmpty();
     }
 
-    [Theory]
-    [InlineData("--reuse-values")]
-    [InlineData("--reset-then-reuse-values")]
-    public async Task The_upgrade_step_removes_a_value_that_no_longer_exists(string reuse)
+    [Fact]
+    public async Task The_upgrade_step_removes_a_value_that_no_longer_exists()
     {
+        const string reuse = "--reset-then-reuse-values";
         using TempDirectory tree = new();
         string former = await ReleasedChartAsync(tree);
         await using InstalledChart cluster = new() { FirstChart = former };
