@@ -13,3 +13,6 @@ public enum CheckpointReason
     /// <summary>The buffer is full: writes wait for the checkpoint, for a bounded time.</summary>
     BufferFull,
 }
+
+/// <summary><see cref="SecondaryReplica.UncheckpointedFor"/> in an epoch.</summary>
+public sealed record CheckpointAge(long Epoch, int Seconds);

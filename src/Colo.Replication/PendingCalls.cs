@@ -5,6 +5,12 @@ namespace Colo.Replication;
 /// <summary>Tracks pending calls to a disk, to detect that it hangs. It allocates, so use it only for calls that wait anyway.</summary>
 internal sealed class PendingCalls(TimeProvider time)
 {
+    /// <summary>Allows for a busy disk. It is longer than the peer timeout, because a failover interrupts the guest.</summary>
+    public static readonly TimeSpan DiskTimeout = TimeSpan.FromSeconds(10);
+
+    /// <summary>A disk call that takes longer may be hung.</summary>
+    public static readonly TimeSpan SlowDiskCall = TimeSpan.FromSeconds(1);
+
     private readonly Lock gate = new();
 
     /// <summary>Start timestamps, oldest first.</summary>

@@ -1,3 +1,5 @@
+using Colo.Blocks;
+
 namespace Colo.Replication;
 
 /// <summary>
@@ -75,6 +77,7 @@ internal sealed class RequestGate
     {
         lock (gate)
         {
+            Invariant.Assert(holds > 0, "each hold of the guest's requests is released once");
             if (--holds == 0)
             {
                 Interlocked.And(ref word, ~HeldBit);

@@ -19,7 +19,7 @@ public sealed record PrimaryCache(string Node, string Life, string RecoveredLife
     private const string Superseded = "superseded";
     private const string Incoming = "incoming";
 
-    /// <summary>Null if an older agent described the cache.</summary>
+    /// <summary>Null in the note of a pod or guest that has run since an earlier release.</summary>
     public CacheLosses? Losses { get; init; }
 
     /// <summary>Only for a guest: the ticket of its connection.</summary>
@@ -28,7 +28,7 @@ public sealed record PrimaryCache(string Node, string Life, string RecoveredLife
     /// <summary>Only for a guest: a number that rises when a pod uses the volume. Null: unknown.</summary>
     public long? PodUses { get; init; }
 
-    /// <summary>Only for a guest: the round of the last revert, known also without the record. Null: an older agent.</summary>
+    /// <summary>Only for a guest: the round of the last revert, known also without the record. Null in such a note.</summary>
     public long? FillRound { get; init; }
 
     /// <summary>Only for a guest: a newer guest has replaced it, so it must not use the link.</summary>
@@ -66,7 +66,7 @@ public sealed record PrimaryCache(string Node, string Life, string RecoveredLife
             }
             : throw Invalid();
 
-    /// <summary>The lives reveal only a loss in the latest step. But they also work with an older agent, or a lost lineage.</summary>
+    /// <summary>The lives reveal only a loss in the latest step. But they also work without Losses, or with a lost lineage.</summary>
     public bool HasWritesOf(PrimaryCache former) =>
         !HasGivenUpWritesSince(former) && (Node == former.Node ? former.Life == Life || HasRecovered(former) : !MayMissWrites);
 

@@ -14,7 +14,7 @@ public static class FaultMapping
     public static VolumeFaultException ToFault(Exception e) => e switch
     {
         VolumeFaultException already => already,
-        ReplicationException replication => ProtoMapping.ToFault(replication),
+        ReplicationException replication => FaultMapping.ToFault(replication),
         FileOpenException { Error: FileOpenError.NoSpace } => new(VolumeFaultKind.Exhausted, e.Message, e),
         FileOpenException { Error: FileOpenError.Locked } => new(VolumeFaultKind.Precondition, e.Message, e),
         StateFileException { Error: StateFileError.Io } =>
@@ -22,4 +22,16 @@ public static class FaultMapping
         InvalidDataException or StateFileException => new(VolumeFaultKind.Damaged, e.Message, e),
         _ => new(VolumeFaultKind.Failed, e.Message, e),
     };
+
+    public static VolumeFaultException ToFault(ReplicationException e) => new(
+        e.Fault switch
+        {
+            ReplicationFault.StaleTerm or ReplicationFault.Superseded => VolumeFaultKind.StaleTerm,
+            ReplicationFault.WrongState or ReplicationFault.Mismatch or ReplicationFault.Unrelated
+                or ReplicationFault.NeedsResync => VolumeFaultKind.Precondition,
+            ReplicationFault.Arbiter => VolumeFaultKind.Unavailable,
+            _ => VolumeFaultKind.Failed,
+        },
+        e.Error is null || e.Message.Contains(e.Error.Message, StringComparison.Ordinal) ? e.Message : $"{e.Message} ({e.Error})",
+        e);
 }

@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using Colo.Blocks;
 
 namespace Colo.Replication;
 
@@ -26,7 +27,7 @@ internal sealed class OwnedTasks(IReplicationObserver observer)
     {
         if (!holds)
         {
-            throw Violated(invariant);
+            throw Violated(new(invariant));
         }
     }
 
@@ -35,10 +36,37 @@ internal sealed class OwnedTasks(IReplicationObserver observer)
     {
         if (!holds)
         {
-            Violated(invariant);
+            Violated(new(invariant));
         }
 
         return holds;
+    }
+
+    /// <summary>Stops the replica after an assertion of its lineage or disk. Returns the error for the caller.</summary>
+    public ReplicationException Violated(InvariantException bug)
+    {
+        Fail(bug);
+        return new(ReplicationFault.Failed, bug.Message, inner: bug);
+    }
+
+    /// <summary>A failed assertion in the call has the effect of <see cref="Assert"/>.</summary>
+    public async ValueTask GuardAsync(ValueTask call)
+    {
+        try
+        {
+            await call;
+        }
+        catch (InvariantException bug)
+        {
+            throw Violated(bug);
+        }
+    }
+
+    public async ValueTask<T> GuardAsync<T>(ValueTask<T> call)
+    {
+        Task<T> result = call.AsTask();
+        await GuardAsync(new ValueTask(result));
+        return await result;
     }
 
     public void ThrowIfStopped()
@@ -111,35 +139,4 @@ internal sealed class OwnedTasks(IReplicationObserver observer)
             Fail(error);
         }
     }
-
-    private ReplicationException Violated(string invariant)
-    {
-        ReplicationException error = new(ReplicationFault.Failed, $"assertion failed: {invariant}");
-        Fail(error);
-        return error;
-    }
-}
-
-/// <summary>Background work of a primary's exports. A bug stops the primary. The task still succeeds, so the export can close.</summary>
-public static class ExportTasks
-{
-    public static Task RunOrStopAsync(this PrimaryReplica primary, Func<Task> work) => primary.RunOrStopAsync(async () =>
-    {
-        await work();
-        return true;
-    });
-
-    /// <returns>The default value after a bug.</returns>
-    public static Task<T?> RunOrStopAsync<T>(this PrimaryReplica primary, Func<Task<T>> work) => Task.Run<T?>(async () =>
-    {
-        try
-        {
-            return await work();
-        }
-        catch (Exception e) when (OwnedTasks.IsBug(e))
-        {
-            primary.Tasks.Fail(e);
-            return default;
-        }
-    });
 }

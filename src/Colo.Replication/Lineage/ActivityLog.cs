@@ -80,6 +80,9 @@ public sealed class ActivityLog
         return true;
     }
 
+    internal bool IsHot(BlockRange range) =>
+        range.IsEmpty || !states.AsSpan(ExtentAt(range.Offset)..(ExtentAt(range.End - 1) + 1)).Contains(Cold);
+
     /// <summary>Makes the extents of the range hot. Concurrent callers share one write of the log.</summary>
     /// <exception cref="IOException">The log cannot be written.</exception>
     internal async ValueTask ActivateAsync(BlockRange range)

@@ -133,10 +133,6 @@ public sealed record LineageRecord
             || History.Append(Current).Append(Base).Append(Recorded).Concat(BeforeResync.Take(1))
                 .Any(id => !id.IsNone && id.ToString() == recordedContent));
 
-    /// <summary>The disk alone holds what the primary of this term has sent. The map is empty, and the buffers are optional.</summary>
-    internal bool IsCompleteSecondaryOf(ReplicaSpec spec) =>
-        spec.Role == Contracts.Role.Secondary && Term == spec.Term && !Current.IsNone && Base.IsNone && Target.IsNone;
-
     /// <summary>The other copy had at least this sync point when this one's complete content was last written.</summary>
     internal long CompleteAt => Target.IsNone ? PeerSyncPoint : SyncPointBeforeResync;
 
@@ -229,19 +225,14 @@ public sealed record LineageReport(LineageRecord Record, Colo.Blocks.DirtyBitmap
     /// <summary>See <see cref="SecondaryReplica.CheckpointSequence"/>. An older agent reports 0.</summary>
     public long CheckpointSequence { get; init; }
 
-    /// <summary>See <see cref="RecentWrites"/>. Null for an older agent, which stores no sync points.</summary>
-    public IReadOnlyList<int>? RecentExtents { get; init; }
-
-    /// <summary>It understands intents and sync points that settle. False for an older agent.</summary>
-    public bool TakesIntents { get; init; }
+    /// <summary>See <see cref="RecentWrites"/>.</summary>
+    public IReadOnlyList<int> RecentExtents { get; init; } = [];
 
     /// <summary>See <see cref="CheckedDisk.ChecksAllData"/>.</summary>
     public bool ChecksAllData { get; init; }
 
     /// <summary>Its primary's disk differs from this copy only here, even after a power loss. Null if that is unknown.</summary>
     public IReadOnlyList<Colo.Blocks.BlockRange>? Journal { get; init; }
-
-    internal bool StoresSyncPoints => RecentExtents is not null;
 }
 
 /// <summary>
@@ -250,9 +241,7 @@ public sealed record LineageReport(LineageRecord Record, Colo.Blocks.DirtyBitmap
 /// <param name="From">The generation assigned to the secondary's current content.</param>
 /// <param name="To">The secondary's generation after the checkpoint that ends the resync.</param>
 /// <param name="IsEqual">The secondary already has that content, so nothing is copied.</param>
-/// <param name="PrimaryWrites">The primary's <see cref="LineageRecord.Writes"/>. Only an older agent checks it.</param>
-public sealed record LineageAnnouncement(
-    Term Term, GenerationId From, GenerationId To, bool IsEqual, string PrimaryNode, long PrimaryWrites)
+public sealed record LineageAnnouncement(Term Term, GenerationId From, GenerationId To, bool IsEqual, string PrimaryNode)
 {
     /// <summary>The secondary needs these to recognize other copies after a failover. An older agent sends none.</summary>
     public IReadOnlyList<GenerationId> History { get; init; } = [];

@@ -179,7 +179,7 @@ public sealed partial class ReplicaLineage
             SetExtents(dirty, now.AtRisk);
         }
 
-        return new(now, dirty) { RecentExtents = RecentExtents(), TakesIntents = true, Journal = CompleteJournal() };
+        return new(now, dirty) { RecentExtents = RecentExtents(), Journal = CompleteJournal() };
     }
 
     /// <summary>A new term begins a generation. Extents that a crash left in doubt are kept.</summary>
@@ -375,12 +375,12 @@ public sealed partial class ReplicaLineage
     /// Notes that the secondary has stored the announcement. A copy of it without the announcement is outdated. Called before anything is
     /// copied and before any bit is cleared.
     /// </summary>
-    internal ValueTask AnnouncedToPeerAsync(bool storesSyncPoints = true, long? attachment = null) => ChangeAsync(async () =>
+    internal ValueTask AnnouncedToPeerAsync(long? attachment = null) => ChangeAsync(async () =>
     {
         RequireAttachment(attachment ?? map.Attachment);
         await WriteAsync(record.WithCopy(record.PeerNode, record.Current) with
         {
-            PeerSyncPoint = storesSyncPoints ? record.SyncPoint : 0, UnchangedSince = default,
+            PeerSyncPoint = record.SyncPoint, UnchangedSince = default,
         });
         Journal.StoreFor(new(life, record.Current));
     });
@@ -501,7 +501,7 @@ public sealed partial class ReplicaLineage
     });
 
     private LineageAnnouncement Announcement(string node, LineageReport? peer, GenerationId from, bool isEqual) =>
-        new(new(record.Term), from, record.Current, isEqual, node, record.Writes)
+        new(new(record.Term), from, record.Current, isEqual, node)
         {
             ForcedTerm = record.ForcedTerm,
             SyncPoint = record.SyncPoint, History = record.History, Copies = record.Copies, Losses = record.Losses, Guests = record.Guests,

@@ -10,6 +10,8 @@ namespace Colo.Replication;
 /// </summary>
 internal sealed class WritePacer(FlushWindow window, Func<Task> flushAsync, OwnedTasks tasks, TimeProvider time)
 {
+    public const long DefaultWindowBytes = 4 << 20;
+
     private const int MaxGrowth = 128;
 
     /// <summary>Many disks serve no request while they flush their cache. This amount takes them tens of milliseconds.</summary>

@@ -38,42 +38,42 @@ public interface IReplicationLink : IBlockDevice
     /// </summary>
     ValueTask<BlockStatus> CheckpointAsync(long epoch);
 
-    /// <summary>Reads the secondary's lineage. Null if it keeps none (QEMU, an older agent).</summary>
+    /// <summary>Reads the secondary's lineage. Null if it keeps none (QEMU).</summary>
     /// <exception cref="ReplicationException">The secondary does not answer.</exception>
     ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token) => new((LineageReport?)null);
 
     /// <summary>Returns when the secondary has stored the announcement, or throws. Not called if the secondary keeps no lineage.</summary>
     ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token) => ValueTask.CompletedTask;
 
-    /// <summary>Like <see cref="AnnounceAsync"/>, for a later change of the guests' history. An older agent ignores it.</summary>
+    /// <summary>Like <see cref="AnnounceAsync"/>, for a later change of the guests' history.</summary>
     ValueTask AddGuestsAsync(GuestHistory guests, CancellationToken token) => ValueTask.CompletedTask;
 
-    /// <summary>Completes when the secondary has stored the number. Called only if its report has RecentExtents.</summary>
-    /// <param name="settles">Every change from before the previous sync point is durable on both disks. Needs TakesIntents.</param>
+    /// <summary>Completes when the secondary has stored the number. Needs a secondary with a lineage.</summary>
+    /// <param name="settles">Every change from before the previous sync point is durable on both disks.</param>
     ValueTask<BlockStatus> StoreSyncPointAsync(long number, bool settles) => new(BlockStatus.NotSupported);
 
-    /// <summary>Completes when the secondary's journal has the range of the next change. Needs TakesIntents in its report.</summary>
+    /// <summary>Completes when the secondary's journal has the range of the next change. Needs a secondary with a lineage.</summary>
     ValueTask<BlockStatus> SendIntentAsync(BlockRange range) => new(BlockStatus.NotSupported);
 
     /// <summary>Makes the secondary switch to the layer that it has prepared for this snapshot. No request may be in flight.</summary>
     ValueTask<BlockStatus> SwitchLayerAsync(long number) => new(BlockStatus.NotSupported);
 
-    /// <summary>Opens a <see cref="ChecksumDevice"/>, which the caller disposes. Null for QEMU or an older agent.</summary>
+    /// <summary>Opens a <see cref="ChecksumDevice"/>, which the caller disposes. Null for QEMU.</summary>
     ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token) => new((IBlockDevice?)null);
 
-    /// <summary>Opens a <see cref="DigestDevice"/>, which the caller disposes. Null for QEMU or an older agent.</summary>
+    /// <summary>Opens a <see cref="DigestDevice"/>, which the caller disposes. Null for QEMU.</summary>
     ValueTask<IBlockDevice?> OpenDigestsAsync(CancellationToken token) => new((IBlockDevice?)null);
 
     /// <summary>
     /// Opens a target whose writes also change the last checkpoint (<see cref="ReplicationTarget.IsForRepairs"/>). The caller disposes it.
-    /// Null for QEMU or an older agent.
+    /// Null for QEMU.
     /// </summary>
     ValueTask<IBlockDevice?> OpenRepairsAsync(CancellationToken token) => new((IBlockDevice?)null);
 
-    /// <summary>Opens a <see cref="DamageDevice"/>, which the caller disposes. Null for QEMU or an older agent.</summary>
+    /// <summary>Opens a <see cref="DamageDevice"/>, which the caller disposes. Null for QEMU, or a disk without checksums.</summary>
     ValueTask<IBlockDevice?> OpenDamageAsync(CancellationToken token) => new((IBlockDevice?)null);
 
-    /// <summary>Opens a snapshot for a verify. The caller disposes it. Null if the secondary lacks it, or is an older agent.</summary>
+    /// <summary>Opens a snapshot for a verify. The caller disposes it. Null if the secondary lacks it.</summary>
     ValueTask<IBlockDevice?> OpenSnapshotCheckAsync(string id, CancellationToken token) => new((IBlockDevice?)null);
 
     private static class NeverLost

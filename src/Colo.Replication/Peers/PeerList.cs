@@ -2,7 +2,7 @@ namespace Colo.Replication;
 
 /// <summary>
 /// The copies to which a primary forwards its writes: the secondary and, during a move, the next one. Thread-safe. A peer that leaves the
-/// list is stopped, and its link is closed.
+/// list is stopped, and its link is closed. Only this class binds a peer or ends it.
 /// </summary>
 internal sealed class PeerList(OwnedTasks tasks)
 {
@@ -24,6 +24,7 @@ internal sealed class PeerList(OwnedTasks tasks)
     {
         lock (gate)
         {
+            tasks.Assert(peer.IsBound == (secondary is null), "a further peer begins unbound, and a secondary bound");
             bool fits = Secondary == secondary && Next is null;
             peers = fits ? [.. peers, peer] : peers;
             return fits;
@@ -35,8 +36,7 @@ internal sealed class PeerList(OwnedTasks tasks)
     {
         lock (gate)
         {
-            next.IsBound |= Next == next;
-            return Next == next;
+            return Next == next && (next.IsBound || next.TryEnter(PeerState.InSync));
         }
     }
 
@@ -60,6 +60,7 @@ internal sealed class PeerList(OwnedTasks tasks)
         lock (gate)
         {
             PeerReplica[] taken = [.. peers.Where(leaves)];
+            Array.ForEach(taken, peer => peer.TryEnter(peer.IsBound ? PeerState.Detached : PeerState.Dropped));
             peers = [.. peers.Except(taken)];
             return taken;
         }

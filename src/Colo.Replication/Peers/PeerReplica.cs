@@ -1,59 +1,72 @@
 using Colo.Blocks;
+using Colo.Contracts;
 
 namespace Colo.Replication;
 
-public enum AttachMode
+/// <summary>One attached copy, as its primary sees it: its state, link and timeouts, what it has stored, its resync and verify.</summary>
+internal sealed class PeerReplica(IReplicationLink link, ResyncDecision decision, PeerTimeouts timeouts, OwnedTasks tasks)
 {
-    /// <summary>Both replicas are known to be equal (both new, or in sync since before): nothing is copied.</summary>
-    None,
-
-    /// <summary>The record says Syncing until everything was copied.</summary>
-    Full,
-
-    /// <summary>A crashed primary copies what may differ from its InSync secondary. See RECOVERY.md, "The primary crashes".</summary>
-    Recopy,
-
-    /// <summary>The lineages decide whether nothing, the differences or everything is copied. An unknown lineage is rejected.</summary>
-    Auto,
-
-    /// <summary>Like Auto, for a secondary that is recorded as InSync. Fails with NeedsResync if it is not in sync.</summary>
-    Rejoin,
-
-    /// <summary>Copies what the dirty maps and activity logs of both sides name. It is a result of Auto and is never requested.</summary>
-    Bitmap,
-}
-
-/// <summary>What a primary knows about one attached copy: its link, its content, its pending calls and its resync.</summary>
-internal sealed class PeerReplica(
-    IReplicationLink link, ResyncDecision decision, long lengthBytes, ReplicaLineage? lineage, TimeProvider time)
-{
-    /// <summary>Small, because a guest read may wait for the copy of one grain. With exact ranges it is smaller still.</summary>
-    internal const int InDoubtGrainBytes = 64 << 10;
+    /// <summary>Size of the read that probes the peer. The data is ignored.</summary>
+    private const int ProbeBytes = 4096;
     private const long NotAwaited = long.MinValue;
 
+    private readonly TimeProvider time = timeouts.Time;
     private readonly CancellationTokenSource stop = new();
     private readonly CancellationTokenSource unthrottle = new();
-    private readonly DirtyBitmap? everything =
-        decision.Plan == AttachPlan.Move || (lineage is null && decision.Mode == AttachMode.Full) ? WholeDisk(lengthBytes) : null;
+    private volatile PeerState state = decision switch
+    {
+        { Plan: AttachPlan.Move } => PeerState.Copying,
+        { Mode: AttachMode.None } => PeerState.InSync,
+        { Mode: AttachMode.Recopy } => PeerState.Recopying,
+        _ => PeerState.Resyncing,
+    };
 
+    private volatile IPeerVerify? verify;
+    private volatile bool hasProbeFailed;
     private long awaitedSince = NotAwaited;
+    private long answeredAt;
     private long changes;
 
     public IReplicationLink Link { get; } = link;
 
+    public PeerState State => state;
+
+    public bool IsBound => state is not (PeerState.Copying or PeerState.Copied or PeerState.Dropped);
+
+    /// <summary>It has every acknowledged write, so it can serve reads that fail on the local disk.</summary>
+    public bool IsComplete => state is PeerState.Copied or PeerState.Recopying or PeerState.Stalled or PeerState.InSync;
+
+    public bool IsGone => state is PeerState.Dropped or PeerState.Detached;
+
+    /// <summary>How it was attached.</summary>
     public AttachMode Mode { get; } = decision.Mode;
 
-    public AttachPlan Plan { get; } = decision.Plan;
-
-    /// <summary>The record may name it, so its failure degrades the primary. Only <see cref="PeerList"/> sets this.</summary>
-    public bool IsBound { get; set; } = decision.Plan != AttachPlan.Move;
+    /// <summary>False for QEMU. An agent knows its generation, and takes sync points and intents.</summary>
+    public bool HasLineage { get; } = decision.Peer is not null;
 
     public string Life { get; } = decision.Peer?.Record.Life ?? "";
 
-    /// <summary>The requests that count for its timeout. The quorum tracks the forwards to the secondary, without allocation.</summary>
-    public PendingCalls Calls { get; } = new(time);
+    public bool ChecksAllData { get; } = decision.Peer is { ChecksAllData: true };
 
-    public TimeSpan UnansweredFor => Calls.Oldest() is { } sent ? time.GetElapsedTime(sent) : TimeSpan.Zero;
+    /// <summary>The <see cref="ReplicaLineage.CurrentAttachment"/> at its attach.</summary>
+    public long Number { get; init; }
+
+    public long RolledBackBytes { get; init; }
+
+    /// <summary>The history that it has stored.</summary>
+    public GuestHistory Guests { get; set; }
+
+    /// <summary>The last sync point that it has stored.</summary>
+    public long SyncPoint { get; set; }
+
+    /// <summary>The number of guest requests when it had stored that sync point.</summary>
+    public long RequestsAtSyncPoint { get; set; }
+
+    /// <summary>The number of sync points in a row that the primary could not store in its own lineage.</summary>
+    public int UnstoredSyncPoints { get; set; }
+
+    /// <summary>Held while a sync point is stored on all copies. The peers of one list share it.</summary>
+    public SemaphoreSlim StoringSyncPoint { get; set; } = new(1);
 
     /// <summary>The guest's changes that were queued on its link. A checkpoint that is sent afterwards contains them.</summary>
     public long Changes => Volatile.Read(ref changes);
@@ -61,128 +74,152 @@ internal sealed class PeerReplica(
     /// <summary>The <see cref="Changes"/> that its last checkpoint contains. Negative before the first one of this link.</summary>
     public long CheckpointedChanges { get; set; } = -1;
 
-    public bool IsAtCheckpoint => CheckpointedChanges == Changes;
+    /// <summary>The requests that count for its timeout. The quorum tracks the forwards to the secondary, without allocation.</summary>
+    public PendingCalls Calls { get; } = new(timeouts.Time);
 
-    public void CountChange() => Interlocked.Increment(ref changes);
+    public TimeSpan UnansweredFor => Calls.Oldest() is { } sent ? time.GetElapsedTime(sent) : TimeSpan.Zero;
 
-    /// <summary>Null if it was equal at the attach.</summary>
-    public Resync? Resync { get; set; }
+    public FlushCounter Flushes { get; } = new(link);
 
-    /// <summary>True if both sides keep a lineage, so the secondary knows its generation.</summary>
-    public bool KnowsContent { get; } = lineage is not null && decision.Peer is not null;
-
-    /// <summary>The history that the secondary has stored.</summary>
-    public GuestHistory Guests { get; set; }
-
-    public bool StoresSyncPoints { get; } = lineage is not null && decision.Peer is { StoresSyncPoints: true };
-
-    public bool TakesIntents { get; } = lineage is not null && decision.Peer is { StoresSyncPoints: true, TakesIntents: true };
-
-    public bool ChecksAllData { get; } = decision.Peer is { ChecksAllData: true };
-
-    /// <summary><see cref="Quorum.Requests"/> when the secondary had stored its last sync point.</summary>
-    public long RequestsAtSyncPoint { get; set; }
-
-    /// <summary>The last sync point that the secondary has stored.</summary>
-    public long SyncPoint { get; set; }
-
-    /// <summary>The number of sync points in a row that the primary could not store in its own lineage.</summary>
-    public int UnstoredSyncPoints { get; set; }
-
-    /// <summary>Held while a sync point is stored on all copies. The peers of one list share it.</summary>
-    public SemaphoreSlim StoringSyncPoint { get; init; } = new(1);
-
-    public long Number { get; } = lineage?.CurrentAttachment ?? 0;
-
-    /// <summary>The grains to copy. Only the lineage clears bits of its own map, after the secondary has flushed.</summary>
-    public DirtyBitmap? ToCopy => Mode switch
-    {
-        AttachMode.Recopy => InDoubt,
-        AttachMode.Full or AttachMode.Bitmap => everything ?? lineage?.Dirty,
-        _ => null,
-    };
-
-    /// <summary>The secondary has all data, so it can serve reads that fail on the local disk.</summary>
-    public bool IsReadable { get; set; } = decision.Mode is AttachMode.None or AttachMode.Recopy;
+    /// <inheritdoc cref="ResyncDecision.GrainsToCopy"/>
+    public DirtyBitmap? ToCopy { get; init; }
 
     /// <summary>For a recopy, the grains that may have been in flight at the crash.</summary>
-    public DirtyBitmap? InDoubt { get; } = decision.Mode != AttachMode.Recopy ? null
-        : decision.InDoubt is { } extents ? Narrowed(extents, lineage!)
-        : WholeDisk(lengthBytes);
+    public DirtyBitmap? InDoubt => Mode == AttachMode.Recopy ? ToCopy : null;
 
-    public long RolledBackBytes { get; } = decision.RolledBackBytes(lineage?.RolledBack ?? []);
+    /// <summary>Null if it was equal at the attach.</summary>
+    public IPeerResync? Resync { get; set; }
 
-    /// <summary>Completes when the resync of this attachment has ended, with or without success.</summary>
+    /// <summary>Completes when its resync has ended, with or without success.</summary>
     public TaskCompletionSource ResyncEnded { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    /// <summary>The timestamp at which a guest first had to wait for the end of the resync.</summary>
+    public long? AwaitedSince => Volatile.Read(ref awaitedSince) is not NotAwaited and var since ? since : null;
 
     /// <summary>Ends every pause of the resync, because a request of the guest waits for it or it has stopped.</summary>
     public CancellationToken Unthrottled => unthrottle.Token;
 
-    /// <summary>A recopy cannot end, because the local disk rejects its writes.</summary>
-    public bool IsStalled { get; set; }
-
     public CancellationToken Stopped => stop.Token;
 
-    /// <summary>The timestamp at which a guest first had to wait for the end of the resync.</summary>
-    public long? AwaitedSince => Volatile.Read(ref awaitedSince) is not NotAwaited and var since ? since : null;
+    /// <summary>The verify that its lineage needs is running, or has ended.</summary>
+    public bool IsVerified { get; set; }
+
+    /// <summary>Its disk may hang or fail here. The next resync must overwrite that, or each verify or probe ends there.</summary>
+    public IEnumerable<BlockRange> Unreadable => new[]
+    {
+        verify is { Progress.State: VerifyState.Running } running ? running.LateRange : null,
+        hasProbeFailed ? new BlockRange(0, ProbeBytes) : null,
+    }.OfType<BlockRange>();
+
+    /// <summary>Returns false if it is gone. Its tasks may notice that late.</summary>
+    public bool TryEnter(PeerState next)
+    {
+        for (PeerState now = state; now is not (PeerState.Dropped or PeerState.Detached); now = state)
+        {
+            tasks.Assert(IsTransition(now, next), "a peer follows the transitions of its state");
+            if (Interlocked.CompareExchange(ref state, next, now) == now)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    public void BeginVerify(IPeerVerify next)
+    {
+        tasks.Assert(IsComplete || IsGone, "a verify compares only with a complete copy");
+        tasks.Assert(verify is not { Progress.State: VerifyState.Running }, "a peer has one verify at a time");
+        verify = next;
+    }
+
+    public void CountChange() => Interlocked.Increment(ref changes);
+
+    public void NoteAnswer() => Volatile.Write(ref answeredAt, time.GetTimestamp());
+
+    public bool IsOverdue(TimeSpan unanswered) => timeouts.IsOverdue(unanswered, Volatile.Read(ref answeredAt));
+
+    /// <summary>Returns null if it is overdue. The request is still pending then.</summary>
+    public async Task<BlockStatus?> WaitAsync(Task<BlockStatus> answer, TimeSpan? atLeast = null)
+    {
+        TimeSpan waited = TimeSpan.Zero;
+        for (TimeSpan step = atLeast ?? timeouts.Configured; ; step = timeouts.CheckInterval)
+        {
+            try
+            {
+                return await answer.WaitAsync(step, time);
+            }
+            catch (TimeoutException) when (IsBound && !IsOverdue(waited + step))
+            {
+                waited += step;
+            }
+            catch (TimeoutException)
+            {
+                (IsBound ? timeouts.Expired : null)?.Invoke();
+                return null;
+            }
+        }
+    }
+
+    /// <summary>Guest writes may wait for a flush of a bound peer, so that has its own timeout.</summary>
+    public async Task<BlockStatus> FlushAsync() => IsBound
+        ? await WaitAsync(Flushes.FlushAsync().AsTask(), timeouts.ForDisk) ?? BlockStatus.Shutdown
+        : await Calls.WaitAsync(Flushes.FlushAsync());
+
+    public async Task<BlockStatus> SendSyncPointAsync(bool settles) =>
+        await WaitAsync(Link.StoreSyncPointAsync(SyncPoint + 1, settles).AsTask(), timeouts.ForDisk) ?? BlockStatus.Shutdown;
+
+    /// <summary>A peer that was promoted rejects this read.</summary>
+    /// <param name="overdue">Must close the link. That uses the buffer until the read completes, so this call waits for it.</param>
+    public async Task<BlockStatus> ProbeAsync(Action overdue)
+    {
+        using PooledBuffer buffer = await BufferPool.Shared.RentAsync(ProbeBytes, CancellationToken.None);
+        Task<BlockStatus> read = Link.ReadAsync(0, buffer.Memory[..(int)Math.Min(ProbeBytes, Link.LengthBytes)]).AsTask();
+        if (await WaitAsync(read) is null)
+        {
+            overdue();
+        }
+
+        hasProbeFailed = await read == BlockStatus.IoError;
+        return await read;
+    }
 
     /// <summary>For a request of the guest that cannot be answered before the resync has ended.</summary>
     public Task AwaitResyncAsync()
     {
         Interlocked.CompareExchange(ref awaitedSince, time.GetTimestamp(), NotAwaited);
-        Unthrottle();
+        unthrottle.Cancel();
         return ResyncEnded.Task;
     }
 
     public void Stop()
     {
         stop.Cancel();
-        Unthrottle();
+        unthrottle.Cancel();
     }
 
-    private void Unthrottle() => unthrottle.Cancel();
-
-    private static DirtyBitmap WholeDisk(long lengthBytes)
+    private static bool IsTransition(PeerState from, PeerState to) => (from, to) switch
     {
-        DirtyBitmap bitmap = new(lengthBytes, InDoubtGrainBytes);
-        bitmap.SetAll();
-        return bitmap;
-    }
-
-    private static DirtyBitmap Narrowed(IReadOnlyList<int> extents, ReplicaLineage lineage)
-    {
-        DirtyBitmap bitmap = new(lineage.LengthBytes, lineage.Journal.NamesWholeDisk ? InDoubtGrainBytes : DirtyMapFile.GrainBytes);
-        foreach (BlockRange range in lineage.Journal.Narrow(extents))
-        {
-            bitmap.Set(range);
-        }
-
-        return bitmap;
-    }
+        (PeerState.Copying, PeerState.Copied) => true,
+        (PeerState.Copying or PeerState.Copied, PeerState.Dropped) => true,
+        (PeerState.Copied or PeerState.Resyncing or PeerState.Recopying, PeerState.InSync) => true,
+        (PeerState.Recopying or PeerState.Stalled, PeerState.Recopying or PeerState.Stalled) => true,
+        (PeerState.Resyncing or PeerState.Recopying or PeerState.Stalled or PeerState.InSync, PeerState.Detached) => true,
+        _ => false,
+    };
 }
 
-/// <summary>How a secondary is brought in sync.</summary>
-/// <param name="Mode">None, Recopy, Bitmap or Full.</param>
-/// <param name="Peer">Null if the secondary keeps no lineage.</param>
-/// <param name="InDoubt">For a recopy, the extents that may differ. Null means all.</param>
-internal sealed record ResyncDecision(AttachMode Mode, AttachPlan Plan, LineageReport? Peer, IReadOnlyList<int>? InDoubt = null)
+internal interface IPeerResync
 {
-    /// <summary>Counts the bytes that the secondary wrote as a degraded primary of an older term, and that the resync overwrites.</summary>
-    /// <param name="givenUp">Ranges that a resync had copied from it and the failover reverted. Its map no longer has them.</param>
-    public long RolledBackBytes(IReadOnlyList<BlockRange> givenUp)
-    {
-        if (Plan is not (AttachPlan.Bitmap or AttachPlan.Full) || Peer is not { Record.Base.IsNone: false, Dirty: { } dirty })
-        {
-            return 0;
-        }
+    ResyncProgress Progress { get; }
 
-        DirtyBitmap all = new(dirty.LengthBytes, dirty.GrainBytes);
-        all.UnionWith(dirty);
-        foreach (BlockRange range in givenUp)
-        {
-            all.Set(range);
-        }
+    void End(bool completed, string? reason = null);
+}
 
-        return all.SetBytes;
-    }
+internal interface IPeerVerify
+{
+    VerifyProgress Progress { get; }
+
+    /// <summary>A range that the primary has read, but the peer is late with. A bad sector can block its disk until the detach.</summary>
+    BlockRange? LateRange { get; }
 }

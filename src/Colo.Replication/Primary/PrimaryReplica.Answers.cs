@@ -7,12 +7,6 @@ public sealed partial class PrimaryReplica
     /// <summary>Below the minimum heartbeatTimeout of a volume (500 ms). No primary is replaced sooner.</summary>
     private static readonly TimeSpan MaxAnswerAge = TimeSpan.FromMilliseconds(400);
 
-    /// <summary>Size of the read that probes the secondary. The data is ignored.</summary>
-    private const int ProbeBytes = 4096;
-
-    /// <summary>The probed block may be unreadable. The next resync must overwrite it, or every probe would fail.</summary>
-    private bool hasProbeFailed;
-
     private readonly Lock lateGate = new();
     private List<QuorumRequest> late = [];
     private bool isConfirming;
@@ -24,7 +18,8 @@ public sealed partial class PrimaryReplica
         if (request.Local != BlockStatus.Ok
             || request.Remote != BlockStatus.Ok
             || serve.State != ServeState.Replicating
-            || !IsFresh(request))
+            || !IsFresh(request)
+            || !tasks.Check(lineage.Activity.IsHot(request.Range), "the activity log has the extents of each forwarded write"))
         {
             return false;
         }
@@ -67,7 +62,7 @@ public sealed partial class PrimaryReplica
             DropIncompleteCopy();
             if (request.Remote == BlockStatus.Ok && serve.State == ServeState.Replicating)
             {
-                if (Attached is { IsReadable: true })
+                if (Attached is { IsComplete: true })
                 {
                     repair.RepairRecentWrites(request);
                 }
@@ -94,7 +89,7 @@ public sealed partial class PrimaryReplica
     ValueTask<BlockStatus> IQuorumOwner.RepeatAsync(QuorumRequest request) =>
         WriteSlowAsync(request.Guest!, request.Kind, request.Range, request.Source, request.Flags);
 
-    void IQuorumOwner.HandleBug(Exception bug) => tasks.Fail(bug);
+    void IQuorumOwner.HandleBug(Exception bug) => StopAfter(bug);
 
     private static string Describe(QuorumRequest request) =>
         request.Kind == RequestKind.Flush ? "a flush" : $"{(request.Kind == RequestKind.Zero ? "zeroes" : "a write")} at {request.Range}";
@@ -108,8 +103,7 @@ public sealed partial class PrimaryReplica
         }
         catch (Exception e)
         {
-            tasks.Fail(e);
-            Halt();
+            StopAfter(e);
         }
 
         end(request);
@@ -258,23 +252,10 @@ public sealed partial class PrimaryReplica
 
     private async Task<bool> ProbeAsync(PeerReplica peer)
     {
-        IReplicationLink remote = peer.Link;
-        using PooledBuffer buffer = await BufferPool.Shared.RentAsync(ProbeBytes, CancellationToken.None);
-        Task<BlockStatus> read = remote.ReadAsync(0, buffer.Memory[..(int)Math.Min(ProbeBytes, remote.LengthBytes)]).AsTask();
-        try
-        {
-            await WaitForPeerAsync(read);
-        }
-        catch (TimeoutException)
-        {
-            PeerFailed(peer, $"the secondary has not answered for {options.PeerTimeout.TotalSeconds:F1} s", BlockStatus.IoError);
-        }
-
-        // Await the read also after a timeout. The link uses the buffer until the read completes, at the latest when it is closed.
-        BlockStatus answer = await read;
+        BlockStatus answer = await peer.ProbeAsync(overdue: () =>
+            PeerFailed(peer, $"the secondary has not answered for {options.PeerTimeout.TotalSeconds:F1} s", BlockStatus.IoError));
         if (answer != BlockStatus.Ok)
         {
-            Volatile.Write(ref hasProbeFailed, answer == BlockStatus.IoError);
             PeerFailed(peer, $"a read failed on the secondary: {answer}", answer);
         }
 

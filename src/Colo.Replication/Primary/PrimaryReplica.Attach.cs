@@ -11,21 +11,18 @@ public sealed partial class PrimaryReplica
 {
     private PeerReplica? Attached => peers.Secondary;
 
-    private async ValueTask AttachAsync(Term term, IReplicationLink link, AttachMode mode, CancellationToken token)
+    /// <summary>
+    /// Returns when writes are forwarded and any resync has started. See <see cref="ResyncCompletion"/> for its end. The replica owns the
+    /// link from this call on, also if it throws.
+    /// </summary>
+    public async ValueTask AttachSecondaryAsync(Term term, IReplicationLink link, AttachMode mode, CancellationToken token = default)
     {
         bool isAttached = false;
         try
         {
             await CheckTermAsync(term);
-            await calls.WaitAsync(token);
-            try
-            {
-                isAttached = await AttachOneAsync(link, mode, token);
-            }
-            finally
-            {
-                calls.Release();
-            }
+            using Scope turn = await calls.LockAsync(token);
+            isAttached = await AttachOneAsync(link, mode, token);
         }
         finally
         {
@@ -63,55 +60,56 @@ public sealed partial class PrimaryReplica
         }
 
         await Confirmed.WaitAsync(token);
-        PeerReplica added = await ForwardToAsync(link, mode, token);
+        (PeerReplica added, AttachPlan plan) = await ForwardToAsync(link, mode, token);
         if (State == ReplicationState.None)
         {
             Enter(ReplicationTransitions.Next(State, ReplicationEvent.Start));
         }
 
-        await BringInSyncAsync(added, token);
+        await BringInSyncAsync(added, plan, token);
         return true;
     }
 
     /// <summary>Returns when writes are forwarded. If it throws, the caller still owns the link.</summary>
-    private async Task<PeerReplica> ForwardToAsync(IReplicationLink link, AttachMode mode, CancellationToken token)
+    private async Task<(PeerReplica, AttachPlan)> ForwardToAsync(IReplicationLink link, AttachMode mode, CancellationToken token)
     {
         if (HasForgottenGrowth(link))
         {
             await NoteRolledBackAsync();
         }
 
-        Losses.RequestGrowthIfMissed(link);
+        RequestGrowthIfMissed(link);
         RequireCompatible(link);
         await WaitUntilAttachableAsync(token);
         await RequireNamedAsync(link.PeerNode, token);
-        await StoreLineageAsync(lineage is { Record.NextPeer: not null } ? lineage.AdoptIfNextPeerAsync(link.PeerNode) : default);
+        await StoreLineageAsync(lineage.Record.NextPeer is not null ? lineage.AdoptIfNextPeerAsync(link.PeerNode) : default);
         ResyncDecision decision = await DecideAsync(link, mode, token);
-        LineageAnnouncement? announcement = await BeginAttachAsync(link, decision);
-        verifies.IsWanted = lineage is { Record.NeedsVerify: true };
+        LineageAnnouncement announcement = await BeginAttachAsync(link, decision);
         if (decision.Mode is AttachMode.Full or AttachMode.Bitmap)
         {
             // The attach has marked grains that the activity log does not cover.
-            await StoreLineageAsync(lineage?.Activity.RewriteAsync() ?? default);
+            await StoreLineageAsync(lineage.Activity.RewriteAsync());
+            tasks.Assert(lineage.Record.Suspects is [], "the dirty map has the extents in doubt before a resync copies");
+            tasks.Assert(decision.Mode != AttachMode.Full || lineage.Dirty.IsAllSet(new(0, LengthBytes)), "a full copy marks every grain");
 
             // Record Syncing before the first byte, so that a partly copied secondary is never promoted.
             await RecordSyncingAsync(link.PeerNode, token);
         }
 
-        if (announcement is not null && decision.Peer is not null)
+        if (decision.Peer is not null)
         {
             await link.AnnounceAsync(announcement, token);
-            await StoreLineageAsync(lineage!.AnnouncedToPeerAsync(decision.Peer.StoresSyncPoints));
+            await StoreLineageAsync(lineage.AnnouncedToPeerAsync());
         }
 
-        PeerReplica added = new(link, decision, local.LengthBytes, lineage, time)
-        {
-            Guests = announcement?.Guests ?? default, SyncPoint = announcement?.SyncPoint ?? 0,
-        };
-        if (decision.Plan == AttachPlan.Rejoin && added.KnowsContent)
+        PeerReplica added = NewPeer(link, decision, announcement);
+        if (decision.Plan == AttachPlan.Rejoin && added.HasLineage)
         {
             // Before the first write. From here on, a snapshot of either copy from before the restart cannot serve.
-            RequireRecorded(await records.SetContentAsync(link.PeerNode, lineage!.Record.Current.ToString(), token), link.PeerNode);
+            RequireRecorded(await records.SetContentAsync(link.PeerNode, lineage.Record.Current.ToString(), token), link.PeerNode);
+            tasks.Assert(
+                records.Current!.Content == lineage.Record.Current.ToString() || !records.HasCandidate,
+                "the record names the new generation before a restarted primary forwards a write");
         }
 
         if (decision.Plan == AttachPlan.Equal && serve.State == ServeState.Waiting)
@@ -122,17 +120,27 @@ public sealed partial class PrimaryReplica
 
         ContinueSequenceOf(decision.Peer);
         await SendGuestsAndSwitchAsync(added, token);
-        return added;
+        return (added, decision.Plan);
     }
 
-    private async Task BringInSyncAsync(PeerReplica added, CancellationToken token)
+    private PeerReplica NewPeer(IReplicationLink link, ResyncDecision decision, LineageAnnouncement announced) =>
+        new(link, decision, timeouts, tasks)
+        {
+            Number = lineage.CurrentAttachment,
+            Guests = announced.Guests,
+            SyncPoint = announced.SyncPoint,
+            ToCopy = decision.GrainsToCopy(lineage),
+            RolledBackBytes = decision.RolledBackBytes(lineage.RolledBack),
+        };
+
+    private async Task BringInSyncAsync(PeerReplica added, AttachPlan plan, CancellationToken token)
     {
         tasks.Own(WatchLinkAsync(added));
         if (added.Mode == AttachMode.None)
         {
             // This must follow the switch to Replicating. Only from then on is every acknowledged write on both disks.
-            await (lineage?.TryEndAsync(added.Number) ?? new(true));
-            if (added.Plan == AttachPlan.Equal && !await TryOutdateSnapshotsAsync(added))
+            await EndMapAsync(added);
+            if (plan == AttachPlan.Equal && !await TryOutdateSnapshotsAsync(added))
             {
                 SyncPointFailed(added, BlockStatus.IoError);
                 throw new ReplicationException(ReplicationFault.Failed, $"the secondary was lost during the attach: {serve.Reason}");
@@ -143,6 +151,17 @@ public sealed partial class PrimaryReplica
         else
         {
             StartResync(added);
+        }
+    }
+
+    /// <summary>A larger secondary cannot be attached, but it may have writes that this disk has lost.</summary>
+    private void RequestGrowthIfMissed(IReplicationLink link)
+    {
+        if (serve.State == ServeState.Waiting && records.Current is { } record && record.Secondary == link.PeerNode
+            && link.LengthBytes > LengthBytes && link.LengthBytes <= record.MinSizeBytes)
+        {
+            Reopening.SizeBytes = link.LengthBytes;
+            Reopening.Request();
         }
     }
 
@@ -173,89 +192,75 @@ public sealed partial class PrimaryReplica
                 case ServeState.Degraded or ServeState.Waiting:
                     return;
                 case ServeState.Replicating:
-                    throw new ReplicationException(
-                        ReplicationFault.WrongState, "a secondary is already attached. Detach it first");
+                    throw Refused("a secondary is already attached. Detach it first");
                 case ServeState.Fenced or ServeState.Closed:
                     throw new ReplicationException(ReplicationFault.Superseded, serve.Reason);
             }
 
             serve.Demand();
-            await Losses.WaitUnlessReopeningAsync(changed, token);
+            await WaitUnlessReopeningAsync(changed, token);
+        }
+    }
+
+    /// <summary>The owner cannot reopen the replica while one of its calls waits here.</summary>
+    private async Task WaitUnlessReopeningAsync(Task changed, CancellationToken token)
+    {
+        if (await Task.WhenAny(changed, Reopening.Requested).WaitAsync(token) != changed)
+        {
+            throw Refused("the primary is being reopened to recover lost writes. Try again");
         }
     }
 
     /// <summary>Stores the dirty map before the announcement is sent. A crash in between then copies too much, never too little.</summary>
-    private async Task<LineageAnnouncement?> BeginAttachAsync(IReplicationLink link, ResyncDecision decision)
+    private async Task<LineageAnnouncement> BeginAttachAsync(IReplicationLink link, ResyncDecision decision)
     {
-        if (lineage is null)
-        {
-            return null;
-        }
-
-        try
-        {
-            long lastLoss = lineage.Record.Losses.LastUnrecovered;
-            LineageAnnouncement? announcement = await lineage.BeginAttachAsync(decision.Plan, options.Node, link.PeerNode, decision.Peer);
-            Losses.HasGivenUpWrites |= lineage.Record.Losses.LastUnrecovered > lastLoss;
-            return announcement;
-        }
-        catch (IOException e)
-        {
-            throw NotStored(e);
-        }
+        LineageRecord before = lineage.Record;
+        Task<LineageAnnouncement> begun = lineage.BeginAttachAsync(decision.Plan, options.Node, link.PeerNode, decision.Peer).AsTask();
+        await StoreLineageAsync(new(begun));
+        losses.NoteChangeSince(before);
+        return await begun;
     }
 
-    private static async Task StoreLineageAsync(ValueTask noted)
+    private async Task StoreLineageAsync(ValueTask noted)
     {
         try
         {
-            await noted;
+            await tasks.GuardAsync(noted);
         }
         catch (IOException e)
         {
-            throw NotStored(e);
+            throw new ReplicationException(ReplicationFault.Failed, $"the replica's metadata cannot be stored: {e.Message}", inner: e);
         }
     }
-
-    private static ReplicationException NotStored(IOException e) =>
-        new(ReplicationFault.Failed, $"the replica's metadata cannot be stored: {e.Message}", inner: e);
 
     /// <summary>Drains degraded writes before the first write is forwarded. The resync would miss one that is still in flight.</summary>
     private async Task SwitchToReplicatingAsync(PeerReplica added, CancellationToken token)
     {
-        gate.Hold();
-        try
+        using Scope held = gate.HoldScope();
+        await gate.DrainAsync().WaitAsync(token);
+        if (added.Mode == AttachMode.None)
         {
-            await gate.DrainAsync().WaitAsync(token);
-            if (added.Mode == AttachMode.None)
+            if (outOfSync.HasWrittenDegraded && lineage.TryMark(new(0, LengthBytes)))
             {
-                if (outOfSync.HasWrittenDegraded && lineage?.TryMark(new(0, LengthBytes)) == true)
-                {
-                    // The map began during this attach, and may lack that write.
-                    await StoreLineageAsync(lineage.SyncMarksAsync());
-                }
-
-                RequireNothingWritten();
+                // The map began during this attach, and may lack that write.
+                await StoreLineageAsync(lineage.SyncMarksAsync());
             }
 
-            AddSecondary(added);
-            if (added.Mode != AttachMode.None)
-            {
-                // Create the copy before the switch, which releases reads that use it.
-                added.Resync = NewResync(added);
-                Volatile.Write(ref lastResync, added.Resync);
-            }
-
-            if (!serve.TryChange([ServeState.Degraded, ServeState.Waiting], ServeState.Replicating, $"with {added.Link.PeerNode}"))
-            {
-                peers.Withdraw(added);
-                added.Resync?.End(completed: false, serve.Reason);
-                throw new ReplicationException(ReplicationFault.WrongState, $"the primary became {serve.State}: {serve.Reason}");
-            }
+            RequireNothingWritten();
         }
-        finally
+
+        AddSecondary(added);
+        if (added.Mode != AttachMode.None)
         {
-            gate.Release();
+            // Create the copy before the switch, which releases reads that use it.
+            Volatile.Write(ref lastResync, NewResync(added));
+        }
+
+        if (!serve.TryChange([ServeState.Degraded, ServeState.Waiting], ServeState.Replicating, $"with {added.Link.PeerNode}"))
+        {
+            peers.Withdraw(added);
+            added.Resync?.End(completed: false, serve.Reason);
+            throw new ReplicationException(ReplicationFault.WrongState, $"the primary became {serve.State}: {serve.Reason}");
         }
     }
 
@@ -288,10 +293,18 @@ public sealed partial class PrimaryReplica
     /// <summary>Called with the gate held and drained, before the state becomes Replicating.</summary>
     private void AddSecondary(PeerReplica added)
     {
-        if (added.Mode is AttachMode.Full or AttachMode.Bitmap)
+        LineageRecord own = lineage.Record;
+        tasks.Assert(own.Attached && own.PeerNode == added.Link.PeerNode, "a primary stores its secondary before it forwards a write");
+        tasks.Assert(!added.HasLineage || HasCurrentGeneration(added), "both copies store the generation before the first forward");
+        tasks.Assert(added.SyncPoint == own.SyncPoint, "both copies begin an attach at the same sync point");
+        if (added.State == PeerState.Resyncing)
         {
-            tasks.Assert(!HasCandidate, "a secondary cannot be promoted while a resync overwrites it");
-            tasks.Assert(lineage is not { IsTracking: false }, "a resync has a dirty map");
+            tasks.Assert(!records.HasCandidate, "a secondary cannot be promoted while a resync overwrites it");
+            tasks.Assert(lineage.IsTracking, "a resync has a dirty map");
+        }
+        else
+        {
+            tasks.Assert(!outOfSync.HasWrittenDegraded, "a secondary counts as complete only if no write was acknowledged without it");
         }
 
         pacer.Reset();
@@ -301,4 +314,7 @@ public sealed partial class PrimaryReplica
         outOfSync.InDoubt = added.InDoubt;
         verifies.ShareSavedBlocks(added);
     }
+
+    private bool HasCurrentGeneration(PeerReplica peer) =>
+        lineage.Record is { Copies: [var latest, ..] } own && (latest.Node, latest.Content) == (peer.Link.PeerNode, own.Current);
 }

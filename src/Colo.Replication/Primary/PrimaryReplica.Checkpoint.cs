@@ -15,47 +15,33 @@ public sealed partial class PrimaryReplica
     public async ValueTask<CheckpointReport> CheckpointAsync(Term term, CancellationToken token = default)
     {
         await CheckTermAsync(term);
-        await calls.WaitAsync(token);
-        try
-        {
-            ReplicationTransitions.Next(State, ReplicationEvent.Checkpoint);
-            return State == ReplicationState.Running
-                ? await CloseEpochAsync(token)
-                : LastCheckpoint ?? new(Epoch, TimeSpan.Zero, TimeSpan.Zero, time.GetUtcNow());
-        }
-        finally
-        {
-            calls.Release();
-        }
+        using Scope turn = await calls.LockAsync(token);
+        ReplicationTransitions.Next(State, ReplicationEvent.Checkpoint);
+        return State == ReplicationState.Running
+            ? await CloseEpochAsync(token)
+            : LastCheckpoint ?? new(Epoch, TimeSpan.Zero, TimeSpan.Zero, time.GetUtcNow());
     }
 
     /// <summary>Ends replication and continues degraded, in state Done. Without failover it takes a final checkpoint first.</summary>
     public async ValueTask StopAsync(Term term, bool failover, CancellationToken token = default)
     {
         await CheckTermAsync(term);
-        await calls.WaitAsync(token);
-        try
+        using Scope turn = await calls.LockAsync(token);
+        ReplicationState next =
+            ReplicationTransitions.Next(State, failover ? ReplicationEvent.FailoverAtOnce : ReplicationEvent.Stop);
+        if (next == State)
         {
-            ReplicationState next =
-                ReplicationTransitions.Next(State, failover ? ReplicationEvent.FailoverAtOnce : ReplicationEvent.Stop);
-            if (next == State)
-            {
-                return;
-            }
-
-            if (!failover)
-            {
-                await CloseEpochAsync(token);
-            }
-
-            RequireEveryWrite();
-            await DegradeAndWaitAsync(failover ? "failover: continuing without the secondary" : "replication was stopped", token);
-            Enter(next);
+            return;
         }
-        finally
+
+        if (!failover)
         {
-            calls.Release();
+            await CloseEpochAsync(token);
         }
+
+        RequireEveryWrite();
+        await DegradeAndWaitAsync(failover ? "failover: continuing without the secondary" : "replication was stopped", token);
+        Enter(next);
     }
 
     /// <summary>Otherwise a reopened primary would give the number of the secondary's checkpoint to another one.</summary>
@@ -70,7 +56,7 @@ public sealed partial class PrimaryReplica
             throw CheckpointFailed($"there is no secondary ({serve.State}: {serve.Reason})");
         }
 
-        if (!with.IsReadable)
+        if (!with.IsComplete)
         {
             throw CheckpointFailed("the secondary is being resynced");
         }
@@ -81,6 +67,8 @@ public sealed partial class PrimaryReplica
     /// <summary>Also accepts a secondary under resync, because a resync ends with a checkpoint.</summary>
     private async Task<CheckpointReport> CloseEpochAsync(PeerReplica with, CancellationToken token)
     {
+        tasks.Assert(calls.CurrentCount == 0, "a checkpoint overlaps no attach, stop or other checkpoint");
+        tasks.Assert(with.State != PeerState.Copying, "a further peer gets its first checkpoint after its copy");
         long begun = time.GetTimestamp();
         long changes = with.Changes;
         LatchedError? before = errors.First;
@@ -92,17 +80,12 @@ public sealed partial class PrimaryReplica
         }
         else
         {
-            gate.Hold();
-            try
-            {
-                await DrainOrFailAsync(with, token);
-                status = await SendCheckpointAsync(with);
-            }
-            finally
-            {
-                gate.Release();
-                pause = time.GetElapsedTime(begun);
-            }
+            using Scope held = gate.HoldScope();
+            await DrainOrFailAsync(with, token);
+            long drained = with.Changes;
+            status = await SendCheckpointAsync(with);
+            tasks.Assert(with.Changes == drained, "no write is forwarded while a checkpoint travels beside the link");
+            pause = time.GetElapsedTime(begun);
         }
 
         if (status != BlockStatus.Ok)
@@ -111,6 +94,7 @@ public sealed partial class PrimaryReplica
                 ?? (status == BlockStatus.NotPermitted ? SecondaryReplica.FollowedRefusal : $"the secondary answered {status}"));
         }
 
+        tasks.Assert(changes >= with.CheckpointedChanges, "a checkpoint contains every write of the previous one");
         CheckpointReport report = new(Epoch, pause, time.GetElapsedTime(begun), time.GetUtcNow());
         Epoch++;
         with.CheckpointedChanges = changes;

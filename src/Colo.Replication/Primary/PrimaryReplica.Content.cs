@@ -1,26 +1,25 @@
 using System.Runtime.CompilerServices;
 using Colo.Blocks;
-using Colo.Contracts;
 
 namespace Colo.Replication;
 
 // Which copy has every write, and what a guest or a caller must wait for otherwise.
 public sealed partial class PrimaryReplica
 {
-    public bool HasUnreportedLoss => Losses.HasUnreportedLoss;
+    public bool HasUnreportedLoss => lossReport.IsDue;
 
-    public bool HasGivenUpWrites => Losses.HasGivenUpWrites;
+    public bool HasGivenUpWrites => losses.State == LossState.GivenUp;
 
-    public bool HasRecopied => Losses.HasRecopied;
+    public bool HasRecopied => losses.State == LossState.Recovered;
 
     /// <summary>A recopy is running, and only the secondary is known to have every acknowledged write.</summary>
-    public bool RecoversWrites => (Losses.IsRecovering && Attached is { Mode: AttachMode.Recopy }) || RepeatedRecopy is not null;
+    public bool RecoversWrites => (IsRecovering && RecopySource is not null) || RepeatedRecopy is not null;
 
     /// <summary>The disk keeps rejecting writes, or a guest waits for a long recopy. A switchover ends both without a loss.</summary>
     public bool CannotRepair => repair.IsOverdue || ((repair.DiskKeepsFailing || IsRecopyOverdue) && CompleteSecondary is not null);
 
-    /// <inheritdoc cref="Verifies.IsWanted"/>
-    public bool WantsVerify => verifies.IsWanted;
+    /// <inheritdoc cref="Verifies.IsWantedWith"/>
+    public bool WantsVerify => verifies.IsWantedWith(Attached);
 
     /// <summary>Progress of the running comparison, or of the last one. Null if there was none since this replica was opened.</summary>
     public VerifyProgress? VerifyProgress => verifies.Last?.Progress;
@@ -33,35 +32,39 @@ public sealed partial class PrimaryReplica
     /// <inheritdoc cref="Verifies.UnsavedBytes"/>
     public long UnsavedBytes => verifies.UnsavedBytes;
 
-    internal LostWrites Losses { get; }
+    internal Reopening Reopening { get; }
 
-    /// <summary>The link for guest reads and read repair. Null unless the secondary has every acknowledged write.</summary>
-    private IReplicationLink? CompleteSecondary =>
-        serve.State == ServeState.Replicating && Attached is { } secondary && (secondary.IsReadable || IsRecordedInSync)
-            ? secondary.Link
-            : null;
+    internal Takeover Takeover { get; }
+
+    private bool IsRecovering => losses.State == LossState.Recovering;
+
+    /// <summary>The peer for guest reads and read repair. Null unless the secondary has every acknowledged write.</summary>
+    private PeerReplica? CompleteSecondary =>
+        serve.State == ServeState.Replicating && Attached is { } secondary && (secondary.IsComplete || IsRecordedInSync) ? secondary : null;
+
+    private PeerReplica? RecopySource => Attached is { State: PeerState.Recopying or PeerState.Stalled } secondary ? secondary : null;
 
     /// <summary>
     /// The local disk has failed a flush, and the secondary is in sync. No repair helps until the disk is reopened. So the guest reads
     /// everything from the secondary, which stays InSync for the failover.
     /// </summary>
-    private bool OnlySecondaryIsComplete => Losses.HasFailedFlush && IsRecordedInSync;
+    private bool OnlySecondaryIsComplete => disk.HasFailedFlush && IsRecordedInSync;
 
     /// <summary>
     /// After a reopen, the guest's writes wait for the recopy. Otherwise a write that the secondary rejects, for example because its pool
     /// is full, would end every attempt.
     /// </summary>
     private PeerReplica? RepeatedRecopy =>
-        Losses.Reopens > 0 && Attached is { Mode: AttachMode.Recopy, ResyncEnded.Task.IsCompleted: false } secondary ? secondary : null;
+        Reopening.Count > 0 && RecopySource is { ResyncEnded.Task.IsCompleted: false } secondary ? secondary : null;
 
     /// <summary>A recopy may have to read the whole volume. This is no fault, so the recopy continues if no switchover follows.</summary>
     private bool IsRecopyOverdue =>
-        Attached is { ResyncEnded.Task.IsCompleted: false, AwaitedSince: { } since } && time.GetElapsedTime(since) >= DiskTimeout;
+        Attached is { ResyncEnded.Task.IsCompleted: false } secondary && IsOverdue(secondary.AwaitedSince);
 
-    private bool IsRecordedInSync => records.Current is { SecondaryState: SecondaryState.InSync };
+    private bool IsRecordedInSync => records.SaysInSync;
 
     /// <summary>Its flush waits and fails like that of a guest. But a loss stays unreported, so the guest's flush fails too.</summary>
-    public IClientDevice OpenOwnClient() => new GuestConnection(this, serve) { IsOwn = true };
+    public IClientDevice OpenOwnClient() => new GuestDevice(this, serve) { IsOwn = true };
 
     /// <summary>
     /// Returns at once. While a verify runs, a call with its ID only changes the limit, and any other call throws. The limit applies to
@@ -78,14 +81,14 @@ public sealed partial class PrimaryReplica
         }
 
         bool isInSync = serve.State == ServeState.Replicating && outOfSync.InDoubt is null;
-        PeerReplica? secondary = isInSync && Attached is { IsReadable: true } attached ? attached : null;
+        PeerReplica? secondary = isInSync && Attached is { IsComplete: true } attached ? attached : null;
         verifies.Start(new(id, bytesPerSecond, first ?? []), secondary, IsSingleCopy, RequireUnused);
 
         // A choice writes past the guests' caches, the dirty map, and the peer of a move.
         void RequireUnused()
         {
             bool isSettled = peers.Next is null && outOfSync.HasAllContent && (secondary is null
-                ? IsSingleCopy && lineage is not { IsTracking: true }
+                ? IsSingleCopy && !lineage.IsTracking
                 : serve.State == ServeState.Replicating);
             if (IsInUse() || !isSettled)
             {
@@ -99,21 +102,21 @@ public sealed partial class PrimaryReplica
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     internal async ValueTask<BlockStatus> FlushAsync(GuestConnection guest)
     {
-        bool wasRecovering = Losses.IsRecovering;
+        bool wasRecovering = IsRecovering;
         BlockStatus status = await FlushDisksAsync(guest);
-        return Losses.AnswerFlush(guest, status == BlockStatus.Ok && wasRecovering ? await FlushAfterRecopyAsync(guest) : status);
+        return lossReport.AnswerFlush(guest, status == BlockStatus.Ok && wasRecovering ? await FlushAfterRecopyAsync(guest) : status);
     }
 
     /// <summary>A flushed write must survive the loss of either copy. So a flush waits until this disk has the lost writes again.</summary>
     private async Task<BlockStatus> FlushAfterRecopyAsync(GuestConnection guest)
     {
-        if (Attached is { Mode: AttachMode.Recopy } secondary && !await guest.WaitAsync(secondary.AwaitResyncAsync()))
+        if (RecopySource is { } secondary && !await guest.WaitAsync(secondary.AwaitResyncAsync()))
         {
             return BlockStatus.Shutdown;
         }
 
         BlockStatus status = await FlushDisksAsync(guest);
-        return status == BlockStatus.Ok && Losses.IsRecovering ? BlockStatus.IoError : status;
+        return status == BlockStatus.Ok && IsRecovering ? BlockStatus.IoError : status;
     }
 
     /// <summary>
@@ -129,8 +132,8 @@ public sealed partial class PrimaryReplica
                 ? $"the primary's disk failed, and only the secondary has the content of {failed.SetBytes} bytes. "
                     + "It is copied back as soon as the disk accepts writes. If that does not happen, switch over to the secondary"
             : OnlySecondaryIsComplete ? "the primary's disk failed a flush, so only the secondary has every write. Fail over to it"
-            : Losses.IsRecovering ? "the primary has crashed and is still recovering writes from the secondary. Try again after that"
-            : Losses.MayBeReverted ? $"{CopyFault.Unconfirmed.Message}. Try again after that"
+            : IsRecovering ? "the primary has crashed and is still recovering writes from the secondary. Try again after that"
+            : disk.MayBeReverted ? $"{CopyFault.Unconfirmed.Message}. Try again after that"
             : null;
         if (refusal is not null)
         {

@@ -1,5 +1,4 @@
 using Colo.Blocks;
-using Colo.Contracts;
 
 namespace Colo.Replication;
 
@@ -12,42 +11,20 @@ public sealed partial class PrimaryReplica
     /// <summary>Reads continue for this long without the arbiter. It usually answers within milliseconds, so no read waits.</summary>
     private static readonly TimeSpan HoldReadsAfter = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>Allows for a busy disk. It is longer than the peer timeout, because a failover interrupts the guest.</summary>
-    internal static readonly TimeSpan DiskTimeout = TimeSpan.FromSeconds(10);
-
-    /// <summary>A disk call that takes longer may be hung.</summary>
-    internal static readonly TimeSpan SlowDiskCall = TimeSpan.FromSeconds(1);
+    /// <summary>A primary that may lack writes must record Stale within this time, or reconnect. The API server may be slow.</summary>
+    private static readonly TimeSpan GiveUpLifetime = TimeSpan.FromSeconds(15);
 
     private ITimer? peerTimeoutTimer;
-    private long shutdownPeerTimeoutTicks;
-
-    /// <summary>When a slow call to the local disk was last seen, or 0.</summary>
-    private long diskSlowAt;
-
-    private TimeSpan PeerCheckInterval => options.PeerTimeout / 4;
-
-    private TimeSpan PeerTimeout =>
-        IsHandingOver ? new(Math.Max(options.PeerTimeout.Ticks, shutdownPeerTimeoutTicks)) : options.PeerTimeout;
-
-    /// <summary>For work that the primary itself puts on the secondary's disk. A drop would only add a resync to that load.</summary>
-    private TimeSpan PeerDiskTimeout => PeerTimeout > DiskTimeout ? PeerTimeout : DiskTimeout;
-
-    /// <summary>The agent is stopping, and the secondary can take over. If it became Stale now, no copy would be left to serve.</summary>
-    private bool IsHandingOver => Volatile.Read(ref shutdownPeerTimeoutTicks) > 0 && IsRecordedInSync;
 
     internal void BeginShutdown(TimeSpan peerTimeout)
     {
-        Volatile.Write(ref shutdownPeerTimeoutTicks, peerTimeout.Ticks);
+        timeouts.BeginShutdown(peerTimeout);
         shutdownBegun.TrySetResult();
     }
 
     PeerReplica? IPeerOwner.Secondary => Attached;
 
-    IReplicationLink? IPeerOwner.CompleteSecondary => CompleteSecondary;
-
-    Task<BlockStatus> IPeerOwner.WaitForPeerAsync(Task<BlockStatus> answer, TimeSpan? atLeast) => WaitForPeerAsync(answer, atLeast);
-
-    Task<BlockStatus> IPeerOwner.FlushSecondaryAsync(IReplicationLink remote) => FlushSecondaryAsync(remote);
+    PeerReplica? IPeerOwner.CompleteSecondary => CompleteSecondary;
 
     Task<bool> IPeerOwner.TryStoreSyncPointAsync(PeerReplica secondary) => TryStoreSyncPointAsync(secondary);
 
@@ -74,7 +51,8 @@ public sealed partial class PrimaryReplica
         PeerReplica? secondary = Attached;
         bool isDiskError = status != BlockStatus.Shutdown && secondary is { Link.Lost.IsCompleted: false };
         bool hasFailedFlush = isFlush && isDiskError;
-        if ((status == BlockStatus.NoSpace || hasFailedFlush || (isDiskError && !IsRecordedInSync)) && secondary is { IsReadable: false })
+        if (secondary is { State: PeerState.Resyncing }
+            && (status == BlockStatus.NoSpace || hasFailedFlush || (isDiskError && !IsRecordedInSync)))
         {
             failedResync.Note(secondary, status, reason);
         }
@@ -113,17 +91,10 @@ public sealed partial class PrimaryReplica
             return;
         }
 
-        await calls.WaitAsync(token);
-        try
+        using Scope turn = await calls.LockAsync(token);
+        if (!isRolledBack)
         {
-            if (!isRolledBack)
-            {
-                Degrade(reason, status, ServeState.Waiting);
-            }
-        }
-        finally
-        {
-            calls.Release();
+            Degrade(reason, status, ServeState.Waiting);
         }
     }
 
@@ -142,7 +113,7 @@ public sealed partial class PrimaryReplica
                     throw new ReplicationException(ReplicationFault.Superseded, serve.Reason);
             }
 
-            await Losses.WaitUnlessReopeningAsync(changed, token);
+            await WaitUnlessReopeningAsync(changed, token);
         }
     }
 
@@ -152,12 +123,8 @@ public sealed partial class PrimaryReplica
     /// </summary>
     private async Task DegradeAsync(string reason, bool mayHaveLostWrites, ServeState from)
     {
-        BlockRange[] unverified = verifies.Last is { Progress.State: VerifyState.Running, LateRange: { } late } ? [late] : [];
-        if (Interlocked.Exchange(ref hasProbeFailed, false))
-        {
-            unverified = [.. unverified, new(0, ProbeBytes)];
-        }
-
+        tasks.Assert(from != ServeState.Waiting || !isRolledBack, "a primary never gives up a secondary that is newer than itself");
+        BlockRange[] unreadable = [.. peers.All.SelectMany(peer => peer.Unreadable)];
         peers.CloseAll();
         if (isDeferring && !await DeferStaleAsync())
         {
@@ -179,61 +146,88 @@ public sealed partial class PrimaryReplica
         // Writing the map may take a while, but the secondary can no longer be promoted.
         serve.ReleaseReads();
 
-        if (lineage is not null)
-        {
-            Losses.ReportGivenUpWrites();
-            List<BlockRange> doubtful = [.. Doubtful(), .. unverified];
-            await StoreUntilDoneAsync(() => lineage.DegradeAsync(doubtful, mayHaveLostWrites));
-        }
-
+        losses.GiveUpIfMissing();
+        LineageRecord before = lineage.Record;
+        List<BlockRange> doubtful = [.. Doubtful(), .. unreadable];
+        await StoreUntilDoneAsync(() => lineage.DegradeAsync(doubtful, mayHaveLostWrites));
         await repair.DrainWriteBacksAsync();
-        tasks.Assert(!HasCandidate || serve.IsOver, "a primary serves alone only if its secondary cannot be promoted");
-        tasks.Assert(Lineage is not { Attached: true }, "a primary stores the loss of its secondary before it serves alone");
+        tasks.Assert(!records.HasCandidate || serve.IsOver, "a primary serves alone only if its secondary cannot be promoted");
+        tasks.Assert(peers.All is [], "a primary disconnects every peer before it serves alone");
+        tasks.Assert(Lineage is { Attached: false, ServedAlone: true }, "a primary stores the loss of its peer before it serves alone");
+        tasks.Assert(!before.Attached || Lineage.Current != before.Current, "a primary begins a generation before it serves alone");
+        tasks.Assert(!before.Attached || lineage.IsTracking, "a primary starts its dirty map before it serves alone");
+        tasks.Assert(doubtful.TrueForAll(lineage.Dirty.IsAllSet), "the dirty map has the writes in flight before one is acknowledged");
         outOfSync.Forget();
         serve.TryChange([ServeState.Suspended], ServeState.Degraded, reason);
     }
 
+    /// <param name="mayRecover">False if the secondary has had its time to take over.</param>
     private async Task<RecordOutcome> RecordStaleAsync(bool mayRecover)
     {
+        tasks.Assert(serve.State is not (ServeState.Replicating or ServeState.Degraded), "a primary holds writes while it records Stale");
         long decided = time.GetTimestamp();
-        await Losses.FlushBeforeStaleAsync(mayRecover);
+        Task flushed = Task.CompletedTask;
+        if (IsRecordedInSync)
+        {
+            await Takeover.PollRecordUntilAsync(flushed = FlushFileAsync());
+            await (disk.HasFailedFlush || mayRecover ? Takeover.WaitAsync(serve.State) : Task.CompletedTask);
+            await (mayRecover ? ReopenIfWritesAreMissingAsync() : Task.CompletedTask);
+        }
 
         // A primary that cannot store its lineage cannot serve alone, so the secondary must stay InSync. At the start of a term, the
         // open has just stored it.
-        if (lineage is not null && IsRecordedInSync && serve.State == ServeState.Suspended)
+        Task prepared = Task.CompletedTask;
+        if (IsRecordedInSync && serve.State == ServeState.Suspended)
         {
             int attempts = 0;
-            Task prepared = StoreUntilDoneAsync(() =>
+            prepared = StoreUntilDoneAsync(() =>
             {
                 attempts++;
                 return IsRecordedInSync ? lineage.PrepareDegradeAsync(Doubtful()) : default;
             });
-            await Task.WhenAll(prepared, Losses.PollRecordUntilAsync(prepared));
-            bool isLate = Losses.Condition.MayBeIncomplete && !Losses.HasFailedFlush
-                && time.GetElapsedTime(decided) > LostWrites.GiveUpLifetime;
+            await Task.WhenAll(prepared, Takeover.PollRecordUntilAsync(prepared));
+            bool isLate = disk.Condition.MayBeIncomplete && !disk.HasFailedFlush && time.GetElapsedTime(decided) > GiveUpLifetime;
             if ((attempts > 1 || isLate) && IsRecordedInSync)
             {
                 // The same fault may have prevented the attach, or the secondary may have returned. It gets another chance.
-                await Losses.ReopenIfWritesAreMissingAsync();
+                await ReopenIfWritesAreMissingAsync();
             }
         }
 
-        using ITimer? expiry = Losses.ReopenIfStaleIsDelayed();
+        tasks.Assert(flushed.IsCompleted || serve.IsOver, "a primary flushes its disk before the record says Stale");
+        tasks.Assert(prepared.IsCompletedSuccessfully, "a primary proves that it can store its lineage before the record says Stale");
+
+        // The secondary may return while the record cannot be written. Only a reopened primary connects to it again.
+        bool expires = disk.Condition.MayBeIncomplete && IsRecordedInSync && Reopening.IsAllowed && serve.State == ServeState.Suspended;
+        using ITimer? expiry = expires ? tasks.CreateTimer(time, Reopening.Request, GiveUpLifetime) : null;
         long lost = time.GetTimestamp();
         return await records.SetStaleAsync(() => tasks.Crash is null && IsDiskResponsive(lost), tasks.Closing);
+    }
+
+    /// <summary>A failure shows in <see cref="OwnDisk.HasFailedFlush"/>.</summary>
+    private Task FlushFileAsync() => disk.Watched.WaitAsync((options.Disk ?? local).FlushAsync()).AsTask();
+
+    /// <summary>Does not return if it requests a reopen.</summary>
+    private async Task ReopenIfWritesAreMissingAsync()
+    {
+        if (disk.Condition.Loss >= LossLevel.InterruptedFlush && Reopening.IsAllowed && !serve.IsOver)
+        {
+            Reopening.Request();
+            await Task.Delay(Timeout.InfiniteTimeSpan, time, tasks.Closing);
+        }
     }
 
     /// <summary>The lineage counts only if a failover can help. A fault would cancel an attach that is syncing a large map.</summary>
     private bool IsDiskHung => IsOverdue(quorum.OldestLocalCall()) || (IsRecordedInSync && IsOverdue(lineageCalls.Oldest()));
 
-    private bool IsOverdue(long? call) => call is { } started && time.GetElapsedTime(started) >= DiskTimeout;
+    private bool IsOverdue(long? call) => call is { } started && time.GetElapsedTime(started) >= PendingCalls.DiskTimeout;
 
     /// <summary>
     /// False while the disk has not answered a call from before the loss of the secondary, or a later one for longer than
-    /// <see cref="SlowDiskCall"/>. Then the secondary may have the only copy that can serve, so it must stay InSync.
+    /// <see cref="PendingCalls.SlowDiskCall"/>. Then the secondary may have the only copy that can serve, so it must stay InSync.
     /// </summary>
     private bool IsDiskResponsive(long lost) =>
-        quorum.OldestLocalCall() is not { } oldest || (oldest > lost && time.GetElapsedTime(oldest) < SlowDiskCall);
+        quorum.OldestLocalCall() is not { } oldest || (oldest > lost && time.GetElapsedTime(oldest) < PendingCalls.SlowDiskCall);
 
     /// <summary>The ranges that may be on one disk only.</summary>
     private List<BlockRange> Doubtful()
@@ -252,7 +246,7 @@ public sealed partial class PrimaryReplica
         {
             try
             {
-                await store();
+                await tasks.GuardAsync(store());
                 return;
             }
             catch (IOException e)
@@ -265,41 +259,10 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>
-    /// The time in which this disk is slow too does not count. A burst of writes delays both disks, and the guest would wait for this one
-    /// anyway. The link's own request timeout limits the wait. During a resync, every request waits behind the copy. A secondary that
-    /// answers other requests is working through a queue too.
-    /// </summary>
-    private bool IsPeerOverdue(TimeSpan unanswered) =>
-        unanswered >= (IsRecordedInSync && !quorum.HasRemoteAnsweredWithin(options.PeerTimeout) ? PeerTimeout : PeerDiskTimeout)
-        && (Volatile.Read(ref diskSlowAt) is not (> 0 and var at) || time.GetElapsedTime(at) >= options.PeerTimeout);
-
-    /// <exception cref="TimeoutException">The secondary is overdue.</exception>
-    private async Task<BlockStatus> WaitForPeerAsync(Task<BlockStatus> answer, TimeSpan? atLeast = null)
-    {
-        TimeSpan waited = TimeSpan.Zero;
-        for (TimeSpan step = atLeast ?? options.PeerTimeout; ; step = PeerCheckInterval)
-        {
-            try
-            {
-                return await answer.WaitAsync(step, time);
-            }
-            catch (TimeoutException) when (!IsPeerOverdue(waited + step))
-            {
-                waited += step;
-            }
-            catch (TimeoutException)
-            {
-                NotePeerTimeout();
-                throw;
-            }
-        }
-    }
-
     private void NotePeerTimeout()
     {
-        Losses.IsSecondaryReachable = true;
-        if (Attached is { IsReadable: false } secondary && !IsRecordedInSync)
+        Takeover.IsSecondaryReachable = true;
+        if (Attached is { State: PeerState.Resyncing } secondary && !IsRecordedInSync)
         {
             failedResync.Note(secondary, status: null);
         }
@@ -317,19 +280,19 @@ public sealed partial class PrimaryReplica
         // The link's thread writes to the local disk. Meanwhile it reads neither the secondary's answers nor the end of the connection.
         long? oldestCall = quorum.OldestLocalCall();
         (oldestCall is null ? null : Attached)?.Link.CheckConnection();
-        if (quorum.TakeLinkBlockedTime() >= PeerCheckInterval / 2
-            || (oldestCall is { } started && time.GetElapsedTime(started) >= SlowDiskCall))
+        if (quorum.TakeLinkBlockedTime() >= timeouts.CheckInterval / 2
+            || (oldestCall is { } started && time.GetElapsedTime(started) >= PendingCalls.SlowDiskCall))
         {
-            Volatile.Write(ref diskSlowAt, time.GetTimestamp());
+            timeouts.NoteSlowDisk();
         }
 
-        if (peers.Next is { UnansweredFor: var waited } next && waited >= PeerDiskTimeout && IsPeerOverdue(waited))
+        if (peers.Next is { UnansweredFor: var waited } next && waited >= timeouts.ForDisk && next.IsOverdue(waited))
         {
             PeerFailed(next, $"{next.Link.PeerNode} has not answered a request for {waited.TotalSeconds:F1} s", BlockStatus.IoError);
         }
 
         TimeSpan oldest = new[] { quorum.OldestForward(), Attached?.UnansweredFor ?? TimeSpan.Zero }.Max();
-        if (IsPeerOverdue(oldest))
+        if (Attached?.IsOverdue(oldest) == true)
         {
             NotePeerTimeout();
             ForwardFailed($"the secondary has not answered a request for {oldest.TotalSeconds:F1} s", BlockStatus.IoError);

@@ -19,84 +19,76 @@ public sealed partial class PrimaryReplica
     /// <summary>The disk has reported no error, so it may only be slow.</summary>
     private bool IsStoringGuestsSlowly => CannotStoreGuests && storeGuestsAttempts == 1;
 
-    private bool CannotStoreGuests =>
-        Volatile.Read(ref storingGuestsSince) is not NotStoring and var since && time.GetElapsedTime(since) >= DiskTimeout;
+    private bool CannotStoreGuests => Volatile.Read(ref storingGuestsSince) is not NotStoring and var since && IsOverdue(since);
 
     /// <summary>Completes when this copy has the history, and the secondary has it too or is being detached. Never throws.</summary>
     /// <returns>False if the replica was closed first.</returns>
     public Task<bool> AddGuestsAsync(GuestHistory guests)
     {
-        Task<bool> stored = lineage is null ? Task.FromResult(true) : StoreGuestsAsync(lineage, guests);
+        Task<bool> stored = StoreGuestsAsync(guests);
         tasks.Own(stored);
         return stored;
     }
 
-    private async Task<bool> StoreGuestsAsync(ReplicaLineage own, GuestHistory guests)
+    private async Task<bool> StoreGuestsAsync(GuestHistory guests)
     {
         try
         {
-            await storingGuests.WaitAsync(tasks.Closing);
-            try
+            using Scope guestsTurn = await storingGuests.LockAsync(tasks.Closing);
+            Volatile.Write(ref storingGuestsSince, time.GetTimestamp());
+            storeGuestsAttempts = 0;
+            GuestHistory before = lineage.Record.Guests;
+            await StoreUntilDoneAsync(() =>
             {
-                Volatile.Write(ref storingGuestsSince, time.GetTimestamp());
-                storeGuestsAttempts = 0;
-                GuestHistory before = own.Record.Guests;
-                await StoreUntilDoneAsync(() =>
+                storeGuestsAttempts++;
+                return lineage.AddGuestsAsync(guests);
+            });
+            Volatile.Write(ref storingGuestsSince, NotStoring);
+            tasks.Assert(Contains(lineage.Record.Guests), "a primary stores a new guest before its secondary does");
+            foreach (PeerReplica peer in peers.All)
+            {
+                if (!await TrySendGuestsAsync(peer))
                 {
-                    storeGuestsAttempts++;
-                    return own.AddGuestsAsync(guests);
-                });
-                Volatile.Write(ref storingGuestsSince, NotStoring);
-                foreach (PeerReplica peer in peers.All)
-                {
-                    if (!await TrySendGuestsAsync(peer))
-                    {
-                        PeerFailed(peer, "the secondary has not answered a request to store the newest guest", BlockStatus.IoError);
-                    }
+                    PeerFailed(peer, "the secondary has not answered a request to store the newest guest", BlockStatus.IoError);
                 }
 
-                // A secondary that lacks the change must not stay InSync.
-                if (own.Record.Guests != before)
-                {
-                    serve.Demand();
-                }
+                tasks.Assert(
+                    !peer.HasLineage || Contains(peer.Guests) || serve.State != ServeState.Replicating || peer.IsGone,
+                    "a peer stores a new guest before that guest changes the disk, or is detached");
+            }
 
-                return true;
-            }
-            finally
+            // A secondary that lacks the change must not stay InSync.
+            if (lineage.Record.Guests != before)
             {
-                storingGuests.Release();
+                serve.Demand();
             }
+
+            return true;
         }
-        catch (OperationCanceledException)
+        catch (Exception e) when (e is OperationCanceledException || (e is ReplicationException && tasks.Crash is not null))
         {
             return false;
         }
+
+        bool Contains(GuestHistory stored) => stored.With(guests) == stored.With(default);
     }
 
     /// <summary>A guest may have begun since the announcement. Its first write can be waiting for this switch.</summary>
     private async Task SendGuestsAndSwitchAsync(PeerReplica added, CancellationToken token)
     {
-        await storingGuests.WaitAsync(token);
-        try
+        using Scope guestsTurn = await storingGuests.LockAsync(token);
+        if (!await TrySendGuestsAsync(added))
         {
-            if (!await TrySendGuestsAsync(added))
-            {
-                throw new ReplicationException(ReplicationFault.Failed, $"{added.Link.PeerNode} has not stored the newest guest");
-            }
+            throw new ReplicationException(ReplicationFault.Failed, $"{added.Link.PeerNode} has not stored the newest guest");
+        }
 
-            await SwitchToReplicatingAsync(added, token);
-        }
-        finally
-        {
-            storingGuests.Release();
-        }
+        await SwitchToReplicatingAsync(added, token);
     }
 
     private async Task<bool> TrySendGuestsAsync(PeerReplica secondary)
     {
-        GuestHistory guests = lineage?.Record.Guests ?? default;
-        if (!secondary.KnowsContent || guests == secondary.Guests)
+        GuestHistory guests = lineage.Record.Guests;
+        if (!secondary.HasLineage || guests == secondary.Guests)
         {
             return true;
         }

@@ -16,7 +16,7 @@ public sealed partial class PrimaryReplica
     private Task<bool> FlushWindowOnBothAsync(PeerReplica secondary)
     {
         // A slow sync point must not get a queue behind it.
-        bool isDue = lineage?.Journal.UnmarkedBytes >= options.JournalBytes && secondary.StoringSyncPoint.CurrentCount > 0;
+        bool isDue = lineage.Journal.UnmarkedBytes >= options.JournalBytes && secondary.StoringSyncPoint.CurrentCount > 0;
         JournalMark? mark = isDue ? MarkJournal(secondary) : null;
         Task<bool> flushed = FlushAllAsync(secondary);
         if (mark is not null)
@@ -30,13 +30,13 @@ public sealed partial class PrimaryReplica
     /// <summary>Call this before a flush of both disks. Returns null while the copies differ in more than unflushed writes.</summary>
     private JournalMark? MarkJournal(PeerReplica secondary)
     {
-        if (secondary is not { IsReadable: true, StoresSyncPoints: true }
+        if (secondary is not { IsComplete: true, HasLineage: true }
             || lineage is not { IsTracking: false, Record: { Suspects: [], AtRisk: [] } })
         {
             return null;
         }
 
-        JournalMark mark = new(lineage.Journal.Mark(), quorum.EndedRequests());
+        JournalMark mark = new(lineage.Journal.Mark(), quorum.EndedRequests(), disk.NowWith(secondary));
 
         // The flush may not cover a write that is in flight. One that fails is noted elsewhere before it leaves this list.
         List<BlockRange> held = [];
@@ -50,11 +50,12 @@ public sealed partial class PrimaryReplica
         bool isStored = await flushed && await TryStoreSyncPointAsync(secondary, mark?.EndedRequests);
         if (isStored && mark is { } end)
         {
-            lineage!.Journal.DropBefore(end.Position);
+            tasks.Assert(end.Made.IsSettled, "a range leaves the journal only after a flush of both disks and a sync point");
+            lineage.Journal.DropBefore(end.Position);
         }
 
         return isStored;
     }
 
-    private readonly record struct JournalMark(long Position, long EndedRequests);
+    private readonly record struct JournalMark(long Position, long EndedRequests, Moment Made);
 }

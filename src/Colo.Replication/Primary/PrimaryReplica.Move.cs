@@ -1,5 +1,4 @@
 using Colo.Blocks;
-using Colo.Contracts;
 
 namespace Colo.Replication;
 
@@ -11,13 +10,7 @@ public sealed partial class PrimaryReplica
 {
     private readonly FailedResync failedMove;
 
-    /// <summary>Null unless a further peer is attached.</summary>
-    internal MoveReport? Move => peers.Next is not { } next ? null : new()
-    {
-        Node = next.Link.PeerNode,
-        State = next.IsBound ? MoveState.Bound : next.IsReadable ? MoveState.Copied : MoveState.Copying,
-        Progress = ProtoMapping.ToProto(next.Resync?.Progress),
-    };
+    internal PeerReplica? NextPeer => peers.Next;
 
     internal string? ReasonToDelayMoveTo(string node) => failedMove.ReasonToWait(node);
 
@@ -30,7 +23,7 @@ public sealed partial class PrimaryReplica
             PeerReplica secondary = RequireMovable();
             RequireCompatible(link);
             LineageReport report = await link.ReadLineageAsync(token) ?? throw Refused($"{link.PeerNode} tracks no generations");
-            if (LineageComparison.Compare(lineage!.Record, report.Record, options.ForcedTerm) is { Verdict: LineageVerdict.Unrelated } no)
+            if (LineageComparison.Compare(lineage.Record, report.Record, options.ForcedTerm) is { Verdict: LineageVerdict.Unrelated } no)
             {
                 throw new ReplicationException(ReplicationFault.Unrelated, $"{link.PeerNode} is refused: {no.Reason}");
             }
@@ -49,55 +42,42 @@ public sealed partial class PrimaryReplica
     /// </summary>
     internal async Task BindNextAsync(string node, CancellationToken token)
     {
-        await calls.WaitAsync(token);
-        try
+        using Scope turn = await calls.LockAsync(token);
+        PeerReplica secondary = RequireMovable();
+        if (peers.Next is not { IsComplete: true } next || next.Link.PeerNode != node)
         {
-            PeerReplica secondary = RequireMovable();
-            if (peers.Next is not { IsReadable: true } next || next.Link.PeerNode != node)
-            {
-                throw Refused($"the copy to {node} is not complete");
-            }
-
-            if (!next.IsBound && !await TryCompleteAsync(next))
-            {
-                // It may have reached the current generation, and misses writes from now on.
-                await ContinueWithAsync(secondary, token);
-                throw new ReplicationException(ReplicationFault.Failed, $"{node} was lost at the end of its copy");
-            }
-
-            await StoreLineageAsync(lineage!.NoteNextPeerAsync(next.Number, new(node, next.Life)));
-            RequireMovable();
+            throw Refused($"the copy to {node} is not complete");
         }
-        finally
+
+        if (!next.IsBound && !await TryCompleteAsync(next))
         {
-            calls.Release();
+            // It may have reached the current generation, and misses writes from now on.
+            await ContinueWithAsync(secondary, token);
+            throw new ReplicationException(ReplicationFault.Failed, $"{node} was lost at the end of its copy");
         }
+
+        await StoreLineageAsync(lineage.NoteNextPeerAsync(next.Number, new(node, next.Life)));
+        tasks.Assert(Lineage.NextPeer?.Node == node || next.IsGone, "a primary stores the next secondary before the record may name it");
+        RequireMovable();
     }
 
     /// <summary>Keeps only the peer that the record names as the secondary. That ends a move, or cancels it.</summary>
     internal async Task EndMoveAsync(string recorded, CancellationToken token)
     {
-        await calls.WaitAsync(token);
-        try
+        using Scope turn = await calls.LockAsync(token);
+        if (peers.Next is { } next)
         {
-            if (peers.Next is { } next)
-            {
-                peers.TryDrop(next);
-            }
-
-            if (peers.All.FirstOrDefault(peer => peer.Link.PeerNode == recorded) is not { } kept)
-            {
-                Degrade($"the record names {recorded} as the secondary", BlockStatus.Ok, ServeState.Replicating);
-            }
-            else if (peers.Next is not null)
-            {
-                failedMove.Forget();
-                await ContinueWithAsync(kept, token);
-            }
+            peers.TryDrop(next);
         }
-        finally
+
+        if (peers.All.FirstOrDefault(peer => peer.Link.PeerNode == recorded) is not { } kept)
         {
-            calls.Release();
+            Degrade($"the record names {recorded} as the secondary", BlockStatus.Ok, ServeState.Replicating);
+        }
+        else if (peers.Next is not null)
+        {
+            failedMove.Forget();
+            await ContinueWithAsync(kept, token);
         }
     }
 
@@ -106,7 +86,7 @@ public sealed partial class PrimaryReplica
     {
         RequireEveryWrite();
         return CompleteSecondary is not null && IsRecordedInSync && outOfSync.InDoubt is null
-            && Attached is { IsReadable: true, KnowsContent: true } secondary
+            && Attached is { IsComplete: true, HasLineage: true } secondary
                 ? secondary
                 : throw Refused("a move needs a secondary that is attached and in sync");
     }
@@ -114,83 +94,61 @@ public sealed partial class PrimaryReplica
     /// <summary>An announcement carries the sync point and the guests. Neither may change until its receiver gets the changes.</summary>
     private async Task WhileLineageRestsAsync(PeerReplica peer, Func<Task> announce, CancellationToken token)
     {
-        await storingGuests.WaitAsync(token);
-        try
-        {
-            await peer.StoringSyncPoint.WaitAsync(token);
-            try
-            {
-                // This writes only if the last attempt has failed.
-                await lineage!.TryStoreSyncPointAsync(peer.Number, peer.SyncPoint);
-                await announce();
-            }
-            finally
-            {
-                peer.StoringSyncPoint.Release();
-            }
-        }
-        finally
-        {
-            storingGuests.Release();
-        }
+        using Scope guestsTurn = await storingGuests.LockAsync(token);
+        using Scope syncPointTurn = await peer.StoringSyncPoint.LockAsync(token);
+        // This writes only if the last attempt has failed.
+        await tasks.GuardAsync(lineage.TryStoreSyncPointAsync(peer.Number, peer.SyncPoint));
+        await tasks.GuardAsync(new ValueTask(announce()));
     }
 
     private async Task<PeerReplica> AddNextAsync(
         IReplicationLink link, LineageReport report, PeerReplica secondary, CancellationToken token)
     {
-        LineageAnnouncement announcement = lineage!.AnnouncementForNextPeer(options.Node, report);
+        LineageAnnouncement announcement = lineage.AnnouncementForNextPeer(options.Node, report);
         await link.AnnounceAsync(announcement, token);
-        PeerReplica next = new(link, new(AttachMode.Full, AttachPlan.Move, report), LengthBytes, lineage, time)
-        {
-            Guests = announcement.Guests,
-            SyncPoint = announcement.SyncPoint,
-            StoringSyncPoint = secondary.StoringSyncPoint,
-        };
-        next.Resync = NewResync(next);
+        PeerReplica next = NewPeer(link, new(AttachMode.Full, AttachPlan.Move, report), announcement);
+        next.StoringSyncPoint = secondary.StoringSyncPoint;
+        Resync copy = NewResync(next);
 
         // The copy skips holes without a lock, so it would miss a write that is in flight now.
         await ChangePeersAsync(secondary, () => RequireMovable() == secondary && peers.TryAdd(next, secondary), token);
+        tasks.Assert(next.Number == secondary.Number, "a move begins while its secondary stays attached");
+        tasks.Assert(next.SyncPoint >= secondary.SyncPoint, "a further peer begins at the sync point of the secondary");
         pacer.Reset();
         tasks.Own(WatchLinkAsync(next));
         verifies.ShareSavedBlocks(next);
-        tasks.Own(Task.Run(() => CopyToNextAsync(next, next.Resync), CancellationToken.None));
+        tasks.Own(Task.Run(() => CopyToNextAsync(next, copy), CancellationToken.None));
         return next;
     }
 
     private async Task ChangePeersAsync(PeerReplica staying, Func<bool> tryChange, CancellationToken token)
     {
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(token, staying.Stopped);
-        gate.Hold();
-        try
+        using Scope held = gate.HoldScope();
+        await gate.DrainAsync().WaitAsync(either.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (either.IsCancellationRequested || !tryChange())
         {
-            await gate.DrainAsync().WaitAsync(either.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (either.IsCancellationRequested || !tryChange())
-            {
-                throw Refused($"the move was interrupted ({serve.State}: {serve.Reason})");
-            }
-        }
-        finally
-        {
-            gate.Release();
+            throw Refused($"the move was interrupted ({serve.State}: {serve.Reason})");
         }
     }
 
     private async Task CopyToNextAsync(PeerReplica next, Resync copy)
     {
+        bool isCopied = false;
         try
         {
             // After a failed writeback a disk returns older content, and only a flush reveals that.
-            next.IsReadable = await copy.CopyAllAsync() && await FlushAllAsync(next);
+            isCopied = await copy.CopyAllAsync() && await FlushAllAsync(next) && next.TryEnter(PeerState.Copied);
         }
         finally
         {
             CopyFailed(next, copy);
-            if (!next.IsReadable)
+            if (!isCopied)
             {
                 PeerFailed(next, "the copy could not be flushed", BlockStatus.IoError);
             }
 
-            copy.End(next.IsReadable);
+            copy.End(isCopied);
         }
     }
 
@@ -206,6 +164,7 @@ public sealed partial class PrimaryReplica
             PeerFailed(next, e.Message, BlockStatus.IoError);
         }
 
+        tasks.Assert(next.CheckpointedChanges >= 0 || next.IsGone, "a further peer is bound only after its checkpoint");
         return peers.TryBind(next);
     }
 
@@ -227,7 +186,7 @@ public sealed partial class PrimaryReplica
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(token, kept.Stopped);
         try
         {
-            RequireRecorded(await records.SetContentAsync(node, lineage!.Record.Copies[0].Content.ToString(), either.Token), node);
+            RequireRecorded(await records.SetContentAsync(node, lineage.Record.Copies[0].Content.ToString(), either.Token), node);
         }
         catch (OperationCanceledException) when (kept.Stopped.IsCancellationRequested)
         {
@@ -239,14 +198,16 @@ public sealed partial class PrimaryReplica
     {
         string node = kept.Link.PeerNode;
         LineageReport? report = await kept.Link.ReadLineageAsync(kept.Stopped);
-        LineageAnnouncement announcement = await lineage!.EndMoveAsync(kept.Number, options.Node, node, report);
+        GenerationId shared = Lineage.Current;
+        LineageAnnouncement announcement = await lineage.EndMoveAsync(kept.Number, options.Node, node, report);
         tasks.Assert(kept.IsBound, "only a bound peer remains after a move");
+        tasks.Assert(announcement.To != shared, "a move ends with a generation that the other peer never had");
         await ChangePeersAsync(kept, () => peers.TryKeepOnly(kept), kept.Stopped);
 
         // This also wakes a read that the other peer has not answered.
         serve.TryChange([ServeState.Replicating], ServeState.Replicating, $"with {node}");
         await kept.Link.AnnounceAsync(announcement, kept.Stopped);
-        await lineage.AnnouncedToPeerAsync(kept.StoresSyncPoints, kept.Number);
+        await lineage.AnnouncedToPeerAsync(kept.Number);
     }
 
     /// <summary>The local disk may have returned older content than the guest has written.</summary>

@@ -6,13 +6,10 @@ namespace Colo.Replication;
 // Slows a guest down to the speed of the disks. See WritePacer.
 public sealed partial class PrimaryReplica
 {
-    /// <summary>Each may wait for the disk, so a full window would be a long queue. This is twice a file's I/O threads.</summary>
-    internal const int UncachedWritesInFlight = 16;
-
-    private readonly SemaphoreSlim uncachedWriteSlots = new(UncachedWritesInFlight);
+    private readonly SemaphoreSlim uncachedWriteSlots = new(OwnDisk.UncachedWritesInFlight);
 
     /// <summary>A guest's own flush may cover two and a half windows. It must still end well within both timeouts.</summary>
-    private TimeSpan PacedFlushTime => (options.PeerTimeout < DiskTimeout ? options.PeerTimeout : DiskTimeout) / 4;
+    private TimeSpan PacedFlushTime => new[] { options.PeerTimeout, PendingCalls.DiskTimeout }.Min() / 4;
 
     /// <summary>To change a part of a page, Linux may have to read that page first.</summary>
     private static bool IsUncached(BlockRange range, RequestFlags flags) =>
@@ -27,7 +24,7 @@ public sealed partial class PrimaryReplica
             return BlockStatus.Shutdown;
         }
 
-        Losses.NoteGuestWrite();
+        lossReport.NoteGuestWrite();
         BlockRange range = new(offsetBytes, source.Length);
         return await (IsUncached(range, flags)
             ? WriteInSlotAsync(uncachedWriteSlots, guest, RequestKind.Write, range, source, flags)

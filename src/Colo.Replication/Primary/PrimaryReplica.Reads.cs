@@ -31,6 +31,10 @@ public sealed partial class PrimaryReplica
                 Memory<byte> piece = destination.Slice(at, Math.Min(ReadPieceBytes, destination.Length - at));
                 status = await ReadPieceAsync(guest, offsetBytes + at, piece);
             }
+            catch (InvariantException bug)
+            {
+                return StopAfter(bug);
+            }
             finally
             {
                 readSlots.Release();
@@ -57,6 +61,10 @@ public sealed partial class PrimaryReplica
         try
         {
             return await ReadExtentsAsync(guest, range, extents, maxExtents);
+        }
+        catch (InvariantException bug)
+        {
+            return StopAfter(bug);
         }
         finally
         {
@@ -126,7 +134,7 @@ public sealed partial class PrimaryReplica
 
             if (OnlySecondaryIsComplete || (state != ServeState.Degraded && outOfSync.LocalFailed?.IsAnySet(range) == true))
             {
-                IReplicationLink? link = CompleteSecondary;
+                IReplicationLink? link = CompleteSecondary?.Link;
                 BlockStatus read = link is null ? BlockStatus.Shutdown : await link.ReadAsync(offsetBytes, destination);
                 if (read == BlockStatus.Ok || (link is { Lost.IsCompleted: false } && serve.State == ServeState.Replicating))
                 {
@@ -150,7 +158,7 @@ public sealed partial class PrimaryReplica
     {
         // Damage has its own report, which ends with the repair.
         BlockRange range = new(offsetBytes, destination.Length);
-        if (options.Disk is not LayeredDisk { Checksums: { } checksums } || !checksums.HasDamage(range))
+        if (disk.Checksums?.HasDamage(range) != true)
         {
             errors.Report(
                 ReplicationError.PrimaryDisk,
@@ -158,15 +166,8 @@ public sealed partial class PrimaryReplica
                 $"a read of {destination.Length} bytes at {offsetBytes} of the primary disk: {localStatus}");
         }
 
-        await gate.EnterAsync();
-        try
-        {
-            return CompleteSecondary is { } remote && await TryReadEitherAsync(remote, range, destination) ? BlockStatus.Ok : localStatus;
-        }
-        finally
-        {
-            gate.Exit();
-        }
+        using Scope entered = await gate.EnterScopeAsync();
+        return CompleteSecondary is { } peer && await TryReadEitherAsync(peer.Link, range, destination) ? BlockStatus.Ok : localStatus;
     }
 
     /// <summary>Takes only the bad blocks from the secondary, because its other ones may be damaged too.</summary>

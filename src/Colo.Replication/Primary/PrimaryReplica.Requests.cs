@@ -26,7 +26,7 @@ public sealed partial class PrimaryReplica
             return WritePacedAsync(guest, offsetBytes, source, flags);
         }
 
-        Losses.NoteGuestWrite();
+        lossReport.NoteGuestWrite();
         if (!gate.TryEnter())
         {
             return WriteSlowAsync(guest, RequestKind.Write, new(offsetBytes, source.Length), source, flags);
@@ -44,7 +44,7 @@ public sealed partial class PrimaryReplica
                 held.Dispose();
                 goto default;
             case ServeState.Degraded:
-                return WriteDegradedAsync(offsetBytes, source, flags);
+                return RunDegradedAsync(RequestKind.Write, new(offsetBytes, source.Length), source, flags);
             default:
                 gate.Exit();
                 return WriteSlowAsync(guest, RequestKind.Write, new(offsetBytes, source.Length), source, flags);
@@ -70,7 +70,7 @@ public sealed partial class PrimaryReplica
             flags &= ~RequestFlags.FastOnly;
         }
 
-        Losses.NoteGuestWrite();
+        lossReport.NoteGuestWrite();
         return ZeroAsync(guest, range, flags);
     }
 
@@ -101,7 +101,7 @@ public sealed partial class PrimaryReplica
             case ServeState.Replicating:
                 return quorum.Flush(guest);
             case ServeState.Degraded:
-                return FlushDegradedAsync();
+                return RunDegradedAsync(RequestKind.Flush, default, default, RequestFlags.None);
             default:
                 gate.Exit();
                 return WriteSlowAsync(guest, RequestKind.Flush, default, default, RequestFlags.None);
@@ -136,12 +136,7 @@ public sealed partial class PrimaryReplica
                     gate.Exit();
                     return BlockStatus.Shutdown;
                 case ServeState.Degraded:
-                    return await (kind switch
-                    {
-                        RequestKind.Write => WriteDegradedAsync(range.Offset, source, flags),
-                        RequestKind.Zero => ZeroDegradedAsync(range, flags),
-                        _ => FlushDegradedAsync(),
-                    });
+                    return await RunDegradedAsync(kind, range, source, flags);
                 case ServeState.Replicating when kind == RequestKind.Flush:
                     return await quorum.Flush(guest);
                 case ServeState.Replicating when RepeatedRecopy is { } recopy:
@@ -178,26 +173,33 @@ public sealed partial class PrimaryReplica
     /// Writes to the local disk only. The caller has entered the gate in state Degraded, and this method exits it. The write is marked
     /// before it starts, so that the next resync copies it even after a crash.
     /// </summary>
-    private ValueTask<BlockStatus> WriteDegradedAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
+    private ValueTask<BlockStatus> RunDegradedAsync(RequestKind kind, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
-        outOfSync.HasWrittenDegraded = true;
-        BlockRange range = new(offsetBytes, source.Length);
-        return !CallerThread.MustOutliveDisks && TryMarkDirty(range)
-            ? FinishDegraded(local.WriteAsync(offsetBytes, source, flags))
-            : MarkThenWriteAsync(range, source, flags);
+        ValueTask<BlockStatus> sent;
+        try
+        {
+            sent = kind == RequestKind.Flush ? local.FlushAsync() : MarkAndChange(kind, range, source, flags);
+        }
+        catch (InvariantException bug)
+        {
+            sent = new(StopAfter(bug));
+        }
+
+        return FinishDegraded(sent);
     }
 
-    private ValueTask<BlockStatus> ZeroDegradedAsync(BlockRange range, RequestFlags flags)
+    private ValueTask<BlockStatus> MarkAndChange(RequestKind kind, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
+        Invariant.Assert(lineage.Record.ServedAlone, "a primary stores that it serves alone before a degraded write");
         outOfSync.HasWrittenDegraded = true;
-        return TryMarkDirty(range)
-            ? FinishDegraded(ZeroFallback.WriteZeroesAsync(local, range, flags))
-            : MarkThenZeroAsync(range, flags);
+        bool isTracked = lineage.IsTracking;
+        return (kind == RequestKind.Zero || !CallerThread.MustOutliveDisks) && TryMarkDirty(range)
+            ? ChangeMarked(kind, range, source, flags, isTracked)
+            : MarkThenChangeAsync(kind, range, source, flags);
     }
 
-    private ValueTask<BlockStatus> FlushDegradedAsync() => FinishDegraded(local.FlushAsync());
-
-    private async ValueTask<BlockStatus> MarkThenWriteAsync(BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)
+    private async ValueTask<BlockStatus> MarkThenChangeAsync(
+        RequestKind kind, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
         if (CallerThread.MustOutliveDisks)
         {
@@ -205,14 +207,21 @@ public sealed partial class PrimaryReplica
             await Task.Yield();
         }
 
+        bool isTracked = lineage.IsTracking;
         BlockStatus marked = await MarkDirtyAsync(range);
-        return await FinishDegraded(marked == BlockStatus.Ok ? local.WriteAsync(range.Offset, source, flags) : new(marked));
+        return marked == BlockStatus.Ok ? await ChangeMarked(kind, range, source, flags, isTracked) : marked;
     }
 
-    private async ValueTask<BlockStatus> MarkThenZeroAsync(BlockRange range, RequestFlags flags)
+    /// <param name="wasTracked">The map began before the mark. An attach can begin one at any time, and a single copy end it.</param>
+    private ValueTask<BlockStatus> ChangeMarked(
+        RequestKind kind, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags, bool wasTracked)
     {
-        BlockStatus marked = await MarkDirtyAsync(range);
-        return await FinishDegraded(marked == BlockStatus.Ok ? ZeroFallback.WriteZeroesAsync(local, range, flags) : new(marked));
+        Invariant.Assert(
+            !wasTracked || (lineage.Dirty.IsAllSet(range) && lineage.Activity.IsHot(range)) || !lineage.IsTracking,
+            "the dirty map and the activity log have a degraded write before the disk does");
+        return kind == RequestKind.Zero
+            ? ZeroFallback.WriteZeroesAsync(local, range, flags)
+            : local.WriteAsync(range.Offset, source, flags);
     }
 
     private ValueTask<BlockStatus> FinishDegraded(ValueTask<BlockStatus> written)
@@ -230,7 +239,16 @@ public sealed partial class PrimaryReplica
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<BlockStatus> FinishDegradedAsync(ValueTask<BlockStatus> written)
     {
-        BlockStatus status = await written;
+        BlockStatus status;
+        try
+        {
+            status = await written;
+        }
+        catch (InvariantException bug)
+        {
+            status = StopAfter(bug);
+        }
+
         gate.Exit();
         return status == BlockStatus.Ok && serve.State == ServeState.Degraded ? status : FailedDegraded(status);
     }

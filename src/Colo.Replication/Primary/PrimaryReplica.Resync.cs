@@ -11,13 +11,11 @@ public sealed partial class PrimaryReplica
     /// <summary>The secondary has seen a newer state of this copy. So it must take over, and is never recorded as Stale.</summary>
     private volatile bool isRolledBack;
 
-    private const string NeedsFullResync = "writes were acknowledged without the secondary: a full resync is needed";
-
     /// <summary>Chooses the kind of resync from the requested mode, the record and both lineages.</summary>
     /// <exception cref="ReplicationException">The secondary is rejected.</exception>
     private async Task<ResyncDecision> DecideAsync(IReplicationLink link, AttachMode requested, CancellationToken token)
     {
-        LineageReport? peer = lineage is null ? null : await link.ReadLineageAsync(token);
+        LineageReport? peer = await link.ReadLineageAsync(token);
         bool waits = serve.State == ServeState.Waiting;
         VolumeRecord record = records.Current!;
         bool isItsSecondary = record.SecondaryState == SecondaryState.InSync && record.Secondary == link.PeerNode;
@@ -55,15 +53,15 @@ public sealed partial class PrimaryReplica
     {
         if (outOfSync.HasWrittenDegraded || lineage is { IsTracking: true, DirtyBytes: > 0 })
         {
-            throw Refused(NeedsFullResync);
+            throw Refused("writes were acknowledged without the secondary: a full resync is needed");
         }
     }
 
     private async ValueTask<ResyncDecision> ByLineageAsync(IReplicationLink link, LineageReport? peer, bool isRecordedInSync)
     {
-        if (lineage is null || peer is null)
+        if (peer is null)
         {
-            throw Refused($"{(lineage is null ? options.Node : link.PeerNode)} tracks no generations. Set the resync mode to None or Full");
+            throw Refused($"{link.PeerNode} tracks no generations. Set the resync mode to None or Full");
         }
 
         LineageRecord own = lineage.Record;
@@ -74,7 +72,7 @@ public sealed partial class PrimaryReplica
         if ((isReverted && common < peer.Record.CompleteAt && !isDiscarded) || (isRecordedInSync && HasForgottenGuest(own, peer.Record)))
         {
             // A primary that has not served since its start has nothing to lose.
-            if (isRecordedInSync || Losses.MayBeReverted)
+            if (isRecordedInSync || disk.MayBeReverted)
             {
                 await NoteRolledBackAsync();
             }
@@ -84,7 +82,7 @@ public sealed partial class PrimaryReplica
                 $"it has writes that the primary lacks, because the primary was restored from an old copy. {LineageComparison.Advice}");
         }
 
-        bool isPeerReverted = peer.Record.IsRolledBack || (peer.StoresSyncPoints && own.HasSeenNewer(link.PeerNode, peer.Record));
+        bool isPeerReverted = peer.Record.IsRolledBack || own.HasSeenNewer(link.PeerNode, peer.Record);
         IReadOnlyList<int> suspects = own.SuspectsWith(peer);
 
         // A recopy takes the secondary's content. After an interrupted flush there, that is right only if this copy is no better.
@@ -121,7 +119,7 @@ public sealed partial class PrimaryReplica
     private Task NoteRolledBackAsync()
     {
         isRolledBack = true;
-        return StoreLineageAsync(lineage!.NoteRolledBackAsync());
+        return StoreLineageAsync(lineage.NoteRolledBackAsync());
     }
 
     /// <summary>A primary stores a new guest before its secondary does. So this reveals even a young snapshot.</summary>
@@ -136,13 +134,18 @@ public sealed partial class PrimaryReplica
 
     private static ReplicationException Refused(string message) => new(ReplicationFault.WrongState, message);
 
-    private Resync NewResync(PeerReplica peer) => peer.Mode == AttachMode.Recopy
-        ? new Recopy(resyncs, peer, repair, Losses)
-        : new ForwardCopy(resyncs, peer, this, freesSpaceFirst: failedResync.WasFull(peer.Link.PeerNode));
+    private Resync NewResync(PeerReplica peer)
+    {
+        Resync copy = peer.State == PeerState.Recopying
+            ? new Recopy(resyncs, peer, repair, Reopening)
+            : new ForwardCopy(resyncs, peer, this, freesSpaceFirst: failedResync.WasFull(peer.Link.PeerNode));
+        peer.Resync = copy;
+        return copy;
+    }
 
     private void StartResync(PeerReplica secondary)
     {
-        Resync? copy = secondary.Resync;
+        Resync? copy = secondary.Resync as Resync;
         tasks.Assert(copy is not null, "a resync is prepared before it starts");
         ResyncCompletion = Task.Run(() => ResyncAsync(copy, secondary));
         tasks.Own(ResyncCompletion);
@@ -175,7 +178,7 @@ public sealed partial class PrimaryReplica
             }
             else
             {
-                done = await FinishResyncAsync(secondary);
+                done = await tasks.GuardAsync(FinishResyncAsync(secondary));
             }
         }
         catch (Exception e) when (e is OperationCanceledException or ReplicationException)
@@ -191,16 +194,22 @@ public sealed partial class PrimaryReplica
             return false;
         }
 
+        if (done && copy is Recopy)
+        {
+            secondary.TryEnter(PeerState.InSync);
+        }
+
         copy.End(done);
         return done;
     }
 
     /// <summary>Flushes both disks and takes a checkpoint before it records InSync, so that a failover finds a consistent disk.</summary>
-    private async Task<bool> FinishResyncAsync(PeerReplica secondary)
+    private async ValueTask<bool> FinishResyncAsync(PeerReplica secondary)
     {
         // A repair that ends during the flushes below is not durable yet.
         bool wasRepairing = outOfSync.LocalFailed is { CountSet: > 0 };
-        BlockStatus remote = await secondary.Link.FlushAsync();
+        Moment copied = disk.NowWith(secondary);
+        BlockStatus remote = await secondary.Flushes.FlushAsync();
         if (remote != BlockStatus.Ok)
         {
             ForwardFailed($"the final flush of the resync failed on the secondary: {remote}", remote, isFlush: true);
@@ -208,7 +217,7 @@ public sealed partial class PrimaryReplica
         }
 
         // A guest may wait for the end of a recopy, so a hung flush must cause a failover.
-        ValueTask<BlockStatus> flush = local.FlushAsync();
+        ValueTask<BlockStatus> flush = disk.Flushes.FlushAsync();
         BlockStatus flushed = await (secondary.Mode == AttachMode.Recopy ? quorum.LocalCalls.WaitAsync(flush) : flush);
         if (flushed != BlockStatus.Ok)
         {
@@ -223,6 +232,7 @@ public sealed partial class PrimaryReplica
             return false;
         }
 
+        tasks.Assert(copied is { IsFlushedHere: true, IsFlushedOnPeer: true }, "a resync flushes both disks before it ends its map");
         if (secondary.Mode == AttachMode.Recopy)
         {
             outOfSync.InDoubt = null;
@@ -231,16 +241,16 @@ public sealed partial class PrimaryReplica
             // Ranges that this disk could not write are still only on the secondary. Keep them logged in case of another crash.
             if (wasRepairing || outOfSync.LocalFailed is { CountSet: > 0 })
             {
-                return !Losses.IsRecovering || await FinishAfterRepairAsync(secondary);
+                return !IsRecovering || await FinishAfterRepairAsync(secondary);
             }
 
             // Store a sync point before the extents in doubt are forgotten. A failure is ignored, because both disks have them now.
             await TryOutdateSnapshotsAsync(secondary);
-            Losses.Recovered();
+            losses.Recopied();
             return await EndMapAsync(secondary);
         }
 
-        await calls.WaitAsync(secondary.Stopped);
+        using Scope turn = await calls.LockAsync(secondary.Stopped);
         try
         {
             await CloseEpochAsync(secondary, secondary.Stopped);
@@ -255,9 +265,11 @@ public sealed partial class PrimaryReplica
                 return false;
             }
 
+            tasks.Assert(copied.IsSettled, "both copies store a sync point after a resync, before the record says InSync");
+            tasks.Assert(secondary.CheckpointedChanges >= 0, "a resync ends with a checkpoint before the record says InSync");
             await RecordInSyncAsync(secondary, secondary.Stopped);
-            secondary.IsReadable = true;
-            Losses.Resynced();
+            secondary.TryEnter(PeerState.InSync);
+            losses.Resynced();
             failedResync.Forget();
             return serve.State == ServeState.Replicating;
         }
@@ -265,10 +277,6 @@ public sealed partial class PrimaryReplica
         {
             ForwardFailed(e.Message, BlockStatus.IoError);
             return false;
-        }
-        finally
-        {
-            calls.Release();
         }
     }
 
@@ -278,17 +286,17 @@ public sealed partial class PrimaryReplica
         long began = time.GetTimestamp();
         while (outOfSync.LocalFailed is { CountSet: > 0 })
         {
-            secondary.IsStalled = time.GetElapsedTime(began) >= DiskTimeout;
+            secondary.TryEnter(IsOverdue(began) ? PeerState.Stalled : PeerState.Recopying);
             await Task.Delay(ReadRepair.RepairInterval, time, secondary.Stopped);
         }
 
-        secondary.IsStalled = false;
+        secondary.TryEnter(PeerState.Recopying);
         secondary.Stopped.ThrowIfCancellationRequested();
         return await FinishResyncAsync(secondary);
     }
 
     /// <summary>Called when the secondary is durably equal, before InSync is recorded.</summary>
-    private async ValueTask<bool> EndMapAsync(PeerReplica secondary) => lineage is null || await lineage.TryEndAsync(secondary.Number);
+    private ValueTask<bool> EndMapAsync(PeerReplica secondary) => tasks.GuardAsync(lineage.TryEndAsync(secondary.Number));
 
     private void CopyFailed(PeerReplica peer, Resync copy)
     {

@@ -11,21 +11,19 @@ public sealed partial class PrimaryReplica
     private bool IsSingleCopy => WantsSingleCopy && serve.State == ServeState.Degraded && records.Current is { Secondary.Length: 0 };
 
     private TimeSpan PollInterval =>
-        serve.State == ServeState.Degraded && !(IsSingleCopy && lineage is not { IsTracking: true })
-            ? DegradedPollInterval
-            : ReplicatingPollInterval;
+        serve.State == ServeState.Degraded && (!IsSingleCopy || lineage.IsTracking) ? DegradedPollInterval : ReplicatingPollInterval;
 
     /// <summary>Does nothing during an attach, which needs the map. The next poll of the record retries.</summary>
     private async Task StopTrackingIfSingleAsync()
     {
-        if (!IsSingleCopy || lineage is not { IsTracking: true } || !await calls.WaitAsync(TimeSpan.Zero, tasks.Closing))
+        if (!IsSingleCopy || !lineage.IsTracking || !await calls.WaitAsync(TimeSpan.Zero, tasks.Closing))
         {
             return;
         }
 
         try
         {
-            await (IsSingleCopy ? lineage.StopTrackingAsync() : ValueTask.CompletedTask);
+            await tasks.GuardAsync(IsSingleCopy ? lineage.StopTrackingAsync() : ValueTask.CompletedTask);
         }
         catch (IOException e)
         {

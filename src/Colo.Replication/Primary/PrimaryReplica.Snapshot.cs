@@ -15,12 +15,12 @@ public sealed partial class PrimaryReplica
     private WriteHold? lastHold;
 
     /// <summary>The disk is being repaired, and the guest reads other content than it has.</summary>
-    private bool IsDiskBehind => outOfSync.InDoubt is not null || !HasAllContent || Losses.HasFailedFlush || Losses.IsRecovering;
+    private bool IsDiskBehind => outOfSync.InDoubt is not null || !HasAllContent || disk.HasFailedFlush || IsRecovering;
 
     /// <param name="withSecondary">If the secondary is not in sync or fails, only this copy switches.</param>
     /// <param name="holds">Writes keep waiting until <see cref="ConfirmCutAsync"/>.</param>
     internal async Task SwitchLayerAsync(
-        LayeredDisk disk, SnapshotIdentity snapshot, bool withSecondary, bool holds, CancellationToken token)
+        LayeredDisk layers, SnapshotIdentity snapshot, bool withSecondary, bool holds, CancellationToken token)
     {
         RequireCuttable();
         WriteHold hold = new(gate, snapshot.Id);
@@ -29,17 +29,20 @@ public sealed partial class PrimaryReplica
             await gate.DrainAsync().WaitAsync(CutDrainTimeout, time, token);
             RequireCuttable();
             PeerReplica? equal = withSecondary && serve.State == ServeState.Replicating && IsRecordedInSync ? Attached : null;
-            if (!disk.TrySwitch(snapshot.Id))
+            long? drained = equal?.Changes;
+            if (!layers.TrySwitch(snapshot.Id))
             {
                 throw Refused($"the layer {snapshot.Id} is not prepared");
             }
 
-            _ = equal is { IsReadable: true } ? await equal.Calls.WaitAsync(equal.Link.SwitchLayerAsync(snapshot.Number)) : BlockStatus.Ok;
+            _ = equal is { IsComplete: true } ? await equal.Calls.WaitAsync(equal.Link.SwitchLayerAsync(snapshot.Number)) : BlockStatus.Ok;
+            tasks.Assert(equal?.Changes == drained, "no write is forwarded while both copies switch to a snapshot's layer");
         }
         catch (Exception e)
         {
+            Exception error = e is InvariantException bug ? tasks.Violated(bug) : e;
             hold.TryRelease();
-            throw e is TimeoutException ? Refused($"the writes in flight have not ended within {CutDrainTimeout.TotalSeconds} s") : e;
+            throw e is TimeoutException ? Refused($"the writes in flight have not ended within {CutDrainTimeout.TotalSeconds} s") : error;
         }
 
         lastHold = holds ? hold : null;

@@ -15,12 +15,13 @@ public sealed partial class PrimaryReplica
     /// <summary>An automatic failover returns to the last checkpoint.</summary>
     public bool RecoversCheckpoint { get; set; }
 
-    private bool MayDeferStale => IsRecordedInSync && !IsDiskBehind && !Losses.Condition.MayBeIncomplete;
+    private bool MayDeferStale => IsRecordedInSync && !IsDiskBehind && !disk.Condition.MayBeIncomplete;
 
     /// <summary>The link has ended, and one of its two agents is stopping. The end of a move needs the record to change at once.</summary>
     private bool IsOrderlyLoss(PeerReplica? secondary) =>
-        secondary is { IsReadable: true, Link: var link } && (link.HasPeerStopped || (IsHandingOver && link.Lost.IsCompleted))
-        && peers.Next is null && MayDeferStale && (!RecoversCheckpoint || secondary.IsAtCheckpoint);
+        secondary is { IsComplete: true, Link: var link }
+        && (link.HasPeerStopped || (timeouts.IsHandingOver && link.Lost.IsCompleted))
+        && peers.Next is null && MayDeferStale && (!RecoversCheckpoint || secondary.CheckpointedChanges == secondary.Changes);
 
     private void NoteUse()
     {
@@ -38,7 +39,7 @@ public sealed partial class PrimaryReplica
     private async Task<bool> DeferStaleAsync()
     {
         serve.HoldReads();
-        await Losses.FlushAsync();
+        await Takeover.PollRecordUntilAsync(FlushFileAsync());
         while (!serve.IsOver && MayDeferStale && !serve.Demanded.IsCompleted && !shutdownBegun.Task.IsCompleted)
         {
             if (IsInUse())
@@ -55,7 +56,7 @@ public sealed partial class PrimaryReplica
         }
 
         isDeferring = false;
-        if (IsHandingOver && MayDeferStale)
+        if (timeouts.IsHandingOver && MayDeferStale)
         {
             serve.TryChange([ServeState.Suspended], ServeState.Closed, "both agents are stopped");
         }

@@ -25,7 +25,7 @@ public sealed partial class PrimaryReplica
         {
             return await stored.WaitAsync(limit, time);
         }
-        catch (TimeoutException)
+        catch (Exception e) when (e is TimeoutException || tasks.Crash is not null)
         {
             return false;
         }
@@ -39,23 +39,28 @@ public sealed partial class PrimaryReplica
     /// <param name="durableRequests">The flush has covered the first so many requests, and the copies differ in nothing else.</param>
     private async Task<bool> TryStoreSyncPointAsync(PeerReplica secondary, long? durableRequests = null)
     {
-        if (!secondary.StoresSyncPoints)
+        if (!secondary.HasLineage)
         {
             return true;
         }
 
-        await secondary.StoringSyncPoint.WaitAsync(CancellationToken.None);
+        using Scope syncPointTurn = await secondary.StoringSyncPoint.LockAsync(CancellationToken.None);
         try
         {
-            bool settles = secondary.TakesIntents && durableRequests >= secondary.RequestsAtSyncPoint;
+            bool settles = durableRequests >= secondary.RequestsAtSyncPoint;
 
             // The next number claims that this copy has the previous one. This call writes only if the last one failed.
-            bool isStored = await lineage!.TryStoreSyncPointAsync(secondary.Number, secondary.SyncPoint)
+            bool isStored = await lineage.TryStoreSyncPointAsync(secondary.Number, secondary.SyncPoint)
                 && !(await Task.WhenAll(peers.Beside(secondary).Select(peer => TrySendSyncPointAsync(peer, settles && peer == secondary))))
                     .Contains(false)
                 && await lineage.TryStoreSyncPointAsync(secondary.Number, secondary.SyncPoint);
+            tasks.Assert(!isStored || Lineage.SyncPoint >= secondary.SyncPoint, "a sync point counts only when both copies have stored it");
             secondary.UnstoredSyncPoints = 0;
             return isStored;
+        }
+        catch (InvariantException bug)
+        {
+            throw tasks.Violated(bug);
         }
         catch (IOException e)
         {
@@ -63,25 +68,11 @@ public sealed partial class PrimaryReplica
             secondary.UnstoredSyncPoints = Math.Min(secondary.UnstoredSyncPoints + 1, MaxUnstoredSyncPoints);
             return false;
         }
-        finally
-        {
-            secondary.StoringSyncPoint.Release();
-        }
     }
 
     private async Task<bool> TrySendSyncPointAsync(PeerReplica secondary, bool settles)
     {
-        BlockStatus status;
-        try
-        {
-            Task<BlockStatus> stored = secondary.Link.StoreSyncPointAsync(secondary.SyncPoint + 1, settles).AsTask();
-            status = await (secondary.IsBound ? WaitForPeerAsync(stored, PeerDiskTimeout) : stored.WaitAsync(PeerDiskTimeout, time));
-        }
-        catch (TimeoutException)
-        {
-            status = BlockStatus.Shutdown;
-        }
-
+        BlockStatus status = await secondary.SendSyncPointAsync(settles);
         if (status != BlockStatus.Ok)
         {
             SyncPointFailed(secondary, status);

@@ -25,18 +25,14 @@ public sealed partial class PrimaryReplica
 
     internal Task Fenced => fenced.Task;
 
-    /// <summary>A concurrent poll may have read the record of a newer term, which does not count.</summary>
-    private bool HasCandidate =>
-        records.Current is { SecondaryState: SecondaryState.InSync, Secondary.Length: > 0 } record && record.Term == Term.Value;
-
     /// <param name="isReopened">This replica has been the primary of this term before.</param>
     private async Task BeginTermAsync(bool isReopened)
     {
         if (await ConfirmTermUntilStoredAsync(isReopened))
         {
             await Task.Delay(options.AttachTimeout, time, tasks.Closing);
-            await Losses.WaitForTakeoverAsync(ServeState.Waiting);
-            if (!IsHandingOver)
+            await Takeover.WaitAsync(ServeState.Waiting);
+            if (!timeouts.IsHandingOver)
             {
                 string reason = $"the secondary was not attached within {options.AttachTimeout}";
                 await StopWaitingAsync(reason, BlockStatus.Shutdown, tasks.Closing);
@@ -72,6 +68,9 @@ public sealed partial class PrimaryReplica
         if (outcome == RecordOutcome.Recorded && isReopened)
         {
             outcome = await records.FenceFormerUpdatesAsync(token);
+            tasks.Assert(
+                outcome != RecordOutcome.Recorded || records.HasUpdated || records.Current!.Secondary.Length == 0,
+                "a restarted primary raises the revision of the record before it serves");
         }
 
         if (outcome == RecordOutcome.Recorded && !options.WaitForSecondary)
@@ -95,14 +94,16 @@ public sealed partial class PrimaryReplica
         // The record may have been reverted together with this node, or rebuilt from its report. The secondary may be the newer copy.
         VolumeRecord record = records.Current!;
         bool waits = record.SecondaryState == SecondaryState.InSync
-            || (isReopened && lineage is { Record: { MayBeReverted: true, PeerNode: var peer } } && peer == record.Secondary);
-        if (!waits && lineage is not null)
+            || (isReopened && Lineage.MayBeReverted && Lineage.PeerNode == record.Secondary);
+        if (!waits)
         {
             // The previous process may have died after it recorded Stale and before it started the map.
-            Losses.ReportGivenUpWrites();
+            losses.GiveUpIfMissing();
             await lineage.DegradeAsync([], peerMayHaveLostWrites: false);
         }
 
+        tasks.Assert(Lineage is { Current.IsNone: false } own && own.Term >= Term.Value, "a primary stores its term before it serves");
+        tasks.Assert(Lineage.Target.IsNone, "a copy whose resync has not ended never serves");
         serve.TryChange(
             [ServeState.Confirming],
             waits ? ServeState.Waiting : ServeState.Degraded,
@@ -182,7 +183,11 @@ public sealed partial class PrimaryReplica
 
     private async Task RecordInSyncAsync(PeerReplica equal, CancellationToken token)
     {
-        string content = equal.KnowsContent ? lineage!.Record.Current.ToString() : "";
+        tasks.Assert((!lineage.IsTracking && !Lineage.ServedAlone) || equal.IsGone, "a primary ends its map before the record says InSync");
+        tasks.Assert(
+            !equal.HasLineage || HasCurrentGeneration(equal) || equal.IsGone,
+            "the secondary has the primary's generation before the record says InSync");
+        string content = equal.HasLineage ? lineage.Record.Current.ToString() : "";
         RequireRecorded(await records.SetInSyncAsync(equal.Link.PeerNode, content, token), equal.Link.PeerNode);
     }
 
@@ -205,8 +210,7 @@ public sealed partial class PrimaryReplica
                 throw Superseded(serve.Reason);
             case RecordOutcome.OtherSecondary:
                 string named = records.Current!.Secondary is { Length: > 0 } other ? other : "none";
-                throw new ReplicationException(
-                    ReplicationFault.WrongState, $"the record names {named} as the secondary, not {secondaryNode}");
+                throw Refused($"the record names {named} as the secondary, not {secondaryNode}");
         }
     }
 

@@ -11,23 +11,33 @@ public sealed partial class PrimaryReplica
     /// <summary>An extent leaves the activity log after one to two intervals without a write.</summary>
     private static readonly TimeSpan CoolInterval = TimeSpan.FromSeconds(10);
 
-    /// <summary>The caller holds the range lock. After false, it must release the lock and call <see cref="ActivateAsync"/>.</summary>
+    /// <summary>
+    /// The caller holds the range lock. After false, it must release the lock and call <see cref="ActivateAsync"/>. After true, it must
+    /// check the state again.
+    /// </summary>
     private bool TryTouch(BlockRange range)
     {
-        lineage?.Journal.Add(range);
-        return lineage is null || lineage.Activity.TryTouch(range);
+        try
+        {
+            lineage.Journal.Add(range);
+            return lineage.Activity.TryTouch(range);
+        }
+        catch (InvariantException bug)
+        {
+            StopAfter(bug);
+            return true;
+        }
     }
 
     /// <summary>
     /// Returns false if the write must wait for <see cref="MarkDirtyAsync"/>. The mark comes first, so that an extent that is still hot
     /// afterwards cannot leave the log without it.
     /// </summary>
-    private bool TryMarkDirty(BlockRange range) =>
-        lineage is not { IsTracking: true } || (lineage.TryMark(range) && lineage.Activity.TryTouch(range));
+    private bool TryMarkDirty(BlockRange range) => !lineage.IsTracking || (lineage.TryMark(range) && lineage.Activity.TryTouch(range));
 
     private async ValueTask<BlockStatus> MarkDirtyAsync(BlockRange range)
     {
-        while (lineage is { IsTracking: true })
+        while (lineage.IsTracking)
         {
             if (!lineage.TryMark(range))
             {
@@ -54,12 +64,16 @@ public sealed partial class PrimaryReplica
     {
         try
         {
-            await lineage!.Activity.ActivateAsync(range);
+            await lineage.Activity.ActivateAsync(range);
             return BlockStatus.Ok;
         }
         catch (IOException e)
         {
             return TrackingFailed(range, e.Message);
+        }
+        catch (InvariantException bug)
+        {
+            return StopAfter(bug);
         }
     }
 
@@ -67,12 +81,12 @@ public sealed partial class PrimaryReplica
     {
         switch (serve.State)
         {
-            case ServeState.Degraded when lineage!.IsTracking:
+            case ServeState.Degraded when lineage.IsTracking:
                 await lineage.SyncMarksAsync();
                 return extents;
             case ServeState.Replicating when Attached is { } secondary:
                 // A resync may not have reached the writes that were marked during its attach.
-                await (lineage!.IsTracking ? lineage.SyncMarksAsync() : ValueTask.CompletedTask);
+                await (lineage.IsTracking ? lineage.SyncMarksAsync() : ValueTask.CompletedTask);
                 return await SettleOnBothAsync(extents, secondary);
             default:
                 return [];
@@ -90,7 +104,7 @@ public sealed partial class PrimaryReplica
                 zeroPacer.ResetIfIdle();
                 try
                 {
-                    await lineage!.Activity.CoolAsync(this);
+                    await lineage.Activity.CoolAsync(this);
                 }
                 catch (IOException)
                 {
@@ -98,7 +112,7 @@ public sealed partial class PrimaryReplica
                 }
 
                 // Linux reports a failed writeback only to a flush, and a guest may never send one.
-                if (lineage!.Activity.Count > 0 && serve.State == ServeState.Replicating && Attached is { } secondary)
+                if (lineage.Activity.Count > 0 && serve.State == ServeState.Replicating && Attached is { } secondary)
                 {
                     await FlushAndStoreSyncPointAsync(secondary);
                 }
@@ -131,42 +145,30 @@ public sealed partial class PrimaryReplica
             return idle;
         }
 
-        return await FlushAndStoreSyncPointAsync(secondary) && serve.State == ServeState.Replicating ? idle : [];
+        Moment found = disk.NowWith(secondary);
+        bool isSettled = await FlushAndStoreSyncPointAsync(secondary);
+        tasks.Assert(!isSettled || found.IsSettled, "an extent leaves the log only after a flush of both disks and a sync point");
+        return isSettled && serve.State == ServeState.Replicating ? idle : [];
     }
 
     /// <summary>If the secondary fails, the primary degrades. If the local disk fails, this replica goes out of service.</summary>
     private async Task<bool> FlushAllAsync(PeerReplica secondary)
     {
         Task<bool[]> there = Task.WhenAll(peers.Beside(secondary).Select(FlushPeerAsync));
-        BlockStatus here = await quorum.LocalCalls.WaitAsync(local.FlushAsync());
+        BlockStatus here = await quorum.LocalCalls.WaitAsync(disk.Flushes.FlushAsync());
         return !(await there).Contains(false) && here == BlockStatus.Ok;
     }
 
     /// <summary>False only if a bound peer has failed.</summary>
     private async Task<bool> FlushPeerAsync(PeerReplica peer)
     {
-        BlockStatus answer = peer.IsBound ? await FlushSecondaryAsync(peer.Link) : await peer.Calls.WaitAsync(peer.Link.FlushAsync());
+        BlockStatus answer = await peer.FlushAsync();
         if (answer != BlockStatus.Ok)
         {
             PeerFailed(peer, $"a periodic flush failed on the secondary: {answer}", answer, isFlush: true);
         }
 
         return answer == BlockStatus.Ok || !peer.IsBound;
-    }
-
-    /// <summary>
-    /// Has its own timeout, because <see cref="CheckPeerTimeout"/> does not see this flush. Guest writes may wait for it.
-    /// </summary>
-    private async Task<BlockStatus> FlushSecondaryAsync(IReplicationLink remote)
-    {
-        try
-        {
-            return await WaitForPeerAsync(remote.FlushAsync().AsTask(), atLeast: PeerDiskTimeout);
-        }
-        catch (TimeoutException)
-        {
-            return BlockStatus.Shutdown;
-        }
     }
 
     private BlockStatus TrackingFailed(BlockRange range, string why)

@@ -16,10 +16,10 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     private readonly TimeProvider time;
     private readonly IReplicationObserver observer;
     private readonly IBlockDevice local;
-    private readonly ReplicaLineage? lineage;
+    private readonly ReplicaLineage lineage;
 
-    /// <summary>Every write and flush is inside this gate until it is answered. An attach and a checkpoint hold it.</summary>
-    private readonly RequestGate gate = new();
+    /// <inheritdoc cref="PrimaryState.Requests"/>
+    private readonly RequestGate gate;
 
     /// <inheritdoc cref="OwnDisk.InFlight"/>
     private readonly RangeLock inFlight;
@@ -33,9 +33,13 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     private readonly ErrorLatch errors;
     private readonly OutOfSyncRegions outOfSync;
     private readonly PrimaryState serve;
+    private readonly OwnDisk disk;
     private readonly PeerList peers;
+    private readonly PeerTimeouts timeouts;
     private readonly Quorum quorum;
     private readonly PendingCalls lineageCalls;
+    private readonly LossReport lossReport;
+    private readonly LostWrites losses;
     private readonly ReadRepair repair;
     private readonly Verifies verifies;
     private readonly Resyncs resyncs;
@@ -43,33 +47,27 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     private readonly GuestConnection defaultConnection;
     private volatile ResyncSpec resyncSettings;
 
-    private PrimaryReplica(
-        PrimaryReplicaOptions options,
-        IBlockDevice local,
-        IArbiter arbiter,
-        TermGuard terms,
-        ReplicaLineage? lineage,
-        TimeProvider time,
-        IReplicationObserver observer)
+    private PrimaryReplica(PrimaryContext context, IBlockDevice local, ReplicaLineage lineage, IArbiter arbiter, TermGuard terms)
     {
-        (this.options, this.local, this.terms, this.lineage, this.time, this.observer) = (options, local, terms, lineage, time, observer);
-        tasks = new OwnedTasks(observer);
+        (options, time, tasks, serve, observer) = context;
+        (this.local, this.lineage, this.terms, gate, outOfSync) = (local, lineage, terms, serve.Requests, serve.OutOfSync);
         pacer = new WritePacer(options.WriteWindowBytes, PacedFlushTime, FlushWindowAsync, tasks, time);
         zeroPacer = new WritePacer(new(options.WriteWindowBytes, options.WriteWindowBytes, PacedFlushTime), FlushWindowAsync, tasks, time);
         errors = new ErrorLatch(time, observer);
-        outOfSync = new OutOfSyncRegions(local.LengthBytes);
-        serve = new PrimaryState(gate, outOfSync, observer);
-        defaultConnection = new GuestConnection(this, serve);
+        defaultConnection = new GuestDevice(this, serve);
         peers = new PeerList(tasks);
+        timeouts = new PeerTimeouts(options.PeerTimeout, time, () => IsRecordedInSync, NotePeerTimeout);
         quorum = new Quorum(local, peers, this, time);
         lineageCalls = new PendingCalls(time);
-        lineage?.TrackCallsIn(lineageCalls);
-        records = new ArbiterClient(options, arbiter, time, observer, lineage);
-        PrimaryContext context = new(options, time, tasks, serve, observer);
-        OwnDisk disk = new(local, lineage, quorum, errors, serve) { Checksums = (options.Disk as LayeredDisk)?.Checksums };
+        lineage.TrackCallsIn(lineageCalls);
+        records = new ArbiterClient(context, arbiter, lineage);
+        disk = new OwnDisk(local, lineage, quorum, errors, context);
         inFlight = disk.InFlight;
-        Losses = new LostWrites(context, disk, records, PollRecordAsync);
-        repair = new ReadRepair(context, disk, this, Losses, pacer) { FailedLocally = DropIncompleteCopy };
+        Reopening = new Reopening(options.Reopens);
+        Takeover = new Takeover(context, disk, records, Reopening, PollRecordAsync);
+        lossReport = new LossReport(context, disk);
+        losses = new LostWrites(context, disk, lossReport, Reopening);
+        repair = new ReadRepair(context, disk, this, pacer) { FailedLocally = DropIncompleteCopy };
         disk.Checksums?.MayLoseChecksum = repair.TryRepairPartlyWritten;
         verifies = new Verifies(context, disk, repair);
         resyncs = new Resyncs(context, disk, verifies);
@@ -119,14 +117,14 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     /// <summary>Completes when the arbiter has confirmed the term. Fails with Superseded if a newer term exists.</summary>
     public Task Confirmed => confirmed.Task;
 
-    public LineageRecord? Lineage => lineage?.Record;
+    public LineageRecord Lineage => lineage.Record;
 
     /// <summary>Why another copy should become primary. Null if this one can serve.</summary>
-    public CopyFault? FailoverReason => CopyCondition.Of(Lineage, Losses.HasFailedFlush, Fault, Losses.AwaitsTakeover).Fault;
+    public CopyFault? FailoverReason => CopyCondition.Of(Lineage, disk.HasFailedFlush, Fault, Takeover.IsAwaited).Fault;
 
     internal OwnedTasks Tasks => tasks;
 
-    public long? BytesOutOfSync => lineage is { IsTracking: true } tracked ? tracked.DirtyBytes : null;
+    public long? BytesOutOfSync => lineage.IsTracking ? lineage.DirtyBytes : null;
 
     /// <summary>False while only the secondary has some content, because the local disk failed to write or to read it.</summary>
     public bool HasAllContent => outOfSync.HasAllContent;
@@ -138,38 +136,33 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     /// <summary>Opens the primary. It holds all I/O until the arbiter has confirmed its term.</summary>
     /// <param name="local">The primary disk, or <see cref="SecondaryReplica.PromotedDisk"/>. The caller disposes it after the
     /// replica.</param>
-    /// <param name="lineage">Not owned. Without it, every resync is a full copy.</param>
+    /// <param name="lineage">Not owned.</param>
     /// <exception cref="StaleTermException">This node has seen a higher term.</exception>
     public static async ValueTask<PrimaryReplica> OpenAsync(
         PrimaryReplicaOptions options,
         IBlockDevice local,
+        ReplicaLineage lineage,
         IArbiter arbiter,
         ITermStore terms,
         TimeProvider time,
-        IReplicationObserver? observer = null,
-        ReplicaLineage? lineage = null)
+        IReplicationObserver? observer = null)
     {
         TermGuard guard = await TermGuard.OpenAsync(terms);
         await guard.AcceptAsync(options.Term);
-        bool isReopened = lineage?.Record.Term == options.Term.Value;
-        long? lastLoss = lineage?.Record.Losses.LastUnrecovered;
-        await (lineage?.BeginTermAsync(options.Term, isForced: options.ForcedTerm == options.Term) ?? ValueTask.CompletedTask);
-        PrimaryReplica replica = new(options, local, arbiter, guard, lineage, time, observer ?? NullObserver.Instance);
-        replica.Losses.HasGivenUpWrites = lineage?.Record.Losses.LastUnrecovered > lastLoss;
-        replica.Begin(isReopened);
+        LineageRecord before = lineage.Record;
+        await lineage.BeginTermAsync(options.Term, isForced: options.ForcedTerm == options.Term);
+        observer ??= NullObserver.Instance;
+        OwnedTasks tasks = new(observer);
+        PrimaryContext context = new(options, time, tasks, new(local.LengthBytes, tasks, observer), observer);
+        PrimaryReplica replica = new(context, local, lineage, arbiter, guard);
+        replica.losses.NoteChangeSince(before);
+        replica.Begin(isReopened: before.Term == options.Term.Value);
         return replica;
     }
 
     /// <summary>QEMU's name for the first <see cref="AttachSecondaryAsync"/>. The secondary must be started first.</summary>
     public ValueTask StartAsync(Term term, IReplicationLink link, AttachMode mode, CancellationToken token = default) =>
-        AttachAsync(term, link, mode, token);
-
-    /// <summary>
-    /// Returns when writes are forwarded and any resync has started. See <see cref="ResyncCompletion"/> for its end. The replica owns the
-    /// link from this call on, also if it throws.
-    /// </summary>
-    public ValueTask AttachSecondaryAsync(Term term, IReplicationLink link, AttachMode mode, CancellationToken token = default) =>
-        AttachAsync(term, link, mode, token);
+        AttachSecondaryAsync(term, link, mode, token);
 
     /// <summary>Returns when the record says Stale. No further write is acknowledged before that.</summary>
     public ValueTask DetachSecondaryAsync(Term term, CancellationToken token = default) => DetachAsync(term, isRequested: true, token);
@@ -192,7 +185,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     public IClientDevice OpenClient()
     {
         NoteUse();
-        return new GuestConnection(this, serve);
+        return new GuestDevice(this, serve);
     }
 
     public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
@@ -231,7 +224,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
 
     private CopyFault? Fault =>
         records.HoldsOlderCopy || isRolledBack ? CopyFault.OlderCopy
-        : Attached is { IsStalled: true } ? CopyFault.MissesWrites
+        : Attached is { State: PeerState.Stalled } ? CopyFault.MissesWrites
         : IsDiskHung || IsStoringGuestsSlowly ? CopyFault.DiskHung
         : CannotStoreGuests || CannotStoreSyncPoints ? new("its lineage cannot be written")
         : null;
@@ -246,20 +239,27 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         {
             confirmed.TrySetException(Refused(reason));
             _ = tasks.CancelAsync();
-            Losses.RequestReopen();
+            Reopening.Request();
             peers.CloseAll();
         }
+    }
+
+    /// <summary>For a request of the guest, which must leave its gate and answer with a status.</summary>
+    private BlockStatus StopAfter(Exception bug)
+    {
+        tasks.Fail(bug);
+
+        // Another thread may have found the first bug, and not have changed the state yet.
+        Halt();
+        return BlockStatus.Shutdown;
     }
 
     private void Begin(bool isReopened)
     {
         tasks.OnCrash(Halt);
-        peerTimeoutTimer = tasks.CreateTimer(time, CheckPeerTimeout, PeerCheckInterval, PeerCheckInterval);
+        peerTimeoutTimer = tasks.CreateTimer(time, CheckPeerTimeout, timeouts.CheckInterval, timeouts.CheckInterval);
         tasks.Own(Task.Run(() => BeginTermAsync(isReopened)));
         tasks.Own(WatchRecordAsync(tasks.Closing));
-        if (lineage is not null)
-        {
-            tasks.Own(CoolAndFlushPeriodicallyAsync(tasks.Closing));
-        }
+        tasks.Own(CoolAndFlushPeriodicallyAsync(tasks.Closing));
     }
 }

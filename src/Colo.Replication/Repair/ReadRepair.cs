@@ -7,7 +7,7 @@ namespace Colo.Replication;
 /// Copies back from the secondary what the local disk failed to write or to read. Until that has succeeded, only the secondary has this
 /// content, so it must not be detached.
 /// </summary>
-internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwner primary, LostWrites losses, WritePacer pacer)
+internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwner primary, WritePacer pacer)
 {
     private const int RepairPieceBytes = 1 << 20;
     private const int BlockBytes = ChecksumFormat.BlockBytes;
@@ -20,10 +20,10 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
     private readonly PrimaryState serve = context.Serve;
     private readonly OutOfSyncRegions outOfSync = disk.OutOfSync;
     private readonly RequestGate repairWrites = new();
-    private readonly FailureStreak failedWrites = new(context.Time, PrimaryReplica.DiskTimeout);
+    private readonly FailureStreak failedWrites = new(context.Time, PendingCalls.DiskTimeout);
 
     /// <summary>Pages that are repaired first, because a guest waits for them. If one does not fit, the next attempt adds it.</summary>
-    private readonly Channel<BlockRange> awaitedPages = Channel.CreateBounded<BlockRange>(2 * PrimaryReplica.UncachedWritesInFlight);
+    private readonly Channel<BlockRange> awaitedPages = Channel.CreateBounded<BlockRange>(2 * OwnDisk.UncachedWritesInFlight);
     private int isRepairing;
     private long repairAdvancedAt;
 
@@ -38,7 +38,7 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
 
     public bool IsOverdue =>
         outOfSync.LocalFailed is { CountSet: > 0 } && Volatile.Read(ref isRepairing) == 1
-        && time.GetElapsedTime(Volatile.Read(ref repairAdvancedAt)) >= PrimaryReplica.DiskTimeout;
+        && time.GetElapsedTime(Volatile.Read(ref repairAdvancedAt)) >= PendingCalls.DiskTimeout;
 
     /// <summary>Other pieces do not count as progress then. A hole or an allocated block can be repaired even in a full pool.</summary>
     private bool IsRepairStuck => rejectedPiece is { } piece && outOfSync.LocalFailed?.IsAnySet(piece) == true;
@@ -63,12 +63,12 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
         }
 
         // A full disk has lost nothing.
-        if (failed.Local == BlockStatus.NoSpace || disk.Lineage is not { } lineage)
+        if (failed.Local == BlockStatus.NoSpace)
         {
             return;
         }
 
-        foreach (int extent in lineage.Activity.HotOrCooling())
+        foreach (int extent in disk.Lineage.Activity.HotOrCooling())
         {
             // Linux reports a loss to one flush only, so the success of a later one proves nothing.
             Action<BlockRange> mark = failed.Kind == RequestKind.Flush ? outOfSync.MarkLocalFailed : outOfSync.MarkSuspected;
@@ -76,7 +76,7 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
             BeginRepair();
         }
 
-        lineage.Journal.AddWholeDisk();
+        disk.Lineage.Journal.AddWholeDisk();
     }
 
     /// <summary>Only the secondary has this range. The guest reads it from there until it has been written back.</summary>
@@ -127,13 +127,16 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
         await pacer.AdmitAsync(new(offsetBytes, content.Length));
 
         // After a failed writeback the secondary returns older content, and only a flush reveals that.
-        BlockStatus flushed = primary.CompleteSecondary is { } remote ? await primary.FlushSecondaryAsync(remote) : BlockStatus.Shutdown;
+        PeerReplica? source = primary.CompleteSecondary;
+        Moment? read = source is null ? null : disk.NowWith(source);
+        BlockStatus flushed = source is null ? BlockStatus.Shutdown : await source.FlushAsync();
         if (flushed != BlockStatus.Ok)
         {
             primary.ForwardFailed($"a flush before a copy from the secondary failed: {flushed}", flushed, isFlush: true);
             return false;
         }
 
+        tasks.Assert(read is { IsFlushedOnPeer: true }, "the secondary is flushed after a block is read from it, before that is copied");
         bool entered = repairWrites.TryEnter();
         try
         {
@@ -178,9 +181,9 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
     /// <summary>Runs while the primary is Suspended, because a late write-back could overwrite a degraded write.</summary>
     public async Task DrainWriteBacksAsync()
     {
-        repairWrites.Hold();
+        tasks.Assert(serve.State == ServeState.Suspended || serve.IsOver, "the last write-back ends before the first degraded write");
+        using Scope held = repairWrites.HoldScope();
         await repairWrites.DrainAsync();
-        repairWrites.Release();
     }
 
     private void BeginRepair()
@@ -234,7 +237,7 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
             return;
         }
 
-        if (await disk.Watched.WaitAsync(disk.Device.FlushAsync()) == BlockStatus.Ok && !losses.HasFailedFlush)
+        if (await disk.Watched.WaitAsync(disk.Device.FlushAsync()) == BlockStatus.Ok && !disk.HasFailedFlush)
         {
             outOfSync.ClearSuspected(marks);
         }
@@ -291,17 +294,17 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
         }
     }
 
-    private async Task<bool> TryMakeEqualAsync(IReplicationLink remote, BlockRange piece, Memory<byte> buffer)
+    private async Task<bool> TryMakeEqualAsync(PeerReplica remote, BlockRange piece, Memory<byte> buffer)
     {
-        BlockStatus read = await remote.ReadAsync(piece.Offset, buffer);
+        BlockStatus read = await remote.Link.ReadAsync(piece.Offset, buffer);
         if (read != BlockStatus.Ok)
         {
             // A secondary that cannot deliver the content is no better than this disk, and must not cause a switchover.
             Volatile.Write(ref repairAdvancedAt, time.GetTimestamp());
         }
 
-        if (read != BlockStatus.IoError || losses.Condition.Loss >= LossLevel.LostCache || remote != primary.CompleteSecondary
-            || remote.Lost.IsCompleted)
+        if (read != BlockStatus.IoError || disk.Condition.Loss >= LossLevel.LostCache || remote != primary.CompleteSecondary
+            || remote.Link.Lost.IsCompleted)
         {
             bool isWritten = read == BlockStatus.Ok && await WriteBackAsync(piece.Offset, buffer);
             if (read == BlockStatus.Ok && !isWritten && !IsRepairStuck)
@@ -329,8 +332,8 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
         // The secondary has a bad sector. If this disk completes a flush, it has lost nothing, and the guest knows of its failed write.
         try
         {
-            await using IBlockDevice? repairs = await remote.OpenRepairsAsync(CancellationToken.None);
-            await RepairSecondaryAsync(remote, repairs ?? remote, piece);
+            await using IBlockDevice? repairs = await remote.Link.OpenRepairsAsync(CancellationToken.None);
+            await RepairSecondaryAsync(remote, repairs ?? remote.Link, piece);
             return true;
         }
         catch (ReplicationException)
@@ -341,7 +344,7 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
     }
 
     /// <param name="target">Gets the write. It is the link, or a second connection to the same disk.</param>
-    public async Task RepairSecondaryAsync(IReplicationLink link, IBlockDevice target, BlockRange block)
+    public async Task RepairSecondaryAsync(PeerReplica peer, IBlockDevice target, BlockRange block)
     {
         tasks.Assert(disk.IsLocked(block), "a repair of the secondary cannot overwrite a newer write");
         using PooledBuffer buffer = await BufferPool.Shared.RentAsync((int)block.Length);
@@ -352,22 +355,26 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
         }
 
         // Linux returns older content after a failed writeback, and reports that only to a flush. The secondary has the right data then.
-        BlockStatus flushed = await disk.Watched.WaitAsync(disk.Device.FlushAsync());
+        Moment wasRead = disk.NowWith(peer);
+        BlockStatus flushed = await disk.Watched.WaitAsync(disk.Flushes.FlushAsync());
         if (flushed != BlockStatus.Ok)
         {
             throw Failed("flushing the primary disk", flushed);
         }
 
-        string what = $"copying {block} to {link.PeerNode}";
+        tasks.Assert(wasRead.IsFlushedHere, "the primary's disk is flushed after a block is read from it, before that is copied");
+        string what = $"copying {block} to {peer.Link.PeerNode}";
 
         // The second connection may outlive the link. It must not carry a write of the degraded primary.
-        bool isDetached = link.Lost.IsCompleted || link != primary.Secondary?.Link;
-        BlockStatus sent = isDetached ? BlockStatus.Shutdown : await SendAsync(link, target, block, buffer, what);
+        bool isDetached = peer.Link.Lost.IsCompleted || peer != primary.Secondary;
+        BlockStatus sent = isDetached ? BlockStatus.Shutdown : await SendAsync(peer, target, block, buffer, what);
 
         // The activity log covers only guest writes, so the secondary could lose an unflushed repair unnoticed.
-        sent = sent == BlockStatus.Ok ? await primary.FlushSecondaryAsync(link) : sent;
+        Moment wasSent = disk.NowWith(peer);
+        sent = sent == BlockStatus.Ok ? await peer.FlushAsync() : sent;
         if (sent == BlockStatus.Ok)
         {
+            tasks.Assert(wasSent.IsFlushedOnPeer, "a repair of the secondary is durable before its range is unlocked");
             return;
         }
 
@@ -378,25 +385,22 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
         throw Failed(what, sent);
     }
 
-    private async Task<BlockStatus> SendAsync(
-        IReplicationLink link, IBlockDevice target, BlockRange block, PooledBuffer content, string what)
+    private async Task<BlockStatus> SendAsync(PeerReplica peer, IBlockDevice target, BlockRange block, PooledBuffer content, string what)
     {
         Task<BlockStatus> sent = (content.Span.IsAllZero()
             ? ZeroFallback.WriteZeroesAsync(target, block, RequestFlags.MayUnmap)
             : target.WriteAsync(block.Offset, content.Memory)).AsTask();
-        try
+        if (await peer.WaitAsync(sent) is { } status)
         {
-            return await primary.WaitForPeerAsync(sent);
+            return status;
         }
-        catch (TimeoutException)
-        {
-            // Guest writes to the block wait for this one. It ends when its connection is closed. The degrade closes the link.
-            primary.ForwardFailed(
-                $"verify: {what} has not been answered for {context.Options.PeerTimeout.TotalSeconds:0} s", BlockStatus.IoError);
-            await (ReferenceEquals(target, link) ? ValueTask.CompletedTask : target.DisposeAsync());
-            await sent;
-            return BlockStatus.Shutdown;
-        }
+
+        // Guest writes to the block wait for this one. It ends when its connection is closed. The degrade closes the link.
+        primary.ForwardFailed(
+            $"verify: {what} has not been answered for {context.Options.PeerTimeout.TotalSeconds:0} s", BlockStatus.IoError);
+        await (ReferenceEquals(target, peer.Link) ? ValueTask.CompletedTask : target.DisposeAsync());
+        await sent;
+        return BlockStatus.Shutdown;
     }
 
     private async Task UntilNotSuspendedAsync()

@@ -73,16 +73,4 @@ internal static class ProtoMapping
             status.LastPause = last.Pause.ToDuration();
         }
     }
-
-    public static VolumeFaultException ToFault(ReplicationException e) => new(
-        e.Fault switch
-        {
-            ReplicationFault.StaleTerm or ReplicationFault.Superseded => VolumeFaultKind.StaleTerm,
-            ReplicationFault.WrongState or ReplicationFault.Mismatch or ReplicationFault.Unrelated
-                or ReplicationFault.NeedsResync => VolumeFaultKind.Precondition,
-            ReplicationFault.Arbiter => VolumeFaultKind.Unavailable,
-            _ => VolumeFaultKind.Failed,
-        },
-        e.Error is null || e.Message.Contains(e.Error.Message, StringComparison.Ordinal) ? e.Message : $"{e.Message} ({e.Error})",
-        e);
 }

@@ -14,7 +14,7 @@ public sealed partial class Replica
     {
         if (Tasks == tasks)
         {
-            int reopens = primary?.Replica.Losses.Reopens ?? 0;
+            int reopens = primary?.Replica.Reopening.Count ?? 0;
             await Task.Delay(PauseAfterCrash, environment.Time);
             await CloseLockedAsync(tasks.Crash!.Message, TimeSpan.Zero);
             await OpenAsync("after an internal error", reopens);

@@ -66,7 +66,7 @@ public sealed partial class Replica
         }
         catch (ReplicationException e)
         {
-            throw ProtoMapping.ToFault(e);
+            throw FaultMapping.ToFault(e);
         }
     }
 

@@ -18,7 +18,7 @@ public sealed partial class Replica
             ReplicaSpec spec = metadata.Current.Spec;
             VolumeRecord record = (await RecordCheck.RequireAsync(RecordsOf(spec), spec, environment.NodeName, token))!;
             bool isAllowed = step == MoveStep.End
-                ? peer.Node == record.Secondary && record.NextSecondary != role.Replica.Move?.Node
+                ? peer.Node == record.Secondary && record.NextSecondary != role.Replica.NextPeer?.Link.PeerNode
                 : peer.Node == record.NextSecondary && peer.Node != record.Secondary && record.SecondaryState == SecondaryState.InSync;
             if (!isAllowed)
             {

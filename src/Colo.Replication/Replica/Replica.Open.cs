@@ -123,7 +123,7 @@ public sealed partial class Replica
     /// <summary>Reopens a primary that has lost writes and then its secondary, or has missed a growth.</summary>
     private async Task ReopenAsync()
     {
-        (int reopens, long sizeBytes) = (primary!.Replica.Losses.Reopens + 1, primary.Replica.Losses.ReopenSizeBytes);
+        (int reopens, long sizeBytes) = (primary!.Replica.Reopening.Count + 1, primary.Replica.Reopening.SizeBytes);
         await CloseLockedAsync("it may lack writes that the secondary has", TimeSpan.Zero);
         await StoreSizeAsync(sizeBytes);
         await OpenAsync("to recover writes from the secondary", reopens: reopens);
@@ -164,7 +164,7 @@ public sealed partial class Replica
 
             // Without the map, only the life shows that this lineage belongs to this disk.
             bool hasLostMarks =
-                known.HasLostMap && !(opened.Record.IsCompleteSecondaryOf(known.Spec) && opened.Record.Life == known.Generation);
+                known.HasLostMap && !(known.Spec.IsCompleteSecondary(opened.Record) && opened.Record.Life == known.Generation);
             if (oldCopy is not null || (opened.Record.Writes > 0 && (hasLostMarks || known.LineageWrites is null)))
             {
                 // A disk that a resync left inconsistent must not pass for a complete one of unknown age.

@@ -17,7 +17,7 @@ public sealed partial class Replica
         if (spec.Peer is not null && spec.Term == Spec?.Term)
         {
             // Before the gate, because the disk or the record may hang.
-            primary?.Replica.Losses.NoteSecondaryAnswers();
+            primary?.Replica.Takeover.NoteSecondaryAnswers();
         }
 
         bool created = false;

@@ -53,6 +53,10 @@ public sealed record ReplicaSpec(
     [JsonIgnore]
     public TimeSpan? FastTimeout => FastFailover.TimeoutOf(Settings.Failover, RecoveryPoint);
 
+    /// <summary>The disk alone holds what the primary of this term has sent. The map is empty, and the buffers are optional.</summary>
+    internal bool IsCompleteSecondary(LineageRecord lineage) =>
+        Role == Role.Secondary && lineage.Term == Term && lineage is { Current.IsNone: false, Base.IsNone: true, Target.IsNone: true };
+
     public void Fill(VolumeStatus status)
     {
         status.FastTimeout = FastTimeout is { } timeout ? Wire.Duration.FromTimeSpan(timeout) : null;

@@ -163,6 +163,3 @@ public sealed record StoredReplica
     /// <summary>The user's consent does not cover content that was recorded later. A snapshot may bring an old consent back.</summary>
     internal bool IsAcceptedFor(VolumeRecord record) => IsAcceptedByUser && (AcceptedContent ?? record.Content) == record.Content;
 }
-
-/// <summary><see cref="SecondaryReplica.UncheckpointedFor"/> in an epoch.</summary>
-public sealed record CheckpointAge(long Epoch, int Seconds);

@@ -19,7 +19,7 @@ internal sealed class DiskComparison(IBlockDevice local, PeerReplica secondary, 
     /// <summary>Connections that have failed since the last digests arrived.</summary>
     private volatile int failures;
 
-    /// <summary>False for QEMU, an older agent, or a secondary whose connections keep failing. The first calls find that out.</summary>
+    /// <summary>False for QEMU, or a secondary whose connections keep failing. The first calls find that out.</summary>
     public bool IsAvailable => failures < MaxFailures;
 
     /// <param name="range">Whole grains, up to <see cref="DigestDevice.MaxRangeBytes"/>.</param>
@@ -71,7 +71,7 @@ internal sealed class DiskComparison(IBlockDevice local, PeerReplica secondary, 
 
     private async Task<Connection?> ConnectAsync()
     {
-        await opening.WaitAsync(CancellationToken.None);
+        using Scope turn = await opening.LockAsync(CancellationToken.None);
         try
         {
             if (connection is null && IsAvailable)
@@ -92,10 +92,6 @@ internal sealed class DiskComparison(IBlockDevice local, PeerReplica secondary, 
         {
             Interlocked.Increment(ref failures);
             return null;
-        }
-        finally
-        {
-            opening.Release();
         }
     }
 

@@ -23,6 +23,7 @@ internal sealed class ForwardCopy(Resyncs owner, PeerReplica peer, IPeerOwner pr
     private readonly Dictionary<long, int> failedReads = [];
     private bool hasBadSector;
     private List<BlockRange> copied = [];
+    private Moment lastCopied;
     private long copiedBytes;
     private WriteTotal unflushed;
 
@@ -52,7 +53,7 @@ internal sealed class ForwardCopy(Resyncs owner, PeerReplica peer, IPeerOwner pr
 
     protected override async ValueTask<BlockRange?> CopyLockedAsync(BlockRange range, bool findsHoles)
     {
-        Tasks.Assert(!Peer.IsReadable, "a resync overwrites only a copy that is incomplete");
+        Tasks.Assert(!Peer.IsComplete, "a resync overwrites only a copy that is incomplete");
 
         // Even small holes stay holes. Otherwise the copy could need more space than its source, and never complete.
         List<BlockExtent> pieces = [];
@@ -78,11 +79,9 @@ internal sealed class ForwardCopy(Resyncs owner, PeerReplica peer, IPeerOwner pr
     {
         lock (batching)
         {
-            if (Disk.Lineage is not null)
-            {
-                copied.Add(range);
-                copiedBytes += weightBytes;
-            }
+            copied.Add(range);
+            copiedBytes += weightBytes;
+            lastCopied = Disk.NowWith(Peer);
         }
     }
 
@@ -99,52 +98,46 @@ internal sealed class ForwardCopy(Resyncs owner, PeerReplica peer, IPeerOwner pr
     {
         // The chunks were read from the page cache. Without the local flush, a power loss would revert them on this disk only.
         // A move has no map, so it saves no progress.
-        if (Disk.Lineage is { } lineage && IsBatchFull && await FlushBatchAsync() is { Count: > 0 } batch && Peer.Plan != AttachPlan.Move
-            && await Disk.Device.FlushAsync() == BlockStatus.Ok && await primary.TryStoreSyncPointAsync(Peer))
+        if (IsBatchFull && await FlushBatchAsync() is ({ Count: > 0 } batch, var end) && Peer.IsBound
+            && await Disk.Flushes.FlushAsync() == BlockStatus.Ok && await primary.TryStoreSyncPointAsync(Peer))
         {
-            lineage.Copied(Peer.Number, batch);
+            Tasks.Assert(end.IsSettled, "a dirty bit is cleared only after a flush of both disks and a sync point");
+            Disk.Lineage.Copied(Peer.Number, batch);
         }
     }
 
     /// <summary>Waits for the flush of the former batch first, which limits the unflushed data on the secondary.</summary>
     /// <returns>The flushed chunks. Null after a failure, or if another worker has taken them.</returns>
-    private async ValueTask<List<BlockRange>?> FlushBatchAsync()
+    private async ValueTask<(List<BlockRange> Chunks, Moment End)?> FlushBatchAsync()
     {
-        await flushing.WaitAsync();
-        try
+        using Scope turn = await flushing.LockAsync(CancellationToken.None);
+        (List<BlockRange>, Moment) batch;
+        WriteTotal written;
+        lock (batching)
         {
-            List<BlockRange> batch;
-            WriteTotal written;
-            lock (batching)
+            if (Failure is not null || !IsBatchFull)
             {
-                if (Failure is not null || !IsBatchFull)
-                {
-                    return null;
-                }
-
-                (batch, copied, copiedBytes, written, unflushed) = (copied, [], 0, unflushed, default);
-            }
-
-            long began = Time.GetTimestamp();
-            BlockStatus flushed = await Peer.Link.FlushAsync();
-            if (flushed != BlockStatus.Ok)
-            {
-                HasFailedFlush = true;
-                Fail(flushed, $"a flush of the secondary during the copy: {flushed}");
                 return null;
             }
 
-            lock (batching)
-            {
-                window.Flushed(written, Time.GetElapsedTime(began));
-            }
+            (batch, copied, copiedBytes, written, unflushed) = ((copied, lastCopied), [], 0, unflushed, default);
+        }
 
-            return batch;
-        }
-        finally
+        long began = Time.GetTimestamp();
+        BlockStatus flushed = await Peer.Flushes.FlushAsync();
+        if (flushed != BlockStatus.Ok)
         {
-            flushing.Release();
+            HasFailedFlush = true;
+            Fail(flushed, $"a flush of the secondary during the copy: {flushed}");
+            return null;
         }
+
+        lock (batching)
+        {
+            window.Flushed(written, Time.GetElapsedTime(began));
+        }
+
+        return batch;
     }
 
     private async ValueTask PunchHolesAsync(BlockRange chunk)
@@ -167,7 +160,7 @@ internal sealed class ForwardCopy(Resyncs owner, PeerReplica peer, IPeerOwner pr
         {
             using PooledBuffer buffer = await BufferPool.Shared.RentAsync((int)piece.Length, CancellationToken.None);
             BlockStatus read = await Disk.Device.ReadAsync(piece.Offset, buffer.Memory);
-            if (read != BlockStatus.Ok && Peer.Plan == AttachPlan.Move && primary.Secondary is { } inSync)
+            if (read != BlockStatus.Ok && !Peer.IsBound && primary.Secondary is { } inSync)
             {
                 read = await inSync.Calls.WaitAsync(inSync.Link.ReadAsync(piece.Offset, buffer.Memory));
             }

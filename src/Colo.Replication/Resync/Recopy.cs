@@ -6,10 +6,10 @@ namespace Colo.Replication;
 /// Copies from the secondary, which stays InSync. After a crash of the primary it has every acknowledged write. The primary's disk may have
 /// lost some with its machine.
 /// </summary>
-internal sealed class Recopy(Resyncs owner, PeerReplica peer, ReadRepair repair, LostWrites losses) : Resync(owner, peer)
+internal sealed class Recopy(Resyncs owner, PeerReplica peer, ReadRepair repair, Reopening reopening) : Resync(owner, peer)
 {
     private readonly PrimaryState serve = owner.Context.Serve;
-    private readonly bool isRecoveringLostCache = owner.Disk.Lineage is { Record.MayMissWrites: true };
+    private readonly bool isRecoveringLostCache = owner.Disk.Lineage.Record.MayMissWrites;
 
     /// <summary>Neither a recent write nor a lost cache explains a difference, and no checksum rules out damage on the secondary.</summary>
     private readonly bool savesLosers =
@@ -21,6 +21,7 @@ internal sealed class Recopy(Resyncs owner, PeerReplica peer, ReadRepair repair,
 
     protected override async ValueTask<BlockRange?> CopyLockedAsync(BlockRange range, bool findsHoles)
     {
+        Tasks.Assert(Peer.IsComplete || Peer.IsGone, "a recopy reads only from a copy that has every write");
         if (!await FetchAsync(range, Options.ResyncChunkBytes))
         {
             return null;
@@ -38,7 +39,8 @@ internal sealed class Recopy(Resyncs owner, PeerReplica peer, ReadRepair repair,
         {
             if (Continues && !Peer.Link.Lost.IsCompleted)
             {
-                losses.NoteUnreadableSecondary();
+                // All but the secondary's unreadable sectors are fetched. One more attempt is enough for those.
+                reopening.AllowOnlyOne();
             }
 
             Fail(BlockStatus.IoError, $"reading {lost} of the secondary disk: {BlockStatus.IoError}");
@@ -114,7 +116,7 @@ internal sealed class Recopy(Resyncs owner, PeerReplica peer, ReadRepair repair,
             }
         }
 
-        if (SavedBlock.OfDifferences(Options.Disk, piece.Offset, theirs.ToArray(), ours.ToArray()) is { Length: > 0 } blocks)
+        if (Disk.DifferencesAt(piece.Offset, theirs.ToArray(), ours.ToArray()) is { Length: > 0 } blocks)
         {
             await Disk.Watched.WaitAsync(Options.SavedBlocks.AddAsync(blocks));
         }

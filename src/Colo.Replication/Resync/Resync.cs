@@ -8,7 +8,7 @@ namespace Colo.Replication;
 /// forwarded too. Each chunk is copied under its range lock, so the newer data always comes last. Holes of both disks are skipped, and long
 /// ranges are compared first. See README.md, "Resync".
 /// </summary>
-internal abstract class Resync
+internal abstract class Resync : IPeerResync
 {
     /// <summary>A chunk with a bad sector is copied in such pieces, so that only one piece is affected.</summary>
     protected const int GrainBytes = 4096;
@@ -61,7 +61,7 @@ internal abstract class Resync
         comparisonWindow = new(
             Math.Min(Options.ResyncChunkBytes, SmallestComparisonBytes),
             Math.Min((long)ChunksPerComparison * Options.ResyncChunkBytes, DigestDevice.MaxRangeBytes),
-            PrimaryReplica.DiskTimeout / 4);
+            PendingCalls.DiskTimeout / 4);
         throttle = new(() => Disk.GuestRequests, owner.Limit, Time);
         (startedAt, started) = (Time.GetTimestamp(), Time.GetUtcNow());
         Progress = Measure(ResyncState.Copying);
@@ -98,7 +98,7 @@ internal abstract class Resync
         await BeginAsync();
         Volatile.Write(ref zeroBytes, 0);
         CommonHoles holes = NewHoleSearch();
-        await Task.WhenAll(Enumerable.Range(0, Workers).Select(_ => CopyChunksAsync(holes)));
+        await Task.WhenAll(Enumerable.Range(0, Workers).Select(_ => Tasks.GuardAsync(CopyChunksAsync(holes)).AsTask()));
         EndPass();
         return Continues;
     }
@@ -168,6 +168,7 @@ internal abstract class Resync
             return await SendZeroesAsync(new(offsetBytes, content.Length));
         }
 
+        Tasks.Assert(Disk.IsLocked(new(offsetBytes, content.Length)), "a resync cannot overwrite a newer write");
         BlockStatus sent = await Peer.Calls.WaitAsync((repairs ?? Peer.Link).WriteAsync(offsetBytes, content));
         if (sent != BlockStatus.Ok)
         {
@@ -181,6 +182,7 @@ internal abstract class Resync
 
     protected async ValueTask<bool> SendZeroesAsync(BlockRange range)
     {
+        Tasks.Assert(Disk.IsLocked(range), "a resync cannot zero a newer write");
         BlockStatus sent = await Peer.Calls.WaitAsync(ZeroFallback.WriteZeroesAsync(Peer.Link, range, RequestFlags.MayUnmap));
         if (sent != BlockStatus.Ok)
         {
@@ -215,7 +217,7 @@ internal abstract class Resync
         return false;
     }
 
-    private async Task CopyChunksAsync(CommonHoles holes)
+    private async ValueTask CopyChunksAsync(CommonHoles holes)
     {
         while (failure is null && await TakeRangeAsync(holes) is (var range, var compares))
         {
@@ -229,30 +231,24 @@ internal abstract class Resync
     /// <summary>Returns the next chunk to copy or range to compare, or null at the end. Skips the holes of both disks.</summary>
     private async ValueTask<(BlockRange Range, bool Compares)?> TakeRangeAsync(CommonHoles holes)
     {
-        await taking.WaitAsync();
-        try
+        using Scope turn = await taking.LockAsync(CancellationToken.None);
+        while (!Peer.Stopped.IsCancellationRequested
+            && ToCopy.TryFindSet(nextOffset, out BlockRange chunk, Options.ResyncChunkBytes))
         {
-            while (!Peer.Stopped.IsCancellationRequested
-                && ToCopy.TryFindSet(nextOffset, out BlockRange chunk, Options.ResyncChunkBytes))
+            Tasks.Assert(chunk.End > nextOffset, "a resync makes one pass in disk order");
+            if (await FindHoleAsync(holes, chunk, long.MaxValue) is not { } hole)
             {
-                if (await FindHoleAsync(holes, chunk, long.MaxValue) is not { } hole)
-                {
-                    BlockRange? compared = TakeComparison(chunk);
-                    nextOffset = (compared ?? chunk).End;
-                    return (compared ?? chunk, compared is not null);
-                }
-
-                nextOffset = hole.End;
-                Interlocked.Add(ref zeroBytes, hole.Length);
-                CountEqual([hole], bytesPerWeight: long.MaxValue);
+                BlockRange? compared = TakeComparison(chunk);
+                nextOffset = (compared ?? chunk).End;
+                return (compared ?? chunk, compared is not null);
             }
 
-            return null;
+            nextOffset = hole.End;
+            Interlocked.Add(ref zeroBytes, hole.Length);
+            CountEqual([hole], bytesPerWeight: long.MaxValue);
         }
-        finally
-        {
-            taking.Release();
-        }
+
+        return null;
     }
 
     /// <summary>The range to compare from the start of this chunk, if any. A short run is cheaper to copy.</summary>
@@ -266,7 +262,7 @@ internal abstract class Resync
         }
 
         bool isInDoubt = chunk.Length >= Options.ResyncChunkBytes || chunk.Offset == comparedUpTo
-            || (IsRecopy && chunk.Length >= PeerReplica.InDoubtGrainBytes);
+            || (IsRecopy && chunk.Length >= ResyncDecision.InDoubtGrainBytes);
         if (!isInDoubt || comparison is not { IsAvailable: true } || !ToCopy.TryFindSet(chunk.Offset, out BlockRange run, maxBytes)
             || !owner.MayCompare(run))
         {

@@ -44,14 +44,6 @@ internal sealed class SavedBlock
     public static SavedBlock OfDisk(long offsetBytes, long newestSnapshotTime, ReadOnlySpan<byte> primary, ReadOnlySpan<byte> other) =>
         Create(offsetBytes, NoSnapshot, newestSnapshotTime, primary, other);
 
-    /// <param name="kept">The content that both disks get. A choice calls it the primary's.</param>
-    public static SavedBlock[] OfDifferences(IBlockDevice? disk, long offsetBytes, byte[] kept, byte[] other)
-    {
-        long newest = (disk as LayeredDisk)?.List().Where(report => report.Stage == SnapshotStage.Complete)
-            .Max(report => (long?)report.Snapshot.TimeUnixMilliseconds) ?? 0;
-        return [.. Differences(kept, other).Select(at => OfDisk(offsetBytes + at, newest, kept.AsSpan(at), other.AsSpan(at)))];
-    }
-
     public static SavedBlock OfSnapshot(long offsetBytes, string id, ReadOnlySpan<byte> primary, ReadOnlySpan<byte> other) =>
         Create(offsetBytes, long.Parse(id, NumberStyles.HexNumber, CultureInfo.InvariantCulture), 0, primary, other);
 

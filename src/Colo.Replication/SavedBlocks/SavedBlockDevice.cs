@@ -11,7 +11,7 @@ namespace Colo.Replication;
 /// <param name="isAllowed">Requests fail when it returns false.</param>
 internal sealed class SavedBlockDevice(SavedBlocks saved, Func<bool> isAllowed) : ComputedDevice
 {
-    /// <summary>It is opened like the check of a snapshot with this ID. An older agent answers that it lacks that snapshot.</summary>
+    /// <summary>It is opened like the check of a snapshot with this ID. Version 0.1 answers that it lacks that snapshot.</summary>
     public const string Id = "saved-blocks";
 
     private const int RecordsPerRequest = 64;

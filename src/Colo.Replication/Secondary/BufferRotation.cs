@@ -206,7 +206,7 @@ internal sealed class BufferRotation(
     private CheckpointBuffers Fresh(EpochOverlays pair) => new(pair, PacerFor(pair));
 
     private WritePacer? PacerFor(EpochOverlays pair) => store.IsInPool
-        ? new(PrimaryReplicaOptions.DefaultWriteWindowBytes, PacedFlushTime, () => FlushAsync(pair), flushes, time)
+        ? new(WritePacer.DefaultWindowBytes, PacedFlushTime, () => FlushAsync(pair), flushes, time)
         : null;
 
     private async Task FlushAsync(EpochOverlays pair)

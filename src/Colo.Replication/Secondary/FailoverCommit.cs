@@ -25,7 +25,7 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
     /// <summary>The other volumes of the pool may wait for such a flush. This is a quarter of the default peer timeout.</summary>
     private static readonly TimeSpan PacedFlushTime = TimeSpan.FromMilliseconds(750);
 
-    private readonly FlushWindow window = new(PrimaryReplicaOptions.DefaultWriteWindowBytes, MaxUnflushedBytes, PacedFlushTime);
+    private readonly FlushWindow window = new(WritePacer.DefaultWindowBytes, MaxUnflushedBytes, PacedFlushTime);
     private WriteTotal unflushed;
 
     /// <summary>Keeps the commit and guest writes out of each other's ranges.</summary>

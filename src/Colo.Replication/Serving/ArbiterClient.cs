@@ -17,12 +17,13 @@ internal enum RecordOutcome
 /// Reads and updates the volume record for a primary, one call at a time. It retries until the arbiter answers, and takes the current
 /// record from a conflict.
 /// </summary>
-internal sealed class ArbiterClient(
-    PrimaryReplicaOptions options, IArbiter arbiter, TimeProvider time, IReplicationObserver observer, ReplicaLineage? lineage = null)
+internal sealed class ArbiterClient(PrimaryContext context, IArbiter arbiter, ReplicaLineage lineage)
 {
     /// <summary>Pause between checks whether a change is allowed yet. The wait usually takes milliseconds.</summary>
     private static readonly Backoff PollPauses = new(TimeSpan.FromMilliseconds(2), TimeSpan.FromSeconds(1));
 
+    private readonly PrimaryReplicaOptions options = context.Options;
+    private readonly TimeProvider time = context.Time;
     private readonly SemaphoreSlim mutex = new(1);
     private VolumeRecord? current;
     private bool uncertain;
@@ -38,6 +39,14 @@ internal sealed class ArbiterClient(
 
     public VolumeRecord? Current => Volatile.Read(ref current);
 
+    public bool SaysInSync => Current is { SecondaryState: SecondaryState.InSync };
+
+    /// <summary>The secondary can be promoted. The record of another primary, which a poll may have read, does not count.</summary>
+    public bool HasCandidate => Current is { SecondaryState: SecondaryState.InSync, Secondary.Length: > 0 } record && IsOurs(record);
+
+    /// <summary>An update of this process has raised the revision.</summary>
+    public bool HasUpdated { get; private set; }
+
     public string Primary => Current is not { } record ? "no primary"
         : $"{(hasClone ? "a newer copy on " : "")}{record.Primary} as primary of term {record.Term}";
 
@@ -47,49 +56,42 @@ internal sealed class ArbiterClient(
     /// </summary>
     public async Task<RecordOutcome> ConfirmAsync(CancellationToken token)
     {
-        await mutex.WaitAsync(token);
-        try
+        using Scope turn = await mutex.LockAsync(token);
+        for (TimeSpan pause = options.ArbiterRetryFirst; ; pause = Longer(pause))
         {
-            for (TimeSpan pause = options.ArbiterRetryFirst; ; pause = Longer(pause))
+            if (await ReadAsync(token) is { } record && record.Term >= options.Term.Value)
             {
-                if (await ReadAsync(token) is { } record && record.Term >= options.Term.Value)
+                bool isOlder = IsOurs(record) && !lineage.Record.Knows(record.Content);
+                isAccepted |= IsOurs(record) && options.AcceptsOlderCopy(record);
+                holdsOlderCopy = isOlder && !isAccepted;
+                if (isOlder)
                 {
-                    bool isOlder = IsOurs(record) && lineage is { Record: var own } && !own.Knows(record.Content);
-                    isAccepted |= IsOurs(record) && options.AcceptsOlderCopy(record);
-                    holdsOlderCopy = isOlder && !isAccepted;
-                    if (isOlder)
+                    if (holdsOlderCopy
+                        || (await UpdateAsync(record, record with { Content = "" }, token)).Current is null)
                     {
-                        if (holdsOlderCopy
-                            || (await UpdateAsync(record, record with { Content = "" }, token)).Current is null)
-                        {
-                            await Task.Delay(pause, time, token);
-                        }
+                        await Task.Delay(pause, time, token);
+                    }
 
+                    continue;
+                }
+
+                if (IsOurs(record) && BeforeServing(record) is var next && next != record)
+                {
+                    if (await UpdateAsync(record, next, token) is not { Done: true, Current: { } changed })
+                    {
+                        await Task.Delay(pause, time, token);
                         continue;
                     }
 
-                    if (IsOurs(record) && BeforeServing(record) is var next && next != record)
-                    {
-                        if (await UpdateAsync(record, next, token) is not { Done: true, Current: { } changed })
-                        {
-                            await Task.Delay(pause, time, token);
-                            continue;
-                        }
-
-                        record = changed;
-                    }
-
-                    // A later edit is left to PollAsync, which acts on it.
-                    Remember(IsOurs(record) ? current ?? record : record);
-                    return IsOurs(record) ? RecordOutcome.Recorded : RecordOutcome.Superseded;
+                    record = changed;
                 }
 
-                await Task.Delay(pause, time, token);
+                // A later edit is left to PollAsync, which acts on it.
+                Remember(IsOurs(record) ? current ?? record : record);
+                return IsOurs(record) ? RecordOutcome.Recorded : RecordOutcome.Superseded;
             }
-        }
-        finally
-        {
-            mutex.Release();
+
+            await Task.Delay(pause, time, token);
         }
     }
 
@@ -107,38 +109,31 @@ internal sealed class ArbiterClient(
     /// <param name="expectsRemoval">The control plane may have removed the secondary from the record.</param>
     public async Task<RecordOutcome> PollAsync(bool expectsRemoval, CancellationToken token)
     {
-        await mutex.WaitAsync(token);
-        try
+        using Scope turn = await mutex.LockAsync(token);
+        if (await ReadAsync(token) is not { } record || record.Term < options.Term.Value)
         {
-            if (await ReadAsync(token) is not { } record || record.Term < options.Term.Value)
+            return RecordOutcome.Recorded;
+        }
+
+        if (IsOurs(record))
+        {
+            await RevertFalseInSyncAsync(record, token);
+            if (current is { SecondaryState: SecondaryState.InSync } && record.SecondaryState != SecondaryState.InSync)
             {
-                return RecordOutcome.Recorded;
+                // An edit keeps the revision. This primary must raise it before it degrades, so that the edit cannot be undone.
+                uncertain = true;
+                Remember(record);
+            }
+            else if (expectsRemoval && record.Secondary.Length == 0 && current is { Secondary.Length: > 0 })
+            {
+                Remember(record);
             }
 
-            if (IsOurs(record))
-            {
-                await RevertFalseInSyncAsync(record, token);
-                if (current is { SecondaryState: SecondaryState.InSync } && record.SecondaryState != SecondaryState.InSync)
-                {
-                    // An edit keeps the revision. This primary must raise it before it degrades, so that the edit cannot be undone.
-                    uncertain = true;
-                    Remember(record);
-                }
-                else if (expectsRemoval && record.Secondary.Length == 0 && current is { Secondary.Length: > 0 })
-                {
-                    Remember(record);
-                }
-
-                return RecordOutcome.Recorded;
-            }
-
-            Remember(record);
-            return RecordOutcome.Superseded;
+            return RecordOutcome.Recorded;
         }
-        finally
-        {
-            mutex.Release();
-        }
+
+        Remember(record);
+        return RecordOutcome.Superseded;
     }
 
     /// <summary>
@@ -175,7 +170,7 @@ internal sealed class ArbiterClient(
     private VolumeRecord BeforeServing(VolumeRecord record) => record with
     {
         Initialized = record.Initialized || record.RecordId.Length > 0,
-        Fill = isAccepted || lineage?.Record is { HasNewLife: true } or { HasRebooted: true } ? record.Fill?.Restarted() : record.Fill,
+        Fill = isAccepted || lineage.Record is { HasNewLife: true } or { HasRebooted: true } ? record.Fill?.Restarted() : record.Fill,
     };
 
     /// <summary>An edited record must not make an outdated copy promotable. If the update fails, the next poll retries it.</summary>
@@ -196,7 +191,7 @@ internal sealed class ArbiterClient(
     /// resync, and the attach decides. But then the record cannot name one of its former generations.
     /// </summary>
     private bool IsEditedToInSync(VolumeRecord record) =>
-        record.SecondaryState == SecondaryState.InSync && lineage?.Record is { ServedAlone: true } own
+        record.SecondaryState == SecondaryState.InSync && lineage.Record is { ServedAlone: true } own
         && (own is { HasNewLife: false, MayBeReverted: false }
             || (own.UnchangedSince.IsNone && own.History.Any(id => id.ToString() == record.Content)));
 
@@ -212,73 +207,67 @@ internal sealed class ArbiterClient(
         Func<bool>? isAllowed = null)
     {
         TimeSpan pollPause = PollPauses.First;
-        await mutex.WaitAsync(token);
-        try
+        using Scope turn = await mutex.LockAsync(token);
+        for (TimeSpan pause = options.ArbiterRetryFirst; ; pause = Longer(pause))
         {
-            for (TimeSpan pause = options.ArbiterRetryFirst; ; pause = Longer(pause))
+            VolumeRecord? known = current;
+            context.Tasks.Assert(known is not null, "a primary confirms its term before it changes the record");
+            if (!IsOurs(known))
             {
-                VolumeRecord known = current ?? throw new InvalidOperationException("the record is changed before it was confirmed");
-                if (!IsOurs(known))
-                {
-                    return RecordOutcome.Superseded;
-                }
+                return RecordOutcome.Superseded;
+            }
 
-                if (secondary is not null && known.Secondary != secondary)
-                {
-                    // The control plane may have named it since.
-                    if (await ReadAsync(token) is not { } latest)
-                    {
-                        await Task.Delay(pause, time, token);
-                        continue;
-                    }
-
-                    Remember(latest);
-                    if (IsOurs(latest) && latest.Secondary != secondary)
-                    {
-                        return RecordOutcome.OtherSecondary;
-                    }
-
-                    continue;
-                }
-
-                if (!isNeeded(known))
-                {
-                    return RecordOutcome.Recorded;
-                }
-
-                if (isAllowed?.Invoke() == false)
-                {
-                    await Task.Delay(pollPause, time, token);
-                    pollPause = PollPauses.After(pollPause);
-                    if (pollPause == PollPauses.Longest && await ReadAsync(token) is { } newest && newest != known)
-                    {
-                        Remember(newest);
-                    }
-
-                    continue;
-                }
-
-                // An unanswered update may still have been applied. The record is unknown until a later update is answered.
-                uncertain = true;
-                RecordChange answer = await UpdateAsync(known, change(known), token);
-                if (answer.Current is null)
+            if (secondary is not null && known.Secondary != secondary)
+            {
+                // The control plane may have named it since.
+                if (await ReadAsync(token) is not { } latest)
                 {
                     await Task.Delay(pause, time, token);
                     continue;
                 }
 
-                // A conflict at the same revision is an edit, which may be undone. So this primary must still write its update.
-                uncertain = !answer.Done && answer.Current.Revision == known.Revision;
-                Remember(answer.Current);
-                if (answer.Done)
+                Remember(latest);
+                if (IsOurs(latest) && latest.Secondary != secondary)
                 {
-                    return RecordOutcome.Recorded;
+                    return RecordOutcome.OtherSecondary;
                 }
+
+                continue;
             }
-        }
-        finally
-        {
-            mutex.Release();
+
+            if (!isNeeded(known))
+            {
+                return RecordOutcome.Recorded;
+            }
+
+            if (isAllowed?.Invoke() == false)
+            {
+                await Task.Delay(pollPause, time, token);
+                pollPause = PollPauses.After(pollPause);
+                if (pollPause == PollPauses.Longest && await ReadAsync(token) is { } newest && newest != known)
+                {
+                    Remember(newest);
+                }
+
+                continue;
+            }
+
+            // An unanswered update may still have been applied. The record is unknown until a later update is answered.
+            uncertain = true;
+            RecordChange answer = await UpdateAsync(known, change(known), token);
+            if (answer.Current is null)
+            {
+                await Task.Delay(pause, time, token);
+                continue;
+            }
+
+            // A conflict at the same revision is an edit, which may be undone. So this primary must still write its update.
+            uncertain = !answer.Done && answer.Current.Revision == known.Revision;
+            Remember(answer.Current);
+            if (answer.Done)
+            {
+                return RecordOutcome.Recorded;
+            }
         }
     }
 
@@ -288,7 +277,7 @@ internal sealed class ArbiterClient(
     /// <summary>The record names a generation that only a clone of this node can have begun. An edit keeps the revision.</summary>
     private bool IsOfClone(VolumeRecord record) =>
         hasClone || (current is { } known && record.Revision > known.Revision && record.Content != known.Content
-            && record.Term == options.Term.Value && lineage is { Record: { IsRolledBack: false } own } && !own.Knows(record.Content));
+            && record.Term == options.Term.Value && lineage.Record is { IsRolledBack: false } own && !own.Knows(record.Content));
 
     private void Remember(VolumeRecord record)
     {
@@ -296,19 +285,19 @@ internal sealed class ArbiterClient(
         Volatile.Write(ref current, record);
         if (!hasClone)
         {
-            lineage?.NoteRecorded(record.Content);
+            lineage.NoteRecorded(record.Content);
         }
 
-        observer.RecordChanged(record);
+        context.Observer.RecordChanged(record);
     }
 
     private async ValueTask<VolumeRecord?> ReadAsync(CancellationToken token)
     {
         try
         {
-            return await arbiter.ReadAsync(options.Uid, token);
+            return await context.Tasks.GuardAsync(arbiter.ReadAsync(options.Uid, token));
         }
-        catch (Exception) when (!token.IsCancellationRequested)
+        catch (Exception) when (!token.IsCancellationRequested && context.Tasks.Crash is null)
         {
             return null;
         }
@@ -317,11 +306,18 @@ internal sealed class ArbiterClient(
     /// <summary>An exception counts as no answer, because waiting is always safe.</summary>
     private async ValueTask<RecordChange> UpdateAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token)
     {
+        context.Tasks.Assert(
+            expected.Term == options.Term.Value && expected.Primary == options.Node, "a primary updates only the record of its own term");
+        context.Tasks.Assert(
+            (next.Term, next.Primary, next.Secondary) == (expected.Term, expected.Primary, expected.Secondary),
+            "only the control plane changes the term or names a copy");
         try
         {
-            return await arbiter.TryUpdateAsync(expected, next, token);
+            RecordChange answer = await context.Tasks.GuardAsync(arbiter.TryUpdateAsync(expected, next, token));
+            HasUpdated |= answer.Done;
+            return answer;
         }
-        catch (Exception) when (!token.IsCancellationRequested)
+        catch (Exception) when (!token.IsCancellationRequested && context.Tasks.Crash is null)
         {
             return RecordChange.NoRecord;
         }

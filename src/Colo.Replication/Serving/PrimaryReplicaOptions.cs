@@ -7,7 +7,6 @@ public sealed record PrimaryReplicaOptions
 {
     public const int DefaultResyncChunkBytes = 1 << 20;
     public const long DefaultResyncSettleBytes = 32 << 20;
-    public const long DefaultWriteWindowBytes = 4 << 20;
     public const long DefaultJournalBytes = 96 << 20;
 
     public required VolumeUid Uid { get; init; }
@@ -78,7 +77,7 @@ public sealed record PrimaryReplicaOptions
     public long ResyncSettleBytes { get; init; } = DefaultResyncSettleBytes;
 
     /// <summary>The smallest window of the <see cref="WritePacer"/>. Even a slow disk must flush it quickly.</summary>
-    public long WriteWindowBytes { get; init; } = DefaultWriteWindowBytes;
+    public long WriteWindowBytes { get; init; } = WritePacer.DefaultWindowBytes;
 
     /// <summary>The journal is shortened after this much. Under scattered writes, the default does that with each full window.</summary>
     public long JournalBytes { get; init; } = DefaultJournalBytes;

@@ -32,7 +32,7 @@ public enum ServeState
 }
 
 /// <summary>A state change takes the held requests atomically, so that none is held forever.</summary>
-internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfSyncRegions, IReplicationObserver observer)
+internal sealed class PrimaryState(long lengthBytes, OwnedTasks tasks, IReplicationObserver observer)
 {
     private readonly Lock gate = new();
     private readonly List<QuorumRequest> held = [];
@@ -42,9 +42,10 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
     private int state = (int)ServeState.Confirming;
     private volatile bool holdsReads;
 
-    public RequestGate Requests => requests;
+    /// <summary>Every write and flush is inside this gate until it is answered. An attach and a checkpoint hold it.</summary>
+    public RequestGate Requests { get; } = new();
 
-    public OutOfSyncRegions OutOfSync => outOfSyncRegions;
+    public OutOfSyncRegions OutOfSync { get; } = new(lengthBytes);
 
     public ServeState State => (ServeState)Volatile.Read(ref state);
 
@@ -79,6 +80,8 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
             {
                 return false;
             }
+
+            Invariant.Assert(IsTransition(State, to), "a primary follows the transitions of its state");
 
             // The copies may still differ in what was in flight at the crash.
             holdsReads = State is ServeState.Confirming or ServeState.Waiting;
@@ -142,7 +145,9 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
     {
         if (!TryHold(request))
         {
-            End(request, IsOver || request.Guest!.HasEnded ? BlockStatus.Shutdown : request.Local);
+            bool isAnswered = !IsOver && !request.Guest!.HasEnded && tasks.Check(
+                request.Local != BlockStatus.Ok || State != ServeState.Replicating, "only a degraded primary acknowledges a write alone");
+            End(request, isAnswered ? request.Local : BlockStatus.Shutdown);
         }
     }
 
@@ -169,6 +174,15 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
             ranges.AddRange(unrecorded);
         }
     }
+
+    private static bool IsTransition(ServeState from, ServeState to) => to switch
+    {
+        ServeState.Waiting => from is ServeState.Confirming,
+        ServeState.Replicating => from is ServeState.Waiting or ServeState.Degraded or ServeState.Replicating,
+        ServeState.Suspended => from is ServeState.Confirming or ServeState.Waiting or ServeState.Replicating,
+        ServeState.Degraded => from is ServeState.Confirming or ServeState.Suspended,
+        _ => from is not ServeState.Closed && to is ServeState.Fenced or ServeState.Closed,
+    };
 
     /// <summary>False if the answer need not be held. Both disks have answered, so the range in flight ends here either way.</summary>
     private bool TryHold(QuorumRequest request)
@@ -203,9 +217,9 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
 
     private void End(QuorumRequest request, BlockStatus status)
     {
-        outOfSyncRegions.HasWrittenDegraded |= request.Kind != RequestKind.Flush && request.Remote != BlockStatus.Ok;
+        OutOfSync.HasWrittenDegraded |= request.Kind != RequestKind.Flush && request.Remote != BlockStatus.Ok;
         request.ReleaseRange();
-        requests.Exit();
+        Requests.Exit();
         request.Finish(status);
     }
 }

@@ -16,7 +16,6 @@ internal sealed class Quorum(IBlockDevice local, PeerList peers, IQuorumOwner ow
     private readonly Stack<QuorumRequest> idle = new();
     private QuorumRequest[] all = [];
     private long requests;
-    private long remoteAnsweredAt;
     private long linkBlockedTicks;
 
     /// <summary>Local calls that bypass the quorum, and that a guest may wait for: reads, repairs and the periodic flush.</summary>
@@ -30,7 +29,7 @@ internal sealed class Quorum(IBlockDevice local, PeerList peers, IQuorumOwner ow
     public IQuorumOwner Owner { get; } = owner;
 
     /// <summary>True if the thread that starts a change does not call the local disk.</summary>
-    public bool IsSecondaryFirst => peers.Secondary is { TakesIntents: true };
+    public bool IsSecondaryFirst => peers.Secondary is { HasLineage: true };
 
     public ValueTask<BlockStatus> Write(
         GuestConnection guest, RangeLock.Held held, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags) =>
@@ -76,16 +75,13 @@ internal sealed class Quorum(IBlockDevice local, PeerList peers, IQuorumOwner ow
         return time.GetElapsedTime(oldest, now);
     }
 
-    public void NoteRemoteAnswer() => Volatile.Write(ref remoteAnsweredAt, time.GetTimestamp());
+    public void NoteRemoteAnswer() => peers.Secondary?.NoteAnswer();
 
     /// <summary>The thread that receives the secondary's answers has spent this long in the local disk.</summary>
     public void NoteLinkBlocked(TimeSpan duration) => Interlocked.Add(ref linkBlockedTicks, duration.Ticks);
 
     /// <summary>The sum since the last call.</summary>
     public TimeSpan TakeLinkBlockedTime() => new(Interlocked.Exchange(ref linkBlockedTicks, 0));
-
-    public bool HasRemoteAnsweredWithin(TimeSpan limit) =>
-        Volatile.Read(ref remoteAnsweredAt) is > 0 and var at && time.GetElapsedTime(at) < limit;
 
     public long? OldestLocalCall()
     {
@@ -113,7 +109,7 @@ internal sealed class Quorum(IBlockDevice local, PeerList peers, IQuorumOwner ow
     {
         PeerReplica[] children = peers.All;
         PeerReplica? secondary = children is [var first, ..] ? first : null;
-        LocalStart start = request.Kind == RequestKind.Flush || secondary is { TakesIntents: false } ? LocalStart.AtOnce
+        LocalStart start = request.Kind == RequestKind.Flush || secondary is { HasLineage: false } ? LocalStart.AtOnce
             : secondary is null || Owner.IsQuick(request) ? LocalStart.AfterForward
             : LocalStart.AfterIntent;
         request.Forward(secondary?.Link, start);
@@ -149,7 +145,7 @@ internal sealed class Quorum(IBlockDevice local, PeerList peers, IQuorumOwner ow
 /// <summary>When a request is passed to the local disk.</summary>
 internal enum LocalStart
 {
-    /// <summary>For a flush, and for QEMU or an older agent as the secondary.</summary>
+    /// <summary>For a flush, and for QEMU as the secondary.</summary>
     AtOnce,
 
     /// <summary>When the secondary has executed it.</summary>

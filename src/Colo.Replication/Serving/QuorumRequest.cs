@@ -102,6 +102,7 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
         ValueTask<BlockStatus> sent = Kind == RequestKind.Zero ? ZeroFallback.WriteZeroesAsync(next.Link, Range, Flags) : SendTo(next.Link);
         Task<BlockStatus> answer = next.Calls.WaitAsync(sent).AsTask();
         await ((Task)answer).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        next.NoteAnswer();
         if ((answer.IsCompletedSuccessfully ? await answer : BlockStatus.IoError) is not BlockStatus.Ok and var status)
         {
             RunOrStop(() => quorum.Owner.HandleFailureOf(next, this, status));
@@ -210,6 +211,9 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
         {
             if (confirmed == BlockStatus.Ok)
             {
+                Invariant.Assert(
+                    localStart != LocalStart.AfterForward || (forwardedAt == 0 && Remote == BlockStatus.Ok),
+                    "the secondary's journal has a change before the primary's disk gets it");
                 long started = time.GetTimestamp();
                 Volatile.Write(ref localStartedAt, started);
                 call = SendTo(local);
@@ -283,14 +287,19 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
         return true;
     }
 
-    /// <summary>An exception is a bug of the device. The guest still gets an answer.</summary>
-    private static BlockStatus StatusOf(ref ConfiguredValueTaskAwaitable<BlockStatus>.ConfiguredValueTaskAwaiter answer)
+    /// <summary>An exception is a bug of the device. The guest still gets an answer. A failed assertion stops the primary.</summary>
+    private BlockStatus StatusOf(ref ConfiguredValueTaskAwaitable<BlockStatus>.ConfiguredValueTaskAwaiter answer)
     {
         try
         {
             BlockStatus status = answer.GetResult();
             answer = default;
             return status;
+        }
+        catch (InvariantException bug)
+        {
+            quorum.Owner.HandleBug(bug);
+            return BlockStatus.Shutdown;
         }
         catch (Exception)
         {

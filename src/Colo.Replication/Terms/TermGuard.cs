@@ -27,23 +27,16 @@ internal sealed class TermGuard
     public async ValueTask<bool> AcceptAsync(Term term)
     {
         RefuseDefault(term);
-        await storing.WaitAsync(CancellationToken.None);
-        try
+        using Scope turn = await storing.LockAsync(CancellationToken.None);
+        Refuse(term);
+        if (term == Seen)
         {
-            Refuse(term);
-            if (term == Seen)
-            {
-                return false;
-            }
+            return false;
+        }
 
-            await store.WriteAsync(term);
-            Volatile.Write(ref seen, term.Value);
-            return true;
-        }
-        finally
-        {
-            storing.Release();
-        }
+        await store.WriteAsync(term);
+        Volatile.Write(ref seen, term.Value);
+        return true;
     }
 
     public void Refuse(Term term)

@@ -26,7 +26,7 @@ internal sealed class BlockSaver(PrimaryContext context, OwnDisk disk, PeerRepli
     /// <summary>At the limit, it counts the bytes as unsaved. The caller then need not read them.</summary>
     public bool SkipsAtLimit(long bytes) => context.Options.SavedBlocks.IsFull && !Note(BlockStatus.NoSpace, "", bytes);
 
-    /// <summary>True if the blocks are durable. A secondary with an older agent cannot keep them.</summary>
+    /// <summary>True if the blocks are durable. An agent of version 0.1 cannot keep them.</summary>
     public async Task<bool> TrySaveAsync(IReadOnlyList<SavedBlock> blocks)
     {
         long bytes = (long)blocks.Count * SavedBlock.BlockBytes;

@@ -21,7 +21,7 @@ internal sealed class ChoiceRun(string id, PeerReplica? secondary, PrimaryContex
         SavedBlocks saved = Context.Options.SavedBlocks;
         await using IBlockDevice? remote = await OpenRemoteAsync(SavedBlockDevice.Id);
 
-        // The secondary has more if it was the primary while this copy had an older agent.
+        // The secondary has more if it was the primary while this copy had an agent of version 0.1.
         IEnumerable<SavedBlock> theirs = remote is null ? [] : await SavedBlockDevice.ReadFromAsync(remote).WaitAsync(Stopped);
         SavedBlock[] blocks = [.. (await saved.ReadAllAsync()).UnionBy(theirs, block => block.Key, StringComparer.Ordinal)];
         if (blocks.Length == 0)
@@ -59,7 +59,7 @@ internal sealed class ChoiceRun(string id, PeerReplica? secondary, PrimaryContex
         await using IBlockDevice? repairs = secondary is null ? null : await secondary.Link.OpenRepairsAsync(Stopped);
 
         // No map names these writes. After a crash between the two disks, only a verify finds the difference.
-        await (secondary is null ? default : disk.Lineage?.NoteRepairAsync(true) ?? default);
+        await (secondary is null ? default : disk.Lineage.NoteRepairAsync(true));
         int rewritten = 0;
         foreach (SavedBlock block in blocks)
         {
@@ -67,7 +67,7 @@ internal sealed class ChoiceRun(string id, PeerReplica? secondary, PrimaryContex
         }
 
         (await disk.Watched.WaitAsync(disk.Device.FlushAsync())).Require("a flush of the primary disk");
-        await (secondary is null ? default : disk.Lineage?.NoteRepairAsync(false) ?? default);
+        await (secondary is null ? default : disk.Lineage.NoteRepairAsync(false));
         return rewritten;
     }
 
@@ -77,6 +77,8 @@ internal sealed class ChoiceRun(string id, PeerReplica? secondary, PrimaryContex
         using OwnDisk.Locked locked = await disk.LockAsync(block.Range);
         Stopped.ThrowIfCancellationRequested();
         RequireUnused();
+        Context.Tasks.Assert(
+            disk.Lineage.Record.HasPendingRepair || secondary is not { IsGone: false }, "a choice is stored before it changes a disk");
         (await disk.Watched.WaitAsync(disk.Device.ReadAsync(block.Range.Offset, present))).Require($"a read of {block.Range}");
         if (block.Is(BlockChoice.Primary, present))
         {
@@ -89,7 +91,7 @@ internal sealed class ChoiceRun(string id, PeerReplica? secondary, PrimaryContex
         }
 
         await (secondary is null ? Task.CompletedTask
-            : repair.RepairSecondaryAsync(secondary.Link, repairs ?? secondary.Link, block.Range));
+            : repair.RepairSecondaryAsync(secondary, repairs ?? secondary.Link, block.Range));
         return true;
     }
 }

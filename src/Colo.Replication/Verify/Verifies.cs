@@ -18,12 +18,6 @@ internal sealed class Verifies(PrimaryContext context, OwnDisk disk, ReadRepair 
 
     public VerifyJob? Last => last;
 
-    /// <summary>
-    /// Either copy came back from a power loss. It looks the same if its machine was reverted to a snapshot, but then it also lacks
-    /// flushed writes, which no map names. Or a repair was interrupted. False while a verify runs.
-    /// </summary>
-    public bool IsWanted { get; set; }
-
     /// <summary>Bytes that differed, in all comparisons since this replica was opened.</summary>
     public long DifferentBytes
     {
@@ -38,6 +32,12 @@ internal sealed class Verifies(PrimaryContext context, OwnDisk disk, ReadRepair 
 
     /// <summary>Bytes that the last verify has left different. A choice does not change them.</summary>
     public long UnsavedBytes => lastCheck?.UnsavedBytes ?? 0;
+
+    /// <summary>
+    /// Either copy came back from a power loss. It looks the same if its machine was reverted to a snapshot, but then it also lacks
+    /// flushed writes, which no map names. Or a repair was interrupted. False while a verify runs.
+    /// </summary>
+    public bool IsWantedWith(PeerReplica? peer) => peer is { IsVerified: false } && disk.Lineage.Record.NeedsVerify;
 
     /// <param name="secondary">Null unless it is in sync.</param>
     /// <param name="isAlone">The volume has no other copy.</param>
@@ -73,17 +73,17 @@ internal sealed class Verifies(PrimaryContext context, OwnDisk disk, ReadRepair 
                 requireUnused();
             }
 
-            context.Tasks.Assert(secondary is not { IsReadable: false }, "a verify compares only with a complete copy");
             ResyncLimit limit = new(bytesPerSecond);
             VerifyJob job = choice is not null
                 ? new ChoiceRun(id, secondary, context, disk, repair) { Limit = limit, RequireUnused = requireUnused }
                 : secondary is null ? new SingleCopyScan(id, context, disk) { Limit = limit }
                 : new VerifyRun(id, secondary, context, disk, repair) { Limit = limit, First = first };
-            bool wasWanted = IsWanted && choice is null;
-            IsWanted &= !wasWanted;
+            PeerReplica? wantedWith = choice is null && IsWantedWith(secondary) ? secondary : null;
+            secondary?.BeginVerify(job);
+            wantedWith?.IsVerified = true;
             formerDifferentBytes = DifferentBytes;
             (last, lastCheck) = (job, choice is null ? job : lastCheck);
-            context.Tasks.Own(Task.Run(() => RunAsync(job, secondary, wasWanted)));
+            context.Tasks.Own(Task.Run(() => RunAsync(job, wantedWith)));
         }
     }
 
@@ -121,13 +121,13 @@ internal sealed class Verifies(PrimaryContext context, OwnDisk disk, ReadRepair 
         }
     }
 
-    private async Task RunAsync(VerifyJob job, PeerReplica? secondary, bool wasWanted)
+    private async Task RunAsync(VerifyJob job, PeerReplica? wantedWith)
     {
-        bool hasEnded = await job.RunAsync(interrupted: () => IsWanted |= wasWanted);
+        bool hasEnded = await job.RunAsync(interrupted: () => wantedWith?.IsVerified = false);
         context.Observer.VerifyEnded(job.Progress);
         try
         {
-            await (wasWanted && hasEnded && secondary is not null ? disk.Lineage!.VerifiedAsync(secondary.Number) : default);
+            await (hasEnded && wantedWith is not null ? disk.Lineage.VerifiedAsync(wantedWith.Number) : default);
         }
         catch (IOException)
         {

@@ -5,7 +5,7 @@ namespace Colo.Replication;
 
 /// <summary>The job that a request for a verify starts: a comparison, the read of an only copy, or a user's choice.</summary>
 /// <param name="stopped">Interrupts it.</param>
-internal abstract class VerifyJob(string id, PrimaryContext context, long totalBytes, CancellationToken stopped)
+internal abstract class VerifyJob(string id, PrimaryContext context, long totalBytes, CancellationToken stopped) : IPeerVerify
 {
     /// <summary>A broken connection may end a request before the replica notices that the secondary is lost.</summary>
     private static readonly TimeSpan LossIsNoticedWithin = TimeSpan.FromSeconds(1);
@@ -42,7 +42,7 @@ internal abstract class VerifyJob(string id, PrimaryContext context, long totalB
     {
         try
         {
-            (VerifyState state, string? message) = await WorkAsync();
+            (VerifyState state, string? message) = await context.Tasks.GuardAsync(new ValueTask<(VerifyState, string?)>(WorkAsync()));
             End(state, message);
             return true;
         }

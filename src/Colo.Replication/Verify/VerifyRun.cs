@@ -39,12 +39,8 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
 
     public override long UnsavedBytes => theirs.Saver.UnsavedBytes;
 
-    /// <summary>
-    /// A range that the primary has read, but the secondary is late with. A bad sector can block its disk until it is detached. The
-    /// resync must then overwrite this range, or every verify would end there.
-    /// </summary>
     public override BlockRange? LateRange =>
-        awaited is { } last && time.GetElapsedTime(last.Since) >= PrimaryReplica.SlowDiskCall ? last.Range : null;
+        awaited is { } last && time.GetElapsedTime(last.Since) >= PendingCalls.SlowDiskCall ? last.Range : null;
 
     private long LengthBytes => disk.Device.LengthBytes;
 
@@ -52,8 +48,7 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
     {
         if (!await CompareAllAsync())
         {
-            return (VerifyState.NotSupported,
-                $"{secondary.Link.PeerNode} offers no checksums of its disk. It is not an agent, or an older one");
+            return (VerifyState.NotSupported, $"{secondary.Link.PeerNode} offers no checksums of its disk. It is not an agent");
         }
 
         // The snapshots read the unchanged blocks from the disk.
@@ -189,8 +184,7 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
 
     /// <summary>Reads the checksums of both disks at the same time.</summary>
     /// <returns>The blocks that differ. Null if a disk could not be read, or the secondary did not answer in time.</returns>
-    private async Task<IReadOnlyList<BlockRange>?> FindDifferencesAsync(
-        BlockRange range, bool isLocked)
+    private async Task<IReadOnlyList<BlockRange>?> FindDifferencesAsync(BlockRange range, bool isLocked)
     {
         // The caller may have been resumed on a thread that answers requests of the guest, which must not compute checksums.
         await Task.Yield();
@@ -283,9 +277,11 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
     /// <summary>Nothing proves that the primary's content is right. So the secondary's is overwritten only after it was saved.</summary>
     private async Task SaveAndRepairAsync(BlockRange range, byte[] own, byte[] remote)
     {
+        Context.Tasks.Assert(disk.IsLocked(range), "a difference counts as damage only while no write to it is in flight");
+
         // Linux returns older content after a failed writeback, and reports that only to a flush.
         (await disk.Watched.WaitAsync(disk.Device.FlushAsync())).Require("a flush of the primary disk");
-        if (await theirs.Saver.TrySaveAsync(SavedBlock.OfDifferences(Context.Options.Disk, range.Offset, own, remote)))
+        if (await theirs.Saver.TrySaveAsync(disk.DifferencesAt(range.Offset, own, remote)))
         {
             await NoteAndRepairAsync(range);
         }
@@ -363,20 +359,20 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
     private async Task NoteAndRepairAsync(BlockRange block)
     {
         await NoteRepairAsync(isPending: true);
-        await repair.RepairSecondaryAsync(secondary.Link, theirs.Repairs, block);
+        await repair.RepairSecondaryAsync(secondary, theirs.Repairs, block);
     }
 
     /// <summary>No map names a block that differs. If the process ends before its repair does, only another verify finds it.</summary>
     private async ValueTask NoteRepairAsync(bool isPending)
     {
-        if (disk.Lineage is not { } lineage || hasNotedRepair == isPending)
+        if (hasNotedRepair == isPending)
         {
             return;
         }
 
         try
         {
-            await lineage.NoteRepairAsync(isPending);
+            await disk.Lineage.NoteRepairAsync(isPending);
             hasNotedRepair = isPending;
         }
         catch (IOException)

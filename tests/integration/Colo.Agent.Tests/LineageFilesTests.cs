@@ -43,7 +43,7 @@ public sealed class LineageFilesTests : IDisposable
     [Fact]
     public void The_term_of_a_forced_failover_is_announced_and_stored()
     {
-        LineageAnnouncement sent = new(new(3), default, GenerationId.New(), IsEqual: false, "a", 1) { ForcedTerm = 2 };
+        LineageAnnouncement sent = new(new(3), default, GenerationId.New(), IsEqual: false, "a") { ForcedTerm = 2 };
 
         LineageJson.ReadAnnouncement(LineageJson.Write(sent)).ForcedTerm.ShouldBe(2);
         LineageJson.Read(LineageJson.Write(new LineageRecord { ForcedTerm = 2 }, DiskBytes), DiskBytes).ForcedTerm.ShouldBe(2);
@@ -52,7 +52,7 @@ public sealed class LineageFilesTests : IDisposable
     [Fact]
     public void An_announcement_names_the_reported_state_unless_an_older_agent_sent_it()
     {
-        LineageAnnouncement sent = new(new(1), GenerationId.New(), GenerationId.New(), false, "a", 9) { Reported = new("life", 4) };
+        LineageAnnouncement sent = new(new(1), GenerationId.New(), GenerationId.New(), false, "a") { Reported = new("life", 4) };
         byte[] json = LineageJson.Write(sent);
         JsonObject older = JsonNode.Parse(json)!.AsObject();
         (older.Remove("reportedLife") && older.Remove("reportedWrites")).ShouldBeTrue();

@@ -6,6 +6,8 @@ namespace Colo.Interleaving.Tests;
 
 public sealed class QuorumRequestTests
 {
+    private static readonly OwnedTasks Tasks = new(NullObserver.Instance);
+
     private static readonly (BlockStatus Local, BlockStatus Remote)[] Requests =
         [(BlockStatus.Ok, BlockStatus.Ok), (BlockStatus.Ok, BlockStatus.IoError), (BlockStatus.NoSpace, BlockStatus.Ok)];
 
@@ -22,7 +24,7 @@ public sealed class QuorumRequestTests
             Answer[] intents = [.. Requests.Select(_ => new Answer(BlockStatus.Ok))];
             Owner owner = new();
             Child disk = new(offset => local[offset].Task), link = new(offset => remote[offset].Task, offset => intents[offset].Task);
-            QuorumRequest request = new(new Quorum(disk, peers: null!, owner, TimeProvider.System), disk, TimeProvider.System);
+            QuorumRequest request = new(new Quorum(disk, new(Tasks), owner, TimeProvider.System), disk, TimeProvider.System);
             Answer[] replies =
                 start == LocalStart.AfterIntent ? [.. intents.Zip(remote, (a, b) => new[] { a, b }).SelectMany(r => r)] : remote;
             return [WriteAsync, () => AnswerAsync(local), () => AnswerAsync(replies)];
@@ -49,8 +51,9 @@ public sealed class QuorumRequestTests
     {
         Owner owner = new();
         Child healthy = new(_ => new(BlockStatus.Ok)), failing = new(_ => new(BlockStatus.IoError));
-        QuorumRequest request = new(new Quorum(healthy, peers: null!, owner, TimeProvider.System), healthy, TimeProvider.System);
-        PeerReplica next = new(failing, new(AttachMode.None, AttachPlan.Move, Peer: null), 4096, lineage: null, TimeProvider.System);
+        QuorumRequest request = new(new Quorum(healthy, new(Tasks), owner, TimeProvider.System), healthy, TimeProvider.System);
+        PeerTimeouts timeouts = new(TimeSpan.MaxValue, TimeProvider.System, IsRecordedInSync: () => true, Expired: () => { });
+        PeerReplica next = new(failing, new(AttachMode.None, AttachPlan.Move, Peer: null), timeouts, Tasks);
         request.Begin(guest: null!, RequestKind.Write, new(0, 512), default, RequestFlags.None, default);
         request.Forward(healthy, LocalStart.AtOnce);
 

@@ -185,7 +185,7 @@ internal sealed class Run
 
     private bool WaitsForUnusableSecondary() =>
         world.Arbiter.Record is { SecondaryState: SecondaryState.InSync } record
-        && world.Machine(record.Primary).Agent?.Volume.Primary is { Replica.Losses.WaitsForReachableSecondary: true }
+        && world.Machine(record.Primary).Agent?.Volume.Primary is { Replica.Takeover.WaitsForReachableSecondary: true }
         && world.Machine(record.Secondary).Agent?.Volume is { HasReplica: false } or { Fault: not null };
 
     private bool IsProtected() =>

@@ -215,10 +215,10 @@ public sealed class ActivityLogTests
             bench.Primary = await PrimaryReplica.OpenAsync(
                 new PrimaryReplicaOptions { Uid = Uid, Node = PrimaryNode, Term = One, PeerTimeout = TimeSpan.FromHours(1) },
                 bench.Local,
+                bench.Lineage,
                 new MemoryArbiter(new VolumeRecord(Uid.Value, One.Value, PrimaryNode, SecondaryNode, SecondaryState.Stale, 1)),
                 new MemoryTermStore(),
-                bench.Time,
-                lineage: bench.Lineage);
+                bench.Time);
             await bench.Primary.StartAsync(One, new LoopLink(bench.Remote, SecondaryNode), AttachMode.None);
             return bench;
         }

@@ -73,7 +73,7 @@ public sealed class InternalErrorTests
         typeof(SecondaryReplica).GetField("isResyncTarget", Private)!.SetValue(pair.Secondary, true);
 
         await Should.ThrowAsync<ReplicationException>(
-            async () => await pair.Secondary.AnnounceAsync(new(One, default, new(Guid.NewGuid()), IsEqual: false, PrimaryNode, 1)));
+            async () => await pair.Secondary.AnnounceAsync(new(One, default, new(Guid.NewGuid()), IsEqual: false, PrimaryNode)));
 
         await ShouldBeStoppedAsync(pair, "a resync is stored");
     }

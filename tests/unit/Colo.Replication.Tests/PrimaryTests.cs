@@ -357,10 +357,10 @@ public sealed class PrimaryTests
         await using PrimaryReplica primary = await PrimaryReplica.OpenAsync(
             new PrimaryReplicaOptions { Uid = Uid, Node = PrimaryNode, Term = One },
             local,
+            lineage ?? await new MemoryLineageStore().OpenAsync(local),
             arbiter,
             new MemoryTermStore(),
-            new FakeTimeProvider(),
-            lineage: lineage);
+            new FakeTimeProvider());
         await primary.StartAsync(One, new InstantLink(remote), AttachMode.None);
         byte[] data = new byte[4096];
         Measure(() =>

@@ -297,6 +297,7 @@ public sealed class SevenErrorsTests
         await using PrimaryReplica promoted = await PrimaryReplica.OpenAsync(
             new PrimaryReplicaOptions { Uid = Uid, Node = SecondaryNode, Term = One.Next(), WaitForSecondary = false },
             pair.Secondary.PromotedDisk,
+            await new MemoryLineageStore().OpenAsync(pair.SecondaryDisk),
             pair.Arbiter,
             new MemoryTermStore(),
             pair.Time);

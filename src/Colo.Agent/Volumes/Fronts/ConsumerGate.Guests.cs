@@ -197,7 +197,7 @@ internal sealed partial class ConsumerGate
 
     private void BeginHistory()
     {
-        history = primary.Replica.Lineage?.Guests ?? default;
+        history = primary.Replica.Lineage.Guests;
 
         // Each open of a primary writes its lineage, so the next open begins above the tickets of this one.
         long written = history.Newest is { Ticket: var newest } && newest.Term == primary.Spec.Term ? newest.Number : 0;
@@ -275,7 +275,7 @@ internal sealed partial class ConsumerGate
                 throw new IOException("another guest has replaced this one during the handshake");
             }
 
-            // The history lacks this writer if it had no guest to replace, or if the former primary was an older agent.
+            // The history lacks this writer if it had no guest to replace.
             if (target.HasChanged && !admission.IsSuperseded)
             {
                 GuestHistory before = history;

@@ -277,7 +277,7 @@ internal sealed partial class ConsumerGate
     /// <summary>Writes that are not copied back yet count as lost, because a link never gets a second description.</summary>
     private PrimaryCache CurrentCache() => new(node, primary.Life, RecoveredLife: "", primary.Before.MayMissWrites)
     {
-        Losses = primary.Replica.Lineage is { } lineage ? lineage.MayMissWrites ? lineage.Losses.GivenUp() : lineage.Losses : null,
+        Losses = primary.Replica.Lineage is var own && own.MayMissWrites ? own.Losses.GivenUp() : own.Losses,
     };
 
     private string? RefusalOf(FrontTarget target, VolumeRecord? record) =>

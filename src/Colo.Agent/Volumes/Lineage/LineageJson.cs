@@ -50,9 +50,9 @@ internal static class LineageJson
     public static byte[] Write(LineageReport report, long diskBytes) => JsonSerializer.SerializeToUtf8Bytes(
         ToStored(report.Record) with
         {
-            RecentExtents = report.RecentExtents is { } recent ? [.. ExtentBitmap.ToListed(recent, diskBytes).Take(MaxRecentListed)] : null,
-            RecentBitmap = ExtentBitmap.IfTooManyToList(report.RecentExtents ?? [], diskBytes),
-            TakesIntents = report.TakesIntents,
+            RecentExtents = [.. ExtentBitmap.ToListed(report.RecentExtents, diskBytes).Take(MaxRecentListed)],
+            RecentBitmap = ExtentBitmap.IfTooManyToList(report.RecentExtents, diskBytes),
+            TakesIntents = true,
             ChecksAllData = report.ChecksAllData,
         },
         LineageJsonContext.Default.StoredLineage);
@@ -62,12 +62,11 @@ internal static class LineageJson
     public static LineageReport ReadReport(ReadOnlySpan<byte> json, long diskBytes)
     {
         StoredLineage stored = ReadStored(json);
-        IReadOnlyList<int>? recent = stored.RecentExtents is { } listed ? FromStored(listed, stored.RecentBitmap, diskBytes) : null;
+        IReadOnlyList<int> recent = FromStored(stored.RecentExtents ?? [], stored.RecentBitmap, diskBytes);
         return stored is { SyncPoint: >= 0 and <= MaxSyncPoint, RecentExtents: not { Count: > MaxRecentListed } }
             ? new(FromStored(stored), Dirty: null)
             {
                 RecentExtents = recent,
-                TakesIntents = stored.TakesIntents,
                 ChecksAllData = stored.ChecksAllData,
             }
             : throw new JsonException($"a report needs a valid sync point and a list of at most {MaxRecentListed} extents");
@@ -75,7 +74,7 @@ internal static class LineageJson
 
     public static byte[] Write(LineageAnnouncement message) => JsonSerializer.SerializeToUtf8Bytes(
         new StoredAnnouncement(
-            message.Term.Value, message.From.Value, message.To.Value, message.IsEqual, message.PrimaryNode, message.PrimaryWrites,
+            message.Term.Value, message.From.Value, message.To.Value, message.IsEqual, message.PrimaryNode,
             [.. message.History.Select(id => id.Value)], ToStored(message.Copies), message.SyncPoint,
             message.Losses.Count, message.Losses.LastUnrecovered, ToStored(message.Guests), message.ForcedTerm,
             message.Reported?.Life, message.Reported?.Writes ?? 0, message.Losses.AcceptedDisk.Value),
@@ -89,7 +88,7 @@ internal static class LineageJson
             && message.To != Guid.Empty
             && message.History is not { Count: > LineageRecord.MaxHistory + 1 }
             && message.Copies is not { Count: > LineageRecord.MaxCopies }
-            ? new(new(message.Term), new(message.From), new(message.To), message.IsEqual, message.PrimaryNode, message.PrimaryWrites)
+            ? new(new(message.Term), new(message.From), new(message.To), message.IsEqual, message.PrimaryNode)
             {
                 ForcedTerm = message.ForcedTerm,
                 History = [.. (message.History ?? []).Select(id => new GenerationId(id))],
@@ -320,6 +319,7 @@ internal sealed record StoredLineage
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public ExtentBitmap? RecentBitmap { get; init; }
 
+    /// <summary>True in every report. Without it, a primary of version 0.1 sends no intents.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool TakesIntents { get; init; }
 
@@ -332,7 +332,7 @@ internal sealed record StoredLineage
 internal sealed record StoredCopy(string Node, Guid Content, long LeftAt = 0);
 
 internal sealed record StoredAnnouncement(
-    long Term, Guid From, Guid To, bool IsEqual, string PrimaryNode, long PrimaryWrites,
+    long Term, Guid From, Guid To, bool IsEqual, string PrimaryNode,
     IReadOnlyList<Guid>? History = null, IReadOnlyList<StoredCopy>? Copies = null, long SyncPoint = 0,
     long CacheLosses = 0, long LastUnrecoveredLoss = 0, StoredGuests? Guests = null, long ForcedTerm = 0,
     string? ReportedLife = null, long ReportedWrites = 0, Guid AcceptedDisk = default);

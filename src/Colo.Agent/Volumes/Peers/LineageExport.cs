@@ -8,14 +8,14 @@ namespace Colo.Agent.Volumes;
 
 /// <summary>
 /// Presents a secondary's lineage as a small disk, so that agents need no protocol besides NBD. A read returns the report. A write at
-/// offset 0 is the primary's announcement, and is acknowledged when it is durable. An older agent has no such export and gets a full copy.
+/// offset 0 is the primary's announcement, and is acknowledged when it is durable.
 /// </summary>
 /// <remarks>
 /// The layout, little-endian: the length of the JSON, 1 if there is a bitmap, the JSON. The bitmap starts at 64 KiB and is read in
 /// multiples of 8 bytes. The 8 bytes before it are the number of the last checkpoint. A read at offset 0 takes the snapshot that later
 /// reads continue with. A write at offset 4096 adds to the history of the guests. Block status reports the parts of the bitmap
 /// without marks as zeroes. The journal follows at the next multiple of 4096: the number of its ranges or -1, and the offset and length of
-/// each, with 8 bytes for every number. An older agent has none.
+/// each, with 8 bytes for every number.
 /// </remarks>
 internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Action<string> refused) : IBlockDevice
 {
@@ -59,7 +59,7 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
             return report with
             {
                 Dirty = BinaryPrimitives.ReadInt32LittleEndian(text.AsSpan(4)) == 0 ? null : await ReadMapAsync(device, diskBytes),
-                Journal = report.TakesIntents ? await ReadJournalAsync(device, diskBytes) : null,
+                Journal = await ReadJournalAsync(device, diskBytes),
             };
         }
         catch (JsonException e)
@@ -71,13 +71,8 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
     public static async Task AnnounceAsync(IBlockDevice device, LineageAnnouncement announcement) =>
         Require(await device.WriteAsync(0, Message(LineageJson.Write(announcement))), "the announcement to the secondary");
 
-    public static async Task AddGuestsAsync(IBlockDevice device, GuestHistory guests)
-    {
-        BlockStatus status = await device.WriteAsync(GuestsAt, Message(LineageJson.Write(guests)));
-
-        // An older agent rejects this offset.
-        Require(status == BlockStatus.InvalidArgument ? BlockStatus.Ok : status, "storing the guests on the secondary");
-    }
+    public static async Task AddGuestsAsync(IBlockDevice device, GuestHistory guests) =>
+        Require(await device.WriteAsync(GuestsAt, Message(LineageJson.Write(guests))), "storing the guests on the secondary");
 
     public async ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
     {

@@ -22,7 +22,6 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
     private readonly TaskCompletionSource<string> lost = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private string? checkpointFailure;
     private LineageReport? lineage;
-    private bool hasNoLineage;
 
     private NbdReplicationLink(
         NbdClientDevice device, string peerNode, QmpSecondary? qmp,
@@ -111,56 +110,26 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
 
     public async ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token)
     {
-        if (connectWithSuffix is null || lineage is not null || hasNoLineage)
+        if (connectWithSuffix is not null && lineage is null)
         {
-            return lineage;
+            await UseLineageAsync(
+                async export => lineage = await LineageExport.ReadReportAsync(export, LengthBytes),
+                $"the lineage of {PeerNode} cannot be read",
+                token);
         }
 
-        try
-        {
-            await using NbdClientDevice export = await connectWithSuffix(LineageExport.NameOf(""), token);
-            return lineage = await LineageExport.ReadReportAsync(export, LengthBytes);
-        }
-        catch (NbdClientException e) when (e.Refusal == NbdOptionReply.ErrorUnknown)
-        {
-            // An older agent. Do not retry: the next call runs under a lock, and a slow peer would keep the primary from degrading.
-            hasNoLineage = true;
-            return null;
-        }
-        catch (NbdClientException e)
-        {
-            throw new ReplicationException(ReplicationFault.Failed, $"the lineage of {PeerNode} cannot be read: {e.Message}", inner: e);
-        }
+        return lineage;
     }
 
-    public async ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token)
+    public ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token)
     {
-        try
-        {
-            await using NbdClientDevice export = await connectWithSuffix!(LineageExport.NameOf(""), token);
-            await using CancellationTokenRegistration abort = token.Register(export.Abort);
-            lineage = null;
-            await LineageExport.AnnounceAsync(export, announcement);
-        }
-        catch (NbdClientException e)
-        {
-            throw new ReplicationException(ReplicationFault.Failed, $"cannot announce the lineage to {PeerNode}: {e.Message}", inner: e);
-        }
+        lineage = null;
+        return UseLineageAsync(
+            export => LineageExport.AnnounceAsync(export, announcement), $"cannot announce the lineage to {PeerNode}", token);
     }
 
-    public async ValueTask AddGuestsAsync(GuestHistory guests, CancellationToken token)
-    {
-        try
-        {
-            await using NbdClientDevice export = await connectWithSuffix!(LineageExport.NameOf(""), token);
-            await using CancellationTokenRegistration abort = token.Register(export.Abort);
-            await LineageExport.AddGuestsAsync(export, guests);
-        }
-        catch (NbdClientException e)
-        {
-            throw new ReplicationException(ReplicationFault.Failed, $"cannot send the guests to {PeerNode}: {e.Message}", inner: e);
-        }
-    }
+    public ValueTask AddGuestsAsync(GuestHistory guests, CancellationToken token) =>
+        UseLineageAsync(export => LineageExport.AddGuestsAsync(export, guests), $"cannot send the guests to {PeerNode}", token);
 
     public ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token) => OpenAsync(ReplicationExports.ChecksumsOf(""), token);
 
@@ -173,6 +142,20 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
     public ValueTask<IBlockDevice?> OpenSnapshotCheckAsync(string id, CancellationToken token) =>
         OpenAsync(ReplicationExports.SnapshotCheckInfix + id, token);
 
+    private async ValueTask UseLineageAsync(Func<IBlockDevice, Task> use, string failure, CancellationToken token)
+    {
+        try
+        {
+            await using NbdClientDevice export = await connectWithSuffix!(LineageExport.NameOf(""), token);
+            await using CancellationTokenRegistration abort = token.Register(export.Abort);
+            await use(export);
+        }
+        catch (NbdClientException e)
+        {
+            throw new ReplicationException(ReplicationFault.Failed, $"{failure}: {e.Message}", inner: e);
+        }
+    }
+
     private async ValueTask<IBlockDevice?> OpenAsync(string suffix, CancellationToken token)
     {
         try
@@ -181,7 +164,7 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
         }
         catch (NbdClientException e) when (e.Refusal == NbdOptionReply.ErrorUnknown)
         {
-            // An older agent.
+            // The secondary lacks that snapshot, or has no checksums.
             return null;
         }
         catch (NbdClientException e)

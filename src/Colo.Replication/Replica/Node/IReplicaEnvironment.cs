@@ -98,7 +98,7 @@ public sealed record ReplicaLimits
 
     public long MinSkippedHoleBytes { get; init; } = PrimaryReplicaOptions.DefaultResyncChunkBytes;
 
-    public long WriteWindowBytes { get; init; } = PrimaryReplicaOptions.DefaultWriteWindowBytes;
+    public long WriteWindowBytes { get; init; } = WritePacer.DefaultWindowBytes;
 
     public long JournalBytes { get; init; } = PrimaryReplicaOptions.DefaultJournalBytes;
 }

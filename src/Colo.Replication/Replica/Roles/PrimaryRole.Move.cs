@@ -7,6 +7,14 @@ public sealed partial class PrimaryRole
     /// <summary>The connection of the last move. The replica owns it.</summary>
     private ISecondaryConnection? nextConnection;
 
+    /// <summary>Null unless a further peer is attached.</summary>
+    private MoveReport? Move => replica.NextPeer is not { } next ? null : new()
+    {
+        Node = next.Link.PeerNode,
+        State = next.IsBound ? MoveState.Bound : next.IsComplete ? MoveState.Copied : MoveState.Copying,
+        Progress = ProtoMapping.ToProto(next.Resync?.Progress),
+    };
+
     internal Task MoveAsync(MoveStep step, PeerSpec peer, CancellationToken token) => MapFaultsAsync(() => step switch
     {
         MoveStep.Copy => BeginMoveAsync(peer, token),
@@ -16,7 +24,7 @@ public sealed partial class PrimaryRole
 
     private async Task BeginMoveAsync(PeerSpec peer, CancellationToken token)
     {
-        string? running = replica.Move?.Node;
+        string? running = Move?.Node;
         if (running == peer.Node)
         {
             // A second connection would cut the first.
@@ -43,7 +51,7 @@ public sealed partial class PrimaryRole
 
     private Task EndMoveAsync(string recorded, CancellationToken token)
     {
-        if (replica.Move?.Node == recorded && nextConnection is { } kept)
+        if (Move?.Node == recorded && nextConnection is { } kept)
         {
             // The former connection is about to close. The status must not show that as the loss of the secondary.
             link.Attached(kept);

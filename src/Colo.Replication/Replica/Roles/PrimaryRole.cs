@@ -112,6 +112,7 @@ public sealed partial class PrimaryRole
                 JournalBytes = limits.JournalBytes,
             },
             storage.Device,
+            lineage,
             new RecordArbiter(
                 records,
                 spec.Uid,
@@ -119,8 +120,7 @@ public sealed partial class PrimaryRole
                 () => metadata.Current.HighestTerm),
             metadata,
             environment.Time,
-            environment.Observe(Role.Primary, observer),
-            lineage);
+            environment.Observe(Role.Primary, observer));
         try
         {
             IGuestExport guest = await environment.ServePrimaryAsync(new(
@@ -199,7 +199,7 @@ public sealed partial class PrimaryRole
         catch (ReplicationException e)
         {
             log.CheckpointFailed(uid, term.Value, e.Message);
-            throw ProtoMapping.ToFault(e);
+            throw FaultMapping.ToFault(e);
         }
     }
 
@@ -261,7 +261,7 @@ public sealed partial class PrimaryRole
         status.CheckpointSequence = observer.Checkpoints;
         ProtoMapping.Fill(status, replica.LastCheckpoint);
         status.Resync = ProtoMapping.ToProto(replica.ResyncProgress);
-        status.Move = replica.Move;
+        status.Move = Move;
         status.ResyncMaxBytesPerSecond = replica.ResyncSettings.MaxBytesPerSecond;
         status.Verify = ProtoMapping.ToProto(replica.VerifyProgress, replica.VerifyBytesPerSecond);
         (status.Verify.Wanted, status.Verify.SavesBlocks, status.Verify.UnsavedBytes) = (replica.WantsVerify, true, replica.UnsavedBytes);
@@ -345,7 +345,7 @@ public sealed partial class PrimaryRole
     /// <summary>Fails if a secondary is attached, because a new connection would cut the working one.</summary>
     private async Task ConnectAsync(PeerSpec peer, ResyncMode requested, bool isRejoin, CancellationToken token)
     {
-        await attaching.WaitAsync(token);
+        using Scope turn = await attaching.LockAsync(token);
         try
         {
             if (replica.ServeState == ServeState.Replicating)
@@ -362,7 +362,7 @@ public sealed partial class PrimaryRole
             await MapFaultsAsync(() => replica.Confirmed.WaitAsync(token));
             ISecondaryConnection connected = await environment.ConnectAsync(peer, uid, term.Value, token);
             using ITimer overdue = environment.Time.CreateTimer(
-                _ => replica.Losses.IsSecondaryReachable = true, null, environment.Limits.PeerTimeout, Timeout.InfiniteTimeSpan);
+                _ => replica.Takeover.IsSecondaryReachable = true, null, environment.Limits.PeerTimeout, Timeout.InfiniteTimeSpan);
             try
             {
                 await AttachAsync(connected, requested, isRejoin, token);
@@ -370,19 +370,15 @@ public sealed partial class PrimaryRole
             catch
             {
                 // Whatever has failed, the secondary is there. It must not be given up like one that is away.
-                replica.Losses.IsSecondaryReachable |= replica.ServeState == ServeState.Waiting;
+                replica.Takeover.IsSecondaryReachable |= replica.ServeState == ServeState.Waiting;
                 throw;
             }
         }
         catch (SecondaryConnectionException e)
         {
             // An agent also rejects the connection while it opens or closes its replica on a slow disk.
-            replica.Losses.IsSecondaryReachable = e.Error != SecondaryConnectionError.Unreachable;
+            replica.Takeover.IsSecondaryReachable = e.Error != SecondaryConnectionError.Unreachable;
             throw;
-        }
-        finally
-        {
-            attaching.Release();
         }
     }
 
@@ -392,14 +388,7 @@ public sealed partial class PrimaryRole
         await MapFaultsAsync(async () =>
         {
             mode = await ModeForAsync(connected, requested, isRejoin, token);
-            if (replica.State == ReplicationState.None)
-            {
-                await replica.StartAsync(term, connected, mode, token);
-            }
-            else
-            {
-                await replica.AttachSecondaryAsync(term, connected, mode, token);
-            }
+            await replica.AttachSecondaryAsync(term, connected, mode, token);
         });
         rejectedNode = null;
         link.Attached(connected);
@@ -430,7 +419,7 @@ public sealed partial class PrimaryRole
     }
 
     /// <summary>
-    /// Chooses the mode for a secondary without a lineage (a new one, or one of an older agent). The copy is skipped only if the caller
+    /// Chooses the mode for a secondary without a lineage (a new one, or QEMU). The copy is skipped only if the caller
     /// says so, or if the record says InSync and the secondary's life is unchanged, which means that it has lost no acknowledged write.
     /// Writes that were in flight at a crash are copied again in the background.
     /// </summary>
@@ -453,7 +442,7 @@ public sealed partial class PrimaryRole
     /// </summary>
     private async Task WatchForEndAsync(Action<PrimaryRole> ended)
     {
-        if (await Task.WhenAny(replica.Fenced, replica.Losses.ReopenRequested).WaitAsync(closing.Token) == replica.Fenced)
+        if (await Task.WhenAny(replica.Fenced, replica.Reopening.Requested).WaitAsync(closing.Token) == replica.Fenced)
         {
             await Task.Delay(environment.Limits.PeerTimeout, environment.Time, closing.Token);
         }
@@ -534,15 +523,15 @@ public sealed partial class PrimaryRole
         _ => ReplicaState.Absent,
     };
 
-    private static async Task MapFaultsAsync(Func<Task> call)
+    private async Task MapFaultsAsync(Func<Task> call)
     {
         try
         {
-            await call();
+            await replica.Tasks.GuardAsync(new ValueTask(call()));
         }
         catch (ReplicationException e)
         {
-            throw ProtoMapping.ToFault(e);
+            throw FaultMapping.ToFault(e);
         }
     }
 }

@@ -133,7 +133,7 @@ public sealed class SecondaryRole
             {
                 replica = await OpenReplicaAsync(environment, metadata, files, lineage, disk, observer);
             }
-            catch (Exception e) when (IsDamagedBuffer(e) && lineage.Record.IsCompleteSecondaryOf(spec))
+            catch (Exception e) when (IsDamagedBuffer(e) && spec.IsCompleteSecondary(lineage.Record))
             {
                 // This disk may be the only one with every write. It continues without a checkpoint, as after a reboot.
                 environment.Logs.CreateLogger<SecondaryRole>().BuffersDamaged(spec.Uid, e.Message);
@@ -202,7 +202,7 @@ public sealed class SecondaryRole
         catch (ReplicationException e)
         {
             log.CheckpointFailed(uid, term.Value, e.Message);
-            throw ProtoMapping.ToFault(e);
+            throw FaultMapping.ToFault(e);
         }
     }
 
@@ -540,7 +540,7 @@ public sealed class SecondaryRole
         }
         catch (ReplicationException e)
         {
-            throw ProtoMapping.ToFault(e);
+            throw FaultMapping.ToFault(e);
         }
     }
 }

@@ -4,6 +4,7 @@ using Colo.Linux;
 using Colo.Nbd.Client;
 using Colo.Nbd.Server;
 using Colo.Replication;
+using MemoryLineageStore = Colo.Replication.Tests.Kit.MemoryLineageStore;
 using Colo.Testing;
 
 namespace Colo.Conformance.Tests.QemuReplication;
@@ -39,6 +40,7 @@ internal sealed class ColoPrimarySide : IPrimarySide
         PrimaryReplica replica = await PrimaryReplica.OpenAsync(
             new PrimaryReplicaOptions { Uid = Uid, Node = "first", Term = Term },
             disk,
+            await new MemoryLineageStore().OpenAsync(disk),
             new MemoryArbiter(new VolumeRecord(Uid.Value, Term.Value, "first", "second", SecondaryState.InSync, revision: 1)),
             new MemoryTermStore(),
             TimeProvider.System);

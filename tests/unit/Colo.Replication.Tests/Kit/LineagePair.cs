@@ -84,10 +84,10 @@ public sealed class LineagePair : IAsyncDisposable
                 PeerTimeout = PeerTimeout, Reopens = Reopens, SavedBlocks = new(node.Saved),
             },
             node.Device,
+            node.Lineage,
             Arbiter,
             node.Terms,
-            Time,
-            lineage: node.Lineage);
+            Time);
         owned.Add(node.Primary);
         await (serves ? node.Primary.Confirmed : Task.CompletedTask);
         return node.Primary;

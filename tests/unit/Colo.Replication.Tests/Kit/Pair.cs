@@ -32,6 +32,9 @@ public sealed class Pair : IAsyncDisposable
 
     public MemoryEpochStore Epochs { get; }
 
+    /// <summary>The secondary keeps none, like QEMU.</summary>
+    public MemoryLineageStore PrimaryLineage { get; } = new();
+
     public MemoryTermStore PrimaryTerms { get; } = new();
 
     public MemoryTermStore SecondaryTerms { get; } = new();
@@ -96,6 +99,7 @@ public sealed class Pair : IAsyncDisposable
             IsOnOneMachine = IsOnOneMachine,
         },
         PrimaryDisk,
+        await PrimaryLineage.OpenAsync(PrimaryDisk),
         Arbiter,
         PrimaryTerms,
         Time,
