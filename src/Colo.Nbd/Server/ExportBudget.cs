@@ -1,4 +1,4 @@
-using Colo.Nbd.Transmission;
+using Colo.Nbd.Server.Transmission;
 
 namespace Colo.Nbd.Server;
 

@@ -1,7 +1,7 @@
 using System.Net.Sockets;
 using Colo.Blocks;
-using Colo.Nbd.Handshake;
-using Colo.Nbd.Transmission;
+using Colo.Nbd.Server.Handshake;
+using Colo.Nbd.Server.Transmission;
 using Colo.Nbd.Wire;
 using Microsoft.Extensions.Logging;
 

@@ -1,6 +1,6 @@
 using System.Text;
 using Colo.Blocks;
-using Colo.Nbd.Transmission;
+using Colo.Nbd.Server.Transmission;
 using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Server;

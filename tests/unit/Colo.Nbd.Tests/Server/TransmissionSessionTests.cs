@@ -1,7 +1,7 @@
 using Colo.Blocks;
-using Colo.Nbd.Handshake;
 using Colo.Nbd.Server;
-using Colo.Nbd.Transmission;
+using Colo.Nbd.Server.Handshake;
+using Colo.Nbd.Server.Transmission;
 using Colo.Nbd.Wire;
 using Colo.Testing;
 using Microsoft.Extensions.Logging.Abstractions;

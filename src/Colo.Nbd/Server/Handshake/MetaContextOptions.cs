@@ -1,9 +1,8 @@
 using System.Buffers.Binary;
 using System.Text;
-using Colo.Nbd.Server;
 using Colo.Nbd.Wire;
 
-namespace Colo.Nbd.Handshake;
+namespace Colo.Nbd.Server.Handshake;
 
 internal sealed class MetaContextOptions(OptionChannel channel, ExportLookup exports)
 {

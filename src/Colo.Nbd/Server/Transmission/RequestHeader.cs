@@ -1,9 +1,9 @@
 using System.Buffers.Binary;
 using Colo.Blocks;
-using Colo.Nbd.Handshake;
+using Colo.Nbd.Server.Handshake;
 using Colo.Nbd.Wire;
 
-namespace Colo.Nbd.Transmission;
+namespace Colo.Nbd.Server.Transmission;
 
 /// <summary>A parsed request header that is not validated yet. Flags and command may have unknown values.</summary>
 /// <param name="Offset">In bytes. For ColoCheckpoint, the epoch.</param>

@@ -1,11 +1,10 @@
 using System.Buffers.Binary;
 using System.Text;
 using Colo.Blocks;
-using Colo.Nbd.Server;
-using Colo.Nbd.Transmission;
+using Colo.Nbd.Server.Transmission;
 using Colo.Nbd.Wire;
 
-namespace Colo.Nbd.Handshake;
+namespace Colo.Nbd.Server.Handshake;
 
 internal static class InfoReplies
 {

@@ -1,7 +1,6 @@
 using Colo.Blocks;
-using Colo.Nbd.Server;
 
-namespace Colo.Nbd.Handshake;
+namespace Colo.Nbd.Server.Handshake;
 
 /// <summary>Each format extends the previous one.</summary>
 internal enum ReplyFormat

@@ -1,4 +1,4 @@
-namespace Colo.Nbd.Transmission;
+namespace Colo.Nbd.Server.Transmission;
 
 // TCP may deliver the requests of a killed client minutes later, when its successor is already writing. So after a newer
 // connection has sent its first request, or any other its first change, this client must pass a liveness probe.

@@ -2,10 +2,9 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.Diagnostics;
 using Colo.Blocks;
-using Colo.Nbd.Handshake;
-using Colo.Nbd.Server;
+using Colo.Nbd.Server.Handshake;
 
-namespace Colo.Nbd.Transmission;
+namespace Colo.Nbd.Server.Transmission;
 
 /// <summary>
 /// Collects the replies of one connection and sends them at the end of the batch. Any thread may append. One thread at a time sends. Only

@@ -1,6 +1,6 @@
 using System.Buffers;
 
-namespace Colo.Nbd.Transmission;
+namespace Colo.Nbd.Server.Transmission;
 
 /// <summary>Keeps each request contiguous, so that the device gets the payload without a copy. Not thread-safe.</summary>
 internal sealed class ReceiveWindow

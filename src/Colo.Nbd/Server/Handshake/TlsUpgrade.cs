@@ -2,9 +2,8 @@ using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using Colo.Nbd.Server;
 
-namespace Colo.Nbd.Handshake;
+namespace Colo.Nbd.Server.Handshake;
 
 internal static class TlsUpgrade
 {

@@ -1,11 +1,10 @@
 using System.Diagnostics;
 using Colo.Blocks;
-using Colo.Nbd.Handshake;
-using Colo.Nbd.Server;
+using Colo.Nbd.Server.Handshake;
 using Colo.Nbd.Wire;
 using Microsoft.Extensions.Logging;
 
-namespace Colo.Nbd.Transmission;
+namespace Colo.Nbd.Server.Transmission;
 
 internal enum PumpResult
 {

@@ -1,10 +1,9 @@
 using System.Buffers.Binary;
 using System.Security.Cryptography.X509Certificates;
-using Colo.Nbd.Server;
 using Colo.Nbd.Wire;
 using Microsoft.Extensions.Logging;
 
-namespace Colo.Nbd.Handshake;
+namespace Colo.Nbd.Server.Handshake;
 
 /// <summary>
 /// The server's handshake (proto.md, "Handshake phase"). It blocks. The caller enforces the timeout by closing the stream.

@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using System.Text;
 using Colo.Nbd.Wire;
 
-namespace Colo.Nbd.Handshake;
+namespace Colo.Nbd.Server.Handshake;
 
 /// <summary>Never reads ahead, so that plaintext sent before STARTTLS cannot pass as encrypted data.</summary>
 internal sealed class OptionChannel(Stream stream)

@@ -2,11 +2,10 @@ using System.Buffers;
 using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using Colo.Blocks;
-using Colo.Nbd.Handshake;
-using Colo.Nbd.Server;
+using Colo.Nbd.Server.Handshake;
 using Colo.Nbd.Wire;
 
-namespace Colo.Nbd.Transmission;
+namespace Colo.Nbd.Server.Transmission;
 
 internal sealed partial class TransmissionSession
 {

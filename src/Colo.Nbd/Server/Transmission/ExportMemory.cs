@@ -1,6 +1,6 @@
 using Colo.Nbd.Wire;
 
-namespace Colo.Nbd.Transmission;
+namespace Colo.Nbd.Server.Transmission;
 
 /// <summary>
 /// Counts the buffers of all connections of one export, except the two that each connection always has. At the limit, large requests wait,

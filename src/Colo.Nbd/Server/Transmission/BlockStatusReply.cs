@@ -1,9 +1,9 @@
 using System.Runtime.InteropServices;
 using Colo.Blocks;
-using Colo.Nbd.Handshake;
+using Colo.Nbd.Server.Handshake;
 using Colo.Nbd.Wire;
 
-namespace Colo.Nbd.Transmission;
+namespace Colo.Nbd.Server.Transmission;
 
 internal static class BlockStatusReply
 {
