@@ -1,4 +1,5 @@
 using Colo.Backup.Hosting;
+using Colo.Backup.Options;
 using Colo.Linux;
 
 PrivateFile.MakeDefault();

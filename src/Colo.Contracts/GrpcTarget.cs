@@ -27,22 +27,8 @@ public sealed record GrpcTarget(string Address)
     /// <summary>A call does not wait if the server's limit of streams is reached, but opens another connection.</summary>
     public bool AddsConnections { get; init; }
 
-    public static async ValueTask<Stream> ConnectAsync(EndPoint server, CancellationToken token)
-    {
-        Socket socket = server is UnixDomainSocketEndPoint
-            ? new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified)
-            : new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
-        try
-        {
-            await socket.ConnectAsync(server, token);
-            return new NetworkStream(socket, ownsSocket: true);
-        }
-        catch
-        {
-            socket.Dispose();
-            throw;
-        }
-    }
+    public static async ValueTask<Stream> ConnectAsync(EndPoint server, CancellationToken token) =>
+        new NetworkStream(await StreamSocket.ConnectAsync(server, token), ownsSocket: true);
 
     /// <param name="wrap">Adds a handler that sees each request and reply.</param>
     public GrpcChannel OpenChannel(Func<HttpMessageHandler, HttpMessageHandler>? wrap = null)

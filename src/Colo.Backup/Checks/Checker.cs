@@ -1,9 +1,8 @@
 using System.Collections.Concurrent;
 using System.Text;
-using Colo.Backup.Hosting;
+using Colo.Backup.Options;
 using Colo.Backup.Restic;
-using Colo.Backup.Service;
-using Colo.Backup.Uploads;
+using Colo.Backup.Work;
 using Colo.Contracts;
 
 namespace Colo.Backup.Checks;
@@ -114,19 +113,12 @@ internal sealed class Checker
 
     private async Task ReadAsync(string path, SemaphoreSlim turn, Predicate<BlobId> isWanted, Job job, CancellationToken token)
     {
-        await turn.WaitAsync(token);
-        try
+        using SemaphoreHold hold = await SemaphoreHold.TakeAsync(turn, token);
+        if (await OpenAsync(path, token) is ({ } repository, _))
         {
-            if (await OpenAsync(path, token) is ({ } repository, _))
-            {
-                UploadProgress progress = new(TimeProvider.System);
-                job.State = progress;
-                await job.Scan.RunAsync(repository, isWanted, progress, token);
-            }
-        }
-        finally
-        {
-            turn.Release();
+            UploadProgress progress = new(TimeProvider.System);
+            job.State = progress;
+            await job.Scan.RunAsync(repository, isWanted, progress, token);
         }
     }
 
@@ -134,17 +126,10 @@ internal sealed class Checker
         path,
         async () =>
         {
-            await judging.WaitAsync(token);
-            try
-            {
-                await (repairs ? RepairAsync(path, token) : Task.CompletedTask);
-                await health.JudgeAsync(() => ReadVerdictAsync(path, token), time);
-                return true;
-            }
-            finally
-            {
-                judging.Release();
-            }
+            using SemaphoreHold hold = await SemaphoreHold.TakeAsync(judging, token);
+            await (repairs ? RepairAsync(path, token) : Task.CompletedTask);
+            await health.JudgeAsync(() => ReadVerdictAsync(path, token), time);
+            return true;
         },
         token);
 

@@ -1,3 +1,4 @@
+using Colo.Backup.Options;
 using Colo.Contracts;
 using Grpc.Core;
 using Grpc.Core.Interceptors;

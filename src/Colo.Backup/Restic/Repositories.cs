@@ -3,6 +3,7 @@ using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
 using System.Text.Json;
 using Colo.Backup.Stores;
+using Colo.Contracts;
 
 namespace Colo.Backup.Restic;
 
@@ -34,15 +35,8 @@ internal sealed class Repositories(IObjectStore store, KeyFiles keys)
     public async Task<T> AsOnlyWriterAsync<T>(string path, Func<Task<T>> write, CancellationToken token)
     {
         SemaphoreSlim writer = writers.GetOrAdd(path, _ => new(1, 1));
-        await writer.WaitAsync(token);
-        try
-        {
-            return await write();
-        }
-        finally
-        {
-            writer.Release();
-        }
+        using SemaphoreHold hold = await SemaphoreHold.TakeAsync(writer, token);
+        return await write();
     }
 
     /// <summary>Returns the sorted paths of the repositories at or below a folder, beginning with <paramref name="first"/>.</summary>

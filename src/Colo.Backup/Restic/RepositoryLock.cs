@@ -1,5 +1,6 @@
 using System.Net;
 using Colo.Backup.Stores;
+using Colo.Contracts;
 
 namespace Colo.Backup.Restic;
 
@@ -91,18 +92,11 @@ internal sealed class RepositoryLock : IAsyncDisposable
     /// <summary>Throws if a prune may have run since the lock was taken.</summary>
     public async Task ConfirmAsync(CancellationToken token)
     {
-        await replacing.WaitAsync(token);
-        try
+        using SemaphoreHold hold = await SemaphoreHold.TakeAsync(replacing, token);
+        if (!await ExistsAsync(token))
         {
-            if (!await ExistsAsync(token))
-            {
-                throw new BackupException(
-                    FailureReason.RepositoryLocked, $"the lock of {repository.Path} was removed during the upload, so it starts again");
-            }
-        }
-        finally
-        {
-            replacing.Release();
+            throw new BackupException(
+                FailureReason.RepositoryLocked, $"the lock of {repository.Path} was removed during the upload, so it starts again");
         }
     }
 
@@ -142,7 +136,7 @@ internal sealed class RepositoryLock : IAsyncDisposable
         while (true)
         {
             await Task.Delay(RefreshInterval, time, token);
-            await replacing.WaitAsync(token);
+            using SemaphoreHold hold = await SemaphoreHold.TakeAsync(replacing, token);
             try
             {
                 // The new file continues the lock only if both have existed at the same time.
@@ -157,10 +151,6 @@ internal sealed class RepositoryLock : IAsyncDisposable
             catch (BackupException)
             {
                 // The former file still counts, and the next round tries again.
-            }
-            finally
-            {
-                replacing.Release();
             }
         }
     }

@@ -100,20 +100,13 @@ internal sealed class BackupReader
     /// <returns>True if there is a newer layout, in which a prune or a repair may have moved the blobs.</returns>
     private async Task<bool> TryReloadAsync(Layout used, CancellationToken token)
     {
-        await reloading.WaitAsync(token);
-        try
+        using SemaphoreHold hold = await SemaphoreHold.TakeAsync(reloading, token);
+        if (ReferenceEquals(layout, used) && await used.Content.Index.Inventory.IsOutdatedAsync(repository, token))
         {
-            if (ReferenceEquals(layout, used) && await used.Content.Index.Inventory.IsOutdatedAsync(repository, token))
-            {
-                await LoadAsync(token);
-            }
+            await LoadAsync(token);
+        }
 
-            return !ReferenceEquals(layout, used);
-        }
-        finally
-        {
-            reloading.Release();
-        }
+        return !ReferenceEquals(layout, used);
     }
 
     private async Task LoadAsync(CancellationToken token)

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net.Sockets;
 using System.Security.Cryptography;
-using Colo.Backup.Hosting;
+using Colo.Backup.Options;
 using Colo.Backup.Restic;
 using Colo.Contracts;
 using Colo.Hosting;

@@ -1,9 +1,10 @@
 using System.Security.Cryptography;
 using Colo.Backup.Checks;
-using Colo.Backup.Hosting;
+using Colo.Backup.Options;
 using Colo.Backup.Restic;
 using Colo.Backup.Restores;
 using Colo.Backup.Stores;
+using Colo.Contracts;
 using Prometheus;
 
 namespace Colo.Backup.Retention;
@@ -103,24 +104,17 @@ internal sealed class Pruner(
 
     private async Task<bool> PruneAsync(Repository repository, CancellationToken token)
     {
-        await pruning.WaitAsync(token);
-        try
+        using SemaphoreHold hold = await SemaphoreHold.TakeAsync(pruning, token);
+        if ((await repository.Notes.ListAsync(repository, token)).Count > 0)
         {
-            if ((await repository.Notes.ListAsync(repository, token)).Count > 0)
-            {
-                // restic might keep the damaged one of two copies of a blob.
-                await using RepositoryLock held = await RepositoryLock.TakeAsync(repository, time, token);
-                await new Repair(repository, held, await BlobIndex.LoadAsync(repository, token)).RunAsync(token);
-            }
+            // restic might keep the damaged one of two copies of a blob.
+            await using RepositoryLock held = await RepositoryLock.TakeAsync(repository, time, token);
+            await new Repair(repository, held, await BlobIndex.LoadAsync(repository, token)).RunAsync(token);
+        }
 
-            await RepositoryLock.RemoveStaleAsync(repository, time, own: null, token);
-            await restic.PruneAsync(repository, token);
-            log.Pruned(repository.Path);
-            return true;
-        }
-        finally
-        {
-            pruning.Release();
-        }
+        await RepositoryLock.RemoveStaleAsync(repository, time, own: null, token);
+        await restic.PruneAsync(repository, token);
+        log.Pruned(repository.Path);
+        return true;
     }
 }

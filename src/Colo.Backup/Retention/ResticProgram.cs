@@ -1,6 +1,6 @@
 using System.ComponentModel;
 using System.Diagnostics;
-using Colo.Backup.Hosting;
+using Colo.Backup.Options;
 using Colo.Backup.Restic;
 using Colo.Backup.Stores;
 using Colo.Contracts;

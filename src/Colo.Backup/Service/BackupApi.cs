@@ -1,10 +1,11 @@
 using System.Buffers.Text;
 using Colo.Backup.Checks;
-using Colo.Backup.Hosting;
+using Colo.Backup.Options;
 using Colo.Backup.Restic;
 using Colo.Backup.Restores;
 using Colo.Backup.Retention;
 using Colo.Backup.Uploads;
+using Colo.Backup.Work;
 using Colo.Contracts;
 using Grpc.Core;
 
@@ -32,7 +33,7 @@ internal sealed class BackupApi(
             "snapshot: needs a valid ID, time and size");
         Require(
             request.Sources.Count <= MaxSources && request.Sources.All(source =>
-                source.Id == request.Snapshot!.Id && source.Export.Length > 0 && AgentConnections.IsAddress(source.Address)),
+                source.Id == request.Snapshot!.Id && source.Export.Length > 0 && BackupOptions.IsAddress(source.Address)),
             $"sources: at most {MaxSources}, each with the snapshot's ID, an export, and host:port or unix:/path");
         Require(
             request.Tags is null

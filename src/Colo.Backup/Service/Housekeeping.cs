@@ -1,5 +1,6 @@
 using Colo.Backup.Checks;
 using Colo.Backup.Restores;
+using Colo.Backup.Work;
 
 namespace Colo.Backup.Service;
 

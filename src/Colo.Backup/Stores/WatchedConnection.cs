@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Runtime.CompilerServices;
+using Colo.Contracts;
 
 namespace Colo.Backup.Stores;
 
@@ -25,20 +26,8 @@ internal sealed class WatchedConnection : NetworkStream
     private WatchedConnection(Socket socket, TimeSpan timeout)
         : base(socket, ownsSocket: true) => timer = new(_ => Check(), state: null, timeout / ChecksPerTimeout, timeout / ChecksPerTimeout);
 
-    public static async ValueTask<Stream> OpenAsync(EndPoint peer, TimeSpan timeout, CancellationToken token)
-    {
-        Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
-        try
-        {
-            await socket.ConnectAsync(peer, token);
-            return new WatchedConnection(socket, timeout);
-        }
-        catch
-        {
-            socket.Dispose();
-            throw;
-        }
-    }
+    public static async ValueTask<Stream> OpenAsync(EndPoint peer, TimeSpan timeout, CancellationToken token) =>
+        new WatchedConnection(await StreamSocket.ConnectAsync(peer, token), timeout);
 
     /// <summary>The SDK parses listings synchronously.</summary>
     public override int Read(byte[] buffer, int offset, int count)

@@ -12,11 +12,6 @@ internal sealed class AgentConnections(TlsOptions tls, CertificateFiles certific
 
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromMinutes(2), PeerSilence = TimeSpan.FromSeconds(15);
 
-    public static bool IsAddress(string address) => address.StartsWith(Unix, StringComparison.Ordinal)
-        ? address.Length > Unix.Length
-        : address.LastIndexOf(':') is > 0 and int colon
-            && ushort.TryParse(address.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out ushort port) && port > 0;
-
     public Task<NbdClientDevice> ConnectAsync(SnapshotLocation location, string export, CancellationToken token)
     {
         string address = location.Address;

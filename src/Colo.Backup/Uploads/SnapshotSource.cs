@@ -155,26 +155,19 @@ internal sealed class SnapshotSource(AgentConnections agents, Func<IReadOnlyList
 
     private async Task ReplaceAsync(Connection failed, CancellationToken token)
     {
-        await connecting.WaitAsync(token);
-        try
+        using SemaphoreHold hold = await SemaphoreHold.TakeAsync(connecting, token);
+        await failed.Device.DisposeAsync();
+        for (int attempt = 1; ReferenceEquals(current, failed); attempt++)
         {
-            await failed.Device.DisposeAsync();
-            for (int attempt = 1; ReferenceEquals(current, failed); attempt++)
+            try
             {
-                try
-                {
-                    current = lost is null ? await ConnectAsync(failed.Location.Address, token) : throw lost;
-                }
-                catch (BackupException e) when (lost is null)
-                {
-                    lost = attempt == ReconnectAttempts ? e : null;
-                    await Task.Delay(ReconnectPause, time, token);
-                }
+                current = lost is null ? await ConnectAsync(failed.Location.Address, token) : throw lost;
             }
-        }
-        finally
-        {
-            connecting.Release();
+            catch (BackupException e) when (lost is null)
+            {
+                lost = attempt == ReconnectAttempts ? e : null;
+                await Task.Delay(ReconnectPause, time, token);
+            }
         }
     }
 

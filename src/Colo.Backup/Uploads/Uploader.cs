@@ -1,5 +1,5 @@
 using Colo.Backup.Checks;
-using Colo.Backup.Hosting;
+using Colo.Backup.Options;
 using Colo.Backup.Restic;
 using Colo.Backup.Retention;
 using Colo.Backup.Stores;
@@ -45,20 +45,13 @@ internal sealed class Uploader(
             request.Repository,
             async () =>
             {
-                await running.WaitAsync(token);
-                try
-                {
-                    await using SnapshotSource source = new(agents, Sources, time);
-                    await source.OpenAsync(request.Snapshot.SizeBytes, token);
-                    RequireSize(source.SizeBytes);
-                    Repository repository = await repositories.OpenOrCreateAsync(request.Repository, token);
-                    await (request.Full ? scan.RunAsync(repository, _ => true, progress, token) : Task.CompletedTask);
-                    return (repository, await StoreAsync(repository, request, source, progress, token));
-                }
-                finally
-                {
-                    running.Release();
-                }
+                using SemaphoreHold hold = await SemaphoreHold.TakeAsync(running, token);
+                await using SnapshotSource source = new(agents, Sources, time);
+                await source.OpenAsync(request.Snapshot.SizeBytes, token);
+                RequireSize(source.SizeBytes);
+                Repository repository = await repositories.OpenOrCreateAsync(request.Repository, token);
+                await (request.Full ? scan.RunAsync(repository, _ => true, progress, token) : Task.CompletedTask);
+                return (repository, await StoreAsync(repository, request, source, progress, token));
             },
             token);
 
@@ -102,7 +95,7 @@ internal sealed class Uploader(
 
     private async Task<bool> IsWholeAsync(Repository repository, BackupFile backup, CancellationToken token)
     {
-        await confirming.WaitAsync(token);
+        using SemaphoreHold hold = await SemaphoreHold.TakeAsync(confirming, token);
         try
         {
             return (await DiskContent.LoadAsync(repository, await BlobIndex.LoadAsync(repository, token), backup, token)).IsComplete;
@@ -110,10 +103,6 @@ internal sealed class Uploader(
         catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository)
         {
             return false;
-        }
-        finally
-        {
-            confirming.Release();
         }
     }
 

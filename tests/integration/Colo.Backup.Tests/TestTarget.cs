@@ -1,5 +1,6 @@
 using System.Collections;
 using Colo.Backup.Hosting;
+using Colo.Backup.Options;
 using Colo.Nbd.Client;
 using Colo.Testing.Local;
 using Grpc.Net.Client;

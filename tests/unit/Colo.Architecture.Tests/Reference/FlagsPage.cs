@@ -1,6 +1,6 @@
 using System.Runtime.Versioning;
 using Colo.Agent.Options;
-using Colo.Backup.Hosting;
+using Colo.Backup.Options;
 using Colo.Hosting;
 using Colo.Operator.Options;
 using Colo.VmKeeper;

@@ -1,8 +1,6 @@
 using System.Collections.Concurrent;
-using Colo.Backup.Restic;
-using Colo.Backup.Uploads;
 
-namespace Colo.Backup.Checks;
+namespace Colo.Backup.Restic;
 
 /// <summary>Reads packs back, and notes the damaged ones. A repeated run skips those that it has read, because reads cost money.</summary>
 internal sealed class PackScan

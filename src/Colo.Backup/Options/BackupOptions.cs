@@ -1,11 +1,11 @@
+using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
 using Colo.Backup.Stores;
-using Colo.Backup.Uploads;
 using Colo.Contracts;
 using Colo.Hosting;
 
-namespace Colo.Backup.Hosting;
+namespace Colo.Backup.Options;
 
 public sealed class BackupOptions : IProgramOptions
 {
@@ -96,7 +96,7 @@ public sealed class BackupOptions : IProgramOptions
             }
         }
 
-        if (NbdAdvertise.Length > 0 && !AgentConnections.IsAddress(NbdAdvertise))
+        if (NbdAdvertise.Length > 0 && !IsAddress(NbdAdvertise))
         {
             yield return $"--nbd-advertise: HOST:PORT, not '{NbdAdvertise}'";
         }
@@ -106,6 +106,12 @@ public sealed class BackupOptions : IProgramOptions
             yield return fault;
         }
     }
+
+    /// <summary>True for an address to connect to: host:port or unix:/path.</summary>
+    internal static bool IsAddress(string address) => address.StartsWith(Unix, StringComparison.Ordinal)
+        ? address.Length > Unix.Length
+        : address.LastIndexOf(':') is > 0 and int colon
+            && ushort.TryParse(address.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out ushort port) && port > 0;
 
     /// <returns>Null if the text is not an address to listen on.</returns>
     internal EndPoint? EndPointOf(string text)

@@ -1,7 +1,7 @@
-using Colo.Backup.Checks;
+using Colo.Backup.Restic;
 using Colo.Contracts;
 
-namespace Colo.Backup.Service;
+namespace Colo.Backup.Work;
 
 /// <summary>Runs the operations that outlast a call. The first call starts one, and later calls poll or repeat it. Thread-safe.</summary>
 internal sealed class Jobs(TimeProvider time, ILogger<Jobs> log) : IAsyncDisposable

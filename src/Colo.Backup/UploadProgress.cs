@@ -1,8 +1,8 @@
 using Colo.Contracts;
 
-namespace Colo.Backup.Uploads;
+namespace Colo.Backup;
 
-/// <summary>The progress of one attempt. Thread-safe.</summary>
+/// <summary>The progress of one attempt of an upload or a check. Thread-safe.</summary>
 internal sealed class UploadProgress(TimeProvider time)
 {
     /// <summary>The rate is that of the last one or two periods.</summary>

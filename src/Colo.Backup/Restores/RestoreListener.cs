@@ -1,11 +1,11 @@
 using System.Net;
 using System.Net.Sockets;
-using Colo.Backup.Restores;
+using Colo.Backup.Options;
 using Colo.Contracts;
 using Colo.Hosting;
 using Colo.Nbd.Server;
 
-namespace Colo.Backup.Hosting;
+namespace Colo.Backup.Restores;
 
 /// <summary>The NBD server from which agents read backups.</summary>
 internal sealed class RestoreListener(
