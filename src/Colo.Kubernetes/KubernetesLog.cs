@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Kubernetes;
 
-/// <summary>Event IDs are stable: 5000 informers, 5100 controllers, 5200 leader election, 5300 Events.</summary>
+/// <summary>Event IDs are stable: 5000 informers, 5100 controllers, 5200 leader election, 5300 Events, 5400 connections.</summary>
 internal static partial class KubernetesLog
 {
     [LoggerMessage(5000, LogLevel.Debug, "{Resource}: listed {Count} objects at version {Version}")]
@@ -73,4 +73,7 @@ internal static partial class KubernetesLog
 
     [LoggerMessage(5301, LogLevel.Debug, "Event {Reason} on {About} exceeds the rate limit of the object")]
     public static partial void EventHeldBack(this ILogger log, string reason, ObjectKey about);
+
+    [LoggerMessage(5400, LogLevel.Information, "the API server has not answered for {Seconds:F1} s, opening another connection")]
+    public static partial void Reconnecting(this ILogger log, double seconds);
 }

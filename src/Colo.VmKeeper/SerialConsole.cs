@@ -1,6 +1,5 @@
 using System.Net.Sockets;
 using System.Text;
-using Colo.Contracts;
 using Colo.Linux;
 
 namespace Colo.VmKeeper;

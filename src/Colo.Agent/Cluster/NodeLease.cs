@@ -185,7 +185,7 @@ public sealed class NodeLease(
         witness.Examine(found);
         using HttpOperationResponse<V1Lease>? written = MayWrite(found)
             ? await cluster.Client.CoordinationV1.ReplaceNamespacedLeaseWithHttpMessagesAsync(
-                Written(found), Name, cluster.Namespace, customHeaders: ApiTransport.Repeatable, cancellationToken: token)
+                Written(found), Name, cluster.Namespace, customHeaders: RepeatableWrite.Headers, cancellationToken: token)
             : null;
         return written?.Body;
     }

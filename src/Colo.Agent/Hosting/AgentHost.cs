@@ -9,6 +9,7 @@ using Colo.Agent.Service;
 using Colo.Agent.Volumes;
 using Colo.Contracts;
 using Colo.Hosting;
+using Colo.Kubernetes;
 using Colo.Replication;
 using Microsoft.AspNetCore.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Diagnostics.HealthChecks;

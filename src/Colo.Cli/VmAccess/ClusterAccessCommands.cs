@@ -2,6 +2,7 @@ using System.CommandLine;
 using Colo.Cli.Cluster;
 using Colo.Contracts;
 using Colo.Kubernetes;
+using Colo.Linux;
 using k8s.Models;
 
 namespace Colo.Cli.VmAccess;

@@ -7,7 +7,7 @@ using System.Text.Json;
 namespace Colo.Contracts;
 
 /// <summary>
-/// A property of <see cref="ReplicatedVolumeSpec"/> or <see cref="VmSpec"/>, or of one of their sections. The YAML reader, the validation,
+/// A property of a spec such as <see cref="ReplicatedVolumeSpec"/>, or of one of its sections. The YAML reader, the validation,
 /// the CRDs, docs/api.md and <see cref="ReplicaSettings"/> all walk this tree, so none of them names a field.
 /// </summary>
 public sealed class SpecField
@@ -26,14 +26,10 @@ public sealed class SpecField
         Limits = [.. property.GetCustomAttributes<LimitAttribute>().Select(limit => limit.ApplyTo(this))];
     }
 
-    public static IReadOnlyList<SpecField> TopLevel { get; } = FieldsOf(typeof(ReplicatedVolumeSpec), null);
+    /// <summary>This list and the next are those of a volume.</summary>
+    public static IReadOnlyList<SpecField> TopLevel { get; } = Of<ReplicatedVolumeSpec>();
 
     public static IReadOnlyList<SpecField> All { get; } = [.. TopLevel.SelectMany(top => top.WithDescendants())];
-
-    /// <summary>The top-level fields of a VM. The two lists above are those of a volume.</summary>
-    public static IReadOnlyList<SpecField> OfVm { get; } = FieldsOf(typeof(VmSpec), null);
-
-    public static IReadOnlyList<SpecField> OfSnapshot { get; } = FieldsOf(typeof(SnapshotSpec), null);
 
     public PropertyInfo Property { get; }
 
@@ -77,6 +73,9 @@ public sealed class SpecField
     /// <summary>Null unless the field is a list.</summary>
     public Type? ItemType =>
         Type.IsGenericType && Type.GetGenericTypeDefinition() == typeof(IReadOnlyList<>) ? Type.GenericTypeArguments[0] : null;
+
+    /// <summary>The top-level fields of a spec.</summary>
+    public static IReadOnlyList<SpecField> Of<TSpec>() => FieldsOf(typeof(TSpec), null);
 
     /// <summary>This field and all fields below it.</summary>
     public IEnumerable<SpecField> WithDescendants() => Fields.SelectMany(inner => inner.WithDescendants()).Prepend(this);

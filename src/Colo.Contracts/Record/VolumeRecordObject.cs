@@ -12,7 +12,7 @@ namespace Colo.Contracts;
 /// patch that tests the UID and the record, so changes of other fields do not disturb it. If the API server rejects the patch, this class
 /// reads the object, compares the record, and patches with the object's resourceVersion. It caches no record.
 /// </summary>
-/// <remarks>The caller owns the client. With an <see cref="ApiTransport"/>, no request waits for a dead API server.</remarks>
+/// <remarks>The caller owns the client. With an ApiTransport, no request waits for a dead API server.</remarks>
 public sealed partial class VolumeRecordObject : IVolumeRecordStore
 {
     private const string Group = ReplicatedVolume.Group;
@@ -140,7 +140,7 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
         {
             using HttpOperationResponse<JsonElement> answer = await client.CustomObjects
                 .PatchNamespacedCustomObjectStatusWithHttpMessagesAsync<JsonElement>(
-                    patch, Group, Version, @namespace, Plural, name, customHeaders: ApiTransport.Repeatable, cancellationToken: limit);
+                    patch, Group, Version, @namespace, Plural, name, customHeaders: RepeatableWrite.Headers, cancellationToken: limit);
             return answer.Body;
         },
         hasTests: patch.Type == V1Patch.PatchType.JsonPatch,

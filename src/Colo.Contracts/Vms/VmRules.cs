@@ -36,6 +36,8 @@ public static class VmRules
 
     private const string IsRestart = "self.protection.mode != 'Lockstep'";
 
+    public static IReadOnlyList<SpecField> Fields { get; } = SpecField.Of<VmSpec>();
+
     public static IReadOnlyList<VmRule> All { get; } =
     [
         new("cpu.cores", $"{IsRestart} || self.cpu.cores <= {MaxLockstepCores}",
@@ -69,7 +71,7 @@ public static class VmRules
 
     /// <summary>The limits and rules that a spec breaks. A stored VM may be older than a rule.</summary>
     public static IEnumerable<string> FaultsOf(VmSpec spec) =>
-        FaultsOf(spec, SpecField.OfVm).Concat(All.Where(rule => !rule.Holds(spec)).Select(rule => $"spec.{rule.Path} {rule.Message}"));
+        FaultsOf(spec, Fields).Concat(All.Where(rule => !rule.Holds(spec)).Select(rule => $"spec.{rule.Path} {rule.Message}"));
 
     /// <summary>The texts of a machine become arguments of QEMU and of ip, in which a comma or a space would add an option.</summary>
     public static IEnumerable<string> FaultsOf(VmMachine machine) => FaultsOf(

@@ -13,7 +13,7 @@ internal sealed class SpecReader(List<ManifestError> errors)
     public VmSpec ReadVm(MappingReader yaml)
     {
         checksLimits = true;
-        return Read<VmSpec>(yaml, SpecField.OfVm, s => VmRules.All.Where(r => !r.Holds(s)).Select(r => (r.Path, r.Message)));
+        return Read<VmSpec>(yaml, VmRules.Fields, s => VmRules.All.Where(r => !r.Holds(s)).Select(r => (r.Path, r.Message)));
     }
 
     private static ReplicatedVolumeSpec RoundUp(ReplicatedVolumeSpec spec) => spec with { Size = VolumeRules.RoundUp(spec.Size) };

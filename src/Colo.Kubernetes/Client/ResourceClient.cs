@@ -4,26 +4,10 @@ using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Colo.Contracts;
 using k8s;
 
 namespace Colo.Kubernetes;
-
-public sealed record ListOptions
-{
-    /// <summary>Null or empty: all namespaces.</summary>
-    public string? Namespace { get; init; }
-
-    public string? LabelSelector { get; init; }
-
-    public string? FieldSelector { get; init; }
-
-    /// <summary>
-    /// Set it only if no tenant can write these objects. They may then take half of the heap, like objects without a namespace.
-    /// </summary>
-    public bool IsTrusted { get; init; }
-
-    internal string TenantOf(ObjectKey key) => IsTrusted ? TenantShares.Nobody : key.Namespace;
-}
 
 /// <summary>
 /// Reads and writes objects of one type. Failures throw <see cref="ApiException"/>. The client never retries, because only the caller
@@ -104,15 +88,8 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
         (bool isFound, string? next, string? doubt) = (false, null, null);
         do
         {
-            await pageSlots.WaitAsync(token);
-            try
-            {
-                (_, next) = await reader.ReadPageAsync(pageSize, next, RequestTimeout, Examine, token);
-            }
-            finally
-            {
-                pageSlots.Release();
-            }
+            using SemaphoreHold hold = await SemaphoreHold.TakeAsync(pageSlots, token);
+            (_, next) = await reader.ReadPageAsync(pageSize, next, RequestTimeout, Examine, token);
         }
         while (!isFound && next is not null);
 
@@ -189,7 +166,7 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
         try
         {
             string version = await new CollectionReader<T>(requests, Type, options)
-                .ListAsync(InformerOptions.DefaultPageSize, RequestTimeout, found.BeginList, Take, token);
+                .ListAsync(ListOptions.DefaultPageSize, RequestTimeout, found.BeginList, Take, token);
             found.EndList();
             return (new(found.List(), version, found.Unknown), found.IsCrowded);
         }
@@ -223,7 +200,7 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
         if (isConditional)
         {
             // The client's transport may send it again, because it can be applied only once.
-            content.Headers.Add("Idempotency-Key", "resourceVersion");
+            content.Headers.Add(RepeatableWrite.Header, "resourceVersion");
         }
 
         return content;

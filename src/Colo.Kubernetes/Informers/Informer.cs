@@ -21,13 +21,13 @@ public sealed class Informer<T>
     private readonly TimeProvider time;
     private readonly ILogger log;
     private readonly Backoff backoff;
-    private int failuresInARow;
     private readonly ResourceCache<T> cache;
     private readonly TaskCompletionSource synced = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>The resource version for the next watch. Null if a list is needed first.</summary>
     private string? version;
     private int refusals;
+    private int failuresInARow;
     private long lastActivity;
     private long lastList;
     private int lists;
@@ -35,17 +35,10 @@ public sealed class Informer<T>
 
     public Informer(IKubernetes client, ResourceType<T> type, InformerOptions options, TimeProvider time, ILogger log)
     {
-        ListOptions which = new()
-        {
-            Namespace = options.Namespace,
-            LabelSelector = options.LabelSelector,
-            FieldSelector = options.FieldSelector,
-            IsTrusted = options.IsTrusted,
-        };
-        cache = new(type, type.Budget, resource => TenantOf?.Invoke(resource) ?? which.TenantOf(resource.Key));
+        cache = new(type, type.Budget, resource => TenantOf?.Invoke(resource) ?? options.TenantOf(resource.Key));
         cache.Changed += Notify;
         cache.Refused += Notify;
-        reader = new CollectionReader<T>(new ApiRequests(client, time), type, which);
+        reader = new CollectionReader<T>(new ApiRequests(client, time), type, options);
         this.type = type;
         this.options = options;
         this.time = time;
@@ -238,15 +231,7 @@ public sealed class Informer<T>
         }
     }
 
-    private async Task WaitAsync(TimeSpan delay, CancellationToken token)
-    {
-        try
-        {
-            await Task.Delay(delay, time, token);
-        }
-        catch (OperationCanceledException) when (token.IsCancellationRequested)
-        {
-            // The loop ends by itself.
-        }
-    }
+    /// <summary>After a cancellation, the loop ends by itself.</summary>
+    private async Task WaitAsync(TimeSpan delay, CancellationToken token) =>
+        await Task.Delay(delay, time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 }

@@ -1,20 +1,7 @@
 namespace Colo.Kubernetes;
 
-public sealed record InformerOptions
+public sealed record InformerOptions : ListOptions
 {
-    /// <summary>The API server holds a whole page in memory, and must send it within a minute. Each object may have 1.5 MiB.</summary>
-    internal const int DefaultPageSize = 100;
-
-    /// <summary>Null or empty: all namespaces.</summary>
-    public string? Namespace { get; init; }
-
-    public string? LabelSelector { get; init; }
-
-    public string? FieldSelector { get; init; }
-
-    /// <inheritdoc cref="ListOptions.IsTrusted"/>
-    public bool IsTrusted { get; init; }
-
     public int PageSize { get; init; } = DefaultPageSize;
 
     /// <summary>The server ends a watch after a random time of once to twice this value, which spreads the reconnects.</summary>

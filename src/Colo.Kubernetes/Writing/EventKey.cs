@@ -3,29 +3,10 @@ using k8s.Models;
 namespace Colo.Kubernetes;
 
 /// <summary>The identity of an Event. Equality ignores the time, so that repetitions are counted in one Event.</summary>
-internal sealed class EventKey : IEquatable<EventKey>
+internal sealed record EventKey(V1ObjectReference Involved, EventType Type, string Reason, string Message, DateTimeOffset At)
 {
     /// <summary>The limit of the Kubernetes API.</summary>
     private const int MaxMessage = 1024;
-
-    private EventKey(V1ObjectReference involved, EventType type, string reason, string message, DateTimeOffset at)
-    {
-        Involved = involved;
-        Type = type;
-        Reason = reason;
-        Message = message;
-        At = at;
-    }
-
-    public V1ObjectReference Involved { get; }
-
-    public EventType Type { get; }
-
-    public string Reason { get; }
-
-    public string Message { get; }
-
-    public DateTimeOffset At { get; }
 
     public ObjectKey About => new(Involved.NamespaceProperty ?? string.Empty, Involved.Name);
 
@@ -38,8 +19,6 @@ internal sealed class EventKey : IEquatable<EventKey>
     public bool Equals(EventKey? other) =>
         other is not null && About == other.About && Involved.Uid == other.Involved.Uid && Involved.Kind == other.Involved.Kind
         && Type == other.Type && Reason == other.Reason && Message == other.Message;
-
-    public override bool Equals(object? obj) => Equals(obj as EventKey);
 
     public override int GetHashCode() => HashCode.Combine(About, Involved.Uid, Type, Reason, Message);
 }

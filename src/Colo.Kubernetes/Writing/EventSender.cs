@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
 using k8s;
@@ -40,13 +41,13 @@ internal sealed class EventSender(IKubernetes client, EventRecorderOptions optio
         }
 
         string name = NewName(key);
-        await events.CreateAsync(key.Namespace, Document(key, seen, name), token);
+        await events.CreateAsync(key.Namespace, JsonSerializer.SerializeToNode(NewEvent(key, seen, name), ObjectJson.Options)!, token);
         seen.EventName = name;
     }
 
     private async Task<bool> RaiseAsync(EventKey key, SeenEvent seen, string name, CancellationToken token)
     {
-        JsonObject patch = new() { ["count"] = seen.Count, ["lastTimestamp"] = Time(key.At) };
+        JsonObject patch = new() { ["count"] = seen.Count, ["lastTimestamp"] = key.At.UtcDateTime };
         try
         {
             await events.MergePatchAsync(new ObjectKey(key.Namespace, name), patch, null, token);
@@ -58,47 +59,26 @@ internal sealed class EventSender(IKubernetes client, EventRecorderOptions optio
         }
     }
 
-    private JsonObject Document(EventKey key, SeenEvent seen, string name)
+    private Corev1Event NewEvent(EventKey key, SeenEvent seen, string name) => new()
     {
-        JsonObject involved =
-            new() { ["kind"] = key.Involved.Kind, ["apiVersion"] = key.Involved.ApiVersion, ["name"] = key.Involved.Name };
-        Set(involved, "namespace", key.Involved.NamespaceProperty);
-        Set(involved, "uid", key.Involved.Uid);
-        Set(involved, "resourceVersion", key.Involved.ResourceVersion);
-        Set(involved, "fieldPath", key.Involved.FieldPath);
-        JsonObject source = new() { ["component"] = options.Component };
-        Set(source, "host", options.Instance);
-        return new JsonObject
-        {
-            ["apiVersion"] = "v1",
-            ["kind"] = "Event",
-            ["metadata"] = new JsonObject { ["name"] = name, ["namespace"] = key.Namespace },
-            ["involvedObject"] = involved,
-            ["type"] = key.Type.ToString(),
-            ["reason"] = key.Reason,
-            ["message"] = key.Message,
-            ["count"] = seen.Count,
-            ["firstTimestamp"] = Time(seen.First),
-            ["lastTimestamp"] = Time(key.At),
-            ["source"] = source,
-            ["reportingComponent"] = options.Component,
-            ["reportingInstance"] = options.Instance,
-        };
-    }
+        ApiVersion = Corev1Event.KubeApiVersion,
+        Kind = Corev1Event.KubeKind,
+        Metadata = new() { Name = name, NamespaceProperty = key.Namespace },
+        InvolvedObject = key.Involved,
+        Type = key.Type.ToString(),
+        Reason = key.Reason,
+        Message = key.Message,
+        Count = seen.Count,
+        FirstTimestamp = seen.First.UtcDateTime,
+        LastTimestamp = key.At.UtcDateTime,
+        Source = new() { Component = options.Component, Host = options.Instance },
+        ReportingComponent = options.Component,
+        ReportingInstance = options.Instance,
+    };
 
     private string NewName(EventKey key)
     {
         string about = key.Involved.Name.Length > MaxObjectName ? key.Involved.Name[..MaxObjectName].TrimEnd('.', '-') : key.Involved.Name;
         return string.Create(CultureInfo.InvariantCulture, $"{about}.{time.GetUtcNow().UtcTicks:x16}{Random.Shared.Next():x8}");
     }
-
-    private static void Set(JsonObject target, string name, string? value)
-    {
-        if (!string.IsNullOrEmpty(value))
-        {
-            target[name] = value;
-        }
-    }
-
-    private static string Time(DateTimeOffset at) => at.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss'Z'", CultureInfo.InvariantCulture);
 }

@@ -19,7 +19,7 @@ internal sealed class EventSeries(EventRecorderOptions options, TimeProvider tim
 
     private readonly Dictionary<EventKey, SeenEvent> series = [];
     private readonly LinkedList<EventKey> oldestFirst = new();
-    private readonly Dictionary<(ObjectKey About, string? Uid), Bucket> buckets = [];
+    private readonly Dictionary<(ObjectKey About, string? Uid), TokenBucket> buckets = [];
 
     public SeenEvent Count(EventKey key)
     {
@@ -45,31 +45,14 @@ internal sealed class EventSeries(EventRecorderOptions options, TimeProvider tim
 
     public bool MaySend(EventKey key)
     {
-        long now = time.GetTimestamp();
-        (ObjectKey, string?) about = (key.About, key.Involved.Uid);
-        Bucket bucket = buckets.TryGetValue(about, out Bucket known) ? Refill(known, now) : new Bucket(options.Burst, now);
-        bool may = bucket.Tokens >= 1;
-        buckets[about] = may ? bucket with { Tokens = bucket.Tokens - 1 } : bucket;
         if (buckets.Count > MaxBuckets)
         {
-            Forget(now);
+            // Drop the fullest half, because a full bucket equals a new one.
+            buckets.OrderBy(bucket => bucket.Value.Taken).Take(MaxBuckets / 2).ToList().ForEach(bucket => buckets.Remove(bucket.Key));
         }
 
-        return may;
+        (ObjectKey, string?) about = (key.About, key.Involved.Uid);
+        buckets.TryAdd(about, new(options.Burst, options.RefillInterval, time));
+        return buckets[about].TryTake();
     }
-
-    private Bucket Refill(Bucket bucket, long now) => new(
-        Math.Min(options.Burst, bucket.Tokens + (time.GetElapsedTime(bucket.At, now) / options.RefillInterval)), now);
-
-    /// <summary>Drops the fullest half of the buckets, because a full bucket equals a new one.</summary>
-    private void Forget(long now)
-    {
-        foreach ((ObjectKey, string?) key in
-            buckets.OrderByDescending(b => Refill(b.Value, now).Tokens).Take(MaxBuckets / 2).Select(b => b.Key).ToArray())
-        {
-            buckets.Remove(key);
-        }
-    }
-
-    private readonly record struct Bucket(double Tokens, long At);
 }

@@ -34,7 +34,7 @@ internal static class SchemaBuilder
     public static JsonObject OfVm()
     {
         const string noPassthrough = "is not supported, because a device that is passed through cannot move to another node with the VM";
-        SpecField[] fields = [.. SpecField.OfVm.SelectMany(top => top.WithDescendants())];
+        SpecField[] fields = [.. VmRules.Fields.SelectMany(top => top.WithDescendants())];
         (string Path, string? Cel, string Message)[] rules =
         [
             .. fields.SelectMany(f => f.Limits.Select(limit => (f.Path, f.Scope is null ? limit.Cel : null, limit.Message))),
@@ -73,9 +73,10 @@ internal static class SchemaBuilder
             ("group", "!has(self.group) || has(self.volume)", "needs volume"),
             ("groupSize", "self.groupSize == 1 || has(self.group)", "must be 1 without a group"),
             ("backup", "!has(self.backup) || has(self.backupTarget)", "needs backupTarget"),
-            .. SpecField.OfSnapshot.Where(f => f.IsImmutable).Select(f => (f.Path, Unchanged(f.Path), "cannot be changed")),
+            .. SpecField.Of<SnapshotSpec>().Where(f => f.IsImmutable).Select(f => (f.Path, Unchanged(f.Path), "cannot be changed")),
         ];
-        JsonObject root = Build(typeof(ReplicatedVolumeSnapshot), SpecField.OfSnapshot, [.. rules.Select(r => (r.Path, r.Message))]);
+        JsonObject root =
+            Build(typeof(ReplicatedVolumeSnapshot), SpecField.Of<SnapshotSpec>(), [.. rules.Select(r => (r.Path, r.Message))]);
         root.At("spec").With((Validations, rules.Select(r => Rule(r.Cel, r.Message, r.Path))));
 
         // The name becomes no label and no file name.

@@ -1,5 +1,5 @@
 using System.Text.Json;
-using Colo.Contracts;
+using Colo.Kubernetes;
 using Colo.Testing;
 using k8s;
 

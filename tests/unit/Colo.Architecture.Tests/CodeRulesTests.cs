@@ -47,7 +47,7 @@ public sealed partial class CodeRulesTests
     [Fact]
     public void No_message_quotes_the_exception_of_a_failed_call() =>
         Lines(Path.Combine(Repository.Root, "src"), RawFailure()).Where(line => !line.Contains("/Csi/", StringComparison.Ordinal))
-            .ShouldAllBe(line => line.StartsWith("src/Colo.Contracts/Api/Cause.cs", StringComparison.Ordinal));
+            .ShouldAllBe(line => line.StartsWith("src/Colo.Contracts/Cause.cs", StringComparison.Ordinal));
 
     /// <summary>Thread.Start throws at a limit of the process, when its caller may have queued a request already.</summary>
     [Fact]

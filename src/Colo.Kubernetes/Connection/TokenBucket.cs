@@ -1,4 +1,4 @@
-namespace Colo.Contracts;
+namespace Colo.Kubernetes;
 
 /// <summary>Allows a burst of events, and after that one in each interval. Not thread-safe.</summary>
 internal sealed class TokenBucket(int burst, TimeSpan interval, TimeProvider time)
@@ -6,9 +6,12 @@ internal sealed class TokenBucket(int burst, TimeSpan interval, TimeProvider tim
     private double taken;
     private long takenAt = time.GetTimestamp();
 
+    /// <summary>The tokens that have not been refilled yet.</summary>
+    public double Taken => Math.Max(0, taken - (time.GetElapsedTime(takenAt) / interval));
+
     public bool TryTake()
     {
-        (taken, takenAt) = (Math.Max(0, taken - (time.GetElapsedTime(takenAt) / interval)), time.GetTimestamp());
+        (taken, takenAt) = (Taken, time.GetTimestamp());
         bool hasToken = taken + 1 <= burst;
         taken += hasToken ? 1 : 0;
         return hasToken;

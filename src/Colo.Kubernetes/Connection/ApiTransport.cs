@@ -1,6 +1,8 @@
 using System.Net;
+using Colo.Contracts;
+using Microsoft.Extensions.Logging;
 
-namespace Colo.Contracts;
+namespace Colo.Kubernetes;
 
 /// <summary>
 /// Sends the requests of a Kubernetes client, and gets them past an API server that has died, hangs, or waits for an election of etcd.
@@ -8,18 +10,10 @@ namespace Colo.Contracts;
 /// so a slow API server still succeeds. Pass it as the client's last handler.
 /// </summary>
 /// <remarks>
-/// A read of one object is repeatable, and so is a write with <see cref="RepeatableHeader"/>. Such a write must change only
-/// the version that it names. Lists and watches are sent once, because they are costly.
+/// A read of one object is repeatable, and so is a <see cref="RepeatableWrite"/>. Lists and watches are sent once, because they are costly.
 /// </remarks>
 public sealed class ApiTransport(TimeProvider time) : DelegatingHandler
 {
-    /// <summary>Go's HTTP client uses the same header to mark a request as repeatable. The API server ignores it.</summary>
-    public const string RepeatableHeader = "Idempotency-Key";
-
-    /// <summary><see cref="RepeatableHeader"/> as the custom headers of a generated client.</summary>
-    public static readonly IReadOnlyDictionary<string, IReadOnlyList<string>> Repeatable =
-        new Dictionary<string, IReadOnlyList<string>>(StringComparer.Ordinal) { [RepeatableHeader] = ["version"] };
-
     /// <summary>A further attempt replaces the second one.</summary>
     private const int MaxPendingAttempts = 4;
 
@@ -28,16 +22,15 @@ public sealed class ApiTransport(TimeProvider time) : DelegatingHandler
 
     private readonly ApiConnections connections = new(time);
 
-    /// <summary>Raised with the time for which the former connection has not answered. Handlers must not block.</summary>
-    public event Action<TimeSpan>? Reconnecting
-    {
-        add => connections.Reconnecting += value;
-        remove => connections.Reconnecting -= value;
-    }
-
     /// <summary>The client library has configured this handler's certificates. It sends nothing itself.</summary>
     private SocketsHttpHandler Settings =>
         InnerHandler as SocketsHttpHandler ?? throw new InvalidOperationException("the transport must be the last handler");
+
+    public ApiTransport LogTo(ILogger<ApiTransport> log)
+    {
+        connections.Log = log;
+        return this;
+    }
 
     protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
     {
@@ -70,7 +63,7 @@ public sealed class ApiTransport(TimeProvider time) : DelegatingHandler
 
     private static bool IsRepeatable(HttpRequestMessage request) => request.Method == HttpMethod.Get
         ? request.RequestUri!.Query.Length == 0
-        : request.Headers.Contains(RepeatableHeader) || request.Content?.Headers.Contains(RepeatableHeader) == true;
+        : request.Headers.Contains(RepeatableWrite.Header) || request.Content?.Headers.Contains(RepeatableWrite.Header) == true;
 
     /// <summary>
     /// An attempt may conflict with the result of another one. So a conflict counts only if every attempt was answered with one. Otherwise

@@ -5,6 +5,7 @@ using System.Reflection;
 using System.Text.Json;
 using Colo.Contracts;
 using k8s;
+using k8s.Models;
 
 namespace Colo.Kubernetes;
 
@@ -30,58 +31,35 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
     private readonly HttpClient http = ((k8s.Kubernetes)client).HttpClient;
 
     /// <summary>Reads a reply of one object into <paramref name="reply"/>.</summary>
-    public async Task ReadAsync(
-        HttpMethod method, string path, HttpContent? content, TimeSpan timeout, ObjectScanner reply, CancellationToken token)
-    {
-        using CancellationTokenSource limit = new(timeout, time);
-        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, token);
-        try
+    public Task ReadAsync(
+        HttpMethod method, string path, HttpContent? content, TimeSpan timeout, ObjectScanner reply, CancellationToken token) =>
+        WithinAsync(method, path, timeout, token, async limit =>
         {
-            using JsonBody body = new(await SendAsync(method, path, content, either.Token), Timeout.InfiniteTimeSpan, time);
-            await body.ReadAsync(reply, either.Token);
-            await body.SkipRestAsync(either.Token);
-        }
-        catch (Exception e) when (e is JsonException or EndOfStreamException)
-        {
-            throw new ApiException(ApiErrorKind.Malformed, $"{method} {path}: not readable: {e.Message}", inner: e);
-        }
-        catch (Exception e) when (IsTransportFailure(e, token))
-        {
-            throw Unreachable(method, path, e);
-        }
-    }
+            try
+            {
+                using JsonBody body = new(await SendAsync(method, path, content, limit), Timeout.InfiniteTimeSpan, time);
+                await body.ReadAsync(reply, limit);
+                await body.SkipRestAsync(limit);
+                return reply;
+            }
+            catch (Exception e) when (e is JsonException or EndOfStreamException)
+            {
+                throw new ApiException(ApiErrorKind.Malformed, $"{method} {path}: not readable: {e.Message}", inner: e);
+            }
+        });
 
-    public async Task<JsonBody> OpenAsync(string path, TimeSpan timeout, TimeSpan idle, CancellationToken token)
-    {
-        using CancellationTokenSource limit = new(timeout, time);
-        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, token);
-        try
-        {
-            return new(await SendAsync(HttpMethod.Get, path, null, either.Token), idle, time);
-        }
-        catch (Exception e) when (IsTransportFailure(e, token))
-        {
-            throw Unreachable(HttpMethod.Get, path, e);
-        }
-    }
+    public Task<JsonBody> OpenAsync(string path, TimeSpan timeout, TimeSpan idle, CancellationToken token) => WithinAsync(
+        HttpMethod.Get, path, timeout, token, async limit => new JsonBody(await SendAsync(HttpMethod.Get, path, null, limit), idle, time));
 
-    public async Task<byte[]> ReadBytesAsync(string path, TimeSpan timeout, int maxBytes, CancellationToken token)
-    {
-        using CancellationTokenSource limit = new(timeout, time);
-        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, token);
-        try
+    public Task<byte[]> ReadBytesAsync(string path, TimeSpan timeout, int maxBytes, CancellationToken token) =>
+        WithinAsync(HttpMethod.Get, path, timeout, token, async limit =>
         {
-            using HttpResponseMessage response = await SendAsync(HttpMethod.Get, path, null, either.Token);
-            byte[] body = await ReadStartAsync(response, maxBytes + 1, either.Token);
+            using HttpResponseMessage response = await SendAsync(HttpMethod.Get, path, null, limit);
+            byte[] body = await ReadStartAsync(response, maxBytes + 1, limit);
             return body.Length > maxBytes
                 ? throw new ApiException(ApiErrorKind.TooLong, $"the answer is longer than {maxBytes} bytes")
                 : body;
-        }
-        catch (Exception e) when (IsTransportFailure(e, token))
-        {
-            throw Unreachable(HttpMethod.Get, path, e);
-        }
-    }
+        });
 
     public static Task<byte[]> ReadErrorAsync(HttpResponseMessage response, CancellationToken token) =>
         ReadStartAsync(response, MaxErrorBytes, token);
@@ -100,8 +78,20 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
         return buffer.Memory[..length].ToArray();
     }
 
-    private static ApiException Unreachable(HttpMethod method, string path, Exception cause) =>
-        new(ApiErrorKind.Unreachable, $"no answer to {method} {path}: {Cause.Of(cause)}", inner: cause);
+    private async Task<T> WithinAsync<T>(
+        HttpMethod method, string path, TimeSpan timeout, CancellationToken token, Func<CancellationToken, Task<T>> request)
+    {
+        using CancellationTokenSource limit = new(timeout, time);
+        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, token);
+        try
+        {
+            return await request(either.Token);
+        }
+        catch (Exception e) when (IsTransportFailure(e, token))
+        {
+            throw new ApiException(ApiErrorKind.Unreachable, $"no answer to {method} {path}: {Cause.Of(e)}", inner: e);
+        }
+    }
 
     private async Task<HttpResponseMessage> SendAsync(HttpMethod method, string path, HttpContent? content, CancellationToken token)
     {
@@ -162,29 +152,20 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
     }
 }
 
-internal readonly record struct ApiStatus(int? Code, string? Reason, string? Message, TimeSpan? RetryAfter)
+internal readonly record struct ApiStatus(int? Code, string? Reason, string? Message, V1StatusDetails? Details)
 {
+    public TimeSpan? RetryAfter => Details?.RetryAfterSeconds is { } seconds ? TimeSpan.FromSeconds(seconds) : null;
+
+    /// <summary>The answer of a proxy is no Status, and gives an empty one.</summary>
     public static ApiStatus Parse(ReadOnlySpan<byte> json)
     {
         try
         {
-            Utf8JsonReader reader = new(json);
-            using JsonDocument document = JsonDocument.ParseValue(ref reader);
-            JsonElement root = document.RootElement;
-            TimeSpan? retry = root.TryGetProperty("details", out JsonElement details)
-                && details.TryGetProperty("retryAfterSeconds", out JsonElement seconds) && seconds.TryGetInt32(out int s)
-                    ? TimeSpan.FromSeconds(s)
-                    : null;
-            return new ApiStatus(
-                root.TryGetProperty("code", out JsonElement code) && code.TryGetInt32(out int c) ? c : null, Text(root, "reason"),
-                Text(root, "message"), retry);
+            return JsonSerializer.Deserialize<ApiStatus>(json, JsonSerializerOptions.Web);
         }
-        catch (Exception e) when (e is JsonException or InvalidOperationException)
+        catch (JsonException)
         {
             return default;
         }
     }
-
-    private static string? Text(JsonElement root, string name) =>
-        root.TryGetProperty(name, out JsonElement value) && value.ValueKind == JsonValueKind.String ? value.GetString() : null;
 }

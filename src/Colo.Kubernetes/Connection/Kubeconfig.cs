@@ -1,4 +1,4 @@
-using Colo.Contracts.Yaml;
+using Colo.Contracts;
 using k8s;
 using k8s.Exceptions;
 using k8s.KubeConfigModels;
@@ -7,7 +7,7 @@ using YamlDotNet.Core.Events;
 using YamlDotNet.Serialization;
 using YamlDotNet.Serialization.NamingConventions;
 
-namespace Colo.Contracts;
+namespace Colo.Kubernetes;
 
 /// <summary>Reads kubeconfig files. The client's own reader takes half a second, because it first inspects every Kubernetes type.</summary>
 public static class Kubeconfig
@@ -25,12 +25,14 @@ public static class Kubeconfig
         K8SConfiguration parsed;
         try
         {
-            string text = File.Exists(path) ? SourceText.Read(path) : throw new KubeConfigException($"kubeconfig file not found at {path}");
-            parsed = SourceTree.Parse(text, path) is [SourceNode root, ..] ? Deserialize(root, path) : new();
+            string text = File.Exists(path)
+                ? YamlFile.ReadText(File.OpenRead(path))
+                : throw new KubeConfigException($"kubeconfig file not found at {path}");
+            parsed = YamlFile.Load(text) is [] ? new() : Deserialize(text);
         }
-        catch (ManifestException e)
+        catch (YamlException e)
         {
-            throw new KubeConfigException(e.Message, e);
+            throw new KubeConfigException(Printable.Of($"{path}:{e.Start.Line}:{e.Start.Column}: {e.Message}"), e);
         }
 
         // kubectl prints an empty list as null. The client expects lists, and a name in each entry.
@@ -43,33 +45,24 @@ public static class Kubeconfig
         return parsed;
     }
 
-    private static K8SConfiguration Deserialize(SourceNode root, string path)
+    private static K8SConfiguration Deserialize(string text)
     {
-        using IEnumerator<ParsingEvent> events = SourceEvents.Of(root).GetEnumerator();
         try
         {
+            // A value has at most two events, and so has its document.
+            MergingParser parser = new(new Parser(new StringReader(text)), maxParsingEvents: 4 * YamlFile.MaxValues);
+            parser.Consume<StreamStart>();
             return new DeserializerBuilder()
                 .WithNamingConvention(CamelCaseNamingConvention.Instance)
                 .WithAttemptingUnquotedStringTypeDeserialization()
                 .IgnoreUnmatchedProperties()
                 .Build()
-                .Deserialize<K8SConfiguration?>(new Replay(events)) ?? new();
+                .Deserialize<K8SConfiguration?>(parser) ?? new();
         }
         catch (YamlException e)
         {
             // The library's message names C# types, and may quote a credential.
-            throw new ManifestException([new(path, e.Start.Line, e.Start.Column, "", "a kubeconfig needs another type of value here")]);
-        }
-    }
-
-    private sealed class Replay(IEnumerator<ParsingEvent> events) : IParser
-    {
-        public ParsingEvent? Current { get; private set; }
-
-        public bool MoveNext()
-        {
-            Current = events.MoveNext() ? events.Current : null;
-            return Current is not null;
+            throw YamlFile.Error(e.Start, "a kubeconfig needs another type of value here");
         }
     }
 }

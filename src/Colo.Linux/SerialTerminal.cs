@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using Microsoft.Win32.SafeHandles;
 
-namespace Colo.Contracts;
+namespace Colo.Linux;
 
 /// <summary>Connects this process's terminal to a guest's serial port, for coloctl and colo-vm-keeper.</summary>
 public static class SerialTerminal
@@ -20,7 +20,7 @@ public static class SerialTerminal
         try
         {
             Task keys = Task.Run(() => SendKeysAsync(input, guest, token), token);
-            await Task.WhenAny(ByteRelay.CopyAsync(guest, output, token), keys);
+            await Task.WhenAny(Task.Run(() => guest.CopyToAsync(output, token), token), keys);
             return keys.IsCompletedSuccessfully || token.IsCancellationRequested;
         }
         finally

@@ -1,7 +1,8 @@
 using System.Net;
 using System.Net.Sockets;
+using Colo.Contracts;
 
-namespace Colo.Contracts;
+namespace Colo.Kubernetes;
 
 /// <summary>Connects to an address that leads to several API servers. A Service keeps a dead one for up to half a minute.</summary>
 internal static class ApiSockets
@@ -56,18 +57,9 @@ internal static class ApiSockets
 
     private static async Task<Socket> ConnectOnceAsync(IPEndPoint server, CancellationToken token)
     {
-        Socket socket = new(server.AddressFamily, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
-        try
-        {
-            await socket.ConnectAsync(server, token);
-            socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, UserTimeout, BitConverter.GetBytes(UserTimeoutMilliseconds));
-            return socket;
-        }
-        catch
-        {
-            socket.Dispose();
-            throw;
-        }
+        Socket socket = await StreamSocket.ConnectAsync(server, token);
+        socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, UserTimeout, BitConverter.GetBytes(UserTimeoutMilliseconds));
+        return socket;
     }
 
     private static async Task CloseAsync(Task<Socket> attempt)

@@ -1,6 +1,7 @@
 using System.Net;
+using Microsoft.Extensions.Logging;
 
-namespace Colo.Contracts;
+namespace Colo.Kubernetes;
 
 /// <summary>
 /// Keeps one HTTP/2 connection for new requests, and replaces it if it stops answering. A Service or a proxy then picks an API server
@@ -47,7 +48,7 @@ internal sealed class ApiConnections(TimeProvider time) : IDisposable
     private long? waitingSince;
     private TimeSpan latency;
 
-    public event Action<TimeSpan>? Reconnecting;
+    public ILogger? Log { get; set; }
 
     /// <summary>How long a request may stay unanswered. It grows with the latency, so that a slow API server gets no more load.</summary>
     public TimeSpan Patience
@@ -122,7 +123,7 @@ internal sealed class ApiConnections(TimeProvider time) : IDisposable
             if (waitingSince is { } since && time.GetElapsedTime(since) >= Patience * OverdueShare && replacements.TryTake())
             {
                 // Disposing the former connection would stop its pings. It closes by itself when it is idle.
-                Reconnecting?.Invoke(time.GetElapsedTime(since));
+                Log?.Reconnecting(time.GetElapsedTime(since).TotalSeconds);
                 (current, waitingSince) = (null, null);
             }
 
