@@ -11,6 +11,8 @@ public sealed class AgentIdentity
 
     private AgentIdentity(string storage) => Storage = storage;
 
+    public static string Version { get; } = typeof(AgentIdentity).Assembly.GetName().Version?.ToString(3) ?? "0";
+
     public string Instance { get; } = Guid.NewGuid().ToString("N");
 
     public DateTimeOffset Started { get; } = TimeProvider.System.GetUtcNow();

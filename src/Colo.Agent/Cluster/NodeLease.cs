@@ -1,5 +1,5 @@
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
-using Colo.Agent.Service;
 using Colo.Contracts;
 using k8s;
 using k8s.Autorest;
@@ -297,7 +297,7 @@ public sealed class NodeLease(
         lease.SetLabel("app.kubernetes.io/component", "agent");
         lease.SetAnnotation(GrpcAnnotation, addresses.Grpc);
         lease.SetAnnotation(ReplicationAnnotation, addresses.Replication);
-        lease.SetAnnotation("colo.dev/version", NodeReport.Version);
+        lease.SetAnnotation("colo.dev/version", AgentIdentity.Version);
         lease.SetAnnotation(InstanceAnnotation, identity.Instance);
         lease.SetAnnotation(StorageAnnotation, identity.Storage);
         lease.SetAnnotation(StoppingAnnotation, lifetime.ApplicationStopping.IsCancellationRequested ? "true" : null);

@@ -1,5 +1,5 @@
 using System.Text;
-using Colo.Agent.Hosting;
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
 using Colo.Csi;
 using Colo.Linux;

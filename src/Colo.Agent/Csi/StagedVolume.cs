@@ -1,7 +1,6 @@
 using System.Collections.Immutable;
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using Colo.Agent.Volumes;
 using Colo.Blocks;
 using Colo.Linux;
 

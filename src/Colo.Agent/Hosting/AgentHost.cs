@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using Colo.Agent.Cluster;
 using Colo.Agent.Csi;
+using Colo.Agent.Listeners;
 using Colo.Agent.Metrics;
 using Colo.Agent.Network;
 using Colo.Agent.Options;
@@ -115,7 +116,7 @@ public static class AgentHost
     {
         builder.Services.AddSingleton<PoolProbe>();
         builder.Services.AddHostedService(services => services.GetRequiredService<PoolProbe>());
-        builder.Services.AddHostedService<SetAsideReplicas>();
+        builder.Services.AddHostedService<SetAsideExpiry>();
         builder.Services.AddSingleton<SetAsideCopies>();
     }
 

@@ -1,7 +1,7 @@
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
-using Colo.Agent.Service;
 using Colo.Contracts;
 using Colo.Hosting;
 using Microsoft.AspNetCore.Server.Kestrel.Core;

@@ -1,3 +1,4 @@
+using Colo.Agent.Listeners;
 using Grpc.Core;
 using Grpc.Core.Interceptors;
 

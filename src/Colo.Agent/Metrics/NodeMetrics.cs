@@ -1,5 +1,5 @@
 using Colo.Agent.Cluster;
-using Colo.Agent.Hosting;
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
 using Colo.Agent.Pools;
 using Colo.Hosting;

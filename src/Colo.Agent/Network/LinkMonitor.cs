@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Net;
+using Colo.Agent.Volumes;
 using Colo.Blocks;
 using Colo.Contracts;
 

@@ -1,7 +1,8 @@
 using System.Net;
 using System.Net.Sockets;
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
-using Colo.Agent.Service;
+using Colo.Agent.Volumes;
 using Colo.Contracts;
 using Colo.Linux;
 

@@ -1,5 +1,4 @@
 using System.Net;
-using Colo.Agent.Pools;
 
 namespace Colo.Agent.Options;
 

@@ -1,4 +1,3 @@
-using Colo.Agent.Pools;
 using Colo.Contracts;
 using Colo.Hosting;
 
@@ -6,6 +5,8 @@ namespace Colo.Agent.Options;
 
 public sealed partial class AgentOptions : IProgramOptions
 {
+    public const string OwnMountsFile = "/proc/self/mountinfo";
+
     [Option("NAME", "name of this node in Kubernetes (required)", PodVariable = "NODE_NAME")]
     public string NodeName { get; init; } = "";
 
@@ -28,7 +29,7 @@ public sealed partial class AgentOptions : IProgramOptions
     public string StateDirectory { get; init; } = "";
 
     [Option("FILE", "the node's mountinfo file, if the agent runs in a container. Only used with --state-directory")]
-    public string NodeMountsFile { get; init; } = MountTable.OwnFile;
+    public string NodeMountsFile { get; init; } = OwnMountsFile;
 
     [Option("DIR", "directory of the guests' NBD sockets, one for each volume")]
     public string SocketDirectory { get; init; } = "/run/colo/sockets";

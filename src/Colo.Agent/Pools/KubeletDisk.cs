@@ -10,8 +10,8 @@ internal static class KubeletDisk
 
     /// <summary>The space that the pool must leave. 0 if it has its own filesystem, or if the agent runs in no pod.</summary>
     public static long KeptBytes(AgentOptions options, string pool, long totalBytes) =>
-        options.StateDirectory.Length > 0 && options.NodeMountsFile != MountTable.OwnFile
-            ? KeptBytes(options, pool, totalBytes, new(File.ReadAllText(MountTable.OwnFile)))
+        options.StateDirectory.Length > 0 && options.NodeMountsFile != AgentOptions.OwnMountsFile
+            ? KeptBytes(options, pool, totalBytes, new(File.ReadAllText(AgentOptions.OwnMountsFile)))
             : 0;
 
     /// <summary>The state directory stands for the root disk, which usually has the images.</summary>

@@ -6,8 +6,6 @@ internal sealed record DiskPath(string Device, string Path);
 /// <summary>The mounts of one namespace, in the format of proc_pid_mountinfo(5). No method accesses a disk.</summary>
 internal sealed class MountTable(string text)
 {
-    public const string OwnFile = "/proc/self/mountinfo";
-
     private readonly Mount[] mounts = [.. text.Split('\n').Select(Parse).OfType<Mount>()];
 
     /// <param name="Root">The directory of the filesystem that appears at <paramref name="Point"/>.</param>

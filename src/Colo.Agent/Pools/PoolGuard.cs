@@ -150,7 +150,7 @@ internal sealed class PoolGuard(AgentOptions options, string directory, Action r
     private bool HasReplicas() => Directory.EnumerateDirectories(directory).Select(Path.GetFileName)
         .Any(name => name is not ("lost+found" or ['.', ..]));
 
-    private DiskPath? Locate() => new MountTable(File.ReadAllText(MountTable.OwnFile)).Locate(WithoutLinks(directory, MaxLinks));
+    private DiskPath? Locate() => new MountTable(File.ReadAllText(AgentOptions.OwnMountsFile)).Locate(WithoutLinks(directory, MaxLinks));
 
     private MountTable? ReadNodeMounts()
     {

@@ -1,4 +1,3 @@
-using Colo.Agent.Volumes;
 using Colo.Linux;
 using Colo.Replication;
 
@@ -91,12 +90,12 @@ internal sealed class PoolSpace(string name, string directory, bool isThin = fal
         {
             return copy with
             {
-                DataBytes = Paths.AllocatedBytes(ReplicaFiles.DiskIn(replica)),
-                UsedChecksumBytes = Paths.AllocatedBytes(ChecksumFile.PathIn(replica)),
-                BufferedBytes = copy.BufferBytes > 0 ? BytesIn(ReplicaFiles.BufferIn(replica)) : 0,
+                DataBytes = Paths.AllocatedBytes(PoolLayout.DiskIn(replica)),
+                UsedChecksumBytes = Paths.AllocatedBytes(PoolLayout.ChecksumsIn(replica)),
+                BufferedBytes = copy.BufferBytes > 0 ? BytesIn(PoolLayout.BufferIn(replica)) : 0,
 
                 // Layers that are not open must not count as other programs' files.
-                SnapshotBytes = copy.HasLayers ? LayerFiles.AllocatedBytesIn(replica) : 0,
+                SnapshotBytes = copy.HasLayers ? PoolLayout.LayersIn(replica).Sum(Paths.AllocatedBytes) : 0,
             };
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

@@ -1,6 +1,4 @@
 using System.Globalization;
-using Colo.Agent.Options;
-using Colo.Agent.Volumes;
 using Colo.Linux;
 
 namespace Colo.Agent.Pools;
@@ -9,8 +7,7 @@ namespace Colo.Agent.Pools;
 /// Keeps damaged or replaced replicas for <see cref="Retention"/>, so that a user can recover data. They are deleted earlier
 /// only if the pool is nearly full and its replicas may need the space. A copy that may have writes of its own is never deleted here.
 /// </summary>
-public sealed class SetAsideReplicas(AgentOptions options, IReplicaRegistry replicas, TimeProvider time, ILogger<SetAsideReplicas> log)
-    : BackgroundService
+public static class SetAsideReplicas
 {
     /// <summary>Long enough to be noticed after a holiday.</summary>
     public static readonly TimeSpan Retention = TimeSpan.FromDays(7);
@@ -24,7 +21,6 @@ public sealed class SetAsideReplicas(AgentOptions options, IReplicaRegistry repl
     /// <summary>Not a valid UID, so it is never mistaken for a replica.</summary>
     internal const string Folder = ".set-aside";
     private const string TimeFormat = "yyyyMMdd'T'HHmmssfff";
-    private static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
 
     /// <param name="isForGood">The name then does not start with a time, so <see cref="Clean"/> skips it.</param>
     public static string Keep(string directory, string uid, DateTimeOffset now, bool isForGood = false)
@@ -80,39 +76,11 @@ public sealed class SetAsideReplicas(AgentOptions options, IReplicaRegistry repl
     }
 
     /// <summary>True if the pool is nearly full, and its replicas may still grow by more than is free.</summary>
-    /// <param name="provisionedBytes">See <see cref="IReplicaRegistry.ProvisionedBytes"/>.</param>
+    /// <param name="provisionedBytes">The pool space that the disks and buffers may grow to.</param>
     public static bool NeedsSpace(string pool, long provisionedBytes, long freeBytes, long totalBytes) =>
         freeBytes < totalBytes * MinFreeRatio
-        && freeBytes < provisionedBytes - Directory.GetDirectories(pool).Select(ReplicaFiles.DiskIn).Sum(Paths.AllocatedBytes);
+        && freeBytes < provisionedBytes - Directory.GetDirectories(pool).Select(PoolLayout.DiskIn).Sum(Paths.AllocatedBytes);
 
     private static string NameOf(string uid, DateTimeOffset at) =>
         $"{at.UtcDateTime.ToString(TimeFormat, CultureInfo.InvariantCulture)}-{uid}";
-
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
-    {
-        using PeriodicTimer timer = new(Interval, time);
-        while (await timer.WaitForNextTickAsync(stoppingToken))
-        {
-            foreach ((string name, string pool) in options.Pools)
-            {
-                try
-                {
-                    foreach (string deleted in Clean(pool, time.GetUtcNow(), () => NeedsSpace(name, pool)))
-                    {
-                        log.SetAsideDeleted(deleted);
-                    }
-                }
-                catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-                {
-                    // The probe of the pool reports its faults.
-                }
-            }
-        }
-    }
-
-    private bool NeedsSpace(string name, string pool)
-    {
-        DriveInfo drive = new(pool);
-        return NeedsSpace(pool, replicas.ProvisionedBytes(name), drive.AvailableFreeSpace, drive.TotalSize);
-    }
 }

@@ -1,4 +1,3 @@
-using Colo.Agent.Pools;
 using Colo.Agent.Volumes;
 using Colo.Contracts;
 using Grpc.Core;

@@ -1,8 +1,10 @@
 using Colo.Agent.Cluster;
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
 using Colo.Agent.Pools;
 using Colo.Agent.Volumes;
 using Colo.Contracts;
+using Colo.Linux;
 using Google.Protobuf.WellKnownTypes;
 
 namespace Colo.Agent.Service;
@@ -20,8 +22,6 @@ public sealed class NodeReport(
     /// <summary>This many dead mounts fit into the status even beside the largest number of fronts.</summary>
     private const int MinDeadMounts = 64;
 
-    public static string Version { get; } = typeof(NodeReport).Assembly.GetName().Version?.ToString(3) ?? "0";
-
     /// <inheritdoc cref="FrontReports.Changed"/>
     public Task FrontsChanged => fronts.Changed;
 
@@ -30,7 +30,7 @@ public sealed class NodeReport(
         NodeStatus node = new()
         {
             Node = options.NodeName,
-            Version = Version,
+            Version = AgentIdentity.Version,
             ReplicationAddress = addresses.Replication,
             GuestAddress = addresses.Guest,
             LinkAddresses = { addresses.Links ?? [] },

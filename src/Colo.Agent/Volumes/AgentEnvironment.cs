@@ -1,7 +1,7 @@
 using Colo.Agent.Cluster;
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
 using Colo.Agent.Pools;
-using Colo.Agent.Service;
 using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Nbd.Server;

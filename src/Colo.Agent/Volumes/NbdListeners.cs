@@ -1,7 +1,6 @@
 using System.Net;
-using Colo.Agent.Hosting;
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
-using Colo.Agent.Service;
 using Colo.Hosting;
 using Colo.Linux;
 using Colo.Nbd.Server;

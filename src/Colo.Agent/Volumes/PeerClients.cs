@@ -1,5 +1,5 @@
 using System.Security.Cryptography.X509Certificates;
-using Colo.Agent.Hosting;
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
 using Colo.Contracts;
 using Colo.Hosting;

@@ -1,6 +1,6 @@
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
 using Colo.Agent.Pools;
-using Colo.Agent.Service;
 using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Linux;

@@ -5,7 +5,7 @@ using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
-using Colo.Agent.Hosting;
+using Colo.Agent.Listeners;
 using Colo.Contracts;
 using Colo.Nbd.Client;
 using Colo.Nbd.Server;

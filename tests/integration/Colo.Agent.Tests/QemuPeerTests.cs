@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
-using Colo.Agent.Hosting;
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
 using Colo.Agent.Volumes;
 using Colo.Contracts;

@@ -1,4 +1,4 @@
-using Colo.Agent.Volumes;
+using Colo.Agent.Pools;
 using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Nbd.Client;
@@ -77,7 +77,7 @@ public sealed class SilentDamageTests
         DateTime written = File.GetLastWriteTimeUtc(pair.B.DiskPath(uid));
         SilentDamage.Apply(pair.B.DiskPath(uid), Bad + BlockBytes);
         File.SetLastWriteTimeUtc(pair.B.DiskPath(uid), written);
-        File.Delete(ChecksumFile.PathIn(Path.GetDirectoryName(pair.B.DiskPath(uid))!));
+        File.Delete(PoolLayout.ChecksumsIn(Path.GetDirectoryName(pair.B.DiskPath(uid))!));
         await pair.B.StartAsync();
         await pair.A.StartAsync();
         SilentDamage.Apply(pair.A.DiskPath(uid), Bad);
@@ -96,7 +96,7 @@ public sealed class SilentDamageTests
         DateTime written = File.GetLastWriteTimeUtc(pair.B.DiskPath(uid));
         SilentDamage.Apply(pair.B.DiskPath(uid), Bad);
         File.SetLastWriteTimeUtc(pair.B.DiskPath(uid), written);
-        File.Delete(ChecksumFile.PathIn(Path.GetDirectoryName(pair.B.DiskPath(uid))!));
+        File.Delete(PoolLayout.ChecksumsIn(Path.GetDirectoryName(pair.B.DiskPath(uid))!));
         File.Delete(Path.Combine(pair.A.BufferDirectory, pair.A.Node, uid, "lineage.journal"));
         await pair.B.StartAsync();
         await pair.A.StartAsync();

@@ -1,4 +1,4 @@
-using Colo.Agent.Service;
+using Colo.Agent.Volumes;
 using Colo.Contracts;
 
 namespace Colo.Agent.Tests;

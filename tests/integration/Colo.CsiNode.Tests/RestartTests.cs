@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Colo.Agent.Volumes;
 using Colo.Contracts;
 using Colo.Csi;
+using Colo.Linux;
 using Colo.Linux.Devices;
 using Colo.Testing;
 using Grpc.Core;

@@ -1,3 +1,4 @@
+using Colo.Agent.Pools;
 using Colo.Blocks;
 using Colo.Linux;
 using Colo.Replication;
@@ -7,13 +8,11 @@ namespace Colo.Agent.Volumes;
 /// <param name="replicaDirectory">The file is beside the disk, so it is set aside and deleted with it.</param>
 internal sealed class ChecksumFile(string replicaDirectory, string memoryDirectory, ChecksumBudget budget) : IChecksumFile
 {
-    private readonly string path = PathIn(replicaDirectory);
+    private readonly string path = PoolLayout.ChecksumsIn(replicaDirectory);
 
     public ChecksumBudget Budget => budget;
 
     public IJournalStore Journal { get; } = new JournalFile(memoryDirectory, "sums.journal");
-
-    public static string PathIn(string replica) => Path.Combine(replica, "disk.sums");
 
     public Task<ILocalDisk> CreateAsync(long lengthBytes) => FileThread.RunAsync<ILocalDisk>(() =>
     {

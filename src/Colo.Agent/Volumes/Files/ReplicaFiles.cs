@@ -1,4 +1,3 @@
-using Colo.Agent.Hosting;
 using Colo.Agent.Options;
 using Colo.Agent.Pools;
 using Colo.Blocks;
@@ -13,10 +12,8 @@ namespace Colo.Agent.Volumes;
 public sealed class ReplicaFiles : IReplicaFiles
 {
     public const string StateFileName = "replica.state";
-    private const string DiskFileName = "disk.raw";
     private const string GuardFileName = "replica.seen";
     private const string FlushNoteFileName = "flush.slow";
-    private const string BufferDirectoryName = "buffer";
 
     private readonly AgentOptions options;
     private readonly BufferMemory memory;
@@ -42,7 +39,7 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     public string Directory { get; }
 
-    public string Disk => DiskIn(Directory);
+    public string Disk => PoolLayout.DiskIn(Directory);
 
     /// <summary>The latest time at which the agent may have written in the former boot, by that boot's clock. Null if unknown.</summary>
     public DateTimeOffset? FormerBootEnded =>
@@ -54,16 +51,12 @@ public sealed class ReplicaFiles : IReplicaFiles
     private IReadOnlyList<string> GuardPaths =>
         [Path.Combine(Buffer(BufferMedium.Memory), GuardFileName), Path.Combine(Directory, GuardFileName)];
 
-    public static string DiskIn(string directory) => Path.Combine(directory, DiskFileName);
-
-    public static string BufferIn(string directory) => Path.Combine(directory, BufferDirectoryName);
-
     /// <summary>Also true after an I/O error. The replica then reports it, and the rest of the pool is not affected.</summary>
     public static bool IsReplica(string directory)
     {
         try
         {
-            return Paths.Exists(Path.Combine(directory, StateFileName)) || Paths.Exists(Path.Combine(directory, DiskFileName));
+            return Paths.Exists(Path.Combine(directory, StateFileName)) || Paths.Exists(PoolLayout.DiskIn(directory));
         }
         catch (IOException e)
         {
@@ -81,7 +74,7 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     public string Buffer(BufferMedium medium) =>
         medium == BufferMedium.Disk
-            ? BufferIn(Directory)
+            ? PoolLayout.BufferIn(Directory)
             : Path.Combine(AgentDirectories.Memory(options), uid);
 
     public bool HasDisk => Paths.Exists(Disk);

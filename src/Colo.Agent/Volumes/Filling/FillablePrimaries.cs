@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using Colo.Agent.Cluster;
-using Colo.Agent.Hosting;
+using Colo.Agent.Listeners;
 using Colo.Contracts;
 using Colo.Nbd.Server;
 using Colo.Replication;

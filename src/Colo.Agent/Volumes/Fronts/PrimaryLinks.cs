@@ -1,9 +1,8 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using Colo.Agent.Cluster;
-using Colo.Agent.Hosting;
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
-using Colo.Agent.Service;
 using Colo.Contracts;
 using Colo.Nbd.Client;
 using Colo.Replication;

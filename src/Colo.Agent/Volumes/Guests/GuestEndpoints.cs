@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using Colo.Agent.Cluster;
-using Colo.Agent.Hosting;
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
 using Colo.Contracts;
 using Colo.Nbd.Server;

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
-using Colo.Agent.Hosting;
+using Colo.Agent.Listeners;
 using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Nbd.Server;

@@ -1,4 +1,5 @@
 using System.Text;
+using Colo.Agent.Pools;
 using Colo.Linux;
 using Colo.Replication;
 
@@ -22,7 +23,7 @@ internal sealed class DefinitionFiles(string replicaDirectory) : IDefinitionFile
         }
 
         // The layer may have been deleted meanwhile.
-        if (!Paths.Exists(LayerFiles.PathIn(replicaDirectory, id)))
+        if (!Paths.Exists(PoolLayout.LayerIn(replicaDirectory, id)))
         {
             Delete(id);
         }
@@ -30,8 +31,8 @@ internal sealed class DefinitionFiles(string replicaDirectory) : IDefinitionFile
 
     public void Delete(string id) => Directories.DeleteFile(FileOf(id).Path);
 
-    public IEnumerable<string> Ids() => Directory.GetFiles(replicaDirectory, $"{LayerFiles.Prefix}*{Suffix}")
-        .Select(path => Path.GetFileNameWithoutExtension(path)[LayerFiles.Prefix.Length..]);
+    public IEnumerable<string> Ids() => Directory.GetFiles(replicaDirectory, $"{PoolLayout.SnapshotPrefix}*{Suffix}")
+        .Select(path => Path.GetFileNameWithoutExtension(path)[PoolLayout.SnapshotPrefix.Length..]);
 
     private string? TryRead(string id)
     {
@@ -45,5 +46,5 @@ internal sealed class DefinitionFiles(string replicaDirectory) : IDefinitionFile
         }
     }
 
-    private AtomicFile FileOf(string id) => new(Path.Combine(replicaDirectory, LayerFiles.Prefix + id + Suffix), "vmdef");
+    private AtomicFile FileOf(string id) => new(Path.Combine(replicaDirectory, PoolLayout.SnapshotPrefix + id + Suffix), "vmdef");
 }

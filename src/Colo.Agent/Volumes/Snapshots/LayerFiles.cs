@@ -1,3 +1,4 @@
+using Colo.Agent.Pools;
 using Colo.Blocks;
 using Colo.Linux;
 using Colo.Replication;
@@ -9,9 +10,6 @@ namespace Colo.Agent.Volumes;
 /// <param name="memoryDirectory">A directory in tmpfs.</param>
 internal sealed class LayerFiles(string replicaDirectory, string memoryDirectory) : ILayerFiles
 {
-    public const string Prefix = "snapshot-";
-    private const string Suffix = ".layer";
-
     private readonly DefinitionFiles definitions = new(replicaDirectory);
 
     public ILayerRoom? Room { get; init; }
@@ -24,10 +22,6 @@ internal sealed class LayerFiles(string replicaDirectory, string memoryDirectory
 
     /// <summary>A crashed process has left writes that are not in the disk's page cache yet.</summary>
     public bool HasDeferredWrites => Paths.Exists(LogPath) && new FileInfo(LogPath).Length > 0;
-
-    public static long AllocatedBytesIn(string replica) => Directory.GetFiles(replica, $"{Prefix}*{Suffix}").Sum(Paths.AllocatedBytes);
-
-    public static string PathIn(string replica, string id) => Path.Combine(replica, Prefix + id + Suffix);
 
     /// <summary>Call this when another disk takes the place of the one to which they were written.</summary>
     public void DropDeferredWrites() => Directories.DeleteFile(LogPath);
@@ -49,8 +43,7 @@ internal sealed class LayerFiles(string replicaDirectory, string memoryDirectory
 
     public Task DeleteAllExceptAsync(IReadOnlyCollection<string> ids) => FileThread.RunAsync(() =>
     {
-        string[] stored = Directory.GetFiles(replicaDirectory, $"{Prefix}*{Suffix}");
-        foreach (string path in stored.Except(ids.Select(PathOf), StringComparer.Ordinal))
+        foreach (string path in PoolLayout.LayersIn(replicaDirectory).Except(ids.Select(PathOf), StringComparer.Ordinal))
         {
             Directories.DeleteFile(path);
         }
@@ -63,7 +56,7 @@ internal sealed class LayerFiles(string replicaDirectory, string memoryDirectory
 
     public IWriteLog OpenLog() => new WriteLog(LogPath);
 
-    private string PathOf(string id) => PathIn(replicaDirectory, id);
+    private string PathOf(string id) => PoolLayout.LayerIn(replicaDirectory, id);
 
     /// <summary>The file is created by the first write. The caller makes one call at a time.</summary>
     private sealed class WriteLog(string path) : IWriteLog

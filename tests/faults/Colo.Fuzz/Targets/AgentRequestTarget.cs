@@ -1,8 +1,9 @@
 using Colo.Agent.Cluster;
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
-using Colo.Agent.Volumes;
 using Colo.Agent.Pools;
 using Colo.Agent.Service;
+using Colo.Agent.Volumes;
 using Colo.Contracts;
 using Colo.Fronts;
 using Google.Protobuf;

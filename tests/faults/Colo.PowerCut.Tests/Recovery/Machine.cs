@@ -1,5 +1,5 @@
-using Colo.Agent.Volumes;
 using Colo.Contracts;
+using Colo.Linux;
 using Colo.Testing;
 
 namespace Colo.PowerCut.Tests;

@@ -1,5 +1,6 @@
 using System.Text;
 using Colo.Agent.Hosting;
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
 using Colo.Agent.Volumes;
 using Colo.Contracts;
@@ -49,7 +50,7 @@ public sealed class RecoveredNode : IAsyncDisposable
 
     public ReplicaRegistry Calls => catalog;
 
-    public string ReplicationAddress => app.Services.GetRequiredService<Colo.Agent.Service.BoundAddresses>().Replication;
+    public string ReplicationAddress => app.Services.GetRequiredService<BoundAddresses>().Replication;
 
     /// <param name="root">Directory of the recording.</param>
     /// <param name="node">"a" or "b".</param>

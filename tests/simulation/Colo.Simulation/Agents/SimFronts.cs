@@ -1,4 +1,4 @@
-using Colo.Agent.Hosting;
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
 using Colo.Agent.Volumes;
 using Colo.Blocks;

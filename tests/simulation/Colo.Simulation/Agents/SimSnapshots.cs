@@ -1,3 +1,4 @@
+using Colo.Agent.Service;
 using Colo.Agent.Volumes;
 using Colo.Blocks;
 using Colo.Contracts;

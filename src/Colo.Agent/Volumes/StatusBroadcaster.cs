@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using System.Threading.Channels;
 using Colo.Contracts;
 
-namespace Colo.Agent.Service;
+namespace Colo.Agent.Volumes;
 
 /// <summary>
 /// Sends status changes to the Watch streams. A watcher stores only the UIDs that changed, so its memory is bounded by the number of

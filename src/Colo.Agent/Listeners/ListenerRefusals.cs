@@ -2,7 +2,7 @@ using Colo.Nbd.Server;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 
-namespace Colo.Agent.Hosting;
+namespace Colo.Agent.Listeners;
 
 public sealed class ListenerRefusals(TimeProvider time, ILogger<ListenerRefusals> log)
 {

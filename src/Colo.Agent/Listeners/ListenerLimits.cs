@@ -4,7 +4,7 @@ using Colo.Hosting;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 
-namespace Colo.Agent.Hosting;
+namespace Colo.Agent.Listeners;
 
 public static class ListenerLimits
 {

@@ -1,6 +1,6 @@
 using System.Net;
 
-namespace Colo.Agent.Hosting;
+namespace Colo.Agent.Listeners;
 
 public static class AdvertisedAddress
 {

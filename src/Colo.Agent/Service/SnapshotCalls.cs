@@ -1,11 +1,10 @@
 using System.Collections.Concurrent;
 using System.Collections.ObjectModel;
-using Colo.Agent.Service;
 using Colo.Contracts;
 using Colo.Nbd.Client;
 using Colo.Replication;
 
-namespace Colo.Agent.Volumes;
+namespace Colo.Agent.Service;
 
 /// <summary>Validates the control plane's calls for snapshots, and passes them to the replica.</summary>
 /// <param name="replicaOf">Throws if this node has no replica of that volume.</param>

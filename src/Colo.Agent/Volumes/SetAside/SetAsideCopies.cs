@@ -1,11 +1,11 @@
 using System.Text.Json;
 using Colo.Agent.Options;
-using Colo.Agent.Volumes;
+using Colo.Agent.Pools;
 using Colo.Contracts;
 using Colo.Linux;
 using Colo.Replication;
 
-namespace Colo.Agent.Pools;
+namespace Colo.Agent.Volumes;
 
 /// <summary>Lists the directories that <see cref="SetAsideReplicas"/> keeps, and deletes them on request.</summary>
 public sealed class SetAsideCopies(AgentOptions options, TimeProvider time, ILogger<SetAsideCopies> log)

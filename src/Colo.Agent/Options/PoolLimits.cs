@@ -2,7 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using Colo.Contracts;
 
-namespace Colo.Agent.Pools;
+namespace Colo.Agent.Options;
 
 /// <summary>How much a pool may promise, and how much of it must be free for that.</summary>
 /// <param name="Ratio">The sum of the copies' sizes may be this multiple of the pool's size.</param>

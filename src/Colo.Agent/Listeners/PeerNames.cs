@@ -4,7 +4,7 @@ using Colo.Agent.Options;
 using Colo.Contracts;
 using Colo.Nbd.Server;
 
-namespace Colo.Agent.Hosting;
+namespace Colo.Agent.Listeners;
 
 /// <summary>
 /// Authorizes peers by the DNS names in their verified certificates, see <see cref="CertificateNames"/>. Only the operator may call an

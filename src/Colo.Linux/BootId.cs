@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Colo.Agent.Volumes;
+namespace Colo.Linux;
 
 public static class BootId
 {

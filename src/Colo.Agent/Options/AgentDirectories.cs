@@ -1,7 +1,6 @@
-using Colo.Agent.Options;
 using Colo.Linux;
 
-namespace Colo.Agent.Hosting;
+namespace Colo.Agent.Options;
 
 /// <summary>Makes sure at startup that other users of the node can neither read nor replace the agent's files.</summary>
 public static class AgentDirectories

@@ -1,4 +1,4 @@
-namespace Colo.Agent.Service;
+namespace Colo.Agent.Listeners;
 
 /// <summary>The advertised addresses of the listeners, with their actual ports. Set once, when they are bound.</summary>
 public sealed class BoundAddresses
