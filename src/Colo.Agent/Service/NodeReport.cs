@@ -30,7 +30,7 @@ public sealed class NodeReport(
         NodeStatus node = new()
         {
             Node = options.NodeName,
-            Version = AgentIdentity.Version,
+            Version = BuildVersion.Full,
             ReplicationAddress = addresses.Replication,
             GuestAddress = addresses.Guest,
             LinkAddresses = { addresses.Links ?? [] },
