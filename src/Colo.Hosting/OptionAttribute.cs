@@ -23,15 +23,6 @@ public sealed class OptionAttribute(string value, string description) : Attribut
 
     /// <summary>A fallback environment variable, such as POD_IP from the downward API.</summary>
     public string PodVariable { get; init; } = "";
-
-    /// <summary>The name in an older release. It still works, also in the environment, but it is hidden and causes a warning.</summary>
-    public string FormerName { get; init; } = "";
-
-    /// <summary>Appended to a value of <see cref="FormerName"/>, which was a plain number.</summary>
-    public string FormerUnit { get; init; } = "";
-
-    /// <summary>Older releases read each pair from a variable of its own: COLO_AGENT_POOL_FAST=/mnt means --pool fast=/mnt.</summary>
-    public bool HadVariablePerName { get; init; }
 }
 
 [AttributeUsage(AttributeTargets.Property)]

@@ -15,44 +15,25 @@ public sealed class ProgramCommand<T>
     {
         this.program = program;
         options = [.. ProgramOption.Of(new T(), typeof(T))];
-        Root = new($"{purpose}\n\nEach option can also be set in the environment: --{options[0].Name} is {VariableOf(options[0])}.");
+        Root = new($"{purpose}\n\nEach option can also be set in the environment: --{options[0].Name} is {Variables.First()}.");
         foreach (ProgramOption option in options)
         {
             Root.Add(option.Syntax);
-            if (option.FormerSyntax is { } former)
-            {
-                Root.Add(former);
-            }
         }
     }
 
     public RootCommand Root { get; }
 
-    /// <summary>The environment variables that are read. A name that ends with * is a prefix.</summary>
-    public IEnumerable<string> Variables => options.SelectMany(option => new[]
-    {
-        VariableOf(option),
-        option.PodVariable,
-        option.FormerSyntax is { } former ? OptionVariable.Of(program, former) : "",
-        option.HadVariablePerName ? VariableOf(option) + "_*" : "",
-    }).Where(name => name.Length > 0);
+    /// <summary>The environment variables that are read.</summary>
+    public IEnumerable<string> Variables => options.SelectMany(option => option.VariablesOf(program));
 
-    /// <summary>Also accepts the hidden --config FILE of older releases.</summary>
-    public ProgramCommand<T> WithFormerConfigFile()
-    {
-        Root.Add(FormerSpellings.ConfigFile);
-        return this;
-    }
-
-    /// <param name="warn">Gets a sentence for each deprecated spelling. By default, it goes to the standard error.</param>
-    public T Read(IReadOnlyList<string> arguments, IDictionary? environment = null, Action<string>? warn = null) =>
-        Read(Root.Parse(arguments), environment, warn);
+    public T Read(IReadOnlyList<string> arguments, IDictionary? environment = null) => Read(Root.Parse(arguments), environment);
 
     public async Task<int> RunAsync(string[] arguments, Func<T, Task> run)
     {
         Root.SetAction(async (parsed, _) =>
         {
-            await run(Read(parsed, environment: null, warn: null));
+            await run(Read(parsed, environment: null));
             return Environment.ExitCode;
         });
         try
@@ -71,17 +52,15 @@ public sealed class ProgramCommand<T>
         }
     }
 
-    private T Read(ParseResult parsed, IDictionary? environment, Action<string>? warn)
+    private T Read(ParseResult parsed, IDictionary? environment)
     {
         RequireNoErrors(parsed);
         environment ??= Environment.GetEnvironmentVariables();
-        warn ??= text => Console.Error.WriteLine($"{program}: warning: {text}");
-        FormerSpellings former = new(program, parsed, environment, warn);
         T read = new();
         List<string> faults = [];
         foreach (ProgramOption option in options)
         {
-            if (Given(option, parsed, environment, former) is { } texts && option.Set(read, texts) is { } fault)
+            if (Given(option, parsed, environment) is { } texts && option.Set(read, texts) is { } fault)
             {
                 faults.Add(fault);
             }
@@ -91,25 +70,12 @@ public sealed class ProgramCommand<T>
         return faults.Count == 0 ? read : throw new OptionsException(faults);
     }
 
-    private string[]? Given(ProgramOption option, ParseResult parsed, IDictionary environment, FormerSpellings former)
-    {
-        string[]? Variable(string name) => environment[name] is string { Length: > 0 } set ? option.Split(set) : null;
-
-        // A former spelling causes its warning even if it is overridden.
-        string[]?[] byPrecedence =
-        [
-            parsed.GetResult(option.Syntax) is { Implicit: false } result && !former.IsLastOnCommandLine(option)
-                ? [.. result.Tokens.Select(t => t.Value)]
-                : null,
-            former.OnCommandLine(option),
-            Variable(VariableOf(option)),
-            former.InEnvironment(option),
-            former.InFile(option),
-            option.PodVariable.Length > 0 ? Variable(option.PodVariable) : null,
-        ];
-        string[]? given = Array.Find(byPrecedence, texts => texts is not null);
-        return option.HadVariablePerName ? former.WithPairs(option, given ?? []) : given;
-    }
+    private string[]? Given(ProgramOption option, ParseResult parsed, IDictionary environment) =>
+        parsed.GetResult(option.Syntax) is { Implicit: false } result
+            ? [.. result.Tokens.Select(t => t.Value)]
+            : option.VariablesOf(program)
+                .Select(name => environment[name] is string { Length: > 0 } set ? option.Split(set) : null)
+                .FirstOrDefault(texts => texts is not null);
 
     private void RequireNoErrors(ParseResult parsed)
     {
@@ -122,6 +88,4 @@ public sealed class ProgramCommand<T>
             ]);
         }
     }
-
-    private string VariableOf(ProgramOption option) => OptionVariable.Of(program, option.Syntax);
 }

@@ -28,27 +28,12 @@ internal sealed class ProgramOption
             CustomParser = given => [.. given.Tokens.Select(t => t.Value)],
             DefaultValueFactory = standard.Length == 0 ? null : _ => [standard],
         };
-        FormerSyntax = attribute.FormerName.Length == 0
-            ? null
-            : new Option<string[]>("--" + attribute.FormerName) { Hidden = true, Arity = ArgumentArity.OneOrMore };
     }
 
     /// <summary>Without the two dashes.</summary>
     public string Name { get; }
 
     public Option<string[]> Syntax { get; }
-
-    public Option<string[]>? FormerSyntax { get; }
-
-    public string PodVariable => attribute.PodVariable;
-
-    public string FormerUnit => attribute.FormerUnit;
-
-    public bool HadVariablePerName => attribute.HadVariablePerName;
-
-    /// <summary>The key in a file of <see cref="FormerSpellings"/>, such as Tls:KeyFile.</summary>
-    public string FileKey => string.Join(
-        ':', [.. path[..^1].Select(p => p.Name), FormerSyntax?.Name.Replace("-", "", StringComparison.Ordinal) ?? path[^1].Name]);
 
     private Type Type => path[^1].PropertyType;
 
@@ -71,6 +56,10 @@ internal sealed class ProgramOption
             }
         }
     }
+
+    /// <summary>In the order of their precedence. The first is COLO_AGENT_NODE_NAME for --node-name of colo-agent.</summary>
+    public IEnumerable<string> VariablesOf(string program) =>
+        new[] { $"{program}-{Name}".Replace('-', '_').ToUpperInvariant(), attribute.PodVariable }.Where(name => name.Length > 0);
 
     public string[] Split(string text) => IsRepeatable ? text.Split(',') : [text];
 

@@ -25,7 +25,7 @@ internal static class NodeCheck
         try
         {
             string[] words = (await File.ReadAllTextAsync($"/proc/{pid}/cmdline")).Split('\0')[..^1];
-            options = AgentOptions.Command().Read([.. words.SkipWhile(word => !word.StartsWith('-'))], warn: _ => { });
+            options = AgentOptions.Command().Read([.. words.SkipWhile(word => !word.StartsWith('-'))]);
         }
         catch (Exception e) when (e is OptionsException or IOException or UnauthorizedAccessException)
         {

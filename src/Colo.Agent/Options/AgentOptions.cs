@@ -10,7 +10,7 @@ public sealed partial class AgentOptions : IProgramOptions
     [Option("NAME", "name of this node in Kubernetes (required)", PodVariable = "NODE_NAME")]
     public string NodeName { get; init; } = "";
 
-    [Option("NAME=DIR", "a storage pool: a directory for disks (required, can be repeated)", Name = "pool", HadVariablePerName = true)]
+    [Option("NAME=DIR", "a storage pool: a directory for disks (required, can be repeated)", Name = "pool")]
     public Dictionary<string, string> Pools { get; init; } = new(StringComparer.Ordinal);
 
     [Option("NAME=RATIO", "makes a pool thin: its copies may have up to this multiple of its size (can be repeated)")]
@@ -131,8 +131,7 @@ public sealed partial class AgentOptions : IProgramOptions
             ? limits
             : PoolLimits.FullReservation;
 
-    public static ProgramCommand<AgentOptions> Command() =>
-        new ProgramCommand<AgentOptions>("colo-agent", "Holds the disks of replicated volumes on one node.").WithFormerConfigFile();
+    public static ProgramCommand<AgentOptions> Command() => new("colo-agent", "Holds the disks of replicated volumes on one node.");
 }
 
 public sealed class AgentTlsOptions : TlsOptions
@@ -168,32 +167,22 @@ public sealed class LimitOptions
     [Option("N", "maximum number of clients that watch the status at the same time", Least = "1", Most = "1024")]
     public int MaxWatchers { get; init; } = 64;
 
-    [Option(
-        "TIME", "how long a shutdown waits for requests to finish and for disks to flush", Least = "1s", Most = "10m",
-        FormerName = "shutdown-seconds", FormerUnit = "s")]
+    [Option("TIME", "how long a shutdown waits for requests to finish and for disks to flush", Least = "1s", Most = "10m")]
     public TimeSpan ShutdownTimeout { get; init; } = TimeSpan.FromSeconds(20);
 
-    [Option(
-        "TIME", "interval between health probes of a pool", Least = "1s", Most = "1h",
-        FormerName = "probe-interval-seconds", FormerUnit = "s")]
+    [Option("TIME", "interval between health probes of a pool", Least = "1s", Most = "1h")]
     public TimeSpan ProbeInterval { get; init; } = TimeSpan.FromSeconds(2);
 
-    [Option(
-        "TIME", "how long a health probe may take before the pool counts as unhealthy", Least = "1s", Most = "10m",
-        FormerName = "probe-timeout-seconds", FormerUnit = "s")]
+    [Option("TIME", "how long a health probe may take before the pool counts as unhealthy", Least = "1s", Most = "10m")]
     public TimeSpan ProbeTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
     [Option("TIME", "pause between the checks of the replicas. Each check rewrites the files of ten", Least = "100ms", Most = "1h")]
     public TimeSpan SelfCheckInterval { get; init; } = TimeSpan.FromSeconds(10);
 
-    [Option(
-        "TIME", "pause before retrying an unreachable secondary or volume record", Least = "10ms", Most = "1m",
-        FormerName = "retry-milliseconds", FormerUnit = "ms")]
+    [Option("TIME", "pause before retrying an unreachable secondary or volume record", Least = "10ms", Most = "1m")]
     public TimeSpan RetryInterval { get; init; } = TimeSpan.FromMilliseconds(500);
 
-    [Option(
-        "TIME", "how long a primary waits for a reply before it detaches its secondary", Least = "100ms", Most = "10m",
-        FormerName = "peer-timeout-milliseconds", FormerUnit = "ms")]
+    [Option("TIME", "how long a primary waits for a reply before it detaches its secondary", Least = "100ms", Most = "10m")]
     public TimeSpan PeerTimeout { get; init; } = TimeSpan.FromSeconds(3);
 
     [Option(
@@ -203,8 +192,6 @@ public sealed class LimitOptions
         Most = "1h")]
     public TimeSpan TakeoverTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
-    [Option(
-        "TIME", "how long one request to the Kubernetes API may take", Least = "100ms", Most = "1m",
-        FormerName = "kubernetes-timeout-milliseconds", FormerUnit = "ms")]
+    [Option("TIME", "how long one request to the Kubernetes API may take", Least = "100ms", Most = "1m")]
     public TimeSpan KubernetesTimeout { get; init; } = TimeSpan.FromSeconds(3);
 }

@@ -27,7 +27,7 @@ public sealed class ThinPoolTests
     [InlineData("--pool-min-free=fast=100%", "the pool fast of node-a: the minimum of free space must be a size")]
     public void A_bad_limit_names_the_node_and_the_cause(string argument, string cause) =>
         Should.Throw<Colo.Hosting.OptionsException>(
-            () => AgentOptions.Command().Read(["--node-name=node-a", "--pool=fast=/var/lib/fast", argument], warn: _ => { }))
+            () => AgentOptions.Command().Read(["--node-name=node-a", "--pool=fast=/var/lib/fast", argument]))
             .Message.ShouldContain(cause);
 
     [Fact]

@@ -24,17 +24,13 @@ internal static class FlagsPage
             .Single(variable => variable.Identifier.Text == "Usage").GetLastToken().ValueText);
 
     private static Page List<T>(this Page page, string name, ProgramCommand<T> program)
-        where T : IProgramOptions, new()
-    {
-        string[] former = [.. program.Root.Options.Where(option => option.Hidden).Select(option => option.Name)];
-        return page.Add($"## {name}", Page.Prose(program.Root.Description!.Split('\n')[0]))
+        where T : IProgramOptions, new() =>
+        page.Add($"## {name}", Page.Prose(program.Root.Description!.Split('\n')[0]))
             .Table(["flag and variables", "default", "meaning"], ProgramOption.Of(new T(), typeof(T)).Select(option => new[]
             {
                 Page.Code($"{option.Syntax.Name} {option.Syntax.HelpName}".TrimEnd())
-                    + " <br>" + Page.Codes([OptionVariable.Of(name, option.Syntax), option.PodVariable]),
+                    + " <br>" + Page.Codes([.. option.VariablesOf(name)]),
                 CommandsPage.DefaultOf(option.Syntax),
                 Page.Prose(option.Syntax.Description),
-            }))
-            .Add(former.Length > 0 ? $"Deprecated flags still work, with a warning that names the successor: {Page.Codes(former)}." : "");
-    }
+            }));
 }

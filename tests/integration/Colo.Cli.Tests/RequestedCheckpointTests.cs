@@ -2,10 +2,9 @@ using System.Text.Json.Nodes;
 using Colo.Testing;
 using Colo.Testing.Local;
 
-namespace Colo.Compatibility.Tests;
+namespace Colo.Cli.Tests;
 
-/// <summary>Commands as scripts for an older release call them, with real agents.</summary>
-public sealed class FormerCommandTests
+public sealed class RequestedCheckpointTests
 {
     [Fact]
     public async Task A_checkpoint_of_a_volume_with_a_minimal_spec_is_one_to_which_a_forced_failover_returns()
@@ -38,11 +37,8 @@ public sealed class FormerCommandTests
                 async () => (bool?)(await StatusAsync())["status"]!["replicas"]![0]!["online"] == false, "the primary is unreachable");
             string uid = (string)(await StatusAsync())["metadata"]!["uid"]!;
 
-            ToolResult failover =
-                await LocalAsync("failover", "--recovery-point", "LastCheckpoint", "--force", "--uid", uid, "--accept-data-loss", "disk");
+            (await LocalAsync("failover", "--recovery-point", "LastCheckpoint", "--force", "--accept-data-loss", uid)).EnsureSuccess();
 
-            failover.EnsureSuccess();
-            failover.Error.ShouldContain($"--uid is deprecated. Use --force --accept-data-loss {uid}");
             (await LocalAsync("wait", "--serving", "--primary", "node-b")).EnsureSuccess();
             await DiskAsync("read -P 1 0 1M");
         }
