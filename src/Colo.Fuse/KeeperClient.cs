@@ -14,7 +14,7 @@ internal sealed class KeeperClient
 {
     private static readonly TimeSpan ReconnectInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>A keeper first watches its kubelet for 3 s. A keeper of release 3640cc10 never promises to stay.</summary>
+    /// <summary>A keeper first watches its kubelet for 3 s. It promises nothing if the kubelet stops meanwhile.</summary>
     private static readonly TimeSpan PromiseTimeout = TimeSpan.FromSeconds(5);
 
     private readonly string path;

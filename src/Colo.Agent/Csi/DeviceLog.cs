@@ -33,9 +33,6 @@ internal static partial class DeviceLog
     [LoggerMessage(1709, LogLevel.Warning, "volumes may stall if this node runs short of memory: {Reason}")]
     public static partial void MemoryNotProtected(this ILogger log, string reason);
 
-    [LoggerMessage(1710, LogLevel.Warning, "the keeper is too old to check whether {Device} is still open. Upgrade its pod on this node")]
-    public static partial void KeeperTooOld(this ILogger log, string device);
-
     [LoggerMessage(
         1711,
         LogLevel.Warning,

@@ -69,10 +69,7 @@ internal sealed partial class StagedVolumes
         try
         {
             device.UnlimitDirtyPages();
-            if (!await ToolsOf("").TryDetachUnusedAsync(device))
-            {
-                log.KeeperTooOld(device.Path);
-            }
+            await ToolsOf("").DetachUnusedAsync(device);
         }
         catch (RpcException) when (device.FindPins().Count > 0)
         {

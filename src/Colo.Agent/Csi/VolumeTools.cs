@@ -309,19 +309,7 @@ internal sealed partial class VolumeTools(string socketPath, string key)
     public Task DetachAsync(LoopDevice device) => RunAsync("losetup", "--detach", device.Path);
 
     /// <summary>Fails while a process has the device open.</summary>
-    /// <returns>False if the keeper is too old to know the command.</returns>
-    public async Task<bool> TryDetachUnusedAsync(LoopDevice device)
-    {
-        try
-        {
-            await RunAsync(ToolRequest.DetachUnused, device.Path);
-            return true;
-        }
-        catch (RpcException e) when (e.StatusCode == StatusCode.FailedPrecondition)
-        {
-            return false;
-        }
-    }
+    public Task DetachUnusedAsync(LoopDevice device) => RunAsync(ToolRequest.DetachUnused, device.Path);
 
     public async Task<VolumeUsage[]> UsageAsync(string path) =>
         (await RunAsync("stat", "--file-system", "--format=%S %b %f %a %c %d", path)).Split(' ')

@@ -18,9 +18,6 @@ public sealed class PrepareParser(AgentOptions options, ClusterAccess cluster)
     /// <summary>PATH_MAX.</summary>
     private const int MaxPathLength = 4096;
 
-    private const long MinBufferBytes = 1L << 20;
-    private const long DefaultBufferBytes = 2L << 30;
-
     public ReplicaSpec Parse(PrepareRequest request)
     {
         VolumeRef volume = ParseRef(request.Volume);
@@ -41,9 +38,7 @@ public sealed class PrepareParser(AgentOptions options, ClusterAccess cluster)
             "arbiter.directory",
             "an absolute path (the agent has no default)",
             arbiter);
-        ReplicaSettings? settings = ParseSettings(request.Settings);
-        long rate = settings?.Resync.MaxBytesPerSecond ?? request.Resync?.MaxBytesPerSecond ?? 0;
-        Require(rate >= 0, "resync.max_bytes_per_second", "0 (no limit) or more", rate);
+        ReplicaSettings settings = ParseSettings(request.Settings);
         if (request.PlainExportName.Length > 0)
         {
             Name(request.PlainExportName, "plain_export_name");
@@ -58,11 +53,11 @@ public sealed class PrepareParser(AgentOptions options, ClusterAccess cluster)
             request.Namespace,
             request.SizeBytes,
             request.Pool.Length > 0 ? request.Pool : "default",
-            settings?.Buffer is { } buffer ? new(buffer.Medium, buffer.SizeLimit.Bytes, buffer.OnFull) : Parse(request.Buffer),
+            new(settings.Buffer.Medium, settings.Buffer.SizeLimit.Bytes, settings.Buffer.OnFull),
             Or(request.RecoveryPoint, RecoveryPoint.LatestWrite, "recovery_point"),
             ParsePeer(request.Peer),
             arbiter,
-            rate,
+            settings.Resync.MaxBytesPerSecond,
             request.PlainExportName,
             request.GuestTcp,
             kubernetes,
@@ -128,28 +123,16 @@ public sealed class PrepareParser(AgentOptions options, ClusterAccess cluster)
         return EqualityComparer<T>.Default.Equals(given, default) ? unspecified : given;
     }
 
-    /// <summary>Returns null for the request of an older control plane.</summary>
-    private static ReplicaSettings? ParseSettings(string json)
+    private static ReplicaSettings ParseSettings(string json)
     {
         try
         {
-            return json.Length == 0 ? null : ReplicaSettings.Parse(json);
+            return ReplicaSettings.Parse(json.Length == 0 ? "{}" : json);
         }
         catch (JsonException e)
         {
             throw new VolumeFaultException(VolumeFaultKind.InvalidArgument, $"settings: {Printable.Of(e.Message)}", e);
         }
-    }
-
-    private static ReplicaBuffer Parse(Colo.Contracts.Buffer? buffer)
-    {
-        buffer ??= new();
-        long limit = buffer.LimitBytes == 0 ? DefaultBufferBytes : buffer.LimitBytes;
-        Require(limit >= MinBufferBytes, "buffer.limit_bytes", $"0 (2 GiB), or at least {MinBufferBytes}", limit);
-        return new(
-            Or(buffer.Medium, BufferMedium.Memory, "buffer.medium"),
-            limit,
-            Or(buffer.OnFull, BufferFullPolicy.Checkpoint, "buffer.on_full"));
     }
 
     private static void Name(string name, string field) =>

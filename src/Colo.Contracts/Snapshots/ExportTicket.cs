@@ -22,16 +22,13 @@ public static partial class ExportTicket
     }
 
     /// <summary>True if a client has asked for this export. The caller must then check that the client is the reader.</summary>
-    /// <param name="reader">Null for the name itself, which an older operator passes on.</param>
-    public static bool Opens(string asked, string export, out string? reader)
+    public static bool Opens(string asked, string export, out string reader)
     {
-        int at = asked.IndexOf('@', StringComparison.Ordinal);
-        reader = at < 0 ? null : asked[(at + 1)..];
-        return CryptographicOperations.FixedTimeEquals(
-            Encoding.UTF8.GetBytes(asked), Encoding.UTF8.GetBytes(reader is null ? export : Bind(export, reader)));
+        reader = asked.Split('@', 2) is [_, var named] ? named : "";
+        return CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(asked), Encoding.UTF8.GetBytes(Bind(export, reader)));
     }
 
-    /// <summary>Cleans a text of an older agent, which quotes the URI of an export that it cannot read.</summary>
+    /// <summary>Cleans a text of another program, which may quote the name or URI of an export.</summary>
     public static string RemoveFrom(string text) => Quoted.Replace(text, Secret.Mark);
 
     [GeneratedRegex(@"(?<=([0-9a-f]{16}|backup)(/|%2F))[0-9a-f]{32}\b", RegexOptions.ExplicitCapture, 1000)]

@@ -7,11 +7,11 @@ public sealed partial class SnapshotLocation
     /// <summary>The export that lists as data all ranges in which this snapshot may differ from the other one.</summary>
     public string ChangesSince(string otherId) => Export + ChangesInfix + otherId;
 
-    /// <summary>The location to give to a reader. Only that reader can use it, unless the server is too old for that.</summary>
+    /// <summary>The location to give to a reader. Only that reader can use it.</summary>
     /// <param name="reader">A node, or <see cref="ExportTicket.BackupReader"/>.</param>
     public SnapshotLocation For(string reader)
     {
-        SnapshotLocation bound = new(this) { Export = CanBind ? ExportTicket.Bind(Export, reader) : Export, CanBind = false };
+        SnapshotLocation bound = new(this) { Export = ExportTicket.Bind(Export, reader), CanBind = false };
         bound.Others.Clear();
         bound.Others.Add(Others.Select(other => other.For(reader)));
         return bound;

@@ -107,8 +107,10 @@ public sealed class AgentPair : IAsyncDisposable
         Role = role,
         SizeBytes = SizeBytes,
         RecoveryPoint = recoveryPoint,
-        Buffer = new Contracts.Buffer { LimitBytes = bufferBytes },
+        Settings = bufferBytes == 0 ? "" : $$"""{"buffer": {"sizeLimit": "{{bufferBytes}}"} }""",
     };
+
+    public static string ResyncLimit(long bytesPerSecond) => $$"""{"resync": {"maxBytesPerSecond": {{bytesPerSecond}} } }""";
 
     /// <summary>Changes the record as the control plane does before it promotes b.</summary>
     public long RecordTakeover(string uid, SecondaryState former = SecondaryState.Stale)

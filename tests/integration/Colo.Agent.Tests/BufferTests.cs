@@ -79,7 +79,7 @@ public sealed class BufferTests
     public async Task A_buffer_larger_than_the_free_memory_is_kept_on_disk()
     {
         await using AgentPair pair = await StartAsync();
-        string uid = await pair.CreateAsync("large", RecoveryPoint.LastCheckpoint, bufferBytes: 1L << 50);
+        string uid = await pair.CreateAsync("large", RecoveryPoint.LastCheckpoint, bufferBytes: 64L << 30);
         Directory.Exists(Path.Combine(pair.B.PoolDirectory, uid, "buffer")).ShouldBeTrue();
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x33, "0", "64k");
         await Guest.ExpectAsync(pair.B.VmViewUri(uid), 0, "0", "64k");

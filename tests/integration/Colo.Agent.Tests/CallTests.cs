@@ -40,11 +40,10 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
     [InlineData("role")]
     [InlineData("size_bytes")]
     [InlineData("pool")]
-    [InlineData("buffer.limit_bytes")]
     [InlineData("peer.replication_address")]
     [InlineData("peer.node")]
     [InlineData("arbiter.directory")]
-    [InlineData("resync.max_bytes_per_second")]
+    [InlineData("settings: resync.maxBytesPerSecond")]
     [InlineData("settings: buffer.sizeLimit")]
     [InlineData("guest_tcp")]
     public async Task Bad_input_names_the_field(string field)
@@ -58,11 +57,10 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
             case "role": request.Role = Role.None; break;
             case "size_bytes": request.SizeBytes = 4097; break;
             case "pool": request.Pool = "other"; break;
-            case "buffer.limit_bytes": request.Buffer.LimitBytes = 1; break;
             case "peer.replication_address": request.Peer = new Peer { ReplicationAddress = "nowhere" }; break;
             case "peer.node": request.Peer = new Peer { Node = new string('n', 300), ReplicationAddress = "b:1" }; break;
             case "arbiter.directory": request.Arbiter = new Arbiter { Directory = "/" + new string('d', 5000) }; break;
-            case "resync.max_bytes_per_second": request.Resync = new Resync { MaxBytesPerSecond = -1 }; break;
+            case "settings: resync.maxBytesPerSecond": request.Settings = ResyncLimit(-1); break;
             case "settings: buffer.sizeLimit": request.Settings = """{"buffer": {"sizeLimit": "1Ki"}}"""; break;
             default: request.GuestTcp = true; break;
         }

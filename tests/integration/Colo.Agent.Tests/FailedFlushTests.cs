@@ -41,7 +41,7 @@ public class FailedFlushTests
         await using AgentPair pair = await StartOnFaultyDisksAsync();
         const string uid = "filled";
         PrepareRequest slow = Request(uid, 1, Role.Primary);
-        slow.Resync = new Resync { MaxBytesPerSecond = 1 << 20 };
+        slow.Settings = ResyncLimit(1 << 20);
         pair.CreateRecord(uid);
         await pair.B.Client.PrepareAsync(Request(uid, 1, Role.Secondary));
         await pair.A.Client.PrepareAsync(slow);
@@ -419,7 +419,7 @@ public class FailedFlushTests
     private static async Task CreateWithBufferInPoolAsync(AgentPair pair, string uid)
     {
         PrepareRequest onDisk = Request(uid, 1, Role.Secondary, RecoveryPoint.LastCheckpoint);
-        onDisk.Buffer.Medium = BufferMedium.Disk;
+        onDisk.Settings = """{"buffer": {"medium": "Disk"}}""";
         pair.CreateRecord(uid);
         await pair.B.Client.PrepareAsync(onDisk);
         await pair.A.Client.PrepareAsync(Request(uid, 1, Role.Primary, RecoveryPoint.LastCheckpoint));

@@ -153,7 +153,7 @@ public class FullPoolTests
     private static async Task<string> CreateStaleAsync(AgentPair pair, BufferMedium medium, string written)
     {
         // A buffer that is larger than the memory is kept in the pool.
-        string uid = await pair.CreateAsync("older", bufferBytes: medium == BufferMedium.Memory ? BufferBytes : 1L << 50);
+        string uid = await pair.CreateAsync("older", bufferBytes: medium == BufferMedium.Memory ? BufferBytes : 64L << 30);
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", written);
         await pair.A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
         await Eventually.TrueAsync(async () => (await pair.B.StatusAsync(uid)).State == ReplicaState.Prepared, "b is reset");

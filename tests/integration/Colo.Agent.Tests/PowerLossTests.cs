@@ -459,7 +459,7 @@ public sealed class PowerLossTests : IAsyncDisposable
             directory.Path];
         string uid = await pair.CreateAsync("power");
         PrepareRequest limited = Request(uid, 1, Role.Primary);
-        limited.Resync = new() { MaxBytesPerSecond = resyncBytesPerSecond };
+        limited.Settings = ResyncLimit(resyncBytesPerSecond);
         await pair.A.Client.PrepareAsync(limited);
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "12M");
 

@@ -425,7 +425,7 @@ public class ResyncTests
     {
         PrepareRequest request = Request(uid, term, role);
         request.SizeBytes = VolumeBytes;
-        request.Resync = new Resync { MaxBytesPerSecond = bytesPerSecond };
+        request.Settings = ResyncLimit(bytesPerSecond);
         return request;
     }
 

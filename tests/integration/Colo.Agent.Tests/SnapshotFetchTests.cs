@@ -30,7 +30,7 @@ public class SnapshotFetchTests
     private static async Task<SnapshotReport> FetchAsync(AgentPair pair, string uid, string address)
     {
         SnapshotReport? report = await pair.A.FindSnapshotAsync(uid, 1);
-        SnapshotLocation source = new() { Node = "a", Address = address, Export = report!.Export };
+        SnapshotLocation source = new() { Node = "a", Address = address, Export = ExportTicket.Bind(report!.Export, "b") };
         await pair.B.Client.FetchSnapshotAsync(
             new() { Uid = uid, Snapshot = report.Snapshot, Source = source, CommonId = SnapshotIdentity.IdOf(2) });
         await Eventually.TrueAsync(

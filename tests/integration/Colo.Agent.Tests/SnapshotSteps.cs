@@ -26,7 +26,8 @@ internal static class SnapshotSteps
         (await agent.Client.ListSnapshotsAsync(new() { Uid = uid })).Snapshots.SingleOrDefault(report => report.Snapshot.Number == number);
 
     public static async Task<string> SnapshotUriAsync(this AgentUnderTest agent, string uid, int number) =>
-        $"nbd://{agent.ReplicationAddress}/{(await agent.FindSnapshotAsync(uid, number)).ShouldNotBeNull().Export}";
+        $"nbd://{agent.ReplicationAddress}/"
+        + ExportTicket.Bind((await agent.FindSnapshotAsync(uid, number)).ShouldNotBeNull().Export, ExportTicket.BackupReader);
 
     public static async Task RemoveSnapshotAsync(this AgentUnderTest agent, string uid, int number)
     {

@@ -48,10 +48,6 @@ public sealed class SecretPrintingTests
     [InlineData("nbds://a:1/backup%2F")]
     [InlineData("nbd+unix:///snapshot%2Fuid%2F00000000000000ff%2F")]
     [InlineData("export 'snapshot/uid/00000000000000ff/")]
-    public void A_ticket_is_removed_from_the_text_of_an_older_agent(string before) =>
+    public void A_ticket_is_removed_from_the_text_of_another_program(string before) =>
         ExportTicket.RemoveFrom($"{before}{Ticket}: refused").ShouldBe($"{before}[secret]: refused");
-
-    [Fact]
-    public void The_export_of_an_older_server_is_passed_on_as_it_is() =>
-        new SnapshotLocation { Export = Ticket }.For("node-a").Export.ShouldBe(Ticket);
 }

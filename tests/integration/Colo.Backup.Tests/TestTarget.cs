@@ -102,7 +102,7 @@ internal sealed class TestTarget : IAsyncDisposable
     public async Task<NbdClientDevice> ConnectAsync(string reference, bool skipDamaged = false, bool random = false)
     {
         OpenBackupReply reply = await OpenAsync(reference, skipDamaged: skipDamaged, random: random);
-        SnapshotLocation location = reply.Location.ShouldNotBeNull(reply.ToString());
+        SnapshotLocation location = reply.Location.ShouldNotBeNull(reply.ToString()).For("node-a");
         return await NbdClient.ConnectAsync(
             new NbdClientOptions { Endpoint = NbdEndpoint.Unix(location.Address["unix:".Length..], location.Export) });
     }

@@ -59,10 +59,12 @@ public sealed class TlsTests
             Endpoint = NbdEndpoint.Tcp("127.0.0.1", nbd, export, useTls: client is not null),
             Tls = client is null ? null : new() { TrustedAuthorities = trusted, ClientCertificate = client, ServerName = "colo-backup" },
         });
-        await Should.ThrowAsync<NbdClientException>(ConnectAsync(null, open.Location.Export));
-        await Should.ThrowAsync<NbdClientException>(ConnectAsync(authority.Issue("colo-guest"), open.Location.Export));
+        string bound = open.Location.For("node-a").Export;
+        await Should.ThrowAsync<NbdClientException>(ConnectAsync(null, bound));
+        await Should.ThrowAsync<NbdClientException>(ConnectAsync(authority.Issue("colo-guest"), bound));
         await Should.ThrowAsync<NbdClientException>(ConnectAsync(node, open.Location.Id));
-        await using NbdClientDevice disk = await ConnectAsync(node, open.Location.Export);
+        await Should.ThrowAsync<NbdClientException>(ConnectAsync(node, open.Location.Export));
+        await using NbdClientDevice disk = await ConnectAsync(node, bound);
         await disk.ReadExactlyAsync(0, read);
         await Task.Yield();
         read.ShouldBe(bytes);

@@ -200,6 +200,6 @@ public sealed class LocalSnapshotTests
             async () => (location = (await locate.SendAsync(new(local.State), Eventually.Bound, CancellationToken.None))
                 .Locations.FirstOrDefault(found => found.Node == node)) is not null,
             $"{node} holds {snapshot}");
-        return $"nbd+unix:///{location!.Export}?socket={location.Address["unix:".Length..]}";
+        return $"nbd+unix:///{location!.For(node).Export}?socket={location.Address["unix:".Length..]}";
     }
 }

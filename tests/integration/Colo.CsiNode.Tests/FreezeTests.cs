@@ -138,7 +138,7 @@ public sealed class FreezeTests(AgentCluster cluster) : IClassFixture<AgentClust
     {
         string id = (string)(await StatusAsync(name))["id"]!, image = cluster.Node.File(name);
         ListSnapshotsReply listed = await cluster.Agent.Client.ListSnapshotsAsync(new() { Uid = await UidAsync(claim) });
-        string export = listed.Snapshots.Single(report => report.Snapshot.Id == id).Export;
+        string export = ExportTicket.Bind(listed.Snapshots.Single(report => report.Snapshot.Id == id).Export, ExportTicket.BackupReader);
         string address = (await cluster.Agent.Client.StatusAsync(new())).Node.ReplicationAddress;
         (await Tool.RunAsync("nbdcopy", $"nbd://{address}/{export}", image)).EnsureSuccess();
         return (await Tool.RunAsync("dumpe2fs", "-h", image)).EnsureSuccess();

@@ -5,6 +5,8 @@ namespace Colo.Scale;
 /// <summary>The state of a simulated replica. Guarded by its node's lock.</summary>
 internal sealed class SimulatedReplica(PrepareRequest prepared)
 {
+    private readonly long bufferLimitBytes = ReplicaSettings.Parse(prepared.Settings).Buffer.SizeLimit.Bytes;
+
     public string Uid => prepared.Volume.Uid;
 
     public string Name => prepared.Name;
@@ -51,7 +53,7 @@ internal sealed class SimulatedReplica(PrepareRequest prepared)
         SecondaryState = Role == Role.Primary ? SecondaryState : SecondaryState.Unspecified,
         Connected = Connected,
         CheckpointSequence = Checkpoints,
-        BufferLimitBytes = prepared.Buffer?.LimitBytes ?? 0,
+        BufferLimitBytes = bufferLimitBytes,
         SizeBytes = prepared.SizeBytes,
         Pool = prepared.Pool,
         RecoveryPoint = prepared.RecoveryPoint,

@@ -9,8 +9,7 @@ namespace Colo.Agent.Volumes;
 
 /// <summary>
 /// The open primaries of this node. The agent of a new volume reads its source as the export "copy/SOURCE/NODE/COPY". Both volumes
-/// are given as NAMESPACE/NAME/UID, but an older agent gives only the source's UID. The new volume's record must name that node as primary,
-/// and that source.
+/// are given as NAMESPACE/NAME/UID. The new volume's record must name that node as primary, and that source.
 /// </summary>
 public sealed class FillablePrimaries(RecordStores records, PeerNames peers, TimeProvider time)
 {
@@ -22,7 +21,7 @@ public sealed class FillablePrimaries(RecordStores records, PeerNames peers, Tim
     private readonly ConcurrentDictionary<string, FillablePrimary> primaries = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, SemaphoreSlim> turns = new(StringComparer.Ordinal);
 
-    internal static string ExportNameOf(string source, string node, ReplicaSpec copy) =>
+    internal static string ExportNameOf(VolumeId source, string node, ReplicaSpec copy) =>
         $"{Prefix}/{source}/{node}/{copy.Namespace}/{copy.Name}/{copy.Uid}";
 
     internal FillablePrimary Add(ServedPrimary served, ConsumerGate gate, string directory)
@@ -43,8 +42,7 @@ public sealed class FillablePrimaries(RecordStores records, PeerNames peers, Tim
 
     private void Remove(FillablePrimary primary) => primaries.TryRemove(KeyValuePair.Create(primary.Served.Spec.Uid, primary));
 
-    private async ValueTask<NbdExportAnswer> FindAsync(
-        VolumeId? named, string sourceUid, string node, VolumeId wanting, NbdPeer peer, CancellationToken token)
+    private async ValueTask<NbdExportAnswer> FindAsync(VolumeId named, string node, VolumeId wanting, NbdPeer peer, CancellationToken token)
     {
         if (peers.RefusalOfAgent(peer, node) is { } refusal)
         {
@@ -55,16 +53,16 @@ public sealed class FillablePrimaries(RecordStores records, PeerNames peers, Tim
         await turn.WaitAsync(token);
         try
         {
-            FillablePrimary source = Find(sourceUid) ?? throw new IOException("its primary does not serve it now");
+            FillablePrimary source = Find(named.Uid) ?? throw new IOException("its primary does not serve it now");
             ReplicaSpec spec = source.Served.Spec;
-            if (named?.IsForeign(spec.Namespace, spec.Name) == true)
+            if (named.IsForeign(spec.Namespace, spec.Name))
             {
                 throw new IOException("another volume has its UID");
             }
 
             VolumeRecord? copy =
                 await records.Of(spec with { Namespace = wanting.Namespace, Name = wanting.Name, Uid = wanting.Uid }).ReadAsync(token);
-            return copy is { Fill: { State: FillState.Pending } fill } && copy.Primary == node && fill.SourceUid == sourceUid
+            return copy is { Fill: { State: FillState.Pending } fill } && copy.Primary == node && fill.SourceUid == named.Uid
                 ? NbdExportAnswer.Serve(await source.ExportUnchangedAsync(token))
                 : throw new IOException($"no volume on {node} is being filled from it");
         }
@@ -85,11 +83,9 @@ public sealed class FillablePrimaries(RecordStores records, PeerNames peers, Tim
             others.ListAsync(peer, cancellationToken);
 
         public ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken) =>
-            name.Split('/') is [Prefix, .. var source, { Length: > 0 } node, var space, var volume, var uid]
-            && source.Length is 1 or 3 && VolumeRules.IsName(space) && VolumeRules.IsName(volume) && VolumeRules.IsName(uid)
-                ? primaries.FindAsync(
-                    source is [var sourceSpace, var sourceName, var sourceUid] ? new(sourceSpace, sourceName, sourceUid) : null,
-                    source[^1], node, new(space, volume, uid), peer, cancellationToken)
+            name.Split('/') is [Prefix, var fromSpace, var fromName, var fromUid, { Length: > 0 } node, var space, var volume, var uid]
+            && VolumeRules.IsName(space) && VolumeRules.IsName(volume) && VolumeRules.IsName(uid)
+                ? primaries.FindAsync(new(fromSpace, fromName, fromUid), node, new(space, volume, uid), peer, cancellationToken)
                 : others.FindAsync(name, peer, cancellationToken);
     }
 }

@@ -143,7 +143,7 @@ internal sealed class HttpImage(FillTarget target, HttpAccess access, FillablePr
             };
             await using IBlockDevice image = await unpacker.OpenAsync(token);
 
-            // An older agent may have begun to copy the same file as raw. Its progress must not count.
+            // Stored progress of a raw copy of the same file must not count.
             await target.CopyAsync(
                 image,
                 VolumeFill.IdOf(version, "unpacked"),

@@ -185,18 +185,8 @@ public sealed class VolumeFiller(
         {
             ReplicaSpec source = own with { Namespace = request.SourceNamespace, Name = request.SourceName, Uid = request.SourceUid };
             VolumeRecord record = await records.Of(source).ReadAsync(token) ?? throw new IOException("it has no disk yet");
-            try
-            {
-                return await OpenAsync($"{new VolumeId(source.Namespace, source.Name, source.Uid)}");
-            }
-            catch (IOException e) when (e.InnerException is NbdClientException { Refusal: NbdOptionReply.ErrorUnknown })
-            {
-                // Only an older agent does not know that export.
-                return await OpenAsync(source.Uid);
-            }
-
-            Task<NbdClientDevice> OpenAsync(string name) => links.OpenExportAsync(
-                record.Primary, FillablePrimaries.ExportNameOf(name, options.NodeName, own), options.Source.Timeout, token);
+            string export = FillablePrimaries.ExportNameOf(new(source.Namespace, source.Name, source.Uid), options.NodeName, own);
+            return await links.OpenExportAsync(record.Primary, export, options.Source.Timeout, token);
         }
         catch (Exception e) when (e is IOException or InvalidDataException)
         {

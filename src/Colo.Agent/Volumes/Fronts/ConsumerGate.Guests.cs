@@ -11,7 +11,7 @@ internal sealed partial class ConsumerGate
     /// <summary>A node accepts 32 connections for a volume. Twice that allows for a live migration, and for links that were lost.</summary>
     private const int MaxRemoteGuests = 64;
 
-    /// <summary>Above the tickets of older agents, which used the ticks of their clock.</summary>
+    /// <summary>Above the tickets in the lineages of early releases, which are ticks of a clock.</summary>
     private const long FirstTicketNumber = 1L << 60;
 
     /// <summary>Enough for a new connection every second for half a year. It leaves 38 bits for the writes of the lineage.</summary>
@@ -275,7 +275,7 @@ internal sealed partial class ConsumerGate
                 throw new IOException("another guest has replaced this one during the handshake");
             }
 
-            // The history lacks this writer if it had no guest to replace, or if the former primary was an older agent.
+            // The history lacks this writer if it had no guest to replace.
             if (target.HasChanged && !admission.IsSuperseded)
             {
                 GuestHistory before = history;

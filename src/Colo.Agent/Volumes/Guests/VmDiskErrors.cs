@@ -13,7 +13,7 @@ internal sealed class VmDiskErrors(string socketDirectory)
     /// <summary>A keeper needs milliseconds.</summary>
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(5);
 
-    /// <summary>Never throws. Returns at once for a guest without a keeper, or with an older one.</summary>
+    /// <summary>Never throws. Returns at once for a guest without a keeper.</summary>
     public async Task AnnounceAsync(string diskUid, long instanceToken)
     {
         using CancellationTokenSource limit = new(Timeout);

@@ -52,12 +52,12 @@ public sealed class SnapshotExports
         private async ValueTask<NbdExportAnswer> OpenAsync(
             string uid, string id, string ticket, string? otherId, NbdPeer peer, CancellationToken token)
         {
-            if (!ExportTicket.Opens($"{Prefix}/{uid}/{id}/{ticket}", tickets.NameOf(uid, id), out string? reader))
+            if (!ExportTicket.Opens($"{Prefix}/{uid}/{id}/{ticket}", tickets.NameOf(uid, id), out string reader))
             {
                 return NbdExportAnswer.RefusedByPolicy("the snapshot's ticket is not valid. It changes when the agent restarts");
             }
 
-            if (reader is not null && refusalOfReader(peer, reader) is { } refusal)
+            if (refusalOfReader(peer, reader) is { } refusal)
             {
                 return NbdExportAnswer.RefusedByPolicy(refusal);
             }

@@ -95,9 +95,9 @@ internal static class AgentSeeds
             new PrepareRequest
             {
                 Volume = Volume, Name = "disk", Namespace = "vms", Role = Contracts.Role.Primary, SizeBytes = 1 << 20, Pool = "fast",
-                Buffer = new() { Medium = Contracts.BufferMedium.Disk, LimitBytes = 1 << 21, OnFull = Contracts.BufferFullPolicy.Detach },
+                Settings = """{"buffer":{"medium":"Disk","sizeLimit":"4Mi","onFull":"Detach"},"resync":{"maxBytesPerSecond":1048576}}""",
                 RecoveryPoint = Contracts.RecoveryPoint.LastCheckpoint, Peer = Secondary, Create = CreatePolicy.MustExist,
-                Arbiter = new() { Directory = "/run/records" }, Resync = new() { MaxBytesPerSecond = 1 << 20 }, PlainExportName = "plain",
+                Arbiter = new() { Directory = "/run/records" }, PlainExportName = "plain",
                 GuestTcp = true,
             },
             new StartRequest { Volume = Volume, Peer = Secondary, Resync = Contracts.ResyncMode.Full },

@@ -120,7 +120,7 @@ public sealed class PairWorkload(RecordedRun run, TracedPair pair, BufferMedium 
         Role = role,
         SizeBytes = run.SizeBytes,
         RecoveryPoint = recoveryPoint,
-        Buffer = new Contracts.Buffer { Medium = medium },
+        Settings = $$"""{"buffer": {"medium": "{{medium}}"} }""",
     };
 
     private static VolumeRef At(long term) => new() { Uid = Uid, Term = term };

@@ -17,8 +17,6 @@ public sealed partial class ForeignDataTests
             (await CloneAsync(source)).ShouldContain("another volume has its UID");
         }
 
-        // An older agent names only the UID. It gets as far as the clone's record.
-        (await CloneAsync(Uid)).ShouldContain("is being filled from it");
         await RejectsAllAsync();
         await agent.Client.ReleaseAsync(
             new() { Volume = new() { Uid = Uid, Term = 1 } }, cancellationToken: TestContext.Current.CancellationToken);

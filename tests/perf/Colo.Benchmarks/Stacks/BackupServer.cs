@@ -69,7 +69,7 @@ internal sealed class BackupServer : IAsyncDisposable
         for (; ; await Task.Delay(Poll))
         {
             OpenBackupReply reply = await api.OpenAsync(new() { Reference = reference });
-            if (Require(reply, reply.Failure).Location is { } location)
+            if (Require(reply, reply.Failure).Location?.For("node-a") is { } location)
             {
                 return await NbdClient.ConnectAsync(
                     new NbdClientOptions { Endpoint = NbdEndpoint.Unix(location.Address["unix:".Length..], location.Export) });
