@@ -9,10 +9,9 @@ namespace Colo.Linux;
 /// <remarks>
 /// <para>Without slots, each write syncs a temporary file and renames it. With slots, writes alternate between two preallocated slots and
 /// the newest valid one counts. That also works on a full disk. A file with a bad block is replaced by a rename.</para>
-/// <para>The header has 36 bytes, little-endian: magic "COLOATOM", format version (16 bits), content version minus one (16 bits), kind,
-/// sequence, content length, and a CRC-32C of header and content. A damaged or unreadable file throws <see cref="StateFileException"/>
-/// and is never treated as missing.</para>
-/// <para>Increase the content version if an older program could misread the content. That program then rejects the file.</para>
+/// <para>The header has 36 bytes, little-endian: magic "COLOATOM", format version (32 bits), kind, sequence, content length, and a
+/// CRC-32C of header and content. A damaged or unreadable file throws <see cref="StateFileException"/> and is never
+/// treated as missing.</para>
 /// <para>The sequence increases with every write. A sequence below the known one reveals a restored backup (RolledBack).</para>
 /// <para>Only the holder of the replica's lock may write. Calls on one object are serialised and block for up to two syncs.</para>
 /// </remarks>
@@ -22,8 +21,7 @@ public sealed class AtomicFile
     public const int MaxContentBytes = 16 << 20;
 
     private const ulong Magic = 0x4d4f54414f4c4f43;
-    private const ushort FormatVersion = 1;
-    private const int ContentVersionAt = 10;
+    private const int FormatVersion = 1;
     private const int SequenceAt = 20;
     private const int LengthAt = 28;
     private const int ChecksumAt = 32;
@@ -31,8 +29,6 @@ public sealed class AtomicFile
 
     private readonly Lock gate = new();
     private readonly ulong kind;
-    private readonly int contentVersion;
-    private readonly Func<ReadOnlyMemory<byte>, byte[]?>? older;
     private readonly int slotBytes;
     private long highestSeen;
 
@@ -43,19 +39,11 @@ public sealed class AtomicFile
 
     /// <param name="path">The directory must exist.</param>
     /// <param name="kind">A tag of at most 8 ASCII characters. A file with another tag is rejected.</param>
-    /// <param name="contentVersion">The version to write, and the highest version to accept. At least 1.</param>
-    /// <param name="older">Converts a legacy file without a header to content of version 1, or returns null if it is invalid. The first
-    /// read rewrites such a file.</param>
     /// <param name="slotBytes">Size of a slot, or 0 for no slots. Reads accept both layouts. The next write converts the file.</param>
-    public AtomicFile(
-        string path, string kind, int contentVersion = 1, Func<ReadOnlyMemory<byte>, byte[]?>? older = null, int slotBytes = 0)
+    public AtomicFile(string path, string kind, int slotBytes = 0)
     {
         this.slotBytes = slotBytes;
-        ArgumentOutOfRangeException.ThrowIfLessThan(contentVersion, 1);
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(contentVersion, ushort.MaxValue);
         Path = System.IO.Path.GetFullPath(path);
-        this.contentVersion = contentVersion;
-        this.older = older;
         byte[] ascii = Encoding.ASCII.GetBytes(kind);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(ascii.Length, sizeof(ulong), nameof(kind));
         Span<byte> padded = stackalloc byte[sizeof(ulong)];
@@ -77,7 +65,7 @@ public sealed class AtomicFile
         {
             long? stored = StoredSequence();
             long sequence = Math.Max(highestSeen, stored ?? 0) + 1;
-            Replace(Compose(content, sequence, contentVersion), syncName, mayUseSlot: stored is not null);
+            Replace(Compose(content, sequence), syncName, mayUseSlot: stored is not null);
             return sequence;
         }
     }
@@ -136,12 +124,11 @@ public sealed class AtomicFile
         byte[] file = NewestIn(all).Image;
         if (file.Length < HeaderBytes || BinaryPrimitives.ReadUInt64LittleEndian(file) != Magic)
         {
-            return ReadOlder(file, minimumSequence)
-                ?? throw new StateFileException(StateFileError.Torn, Path, $"has no valid state file header ({file.Length} bytes)");
+            throw new StateFileException(StateFileError.Torn, Path, $"has no valid state file header ({file.Length} bytes)");
         }
 
         // Check the version first, because a newer format may store the checksum elsewhere.
-        int version = BinaryPrimitives.ReadUInt16LittleEndian(file.AsSpan(8));
+        int version = BinaryPrimitives.ReadInt32LittleEndian(file.AsSpan(8));
         if (version != FormatVersion)
         {
             throw new StateFileException(
@@ -159,32 +146,12 @@ public sealed class AtomicFile
             throw new StateFileException(StateFileError.WrongKind, Path, "holds state of another kind");
         }
 
-        int written = BinaryPrimitives.ReadUInt16LittleEndian(file.AsSpan(ContentVersionAt)) + 1;
-        if (written > contentVersion)
-        {
-            throw new StateFileException(
-                StateFileError.UnknownVersion, Path,
-                $"was written by a newer program (content version {written}, supported up to {contentVersion})");
-        }
-
         long sequence = BinaryPrimitives.ReadInt64LittleEndian(file.AsSpan(SequenceAt));
         return sequence >= minimumSequence
-            ? new AtomicFileContent(sequence, file.AsMemory(HeaderBytes), written)
+            ? new AtomicFileContent(sequence, file.AsMemory(HeaderBytes))
             : throw new StateFileException(
                 StateFileError.RolledBack, Path,
                 $"has sequence {sequence} instead of at least {minimumSequence}: an old copy was restored");
-    }
-
-    private AtomicFileContent? ReadOlder(byte[] file, long minimumSequence)
-    {
-        // If a file with a header was written before, this cannot be a legacy file.
-        if (minimumSequence > 0 || older?.Invoke(file) is not { } content)
-        {
-            return null;
-        }
-
-        Replace(Compose(content, sequence: 1, version: 1), syncName: true);
-        return new AtomicFileContent(1, content, 1);
     }
 
     /// <summary>Null if the file is damaged or unreadable, but this object knows its content. Replacing it destroys nothing.</summary>
@@ -225,12 +192,11 @@ public sealed class AtomicFile
         }
     }
 
-    private byte[] Compose(ReadOnlySpan<byte> content, long sequence, int version)
+    private byte[] Compose(ReadOnlySpan<byte> content, long sequence)
     {
         byte[] file = new byte[HeaderBytes + content.Length];
         BinaryPrimitives.WriteUInt64LittleEndian(file, Magic);
-        BinaryPrimitives.WriteUInt16LittleEndian(file.AsSpan(8), FormatVersion);
-        BinaryPrimitives.WriteUInt16LittleEndian(file.AsSpan(ContentVersionAt), (ushort)(version - 1));
+        BinaryPrimitives.WriteInt32LittleEndian(file.AsSpan(8), FormatVersion);
         BinaryPrimitives.WriteUInt64LittleEndian(file.AsSpan(12), kind);
         BinaryPrimitives.WriteInt64LittleEndian(file.AsSpan(SequenceAt), sequence);
         BinaryPrimitives.WriteInt32LittleEndian(file.AsSpan(LengthAt), content.Length);
@@ -239,7 +205,7 @@ public sealed class AtomicFile
         return file;
     }
 
-    private void Replace(byte[] image, bool syncName, bool mayUseSlot = true)
+    private void Replace(byte[] image, bool syncName, bool mayUseSlot)
     {
         bool wasDurable = isDurable;
         isDurable = false;
@@ -344,5 +310,4 @@ public sealed class AtomicFile
 }
 
 /// <param name="Sequence">Increases with every write.</param>
-/// <param name="Version">The writer's content version. Never higher than the reader's.</param>
-public sealed record AtomicFileContent(long Sequence, ReadOnlyMemory<byte> Bytes, int Version);
+public sealed record AtomicFileContent(long Sequence, ReadOnlyMemory<byte> Bytes);

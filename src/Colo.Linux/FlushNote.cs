@@ -78,7 +78,6 @@ public sealed class FlushNote(string path)
         Flush flush = Begin();
         bool isFlushed = file.SyncAll() == Blocks.BlockStatus.Ok;
         flush.End(hasLost: !isFlushed);
-        Close();
         if (evicts)
         {
             file.DropCache();
@@ -152,18 +151,6 @@ public sealed class FlushNote(string path)
         }
 
         return flush;
-    }
-
-    /// <summary>Call this when the disk is closed. An older version would take the idle file for an interrupted flush.</summary>
-    public void Close()
-    {
-        lock (gate)
-        {
-            if (running.Count == 0 && new FileInfo(runningPath) is { Exists: true, Length: > 0 })
-            {
-                _ = Libc.Unlink(runningPath);
-            }
-        }
     }
 
     private void End(Flush flush, bool hasLost)

@@ -18,7 +18,6 @@ public sealed class RawFile : ILocalDisk
     private readonly IoWorkers workers;
     private readonly DiskCache cache;
     private readonly Durability durability;
-    private readonly FlushNote? note;
     private readonly FileSpace space;
     private readonly DirectTransfer direct;
     private readonly LargeWrites? large;
@@ -39,8 +38,7 @@ public sealed class RawFile : ILocalDisk
         large = options.DirectLargeWrites ? LargeWrites.TryOpen(descriptor, facts) : null;
         scattered = large is null ? null : ScatteredWrites.For(descriptor, facts);
         cache = DiskCache.Of(descriptor);
-        note = options.FlushNote;
-        durability = new Durability(descriptor, witness, cache, SyncData, note);
+        durability = new Durability(descriptor, witness, cache, SyncData, options.FlushNote);
         cache.FlushFailed += durability.OnCacheFailed;
         space = new FileSpace(descriptor, facts);
         direct = new DirectTransfer(descriptor, facts.LogicalBlockBytes, facts.MemoryAlignmentBytes);
@@ -262,7 +260,6 @@ public sealed class RawFile : ILocalDisk
             descriptor.DropCache();
         }
 
-        note?.Close();
         witness.Dispose();
         descriptor.Dispose();
     }

@@ -138,11 +138,7 @@ public sealed class ImageFile : IImageFile
         return flushFailure;
     }
 
-    public void Dispose()
-    {
-        note?.Close();
-        handle.Dispose();
-    }
+    public void Dispose() => handle.Dispose();
 
     private void NoteWrite() => Interlocked.CompareExchange(ref failedFlushesAtWrite, cache.FailedFlushes, NoWrites);
 

@@ -32,7 +32,7 @@ public sealed class AgentIdentity
         try
         {
             Directories.Create(pool);
-            AtomicFile file = new(Path.Combine(pool, FileName), "agentid", older: static text => IsId(text.Span) ? text.ToArray() : null);
+            AtomicFile file = new(Path.Combine(pool, FileName), "agentid");
             if (file.Read() is { } known && IsId(known.Bytes.Span))
             {
                 return Guid.Parse(Encoding.ASCII.GetString(known.Bytes.Span)).ToString("N");

@@ -89,16 +89,6 @@ public sealed class EpochStoreTests : IDisposable
         Store("one").Read().Phase.ShouldBe(EpochPhase.Viewless);
     }
 
-    [Fact]
-    public void An_older_record_without_a_checksum_is_read_and_rewritten()
-    {
-        Directory.CreateDirectory(Buffers);
-        File.WriteAllText(RecordPath, "12 Replicating one\n");
-        Store("one").Read().ShouldBe(new(12, EpochPhase.Replicating));
-        File.ReadAllBytes(RecordPath).AsSpan().StartsWith("COLOATOM"u8).ShouldBeTrue();
-        Store("one").Read().ShouldBe(new(12, EpochPhase.Replicating));
-    }
-
     [Theory]
     [InlineData("hidden-7.qcow2")]
     [InlineData("active-7.qcow2")]

@@ -228,30 +228,6 @@ public sealed class LineageFilesTests : IDisposable
     }
 
     [Fact]
-    public async Task A_map_of_version_1_is_read_and_converted()
-    {
-        await MakeAsync(store => store.WriteActivityAsync([3, 5]));
-        byte[] made = await File.ReadAllBytesAsync(MapPath);
-        byte[] bits = new byte[MapBytes];
-        Random.Shared.NextBytes(bits);
-        byte[] first = new byte[MapAt + ((MapBytes + 8 + 4095) / 4096 * 4096)];
-        made.AsSpan(4096, MapAt - 4096).CopyTo(first.AsSpan(4096));
-        bits.CopyTo(first, MapAt);
-        await File.WriteAllBytesAsync(MapPath, first);
-        for (int time = 0; time < 2; time++)
-        {
-            await using LineageStore store = await OpenAsync();
-            (await store.FindOldCopyAsync(0)).ShouldBeNull();
-            (await store.ReadActivityAsync()).ShouldBe([3, 5]);
-            byte[] found = new byte[MapBytes];
-            await store.ReadMapAsync(0, found);
-            found.ShouldBe(bits);
-        }
-
-        (await File.ReadAllBytesAsync(MapPath)).AsSpan().StartsWith("COLOLMAP"u8).ShouldBeTrue();
-    }
-
-    [Fact]
     public async Task A_missing_map_is_reported_and_its_sequence_continues()
     {
         await MakeAsync(store => store.WriteActivityAsync([1]));

@@ -53,6 +53,20 @@ public sealed class StoredStateTests : IDisposable
     }
 
     [Fact]
+    public void A_state_without_settings_gets_those_of_its_buffer_and_its_resync()
+    {
+        string path = Path.Combine(Directory.CreateDirectory(directory.File("v")).FullName, ReplicaFiles.StateFileName);
+        ReplicaBuffer buffer = new(Contracts.BufferMedium.Disk, 5 << 20, Contracts.BufferFullPolicy.Detach);
+        new StoredReplicaFile(path).Write(
+            State() with { Version = 1, Spec = State().Spec with { Buffer = buffer, ResyncBytesPerSecond = 7, ReceivedSettings = null } });
+
+        StoredReplica read = new StoredReplicaFile(path).Read().ShouldNotBeNull();
+
+        read.Spec.ReceivedSettings.ShouldNotBeNull().Resync.MaxBytesPerSecond.ShouldBe(7);
+        (read.Version, read.Spec.WantedBuffer).ShouldBe((StoredReplica.CurrentVersion, buffer));
+    }
+
+    [Fact]
     public void A_state_that_is_torn_corrupt_or_of_a_newer_agent_is_damaged()
     {
         string path = Path.Combine(Directory.CreateDirectory(directory.File("v")).FullName, ReplicaFiles.StateFileName);
@@ -155,6 +169,6 @@ public sealed class StoredStateTests : IDisposable
             "v", 3, Contracts.Role.Primary, "disk", "vms", 1 << 20, "default",
             new(Contracts.BufferMedium.Memory, 1 << 20, Contracts.BufferFullPolicy.Checkpoint), Contracts.RecoveryPoint.LatestWrite, null,
             "/run/records", 0, "",
-            GuestTcp: false),
+            GuestTcp: false, ReceivedSettings: Contracts.ReplicaSettings.Parse("{}")),
     };
 }

@@ -106,36 +106,6 @@ public sealed class AtomicFileTests
     }
 
     [Fact]
-    public void Newer_content_is_rejected_and_older_content_reports_its_version()
-    {
-        using TempDirectory directory = new();
-        AtomicFile first = new(directory.File("state"), "TERM");
-        first.Write([1]);
-        AtomicFile second = new(first.Path, "TERM", contentVersion: 2);
-        second.Read().ShouldNotBeNull().Version.ShouldBe(1);
-        second.Write([2]);
-        second.Read().ShouldNotBeNull().Version.ShouldBe(2);
-        StateFileException refusal = Should.Throw<StateFileException>(() => new AtomicFile(first.Path, "TERM").Read());
-        refusal.Error.ShouldBe(StateFileError.UnknownVersion);
-        refusal.Message.ShouldContain("newer program");
-        Should.Throw<StateFileException>(() => new AtomicFile(first.Path, "TERM").Write([3]), "nor is it overwritten");
-    }
-
-    [Fact]
-    public void A_legacy_file_without_a_checksum_is_read_once_and_rewritten()
-    {
-        using TempDirectory directory = new();
-        File.WriteAllText(directory.File("state"), "term 7");
-        static byte[]? Older(ReadOnlyMemory<byte> file) =>
-            System.Text.Encoding.ASCII.GetString(file.Span) is ['t', 'e', 'r', 'm', ' ', var digit] ? [(byte)(digit - '0')] : null;
-        new AtomicFile(directory.File("state"), "TERM", 1, Older).Read()!.Bytes.ToArray().ShouldBe([7]);
-        new AtomicFile(directory.File("state"), "TERM").Read()!.Bytes.ToArray().ShouldBe([7], "it has a header now");
-        File.WriteAllText(directory.File("state"), "ter");
-        Should.Throw<StateFileException>(() => new AtomicFile(directory.File("state"), "TERM", 1, Older).Read())
-            .Error.ShouldBe(StateFileError.Torn);
-    }
-
-    [Fact]
     public void An_unreadable_file_is_not_treated_as_missing()
     {
         using TempDirectory directory = new();

@@ -47,11 +47,7 @@ public sealed class EpochStore : IBufferStore
         (this.directory, this.diskPath, this.lengthBytes) = (directory, diskPath, lengthBytes);
         this.boot = boot ?? BootId.Current;
         this.disk = disk.Replace(' ', '-');
-        file = new AtomicFile(
-            Path.Combine(directory, RecordName),
-            RecordKind,
-            older: static text => Parse(text.Span) is null ? null : text.ToArray(),
-            slotBytes: SlotBytes);
+        file = new(Path.Combine(directory, RecordName), RecordKind, SlotBytes);
     }
 
     /// <summary>Called with true if the buffers may still grow. That includes idle ones, which cannot change their medium.</summary>
@@ -237,7 +233,6 @@ public sealed class EpochStore : IBufferStore
         (EpochRecord record, string of) = Parse(content.Bytes.Span)
             ?? throw new StateFileException(StateFileError.Torn, file.Path, "holds no 'EPOCH PHASE BOOT'");
 
-        // An older version did not write the disk.
         string[] owner = of.Split('+', 2);
         bool isOfDisk = owner.Length < 2 || disk.Length == 0 || owner[1] == disk;
         return isOfDisk && (owner[0].StartsWith(boot, StringComparison.Ordinal) || record.Phase == EpochPhase.Done)

@@ -295,7 +295,7 @@ public sealed class ReplicaFiles : IReplicaFiles
     /// <exception cref="FileOpenException">The disk is missing, or another process has locked it.</exception>
     public ILocalDisk OpenDisk(ReplicaSpec spec)
     {
-        // An older version left the directory readable for other users.
+        // A user or an early release may have left the directory readable for others.
         PrivateDirectory.Close(Directory);
 
         // These erase the signs of a lost cache. CacheLife has seen them, and the result is stored by now.

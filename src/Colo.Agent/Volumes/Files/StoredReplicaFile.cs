@@ -32,8 +32,9 @@ public sealed class StoredReplicaFile(string path, IReadOnlyList<string>? guardP
                 return null;
             }
 
-            return Checked(file.Path, JsonSerializer.Deserialize(content.Bytes.Span, StoredReplicaJson.Default.StoredReplica)
-                ?? throw new JsonException("null"));
+            StoredReplica stored = JsonSerializer.Deserialize(content.Bytes.Span, StoredReplicaJson.Default.StoredReplica)
+                ?? throw new JsonException("null");
+            return Checked(file.Path, ReplicaStateMigration.ToCurrent(stored));
         }
         catch (Exception e) when (e is JsonException or NotSupportedException)
         {
@@ -59,7 +60,7 @@ public sealed class StoredReplicaFile(string path, IReadOnlyList<string>? guardP
 
     /// <summary>The JSON reader enforces neither non-null properties nor defined enum values.</summary>
     private static bool IsComplete(StoredReplica state) =>
-        state is { RecordId: not null, RecordRevision: >= 0, Generation: not null, PeerGeneration: not null }
+        state is { RecordRevision: >= 0, Generation: not null, PeerGeneration: not null }
         && state is { BootId: not null, DiskIdentity: not null, Epoch: >= 0 }
         && state.Spec is
         {

@@ -6,7 +6,7 @@ namespace Colo.Agent.Volumes;
 /// <summary>One of the two slots of the activity log in lineage.map.</summary>
 /// <remarks>
 /// The layout, little-endian: magic, sequence, the content's length in words of 4 bytes, CRC-32C of these and the content, content, stamp.
-/// The magic says whether the content is a list or an <see cref="ExtentBitmap"/>. An older agent takes a bitmap for a damaged slot.
+/// The magic says whether the content is a list or an <see cref="ExtentBitmap"/>. The stamp is the complement of the sequence.
 /// </remarks>
 /// <param name="Extents">Null if the content does not fit the disk.</param>
 internal sealed record ActivitySlot(long Sequence, IReadOnlyList<int>? Extents, bool HasStamp)

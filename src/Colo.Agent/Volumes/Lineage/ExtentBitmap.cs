@@ -4,15 +4,15 @@ using Colo.Replication;
 namespace Colo.Agent.Volumes;
 
 /// <summary>
-/// The stored form of a large set of extents. A small set is stored as a list of 4 MiB extents, which older agents can read too. Both forms
-/// stay valid if the volume grows and gets larger extents.
+/// The stored form of a large set of extents. A small set is stored as a list of 4 MiB extents, which is shorter to write. Both forms stay
+/// valid if the volume grows and gets larger extents.
 /// </summary>
 /// <param name="Bits">Extent 0 is bit 0 of byte 0.</param>
 internal sealed record ExtentBitmap(long ExtentBytes, byte[] Bits)
 {
     public const int BitBytes = ActivityLog.MaxExtents / 8;
 
-    /// <summary>The longest list that older agents accept as an activity log.</summary>
+    /// <summary>A longer list would take more room than the bitmap.</summary>
     public const int MaxListed = 1024;
 
     /// <summary>Null if a list can hold the extents.</summary>

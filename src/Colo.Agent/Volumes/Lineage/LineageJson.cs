@@ -6,12 +6,7 @@ namespace Colo.Agent.Volumes;
 
 internal static class LineageJson
 {
-    private const int ListVersion = 1;
-
-    /// <summary>Only a record with an <see cref="ExtentBitmap"/> has this version. An older agent rejects it.</summary>
-    private const int BitmapVersion = 2;
-
-    /// <summary>The longest list that older agents accept in a report.</summary>
+    /// <summary>The longest list in a report of the previous release.</summary>
     private const int MaxRecentListed = 2 * ExtentBitmap.MaxListed;
 
     /// <summary>The longest name of a node in Kubernetes. The other names here are shorter.</summary>
@@ -26,7 +21,6 @@ internal static class LineageJson
         ExtentBitmap? atRisk = ExtentBitmap.IfTooManyToList(record.AtRisk, diskBytes);
         StoredLineage stored = ToStored(record) with
         {
-            Version = suspects is null && atRisk is null ? ListVersion : BitmapVersion,
             Suspects = suspects is null ? [.. ExtentBitmap.ToListed(record.Suspects, diskBytes)] : [],
             SuspectBitmap = suspects,
             AtRisk = atRisk is null ? [.. ExtentBitmap.ToListed(record.AtRisk, diskBytes)] : [],
@@ -46,7 +40,7 @@ internal static class LineageJson
         };
     }
 
-    /// <summary>Omits the record's extents, which the peer does not need. An older agent reads only the list of recent ones.</summary>
+    /// <summary>Omits the record's extents, which the peer does not need.</summary>
     public static byte[] Write(LineageReport report, long diskBytes) => JsonSerializer.SerializeToUtf8Bytes(
         ToStored(report.Record) with
         {
@@ -109,7 +103,8 @@ internal static class LineageJson
         FromStored(JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredGuests));
 
     private static StoredLineage ReadStored(ReadOnlySpan<byte> json) =>
-        JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredLineage) ?? throw new JsonException("null");
+        LineageMigration.ToCurrent(
+            JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredLineage) ?? throw new JsonException("null"));
 
     private static IReadOnlyList<int> FromStored(IReadOnlyList<int> listed, ExtentBitmap? bitmap, long diskBytes) =>
         (bitmap is null ? ExtentBitmap.FromListed(listed, diskBytes) : bitmap.ExtentsOf(diskBytes))
@@ -143,7 +138,7 @@ internal static class LineageJson
 
     private static StoredLineage ToStored(LineageRecord lineage) => new()
     {
-        Version = ListVersion,
+        Version = StoredLineage.CurrentVersion,
         Term = lineage.Term,
         ForcedTerm = lineage.ForcedTerm,
         Current = lineage.Current.Value,
@@ -188,12 +183,10 @@ internal static class LineageJson
             Base = new(lineage.Base),
             Target = new(lineage.Target),
             History = [.. lineage.History.Select(id => new GenerationId(id))],
-            Copies = FromStored(lineage.Copies ?? []),
+            Copies = FromStored(lineage.Copies),
             Recorded = new(lineage.Recorded),
             Attached = lineage.Attached,
-
-            // An older agent did not write this. The closest equivalent is a bitmap without an attached secondary.
-            ServedAlone = lineage.ServedAlone ?? (!lineage.Attached && lineage.Base != Guid.Empty),
+            ServedAlone = lineage.ServedAlone == true,
             MayMissWrites = lineage.MayMissWrites,
             Losses = new(lineage.CacheLosses, lineage.LastUnrecoveredLoss) { AcceptedDisk = new(lineage.AcceptedDisk) },
             Guests = FromStored(lineage.Guests),
@@ -204,7 +197,7 @@ internal static class LineageJson
             HasPendingRepair = lineage.HasPendingRepair,
             HasNewLife = lineage.HasNewLife,
             HasRebooted = lineage.HasRebooted,
-            LostLife = lineage.LostLife ?? "",
+            LostLife = lineage.LostLife,
             HasInterruptedFlush = lineage.HasInterruptedFlush,
             Life = lineage.Life,
             PeerNode = lineage.PeerNode,
@@ -213,21 +206,23 @@ internal static class LineageJson
             PeerSyncPoint = lineage.PeerSyncPoint,
             SyncPointBeforeResync = lineage.SyncPointBeforeResync,
             UnchangedSince = new(lineage.BeforeRejoin),
-            BeforeResync = [.. (lineage.BeforeResync ?? []).Select(id => new GenerationId(id))],
+            BeforeResync = [.. lineage.BeforeResync.Select(id => new GenerationId(id))],
             Writes = lineage.Writes,
         }
         : throw new JsonException($"version {lineage.Version} with {lineage.History?.Count ?? 0} generations, or a field is missing");
 
     /// <summary>The JSON reader enforces neither non-null properties nor lengths.</summary>
     private static bool IsComplete(StoredLineage lineage) =>
-        lineage is { Version: ListVersion or BitmapVersion, Suspects: not null, AtRisk: not null, Writes: >= 0 }
+        lineage is { Version: StoredLineage.CurrentVersion, Suspects: not null, AtRisk: not null, Writes: >= 0 }
         && lineage is { Life.Length: <= MaxNameLength, PeerNode.Length: <= MaxNameLength, PeerLife.Length: <= MaxNameLength }
-        && lineage.BeforeResync is not { Count: > LineageRecord.MaxHistory + 1 }
-        && lineage is { History.Count: <= LineageRecord.MaxHistory + 1, Copies: null or { Count: <= LineageRecord.MaxCopies } };
+        && lineage.BeforeResync.Count <= LineageRecord.MaxHistory + 1
+        && lineage is { History.Count: <= LineageRecord.MaxHistory + 1, Copies.Count: <= LineageRecord.MaxCopies };
 }
 
 internal sealed record StoredLineage
 {
+    public const int CurrentVersion = 2;
+
     public required int Version { get; init; }
 
     public long Term { get; init; }
@@ -242,13 +237,13 @@ internal sealed record StoredLineage
 
     public IReadOnlyList<Guid> History { get; init; } = [];
 
-    /// <summary>Null if an older agent wrote the file. The reader does not apply initial values.</summary>
-    public IReadOnlyList<StoredCopy>? Copies { get; init; }
+    public IReadOnlyList<StoredCopy> Copies { get; init; } = [];
 
     public Guid Recorded { get; init; }
 
     public bool Attached { get; init; }
 
+    /// <summary>Null only before <see cref="LineageMigration"/>.</summary>
     public bool? ServedAlone { get; init; }
 
     public bool HasNewLife { get; init; }
@@ -293,13 +288,12 @@ internal sealed record StoredLineage
 
     public string Life { get; init; } = "";
 
-    public string? LostLife { get; init; }
+    public string LostLife { get; init; } = "";
 
     public string PeerNode { get; init; } = "";
 
     public string PeerLife { get; init; } = "";
 
-    /// <summary>An older agent ignores this. It then copies the whole disk to that peer.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public NextPeer? NextPeer { get; init; }
 
@@ -309,7 +303,7 @@ internal sealed record StoredLineage
     /// <summary>The stored name of <see cref="LineageRecord.UnchangedSince"/>.</summary>
     public Guid BeforeRejoin { get; init; }
 
-    public IReadOnlyList<Guid>? BeforeResync { get; init; }
+    public IReadOnlyList<Guid> BeforeResync { get; init; } = [];
 
     public long SyncPointBeforeResync { get; init; }
 

@@ -13,16 +13,13 @@ namespace Colo.Agent.Volumes;
 /// The layout, little-endian:
 /// <code>
 /// 0            header: magic "COLOLMAP", version, disk size, CRC-32C
-/// 32           CRC-32C of the volume's UID, or 0 in the file of an older agent
+/// 32           CRC-32C of the volume's UID, or 0 until the file is claimed
 /// 36           the same for the identity of disk.raw
 /// 512          the regions of the bitmap that are in use, see MapRegions
 /// 4096, 12288  the activity log, see ActivitySlot
 /// 20480        bitmap, see MapSector
 /// </code>
 /// The slots are written alternately. The valid one with the higher sequence is current.
-/// The stamp is the complement of the sequence. An older agent writes none and does not update the regions, so they are valid only
-/// if the current slot has its stamp. Every primary writes a slot before it serves.
-/// Version 1 had no header and a plain bitmap. It is converted when it is opened.
 /// </remarks>
 internal sealed class LineageMapFile : IAsyncDisposable
 {
@@ -46,7 +43,6 @@ internal sealed class LineageMapFile : IAsyncDisposable
     private readonly long mapBytes;
     private readonly MapRegions regions;
     private Task? closing;
-    private bool hasOnlyBitmapSlots;
 
     private LineageMapFile(RawFile file, string path, long diskBytes)
     {
@@ -68,18 +64,10 @@ internal sealed class LineageMapFile : IAsyncDisposable
         LineageMapFile map = new(RawFile.Open(path, options), path, diskBytes);
         try
         {
-            if (await map.IsCurrentAsync())
-            {
-                await map.AllocateSlotsAsync();
-                await map.LoadRegionsAsync();
-                return map;
-            }
-
-            IReadOnlyList<int> extents = await map.ReadActivityAsync(mayBeBlank: true);
-            byte[] bits = new byte[map.mapBytes];
-            map.Require(await map.file.ReadAsync(MapAt, bits), "reading the map");
-            await map.DisposeAsync();
-            return await CreateAsync(path, diskBytes, map.Sequence, extents, bits, options);
+            await map.RequireValidHeaderAsync();
+            await map.AllocateSlotsAsync();
+            await map.LoadRegionsAsync();
+            return map;
         }
         catch
         {
@@ -90,7 +78,7 @@ internal sealed class LineageMapFile : IAsyncDisposable
 
     /// <summary>Creates an empty file, atomically and durably. Its activity log continues after the given sequence number.</summary>
     public static Task<LineageMapFile> CreateAsync(string path, long diskBytes, long sequence, RawFileOptions? options) =>
-        CreateAsync(path, diskBytes, sequence, [], bits: null, options);
+        CreateAsync(path, diskBytes, sequence, [], options, replaced: null);
 
     /// <summary>
     /// Appends clean sectors, and then changes the size in the header. It can be repeated after a crash. A file without a valid header for
@@ -121,7 +109,7 @@ internal sealed class LineageMapFile : IAsyncDisposable
     public async Task<LineageMapFile> ReplaceAsync(IReadOnlyList<int> extents, RawFileOptions? options)
     {
         // Without the options, because an open deletes the note of a failed flush. The note must stay until the rename is durable.
-        LineageMapFile made = await CreateAsync(path, diskBytes, Sequence, extents, bits: null, options: null, replaced: this);
+        LineageMapFile made = await CreateAsync(path, diskBytes, Sequence, extents, options: null, replaced: this);
         await made.DisposeAsync();
         LineageMapFile opened =
             await OpenAsync(path, diskBytes, options?.FlushNote is { } note ? options with { FlushNote = new(note.Path) } : options);
@@ -136,24 +124,27 @@ internal sealed class LineageMapFile : IAsyncDisposable
         await (diskIdentity.Length > 0 ? ClaimAsync(DiskAt, diskIdentity, "replica") : Task.CompletedTask);
     }
 
-    public Task<IReadOnlyList<int>> ReadActivityAsync() => ReadActivityAsync(mayBeBlank: false);
+    public async Task<IReadOnlyList<int>> ReadActivityAsync()
+    {
+        byte[] slots = new byte[2 * SlotBytes];
+        Require(await file.ReadAsync(FirstSlotAt, slots.AsMemory()), "reading the activity log");
+        ActivitySlot newest = ActivitySlot.NewestOf(slots, diskBytes)
+            ?? throw new StateFileException(StateFileError.Torn, path, "both slots of the activity log are damaged");
+        Sequence = newest.Sequence;
+        return newest.Extents ?? throw new StateFileException(StateFileError.Torn, path, "the activity log is of a larger disk");
+    }
 
     public async Task WriteActivityAsync(IReadOnlyList<int> extents)
     {
-        if (ExtentBitmap.IfTooManyToList(extents, diskBytes) is not { } bitmap)
-        {
-            hasOnlyBitmapSlots = false;
-            await WriteNextSlotAsync(ActivitySlot.Write(Sequence + 1, [.. ExtentBitmap.ToListed(extents, diskBytes)]));
-            return;
-        }
+        long next = Sequence + 1;
+        byte[] slot = ExtentBitmap.IfTooManyToList(extents, diskBytes) is { } bitmap
+            ? ActivitySlot.Write(next, bitmap)
+            : ActivitySlot.Write(next, [.. ExtentBitmap.ToListed(extents, diskBytes)]);
+        long slotAt = FirstSlotAt + (next % 2 * SlotBytes);
+        Require(await file.WriteAsync(slotAt, slot, RequestFlags.ForceUnitAccess), "writing the activity log");
 
-        await WriteNextSlotAsync(ActivitySlot.Write(Sequence + 1, bitmap));
-        if (!hasOnlyBitmapSlots)
-        {
-            // An older agent would use the outdated list in the other slot. Without one, it rejects the file.
-            await WriteNextSlotAsync(ActivitySlot.Write(Sequence + 1, bitmap));
-            hasOnlyBitmapSlots = true;
-        }
+        // Advance only after success. A failed write is retried in the same slot, so the other slot stays valid.
+        Sequence = next;
     }
 
     public async Task ReadMapAsync(long offsetBytes, Memory<byte> destination)
@@ -227,8 +218,6 @@ internal sealed class LineageMapFile : IAsyncDisposable
 
     private static long LengthFor(long diskBytes) => MapAt + (MapSector.CountOf(BytesOfMap(diskBytes)) * SectorBytes);
 
-    private static long LengthOfVersion1(long diskBytes) => MapAt + ((((diskBytes + 4095) / 4096 / 8) + 8 + 4095) / 4096 * 4096);
-
     private static byte[] Header(long diskBytes)
     {
         byte[] header = new byte[HeaderChecksumAt + sizeof(uint)];
@@ -265,15 +254,9 @@ internal sealed class LineageMapFile : IAsyncDisposable
         return header;
     }
 
-    /// <summary>Validates the header. Returns false for version 1, which is recognized by its length and empty header.</summary>
-    private async Task<bool> IsCurrentAsync()
+    private async Task RequireValidHeaderAsync()
     {
         byte[] header = await ReadHeaderAsync();
-        if (header.AsSpan().IsAllZero() && file.LengthBytes == LengthOfVersion1(diskBytes))
-        {
-            return false;
-        }
-
         if (BinaryPrimitives.ReadUInt64LittleEndian(header) != HeaderMagic
             || BinaryPrimitives.ReadUInt32LittleEndian(header.AsSpan(HeaderChecksumAt)) != Crc32C.Of(header.AsSpan(0, HeaderChecksumAt)))
         {
@@ -287,17 +270,17 @@ internal sealed class LineageMapFile : IAsyncDisposable
         }
 
         long of = BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(16));
-        return of == diskBytes && file.LengthBytes == LengthFor(diskBytes)
-            ? true
-            : throw new StateFileException(
+        if (of != diskBytes || file.LengthBytes != LengthFor(diskBytes))
+        {
+            throw new StateFileException(
                 StateFileError.Torn,
                 path,
                 $"is for a disk of {of} bytes and is {file.LengthBytes} bytes long. Expected {diskBytes} and {LengthFor(diskBytes)}");
+        }
     }
 
     private static async Task<LineageMapFile> CreateAsync(
-        string path, long diskBytes, long sequence, IReadOnlyList<int> extents, byte[]? bits, RawFileOptions? options,
-        LineageMapFile? replaced = null)
+        string path, long diskBytes, long sequence, IReadOnlyList<int> extents, RawFileOptions? options, LineageMapFile? replaced)
     {
         string unfinished = path + ".new";
         File.Delete(unfinished);
@@ -309,11 +292,6 @@ internal sealed class LineageMapFile : IAsyncDisposable
             await made.AllocateSlotsAsync();
             await made.WriteActivityAsync(extents);
             await made.InitializeAsync(fromBytes: 0, isSet: replaced is not null);
-            for (int at = 0; at < bits?.Length; at += MapRegions.RegionBytes)
-            {
-                made.WriteMap(at, bits.AsSpan(at, Math.Min(MapRegions.RegionBytes, bits.Length - at)));
-            }
-
             await made.SyncAsync();
             _ = replaced?.Close();
             Directories.Rename(unfinished, path);
@@ -348,10 +326,8 @@ internal sealed class LineageMapFile : IAsyncDisposable
         byte[] start = new byte[MapAt];
         Require(await file.ReadAsync(0, start.AsMemory()), "reading its regions");
         regions.Load(start.AsSpan(RegionsAt, MapRegions.StoredBytes));
-        if (ActivitySlot.NewestOf(start.AsSpan(FirstSlotAt), diskBytes) is { HasStamp: false })
+        if (LineageMigration.ConvertRegions(regions, ActivitySlot.NewestOf(start.AsSpan(FirstSlotAt), diskBytes)))
         {
-            // This must be durable before the next slot, whose stamp makes the table valid again.
-            regions.UseAll();
             await SyncAsync();
         }
     }
@@ -413,32 +389,6 @@ internal sealed class LineageMapFile : IAsyncDisposable
             // Ignore a failure. A full pool may have space at the next start.
             await file.WriteAsync(FirstSlotAt, slots);
         }
-    }
-
-    private async Task<IReadOnlyList<int>> ReadActivityAsync(bool mayBeBlank)
-    {
-        byte[] slots = new byte[2 * SlotBytes];
-        Require(await file.ReadAsync(FirstSlotAt, slots.AsMemory()), "reading the activity log");
-        if (ActivitySlot.NewestOf(slots, diskBytes) is { } newest)
-        {
-            Sequence = newest.Sequence;
-            return newest.Extents ?? throw new StateFileException(StateFileError.Torn, path, "the activity log is of a larger disk");
-        }
-
-        return mayBeBlank && slots.AsSpan().IsAllZero()
-            ? []
-            : throw new StateFileException(StateFileError.Torn, path, "both slots of the activity log are damaged");
-    }
-
-    private async Task WriteNextSlotAsync(byte[] slot)
-    {
-        long next = Sequence + 1;
-        Require(
-            await file.WriteAsync(FirstSlotAt + (next % 2 * SlotBytes), slot, RequestFlags.ForceUnitAccess),
-            "writing the activity log");
-
-        // Advance only after success. A failed write is retried in the same slot, so the other slot stays valid.
-        Sequence = next;
     }
 
     private void RequireUnits(long offsetBytes, long lengthBytes)

@@ -34,7 +34,7 @@ internal sealed class LineageRollbackGuard : IAsyncDisposable
     /// <summary>The counts found at the open. Zero in a new file.</summary>
     public LineageProgress Seen { get; private set; }
 
-    /// <summary>Creates the file if it is missing. Older agents did not write it.</summary>
+    /// <summary>Creates the file if it is missing.</summary>
     /// <exception cref="StateFileException">The file is torn or of a newer version.</exception>
     public static async Task<LineageRollbackGuard> OpenAsync(string path)
     {
