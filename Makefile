@@ -11,7 +11,7 @@
 #   FUZZ_SECONDS=60           fuzz
 #   ROUNDS=20 SEED=7          chaos
 #   STACKED='--cases 0 2'     pauses, deaths, lossy, load: arguments
-#   FROM=COMMIT               upgrade, e2e: the older version (upgrade: default is each release)
+#   FROM=COMMIT               upgrade, e2e: the older version (upgrade: default is the previous release)
 #   SCENARIO='*drained*'      e2e, e2e-stacked: only these scenarios
 #   KUBEVIRT=FOLDER           e2e-kubevirt: KubeVirt's manifest and image archives (docs/kubevirt.md)
 #   BENCH='--rounds 3'        bench: arguments
@@ -245,7 +245,7 @@ memory: build ## Use claims on an emulated node: without free memory, and on an 
 	@DOTNET_ROOT=$$PWD/artifacts/runtime tests/integration/Colo.CsiNode.Tests/bin/$(CONFIGURATION)/net10.0/Colo.CsiNode.Tests \
 		-noColor -noLogo -showLiveOutput -explicit only
 
-upgrade: deps build ## Let this version adopt the volumes that each release has left
+upgrade: deps build ## Let this version adopt the volumes of the previous release, and run beside it
 	@eng/upgrade.sh $(FROM)
 
 kubevirt: ## Check the documented VirtualMachine against KubeVirt's API (needs npm)

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# `make upgrade`: builds each released commit, fills a volume with it, and starts this version on the same directory. The volume must
-# keep every byte and become Protected without a full copy. This runs once for each state in which the old version can leave a volume.
+# `make upgrade`: builds the previous release, fills a volume with it, and starts this version on the same directory. The volume must
+# keep every byte and become Protected without a full copy. This runs once for each state in which the release can leave a volume.
+# StoredFolderTests covers the files of earlier releases.
 #
-#   eng/upgrade.sh [COMMIT...]     the default is every release in tests/integration/Colo.Compatibility.Tests/Releases
+#   eng/upgrade.sh [COMMIT]     the default is the previous release
 #
 # STATES limits the run to some of the states below.
 set -euo pipefail
@@ -11,24 +12,9 @@ cd "$(dirname "$0")/.."
 readonly new=$PWD/src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl size=256M timed_out=3
 readonly all_states='clean killed degraded degraded-killed checkpoint checkpoint-killed checkpoint-alone snapshot mixed checksums vm'
 read -ra states <<<"${STATES:-$all_states}"
-releases=(tests/integration/Colo.Compatibility.Tests/Releases/*.txt)
-(($# > 0)) || mapfile -t commits < <(basename --suffix .txt "${releases[@]}")
-(($# == 0)) || commits=("$@")
+readonly commit=${1:-615fe893}
 work=$(mktemp -d)
 passed=0
-
-build_old() {
-  local tree=$PWD/artifacts/upgrade/$1
-  old=$tree/bin/coloctl
-  [[ ! -e $tree/built ]] || return 0
-  echo "building $1"
-  mkdir -p "$tree"
-  git archive "$1" | tar -x -C "$tree"
-  for project in Colo.Agent Colo.Cli Colo.VmKeeper; do
-    [[ ! -d $tree/src/$project ]] || dotnet publish "$tree/src/$project" -p:RunAnalyzers=false -o "$tree/bin" -v quiet -nologo
-  done
-  touch "$tree/built"
-}
 
 # Runs a command of the version that $coloctl names.
 local_() { "$coloctl" local "$@" --dir "$directory/state"; }
@@ -41,11 +27,10 @@ write() {
 
 expect() { qemu-img compare -q -f raw -F raw "$directory/$1" "$(uri)" || { echo "the volume differs from $directory/$1" >&2; return 1; }; }
 
-# An automatic verify would block the one below, or repair a difference before it. The oldest release does not know that field.
+# An automatic verify would block the one below, or repair a difference before it.
 manifest() {
-  local spec="size: ${size}i, buffer: {sizeLimit: 128Mi}"
+  local spec="size: ${size}i, buffer: {sizeLimit: 128Mi}, verify: {interval: 0s}"
   [[ $state != checkpoint* ]] || spec+=", checkpoint: {interval: 0s}, failover: {policy: Manual, recoveryPoint: LastCheckpoint}"
-  [[ $coloctl != "$new" ]] || spec+=", verify: {interval: 0s}"
   echo "{apiVersion: colo.dev/v1alpha1, kind: ReplicatedVolume, metadata: {name: upgraded}, spec: {$spec}}" >"$directory/volume.yaml"
   echo "$directory/volume.yaml"
 }
@@ -87,8 +72,7 @@ adopt_volume() {
   local_ verify
   if [[ $state == checkpoint* ]]; then
     local_ failover --recovery-point LastCheckpoint
-    # The oldest release usually drops its checkpoint when it stops. A new one is taken then.
-    if [[ $commit == 320686eb* ]]; then expect checkpoint || expect expected; else expect checkpoint; fi
+    expect checkpoint
   else
     local_ switchover
     expect expected
@@ -114,7 +98,7 @@ adopt_checkpoint() {
   local_ down --delete-data
 }
 
-# A snapshot copies nothing. Agents without snapshots would overwrite what it needs, so they must not serve the volume.
+# A snapshot copies nothing. It survives a rollback to the release.
 adopt_for_snapshot() {
   coloctl=$new
   local_ up --timeout 2m -f "$(manifest)"
@@ -123,19 +107,11 @@ adopt_for_snapshot() {
   (($(du -ck "$directory"/state/node-?/pools/*/*/snapshot-*.layer | tail -n 1 | cut -f 1) < 1024))
   write 0x11 8M 4M
   local_ down --keep-data
-  # The oldest release cannot read this version's state.json, so it starts no agent.
-  if [[ $commit == 3640cc10* ]]; then
-    coloctl=$old
-    if local_ up --timeout 8s -f "$(manifest)"; then return 1; fi
-    grep -i 'version 2' "$directory"/state/*.log "$directory"/state/node-?/agent.log
-    local_ down --keep-data
-  elif [[ $commit != 320686eb* ]]; then
-    coloctl=$old
-    local_ up --timeout 2m -f "$(manifest)"
-    local_ snapshot create --name by-the-release
-    write 0x22 10M 4M
-    local_ down --keep-data
-  fi
+  coloctl=$old
+  local_ up --timeout 2m -f "$(manifest)"
+  local_ snapshot create --name by-the-release
+  write 0x22 10M 4M
+  local_ down --keep-data
   coloctl=$new
   local_ up --timeout 2m -f "$(manifest)"
   expect expected
@@ -190,7 +166,7 @@ expect_checksums() {
   expect expected
 }
 
-# The release writes without updating the checksums, after this version was stopped or killed.
+# A rollback: the release writes after this version was stopped or killed. The checksums must stay right.
 alternate_with_release() {
   local end pattern=0x41
   for end in stopped killed; do
@@ -228,18 +204,14 @@ eventually() {
 
 # The release boots a guest that compares its disk with its memory. Everything but its QEMU is then replaced, as on a cluster.
 migrate_vm_of_release() {
-  local version=1
   export COLO_VM_ACCELERATOR=tcg COLO_QEMU
   COLO_QEMU=$(eng/qemu.sh) coloctl=$old
-  [[ $commit == 3640cc10* ]] || version=2
   as --32 -o "$directory/boot.o" tests/integration/Colo.Vm.Tests/counter.s
   ld -m elf_i386 -Ttext 0x7c00 -e 0x7c00 --oformat binary -o "$directory/boot.img" "$directory/boot.o"
   local_ up -f "$(manifest)"
   nbdcopy --flush "$directory/boot.img" "$(uri)"
-  jq -n --argjson version $version '{apiVersion: "colo.dev/v1alpha1", kind: "ProtectedVirtualMachine", metadata: {name: "old"},
-    spec: ({memory: "32Mi", disks: [{name: "root", volume: "upgraded"}]}
-      + if $version > 1 then {hardwareVersion: 2, networks: [{name: "default"}], cloudInit: {userData: "#cloud-config"}} else {} end)}' \
-    >"$directory/vm.yaml"
+  echo '{apiVersion: colo.dev/v1alpha1, kind: ProtectedVirtualMachine, metadata: {name: old}, spec: {memory: 32Mi, hardwareVersion: 2,
+    disks: [{name: root, volume: upgraded}], networks: [{name: default}], cloudInit: {userData: "#cloud-config"}}}' >"$directory/vm.yaml"
   local_ vm up -f "$directory/vm.yaml"
   eventually counts
 
@@ -247,8 +219,6 @@ migrate_vm_of_release() {
   kill_agents node-a node-b
   coloctl=$new
   local_ vm up -f "$directory/vm.yaml" --timeout 2m
-  # The keeper of 615fe893 has the present protocol.
-  [[ $commit == 615fe893* ]] || eventually vm_holds 'any(.status.conditions[]; .reason == "KeeperOutdated")'
   kill -KILL "$(pid_of keeper)"
   eventually vm_holds 'all(.status.conditions[]; .status == "True")'
   local_ vm migrate --upgrade
@@ -275,26 +245,21 @@ clean_up() {
 exec 3>&1
 trap clean_up EXIT
 trap 'exit 130' INT TERM
-for commit in "${commits[@]}"; do
-  build_old "$commit"
-  for state in "${states[@]}"; do
-    [[ $state != vm || -d artifacts/upgrade/$commit/src/Colo.VmKeeper ]] || continue
-    # The oldest release cannot read this version's state.json.
-    [[ $state != checksums || $commit != 320686eb* ]] || continue
-    directory=$work/$passed
-    mkdir "$directory"
-    {
-      [[ $state == vm || $state == mixed ]] || leave_volume
-      case $state in
-        vm) migrate_vm_of_release ;;
-        mixed) crash_mixed_pair ;;
-        *alone) adopt_checkpoint ;;
-        checksums) alternate_with_release ;;
-        snapshot) adopt_for_snapshot ;;
-        *) adopt_volume ;;
-      esac
-    } >"$directory/output" 2>&1
-    echo "ok: the state of $commit was adopted ($state)"
-    passed=$((passed + 1))
-  done
+old=$(eng/build-commit.sh "$commit")/coloctl
+for state in "${states[@]}"; do
+  directory=$work/$passed
+  mkdir "$directory"
+  {
+    [[ $state == vm || $state == mixed ]] || leave_volume
+    case $state in
+      vm) migrate_vm_of_release ;;
+      mixed) crash_mixed_pair ;;
+      *alone) adopt_checkpoint ;;
+      checksums) alternate_with_release ;;
+      snapshot) adopt_for_snapshot ;;
+      *) adopt_volume ;;
+    esac
+  } >"$directory/output" 2>&1
+  echo "ok: the state of $commit was adopted ($state)"
+  passed=$((passed + 1))
 done
