@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Collections.ObjectModel;
+using Colo.Agent.Volumes;
 using Colo.Contracts;
 using Colo.Nbd.Client;
 using Colo.Replication;
