@@ -41,6 +41,9 @@ internal static partial class OperatorLog
     [LoggerMessage(2202, LogLevel.Warning, "volume {Volume}: {Outcome}")]
     public static partial void ActionFailed(this ILogger log, string volume, string outcome);
 
+    [LoggerMessage(2210, LogLevel.Error, "volume {Volume}: {Failure}. The planned steps did not run")]
+    public static partial void AssertionFailed(this ILogger log, string volume, string failure);
+
     [LoggerMessage(2204, LogLevel.Information, "volume {Volume} was recreated with UID {Uid} (was {Former})")]
     public static partial void VolumeRecreated(this ILogger log, string volume, string uid, string former);
 

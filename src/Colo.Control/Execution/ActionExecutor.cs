@@ -89,29 +89,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         }
     }
 
-    public static string? NodeOf(VolumeAction action) => action switch
-    {
-        VolumeAction.PreparePrimary a => a.Node,
-        VolumeAction.PrepareSecondary a => a.Node,
-        VolumeAction.StartSecondary a => a.Node,
-        VolumeAction.StartPrimary a => a.Node,
-        VolumeAction.AttachSecondary a => a.Node,
-        VolumeAction.DetachSecondary a => a.Node,
-        VolumeAction.MoveSecondary a => a.Node,
-        VolumeAction.ApplySettings a => a.Node,
-        VolumeAction.Grow a => a.Node,
-        VolumeAction.UpdatePeer a => a.Node,
-        VolumeAction.FindReplica a => a.Node,
-        VolumeAction.Checkpoint a => a.Node,
-        VolumeAction.Verify a => a.Node,
-        VolumeAction.Fill a => a.Node,
-        VolumeAction.Revert a => a.Node,
-        VolumeAction.CheckCandidate a => a.Node,
-        VolumeAction.Promote a => a.Node,
-        VolumeAction.HoldWrites a => a.Node,
-        VolumeAction.DeleteReplica a => a.Node,
-        _ => null,
-    };
+    public static string? NodeOf(VolumeAction action) => (action as VolumeAction.AgentCall)?.Node;
 
     private static string Describe(VolumeAction action) => $"{action.GetType().Name}{(NodeOf(action) is { } node ? " on " + node : "")}";
 

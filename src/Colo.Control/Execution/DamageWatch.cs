@@ -2,17 +2,6 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-public enum DamageState
-{
-    /// <summary>No copy reports damage that a verify may repair.</summary>
-    None,
-
-    /// <summary>The primary may still repair it by itself, or a verify has just run.</summary>
-    Watched,
-
-    NeedsVerify,
-}
-
 /// <summary>Decides when damaged blocks need a verify. The same damage gets only one, so a failed repair causes no loop.</summary>
 internal sealed class DamageWatch(TimeProvider time)
 {

@@ -5,10 +5,6 @@ namespace Colo.Control;
 /// <summary>Durations use this process's monotonic clock, never an agent's.</summary>
 public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStore store, TimeProvider time)
 {
-    /// <summary>A replica is only a few terms and revisions ahead of the record. A compromised agent must not exhaust them.</summary>
-    private const long MaxTermsAhead = 10_000;
-    internal const long MaxRevisionsAhead = 1_000_000;
-
     /// <summary>The limit if no record is known.</summary>
     private const long MaxWithoutRecord = 1L << 40;
 
@@ -178,7 +174,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     private ObservedAgent RejectImplausible(ObservedAgent agent)
     {
         (long terms, long revisions) = NewestRecord is { } known
-            ? (known.Term + MaxTermsAhead, known.Revision + MaxRevisionsAhead)
+            ? (known.Term + ReportTrust.MaxTermsAhead, known.Revision + ReportTrust.MaxRevisionsAhead)
             : (MaxWithoutRecord, MaxWithoutRecord);
         if (agent.Volume is not { } volume || (Math.Max(volume.Term, volume.HighestTerm) <= terms && volume.RecordRevision <= revisions))
         {

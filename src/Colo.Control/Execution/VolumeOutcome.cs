@@ -75,6 +75,9 @@ public sealed record VolumeEvent(string Reason, string Message, bool IsWarning =
 
     /// <summary>Warning on a volume and on a Node. Damaged blocks were repaired, so a disk may be failing.</summary>
     public const string BlocksRepaired = "BlocksRepaired";
+
+    /// <summary>Warning on a volume or a VM. A planned step breaks a rule of the protocol, and does not run. Report this bug.</summary>
+    public const string AssertionFailed = "AssertionFailed";
 }
 
 /// <summary>The result of planning. Nothing has been changed yet.</summary>
@@ -126,4 +129,7 @@ public sealed record VolumeOutcome(
 
     /// <summary>The deletion is complete. <see cref="VolumePlan.Deletion"/> lists the nodes that it skipped.</summary>
     public bool IsDeleted { get; init; }
+
+    /// <summary>A failed assertion. No action has run. The events and the status report it.</summary>
+    public Exception? Bug { get; init; }
 }

@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Contracts;
 
 namespace Colo.Control;
@@ -94,7 +95,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         }
 
         hasDiscardedRollback &= plan.State is VolumeState.TakingOver or VolumeState.Promoting;
-        if (plan is { IsSteady: true, Actions.Count: 0 })
+        if (plan is { IsSteady: true, Actions.Count: 0, Consumers.Change: null })
         {
             // Any failure belonged to a request that has been answered since.
             lastFailure = null;
@@ -116,6 +117,23 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         if (decision.Plan is not { } plan)
         {
             return decision.WithoutActions();
+        }
+
+        try
+        {
+            ActionRules.Check(decision.Input, plan);
+        }
+        catch (InvariantException bug)
+        {
+            // Nothing of this plan runs. A later plan is checked on its own.
+            lastFailure = bug.Message;
+            return decision.WithoutActions() with
+            {
+                Status = decision.Status with { Message = Message(plan) },
+                Events = [decision.StateEvent, new(VolumeEvent.AssertionFailed, bug.Message, IsWarning: true)],
+                RequeueAfter = PollInterval,
+                Bug = bug,
+            };
         }
 
         lastDone = lastDone == Text(plan) ? lastDone : null;

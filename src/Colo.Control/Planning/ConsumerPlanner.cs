@@ -92,7 +92,7 @@ public static class ConsumerPlanner
         VolumeConsumer[] later =
         [
             .. input.Fronts.Where(f => f.Access is not null && f.Token > knownRevision && f.Token >= revokedBelow)
-                .Where(f => f.Token <= newestRevision + VolumeObserver.MaxRevisionsAhead)
+                .Where(f => f.Token <= newestRevision + ReportTrust.MaxRevisionsAhead)
                 .Select(f => new VolumeConsumer(f.Node, f.Token, f.Access!.Value)),
         ];
         VolumeConsumer[] recorded = [.. known?.Consumers.Where(c => c.Token >= revokedBelow && MayBeInUse(input, c)) ?? []];

@@ -2,15 +2,6 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>The volume that spec.source.volume or spec.source.pvc names. The caller of the reconciler looks it up.</summary>
-public sealed record SourceVolume(string Namespace, string Name, string Uid)
-{
-    /// <summary>Why there is no such volume, and what to do. The other fields are then empty.</summary>
-    public string? Fault { get; private init; }
-
-    public static SourceVolume Missing(string fault) => new("", "", "") { Fault = fault };
-}
-
 /// <summary>
 /// Adds the filling of a new volume to a plan. The volume replicates and fails over as usual meanwhile, but has no guest. The fill
 /// completes only while the secondary is in sync, so no failover can return to a half-filled copy.

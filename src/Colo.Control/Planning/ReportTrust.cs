@@ -14,6 +14,9 @@ public static class ReportTrust
     /// </summary>
     public const string Annotation = ReplicatedVolume.Group + "/trust";
 
+    /// <summary>A replica is only a few terms and revisions ahead of the record. A compromised agent must not exhaust them.</summary>
+    internal const long MaxTermsAhead = 10_000, MaxRevisionsAhead = 1_000_000;
+
     internal static string[] Parse(string? consent, VolumeRecord? known) =>
         consent?.Split('@') is [var nodes, var revision] && revision == $"{known?.Revision ?? 0}" ? nodes.Split(',') : [];
 

@@ -2,6 +2,17 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
+public enum DamageState
+{
+    /// <summary>No copy reports damage that a verify may repair.</summary>
+    None,
+
+    /// <summary>The primary may still repair it by itself, or a verify has just run.</summary>
+    Watched,
+
+    NeedsVerify,
+}
+
 /// <summary>Each volume has its own offset in the interval, so that a node's volumes do not start together.</summary>
 public static class VerifySchedule
 {

@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using Colo.Blocks;
 using Colo.Contracts;
 using Grpc.Core;
 
@@ -50,6 +51,15 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
             SnapshotInput input = await ReadAsync(objects, holders, token);
             VolumeSnapshots seen = SnapshotPlanner.Describe(input);
             IReadOnlyList<SnapshotAction> actions = SnapshotPlanner.Plan(input);
+            try
+            {
+                SnapshotActionRules.Check(input, actions);
+            }
+            catch (InvariantException bug)
+            {
+                return seen with { Failures = [bug.Message, .. seen.Failures], Bug = bug };
+            }
+
             List<string> failures = [.. seen.Failures];
             foreach (SnapshotAction action in actions)
             {

@@ -1,5 +1,4 @@
 using Colo.Contracts;
-using Google.Protobuf;
 
 namespace Colo.Control;
 
@@ -59,6 +58,9 @@ public sealed record VolumeSnapshots
     /// <summary>Work is running or waits, so the next reconcile should follow within about a second.</summary>
     public bool IsBusy { get; init; }
 
+    /// <summary>A failed assertion. No action has run. It is also one of the <see cref="Failures"/>.</summary>
+    public Exception? Bug { get; init; }
+
     public ObservedSnapshot? Find(string? id) => All.FirstOrDefault(snapshot => snapshot.Id == id);
 }
 
@@ -67,20 +69,4 @@ public sealed record VolumeSnapshots
 public sealed class SnapshotException(string reason, string message, Exception? inner = null) : Exception(message, inner)
 {
     public string Reason { get; } = reason;
-}
-
-/// <summary>The snapshot that spec.source.snapshot names. The caller of the volume's reconciler looks it up.</summary>
-/// <param name="Location">Null while it cannot be read.</param>
-/// <param name="Fault">Why it cannot be read, and what to do.</param>
-public sealed record SourceSnapshot(SnapshotLocation? Location, string? Fault = null)
-{
-    /// <summary>It has no location yet, because its backup's index is being read.</summary>
-    public bool IsOpening { get; init; }
-
-    /// <summary>The definition of the VM in an open backup.</summary>
-    public string? VmDefinition { get; init; }
-
-    /// <summary>Its version changes with the location, so that a running fill gets the new one.</summary>
-    internal SourceSecret? SecretFor(string node) => Location?.For(node) is not { } bound ? null
-        : new(new FillAccess { Snapshot = bound, Version = VolumeFill.IdOf(bound.ToByteString().ToBase64()) });
 }

@@ -101,7 +101,7 @@ public static partial class VmPlanner
     /// <summary>A keeper ignores the orders of an older record. Its secondary may be another one than that record names.</summary>
     private static VmPlan? RepairRestoredRecord(VmInput input) =>
         input is { Primary: { Answers: true, Report.Revision: var seen }, Record: var record }
-        && seen > record.Revision && seen <= record.Revision + VolumeObserver.MaxRevisionsAhead
+        && seen > record.Revision && seen <= record.Revision + ReportTrust.MaxRevisionsAhead
             ? Change(
                 EndMigration(input, "the record was restored") with { Revision = seen, Secondary = null, Failover = null },
                 new(VmEventReason.RecordRestored, "An old copy of the VM's record was restored. The VM continues", IsWarning: true))

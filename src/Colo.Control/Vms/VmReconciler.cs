@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Contracts;
 using Wire = Google.Protobuf.WellKnownTypes;
 
@@ -43,6 +44,30 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
     /// <exception cref="IOException">The record could not be stored.</exception>
     public async Task<VmOutcome> ReconcileAsync(ProtectedVirtualMachine vm, VmRequest? request, IVmHost host, CancellationToken token)
     {
+        try
+        {
+            return await PlanAndActAsync(vm, request, host, token);
+        }
+        catch (InvariantException bug)
+        {
+            // Nothing was stored or sent. The keepers keep their last orders.
+            VmStatus status = (vm.Status ?? new()) with { Reason = VolumeEvent.AssertionFailed, Message = bug.Message };
+            return new(status, [new(VolumeEvent.AssertionFailed, bug.Message, IsWarning: true)], IdleRecheck);
+        }
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        foreach (KeeperLink link in links.Values)
+        {
+            await link.DisposeAsync();
+        }
+
+        links.Clear();
+    }
+
+    private async Task<VmOutcome> PlanAndActAsync(ProtectedVirtualMachine vm, VmRequest? request, IVmHost host, CancellationToken token)
+    {
         long now = time.GetTimestamp();
         reconciles = (time.GetElapsedTime(reconciles.Latest, now) > LongestGap ? now : reconciles.First, now);
         VmStatus status = vm.Status ?? new();
@@ -53,6 +78,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         List<VolumeEvent> events = [];
         for (int i = 0; i < MaxChanges && plan.Next is { } next; i++)
         {
+            VmRecordRules.Check(input, next);
             events.AddRange(plan.Event is { } happened ? [happened] : []);
             input = await seed.PrepareAsync(vm.Metadata.Name, Observe(vm, next, request, host), host, token);
             plan = VmPlanner.Plan(input);
@@ -66,6 +92,8 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         waitsForVmsSince = plan is { Phase: VmPhase.Pending, Reason.Name: VmStatusReason.WaitingForVm } ? waitsForVmsSince ?? now
             : input.Record is { Primary: not null, Failover: null } || plan.Phase == VmPhase.Stopped ? null
             : waitsForVmsSince;
+        VmGoal goal = VmPlanner.PrimaryGoal(input);
+        VmRecordRules.CheckGoal(input.Record, goal);
         bool hasNewRecord = input.Record.Revision != status.Record.Revision;
         status = plan.Next is null ? StatusOf(vm, input, plan) : status with { Record = input.Record };
         if (hasNewRecord)
@@ -78,7 +106,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         }
 
         input.Group?.Publish(VmPlanner.MemberOf(input, plan));
-        await SendOrdersAsync(input);
+        await SendOrdersAsync(input, goal);
         bool isSteady = plan is { Next: null, Phase: VmPhase.Protected or VmPhase.Stopped } or { Reason.Name: VmStatusReason.NoRoom }
             && input.Record.Migration is null;
         try
@@ -97,16 +125,6 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             WaitOfDrain = MigrationStatus.WaitOfDrain(input),
             UpToken = VmPlanner.IsUp(input) ? input.Record.Primary!.Token : null,
         };
-    }
-
-    public async ValueTask DisposeAsync()
-    {
-        foreach (KeeperLink link in links.Values)
-        {
-            await link.DisposeAsync();
-        }
-
-        links.Clear();
     }
 
     private VmInput Observe(ProtectedVirtualMachine vm, VmRecord record, VmRequest? request, IVmHost host)
@@ -167,10 +185,9 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         }
     }
 
-    private async Task SendOrdersAsync(VmInput input)
+    private async Task SendOrdersAsync(VmInput input, VmGoal goal)
     {
         VmRecord record = input.Record;
-        VmGoal goal = VmPlanner.PrimaryGoal(input);
         Send(record.Primary, goal, goal switch
         {
             VmGoal.Protect => input.Secondary.Report?.Endpoint ?? new(),

@@ -75,7 +75,8 @@ internal sealed class SnapshotWorker(
             return ReconcileResult.Done;
         }
 
-        return ReconcileResult.After(NextDelay(session, seen));
+        // The controller logs an exception as an error.
+        return seen.Bug is { } bug ? throw bug : ReconcileResult.After(NextDelay(session, seen));
     }
 
     private async Task<VolumeSnapshots> ReconcileLayersAsync(

@@ -108,7 +108,8 @@ internal sealed class VmController(
         metrics.Observe(vm, outcome);
         foreach (VolumeEvent happened in outcome.Events)
         {
-            log.VmEvent(happened.IsWarning ? LogLevel.Warning : LogLevel.Information, vm.Key, happened.Reason, happened.Message);
+            LogLevel level = happened.IsWarning ? LogLevel.Warning : LogLevel.Information;
+            log.VmEvent(happened.Reason == VolumeEvent.AssertionFailed ? LogLevel.Error : level, vm.Key, happened.Reason, happened.Message);
             events.Record(
                 VmWatch.Type.ReferenceTo(vm), happened.IsWarning ? EventType.Warning : EventType.Normal, happened.Reason, happened.Message);
         }

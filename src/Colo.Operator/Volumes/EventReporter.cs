@@ -29,6 +29,11 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
                 log.ActionDone(name, happened.Message);
                 events.Send(session.Volume, happened);
             }
+            else if (happened.Reason == VolumeEvent.AssertionFailed)
+            {
+                log.AssertionFailed(name, happened.Message);
+                events.Send(session.Volume, happened);
+            }
             else if (happened.IsWarning)
             {
                 ReportFailure(session, outcome, happened.Message);

@@ -25,7 +25,7 @@ public sealed class DependencyTests
                 "Colo.Replication", "Colo.Fronts", "Colo.Kubernetes"],
         ["Colo.VmKeeper"] = ["Colo.Hosting", "Colo.Contracts", "Colo.Blocks", "Colo.Linux", "Colo.Nbd"],
         ["Colo.Backup"] = ["Colo.Hosting", "Colo.Contracts", "Colo.Blocks", "Colo.Linux", "Colo.Nbd"],
-        ["Colo.Control"] = ["Colo.Contracts"],
+        ["Colo.Control"] = ["Colo.Contracts", "Colo.Blocks"],
         ["Colo.Kubernetes"] = ["Colo.Contracts"],
         ["Colo.Cli"] = ["Colo.Contracts", "Colo.Control", "Colo.Kubernetes", "Colo.Linux"],
         ["Colo.Operator"] = ["Colo.Hosting", "Colo.Contracts", "Colo.Control", "Colo.Kubernetes", "Colo.Csi", "Colo.Linux"],

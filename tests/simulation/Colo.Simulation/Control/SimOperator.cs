@@ -81,6 +81,11 @@ internal sealed class SimOperator
             ReconcileDecision decision = await reconciler.PlanAsync(request, seen, CancellationToken.None);
             ChangeFinalizers(nodes => nodes.Union(decision.Nodes));
             VolumeOutcome result = await reconciler.ExecuteAsync(request, decision, CancellationToken.None);
+            if (result.Bug is { } bug)
+            {
+                throw bug;
+            }
+
             string[] named = result.Seen.Record is { } record ? [record.Primary, record.Secondary] : [];
             ChangeFinalizers(nodes => nodes.Except(result.Deleted.Except(named)));
             volume = volume with { Status = result.Status };

@@ -51,6 +51,11 @@ internal sealed class SnapshotUser(SimWorld world)
             }
 
             VolumeSnapshots seen = await reconciler.ReconcileAsync([.. Objects], world.Arbiter.Finalizers, CancellationToken.None);
+            if (seen.Bug is { } bug)
+            {
+                throw bug;
+            }
+
             Objects.RemoveAll(each => !process.IsDead && seen.RemovedOwners.Contains(each.Owner, StringComparer.Ordinal));
             await process.Time.DelayAsync(dice.Between(TimeSpan.FromMilliseconds(200), TimeSpan.FromSeconds(2)));
         }

@@ -71,11 +71,13 @@ internal sealed class ModelWorld
     {
         ReplicatedVolumeSpec spec = Given.Spec(manual ? FailoverMode.Manual : FailoverMode.Automatic);
         spec = spec with { Placement = spec.Placement with { PrimaryNode = PrimaryNode } };
-        VolumePlan plan = VolumePlanner.Plan(new VolumeInput(Given.Uid, spec, Record, [.. Agents.Select(View)], Intent)
+        VolumeInput input = new(Given.Uid, spec, Record, [.. Agents.Select(View)], Intent)
         {
             Candidates = cluster ? [.. Agents.Where(a => a.Listed).Select(Facts)] : null,
             PrimaryNodeBefore = observedPrimaryNode,
-        });
+        };
+        VolumePlan plan = VolumePlanner.Plan(input);
+        ActionRules.Check(input, plan);
         LastPlan = plan;
         RequirePromotionsOfTheRecorded(plan);
         Intent = Intent with
