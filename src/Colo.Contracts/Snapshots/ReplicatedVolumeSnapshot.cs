@@ -21,6 +21,12 @@ public sealed record ReplicatedVolumeSnapshot
     /// <summary>Ends the request for the revert of a whole group.</summary>
     public const string RevertGroupSuffix = " group";
 
+    /// <summary>
+    /// Annotation on a snapshot. It holds the content that this round of the volume's fill overwrites. So a new operator knows whether
+    /// the revert has begun, and never repeats it.
+    /// </summary>
+    public const string SafetyAnnotation = "colo.dev/before-revert";
+
     /// <summary>Annotation on a snapshot. The operator records <c>status.consistency</c> in it, together with the ID.</summary>
     public const string ConsistencyAnnotation = "colo.dev/consistency";
 

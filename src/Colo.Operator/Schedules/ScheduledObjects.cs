@@ -1,5 +1,6 @@
 using System.Globalization;
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Snapshots;

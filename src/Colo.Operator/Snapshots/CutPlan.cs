@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Kubernetes;
 
 namespace Colo.Operator.Snapshots;

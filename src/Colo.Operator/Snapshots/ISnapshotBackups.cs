@@ -4,13 +4,6 @@ using Colo.Kubernetes;
 
 namespace Colo.Operator.Snapshots;
 
-/// <param name="Time">Of an imported backup, which no node can describe.</param>
-/// <param name="SizeBytes">Of an imported backup.</param>
-internal sealed record BackupProgress(BackupStatus Status, DateTimeOffset? Time = null, long? SizeBytes = null)
-{
-    public string? Consistency { get; init; }
-}
-
 /// <summary>
 /// The backups of snapshots that have spec.backupTarget. There is no such service if the operator has no target. The calls return
 /// quickly, report failures in their results, and never write the object's status.

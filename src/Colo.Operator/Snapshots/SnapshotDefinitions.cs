@@ -8,20 +8,20 @@ namespace Colo.Operator.Snapshots;
 internal sealed class SnapshotDefinitions(SnapshotSources sources, SnapshotQueues queues)
 {
     /// <summary>The definition that has not been moved from the object to the nodes yet.</summary>
-    public static string? InObject(Resource<ReplicatedVolumeSnapshot> snapshot) =>
-        snapshot.Value.Spec is { Vm: not null, Backup: null } && snapshot.AnnotatedWith(VmDefinition.Annotation) is var text
+    public static string? InObject(ReplicatedVolumeSnapshot snapshot) =>
+        snapshot.Spec is { Vm: not null, Backup: null } && snapshot.AnnotatedWith(VmDefinition.Annotation) is var text
         && VmDefinition.IsEncoded(text)
             ? text
             : null;
 
     /// <summary>The request for the definition that has no answer yet.</summary>
-    public static string? OpenRequestOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
-        RequestOf(snapshot) is { } request && request != snapshot.Value.Status?.SealedDefinition?.Request ? request : null;
+    public static string? OpenRequestOf(ReplicatedVolumeSnapshot snapshot) =>
+        RequestOf(snapshot) is { } request && request != snapshot.Status?.SealedDefinition?.Request ? request : null;
 
     /// <summary>The snapshot as the source of an upload. Null while its definition cannot be read, because the backup needs it.</summary>
     public static async Task<ObservedSnapshot?> ForUploadAsync(SnapshotFacts facts, SnapshotVolume? volume, CancellationToken token)
     {
-        if (facts is not { Local: { } local, Snapshot.Value.Spec.Vm: not null } || facts.Snapshot.HasCompleteBackup())
+        if (facts is not { Local: { } local, Snapshot.Spec.Vm: not null } || facts.Snapshot.HasCompleteBackup())
         {
             return facts.Local;
         }
@@ -38,15 +38,17 @@ internal sealed class SnapshotDefinitions(SnapshotSources sources, SnapshotQueue
     }
 
     /// <summary>A member of the group that has not recorded the cut yet copies the annotation from another.</summary>
-    public bool MayLeaveObject(SnapshotFacts facts) => InObject(facts.Snapshot) is not null && facts.IsDefinitionStored
-        && !queues.OfCutKey(SnapshotQueues.CutKeyOf(facts.Snapshot)).Any(member => member.AwaitsCut());
+    public bool MayLeaveObject(Resource<ReplicatedVolumeSnapshot> snapshot, SnapshotFacts facts) =>
+        InObject(facts.Snapshot) is not null && facts.IsDefinitionStored
+        && !queues.OfCutKey(SnapshotQueues.CutKeyOf(snapshot)).Any(member => member.AwaitsCut());
 
     /// <summary>Null if there is no request, or while the backup is being opened. The admission policy has checked the right.</summary>
-    public async Task<SealedDefinition?> AnswerAsync(SnapshotFacts facts, SnapshotVolume? volume, CancellationToken token)
+    public async Task<SealedDefinition?> AnswerAsync(
+        Resource<ReplicatedVolumeSnapshot> snapshot, SnapshotFacts facts, SnapshotVolume? volume, CancellationToken token)
     {
         if (OpenRequestOf(facts.Snapshot) is not { } request)
         {
-            return RequestOf(facts.Snapshot) is null ? null : facts.Snapshot.Value.Status?.SealedDefinition;
+            return RequestOf(facts.Snapshot) is null ? null : facts.Snapshot.Status?.SealedDefinition;
         }
 
         try
@@ -61,12 +63,12 @@ internal sealed class SnapshotDefinitions(SnapshotSources sources, SnapshotQueue
             return Refused(e.Message);
         }
 
-        if (facts.Snapshot.Value.Status?.Backup?.Reference is null)
+        if (facts.Snapshot.Status?.Backup?.Reference is null)
         {
             return Refused("no node that answers holds it");
         }
 
-        SourceSnapshot backup = await sources.LocateBackupAsync(facts.Snapshot, isRandom: false, token);
+        SourceSnapshot backup = await sources.LocateBackupAsync(snapshot, isRandom: false, token);
         return backup.IsOpening ? null
             : VmDefinition.IsEncoded(backup.VmDefinition) ? DefinitionKey.Seal(request, backup.VmDefinition!)
             : Refused(backup.Fault?.TrimEnd('.') ?? "its backup does not hold it");
@@ -74,7 +76,7 @@ internal sealed class SnapshotDefinitions(SnapshotSources sources, SnapshotQueue
         SealedDefinition Refused(string why) => new() { Request = request, Message = why };
     }
 
-    private static string? RequestOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
+    private static string? RequestOf(ReplicatedVolumeSnapshot snapshot) =>
         snapshot.AnnotatedWith(SealedDefinition.RequestAnnotation) is { Length: > 0 and <= SealedDefinition.MaxRequestLength } request
             ? request
             : null;

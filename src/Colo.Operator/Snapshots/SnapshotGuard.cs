@@ -48,7 +48,7 @@ internal sealed class SnapshotGuard : IVolumeInput, IVolumeCondition
             Type = Type,
             Status = lacking.Length == 0 ? "True" : "False",
             Reason = lacking.Length == 0 ? SnapshotReason.Complete : SnapshotReason.CopyMissing,
-            Message = lacking.Length == 0 ? "no snapshot lacks a copy" : $"snapshots lack a copy: {SnapshotObjects.Listed(lacking)}",
+            Message = lacking.Length == 0 ? "no snapshot lacks a copy" : $"snapshots lack a copy: {StoredSnapshots.Listed(lacking)}",
         };
     }
 
@@ -69,7 +69,7 @@ internal sealed class SnapshotGuard : IVolumeInput, IVolumeCondition
         }
 
         string[] names = [.. watch.OfVolume(volume.Key).Where(NeedsVolume).Select(snapshot => snapshot.Key.Name)];
-        return names.Length > 0 ? $"its snapshots are deleted: {SnapshotObjects.Listed(names)}"
+        return names.Length > 0 ? $"its snapshots are deleted: {StoredSnapshots.Listed(names)}"
             : hasLayers && watch.MayLackSnapshotsOf(volume)
             ? "the operator can read all snapshots of its namespace. Shrink or delete those that the operator's log names"
             : null;

@@ -1,38 +1,30 @@
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Kubernetes;
 
 namespace Colo.Operator.Snapshots;
 
-/// <summary>Interprets the metadata and the status of a snapshot object.</summary>
+/// <summary>Interprets a snapshot object of the cluster. <see cref="StoredSnapshots"/> has the rules that need no cluster.</summary>
 internal static class SnapshotObjects
 {
     /// <summary>Finalizer on a snapshot. Keeps the object until its volume's nodes and its backup target have given it up.</summary>
     public const string Finalizer = "colo.dev/snapshot";
 
-    /// <summary>An ID that the nodes have confirmed is final, even if `kubectl replace` drops the annotation.</summary>
-    public static string? RecordedId(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
-        snapshot.Value.Status?.Id ?? snapshot.AnnotatedWith(ReplicatedVolumeSnapshot.IdAnnotation);
+    public static string? RecordedId(this Resource<ReplicatedVolumeSnapshot> snapshot) => snapshot.Value.RecordedId();
 
-    public static string? AnnotatedWith(this Resource<ReplicatedVolumeSnapshot> snapshot, string key) =>
-        snapshot.Value.Metadata.Annotations?.GetValueOrDefault(key);
+    public static string? AnnotatedWith(this Resource<ReplicatedVolumeSnapshot> snapshot, string key) => snapshot.Value.AnnotatedWith(key);
+
+    public static bool HasCompleteBackup(this Resource<ReplicatedVolumeSnapshot> snapshot) => snapshot.Value.HasCompleteBackup();
+
+    public static bool HasChangedTarget(this Resource<ReplicatedVolumeSnapshot> snapshot) => snapshot.Value.HasChangedTarget();
+
+    public static bool IsBeingRemoved(this Resource<ReplicatedVolumeSnapshot> snapshot) => snapshot.Value.IsBeingRemoved();
 
     public static ObjectKey? KeyOfVolume(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
         snapshot.Value.Spec.Volume is { } name ? new(snapshot.Key.Namespace, name) : null;
 
     public static bool AwaitsCut(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
         snapshot is { IsBeingDeleted: false, Value.Spec.Volume: not null } && snapshot.RecordedId() is null;
-
-    public static bool HasCompleteBackup(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
-        IsWhole(snapshot.Value.Status?.Backup) && !snapshot.HasChangedTarget();
-
-    public static bool IsWhole(this BackupStatus? backup) => backup is { Reference: not null, Damage: null };
-
-    /// <summary>The backup lacks only the blocks that no copy of its snapshot could read.</summary>
-    public static bool HasGaps(this BackupStatus? backup) => backup is { Damage.Reason: UnreadableBlocks.Reason };
-
-    /// <summary>The backup has lost a part, and the spec accepts the rest.</summary>
-    public static bool IsSalvaged(this SnapshotSpec spec, BackupStatus? backup) =>
-        spec.SkipDamaged == true && backup is { Damage.LostBytes: > 0 } && backup.Target == spec.BackupTarget;
 
     /// <summary>True if it names the backup that <paramref name="original"/> owns, and may read it.</summary>
     public static bool IsImportOf(
@@ -50,13 +42,6 @@ internal static class SnapshotObjects
             ? request
             : null;
 
-    public static bool HasChangedTarget(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
-        snapshot.Value.Status?.Backup is { } backup && backup.Target != snapshot.Value.Spec.BackupTarget;
-
-    /// <summary>The phase Deleting is stored before anything is removed, so a later restore cannot stop a removal that has begun.</summary>
-    public static bool IsBeingRemoved(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
-        snapshot is { IsBeingDeleted: true, Value.Status.Phase: SnapshotPhase.Deleting };
-
     /// <summary>Only the finalizers of others keep the object.</summary>
     public static bool IsReleased(this Resource<ReplicatedVolumeSnapshot> snapshot) =>
         snapshot.IsBeingDeleted && snapshot.Metadata.Finalizers?.Contains(Finalizer) != true;
@@ -69,8 +54,4 @@ internal static class SnapshotObjects
         status is not { Phase: SnapshotPhase.Deleting }
         && status.Protection()
             is { Status: "False", Reason: not (SnapshotReason.NotTaken or SnapshotReason.SingleCopy or SnapshotReason.OnlyInBackup) };
-
-    /// <summary>Joins names for a message of limited length.</summary>
-    public static string Listed(IReadOnlyCollection<string> names) =>
-        string.Join(", ", names.Order(StringComparer.Ordinal).Take(3)) + (names.Count > 3 ? $" and {names.Count - 3} more" : "");
 }

@@ -9,40 +9,13 @@ using Colo.Operator.Volumes;
 
 namespace Colo.Operator.Snapshots;
 
-/// <summary>
-/// Answers the annotation colo.dev/revert. It checks all volumes, saves their content as snapshots, and then marks their records. If a
-/// volume refuses after that, the marked ones return to their saved content.
-/// </summary>
+/// <summary>Answers the annotation colo.dev/revert by the <see cref="RevertRules"/>. Each reconcile takes the next step.</summary>
 internal sealed class SnapshotReverts(
     SnapshotWatch watch, SnapshotVolumes volumes, VolumeUsers users, SnapshotCutter cutter, TimeProvider time)
 {
-    /// <summary>
-    /// Annotation on a snapshot. It holds the content that this round of the volume's fill overwrites. So a new operator knows whether
-    /// the revert has begun, and never repeats it.
-    /// </summary>
-    public const string RoundAnnotation = "colo.dev/before-revert";
-
     private const int LongestName = 63;
 
-    /// <summary>A request that returns with a backup of the cluster must not run again.</summary>
-    private static readonly TimeSpan Lifetime = TimeSpan.FromMinutes(1);
-
-    /// <summary>One volume of a request.</summary>
-    /// <param name="Safety">The snapshot of its present content, once that object exists.</param>
-    /// <param name="Round">The round of its fill that this request begins.</param>
-    private sealed record Member(
-        Resource<ReplicatedVolumeSnapshot> Target, SnapshotVolume Volume, VolumeRecord? Record, ObjectKey SafetyKey,
-        Resource<ReplicatedVolumeSnapshot>? Safety, long Round)
-    {
-        public string Name => Volume.Volume.Key.Name;
-
-        public long PresentRound => Record?.Fill?.Round ?? 0;
-
-        public bool IsMarked => PresentRound == Round && Record?.Fill?.Revert == Target.RecordedId();
-
-        /// <summary>The content of a revert that has not ended is not worth saving.</summary>
-        public bool NeedsSafety => Safety is not null || (!IsMarked && Record is not { AwaitsRevert: true });
-    }
+    private sealed record Member(RevertedVolume State, SnapshotVolume Volume, ObjectKey SafetyKey);
 
     /// <summary>The value of the annotation, unless the status answers it.</summary>
     public static string? RequestOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
@@ -68,7 +41,7 @@ internal sealed class SnapshotReverts(
         {
             try
             {
-                return await BeginAsync(snapshot, request, members, token) ? Answer(true, Describe(members)) : null;
+                return await BeginAsync(snapshot, request, members, token) ? Answer(true, RevertRules.Describe(StatesOf(members))) : null;
             }
             catch (SnapshotException e) when (!MayPass(e))
             {
@@ -86,9 +59,6 @@ internal sealed class SnapshotReverts(
 
     private static bool MayPass(SnapshotException e) => e.InnerException is not null || e.Reason == SnapshotRefusal.RecordChanged;
 
-    private static int SizeOf(Resource<ReplicatedVolumeSnapshot> snapshot, string request) =>
-        request.EndsWith(ReplicatedVolumeSnapshot.RevertGroupSuffix, StringComparison.Ordinal) ? snapshot.Value.Spec.GroupSize : 1;
-
     private static string IdOf(Resource<ReplicatedVolumeSnapshot> snapshot, string request) => VolumeFill.IdOf(snapshot.Uid, request)[..8];
 
     private static RevertPlan? PlanOf(Resource<ReplicatedVolumeSnapshot> snapshot, string request) =>
@@ -97,7 +67,8 @@ internal sealed class SnapshotReverts(
     /// <summary>The snapshot with the request comes first. Once its volume is marked, that keeps the object, and so the plan.</summary>
     private async Task<Member[]> ReadAsync(Resource<ReplicatedVolumeSnapshot> snapshot, string request, CancellationToken token)
     {
-        IEnumerable<Resource<ReplicatedVolumeSnapshot>> others = SizeOf(snapshot, request) > 1 && snapshot.Value.Spec.Group is { } group
+        bool isOfGroup = RevertRules.SizeOf(snapshot.Value, request) > 1;
+        IEnumerable<Resource<ReplicatedVolumeSnapshot>> others = isOfGroup && snapshot.Value.Spec.Group is { } group
             ? watch.OfGroup(new(snapshot.Key.Namespace, group))
                 .Where(other => other.Uid != snapshot.Uid && other.Value.Status?.Time == snapshot.Value.Status?.Time)
                 .OrderBy(other => other.Key.Name, StringComparer.Ordinal)
@@ -110,41 +81,43 @@ internal sealed class SnapshotReverts(
                 continue;
             }
 
-            string suffix = $"-before-revert-{IdOf(target, request)}";
+            string suffix = $"-{RevertRules.SafetyName}-{IdOf(target, request)}";
             ObjectKey safetyKey = new(key.Namespace, key.Name[..Math.Min(key.Name.Length, LongestName - suffix.Length)] + suffix);
             Resource<ReplicatedVolumeSnapshot>? safety = await watch.Client.FindAsync(safetyKey, token);
-            VolumeRecord? record = await volume.Record.ReadAsync(token);
-            long round = long.TryParse(safety?.AnnotatedWith(RoundAnnotation), CultureInfo.InvariantCulture, out long saved) ? saved
-                : PlanOf(snapshot, request)?.Rounds.GetValueOrDefault(key.Name) ?? (record?.Fill?.Round ?? 0) + 1;
-            members.Add(new(target, volume, record, safetyKey, safety, round));
+            RevertedVolume state = new(target.Value, await volume.Record.ReadAsync(token))
+            {
+                Safety = safety?.Value,
+                Obstacle = safety is null ? null : cutter.ObstacleOf(safety),
+            };
+            string? stored = safety?.AnnotatedWith(ReplicatedVolumeSnapshot.SafetyAnnotation);
+            long round = long.TryParse(stored, CultureInfo.InvariantCulture, out long saved) ? saved
+                : PlanOf(snapshot, request)?.Rounds.GetValueOrDefault(key.Name) ?? state.Round;
+            members.Add(new(state with { Round = round }, volume, safetyKey));
         }
 
-        return [.. members.DistinctBy(member => member.Name, StringComparer.Ordinal)];
+        return [.. members.DistinctBy(member => member.State.Name, StringComparer.Ordinal)];
     }
 
     /// <returns>True once all records are marked.</returns>
     private async Task<bool> BeginAsync(
         Resource<ReplicatedVolumeSnapshot> snapshot, string request, Member[] members, CancellationToken token)
     {
-        if (members.Length != SizeOf(snapshot, request))
-        {
-            throw Refused("some snapshots or volumes of this group are missing. Revert the others one by one");
-        }
-
-        Member[] open = [.. members.Where(member => !member.IsMarked)];
-        if (open.Select(member => Refusal(request, member)).FirstOrDefault(reason => reason is not null) is { } refusal)
+        RevertedVolume[] states = StatesOf(members);
+        if (RevertRules.Refusal(snapshot.Value, request, states, time.GetUtcNow()) is { } refusal)
         {
             throw Refused(refusal);
         }
 
-        await EachAsync(member => MarkAsync(member, checksOnly: true, token));
-        Member[] toSave = [.. open.Where(member => member.NeedsSafety)];
-        if (toSave.Any(member => member.Safety?.RecordedId() is null))
+        Member[] open = [.. members.Where(member => !member.State.IsMarked)];
+        await MarkAsync(checksOnly: true);
+        Member[] toSave = [.. members.Where(member => member.State.NeedsSafety)];
+        if (toSave.Any(member => member.State.Safety?.RecordedId() is null))
         {
-            bool isGroup = toSave.Length > 1 && toSave.All(member => member.Safety?.RecordedId() is null);
-            foreach (Member member in toSave.Where(member => member.Safety is null))
+            bool isGroup = toSave.Length > 1 && toSave.All(member => member.State.Safety?.RecordedId() is null);
+            string? group = isGroup ? $"{RevertRules.SafetyName}-{IdOf(snapshot, request)}" : null;
+            foreach (Member member in toSave.Where(member => member.State.Safety is null))
             {
-                await CreateSafetyAsync(member, isGroup ? $"before-revert-{IdOf(snapshot, request)}" : null, toSave.Length, token);
+                await CreateSafetyAsync(member, group, toSave.Length, token);
             }
 
             return false;
@@ -153,99 +126,58 @@ internal sealed class SnapshotReverts(
         // The reconciles of the volumes read the plan from the cache.
         if (members.Length > 1 && open.Length > 0 && (watch.Get(snapshot.Key) is not { } cached || PlanOf(cached, request) is null))
         {
-            RevertPlan plan = new(IdOf(snapshot, request), members.ToDictionary(m => m.Name, m => m.Round, StringComparer.Ordinal));
+            RevertPlan plan = new(IdOf(snapshot, request), states.ToDictionary(m => m.Name, m => m.Round, StringComparer.Ordinal));
             await StoreAsync(snapshot, plan, token);
             return false;
         }
 
-        await EachAsync(member => MarkAsync(member, checksOnly: false, token));
+        await MarkAsync(checksOnly: false);
         return true;
 
-        async Task EachAsync(Func<Member, Task> step)
+        async Task MarkAsync(bool checksOnly)
         {
-            foreach (Member member in open)
+            foreach ((RevertedVolume state, SnapshotVolume volume, _) in open)
             {
                 try
                 {
-                    await step(member);
+                    SnapshotReconciler.RequireUnused(users.Of(volume.Volume.Key));
+                    await volume.Reconciler.BeginRevertAsync(state.Target.RecordedId()!, checksOnly, token);
                 }
                 catch (SnapshotException e) when (members.Length > 1 && !MayPass(e))
                 {
-                    throw Refused($"{member.Name}: {e.Message}");
+                    throw Refused($"{state.Name}: {e.Message}");
                 }
             }
         }
-    }
-
-    private Task MarkAsync(Member member, bool checksOnly, CancellationToken token)
-    {
-        SnapshotReconciler.RequireUnused(users.Of(member.Volume.Volume.Key));
-        return member.Volume.Reconciler.BeginRevertAsync(member.Target.RecordedId()!, checksOnly, token);
-    }
-
-    private string? Refusal(string request, Member member)
-    {
-        SnapshotObstacle? obstacle = member.Safety is null ? null : cutter.ObstacleOf(member.Safety);
-        bool isTime = DateTimeOffset.TryParse(
-            request.Replace(ReplicatedVolumeSnapshot.RevertGroupSuffix, "", StringComparison.Ordinal), CultureInfo.InvariantCulture,
-            DateTimeStyles.AssumeUniversal, out DateTimeOffset made);
-        DateTimeOffset now = time.GetUtcNow();
-        bool isExpired = (now - made).Duration() > Lifetime;
-        return !isTime ? $"the value of {ReplicatedVolumeSnapshot.RevertAnnotation} must be the present time in RFC 3339"
-            : obstacle is not null && (isExpired || obstacle.Reason is SnapshotRefusal.LimitReached or SnapshotRefusal.NoSpace)
-                ? $"the present content cannot be saved first: {obstacle.Message}"
-            : isExpired ? $"expired: it was made at {made:u}, and it is {now:u} now. A revert must begin within a minute"
-            : member.Target.IsBeingDeleted ? "the snapshot is being deleted"
-            : member.Safety is { IsBeingDeleted: true } ? "the snapshot of the present content was deleted"
-            : member.Round != member.PresentRound + 1 ? "another revert has come first"
-            : null;
     }
 
     /// <summary>A snapshot of the present content stays once it is taken, because a revert may rely on it.</summary>
     /// <returns>The end of the refusal's message.</returns>
-    private async Task<string> UndoAsync(Resource<ReplicatedVolumeSnapshot> snapshot, Member[] members, CancellationToken token)
+    private async Task<string?> UndoAsync(Resource<ReplicatedVolumeSnapshot> snapshot, Member[] members, CancellationToken token)
     {
-        List<string> held = [];
-        foreach (Member member in members)
+        foreach ((RevertedVolume state, SnapshotVolume volume, ObjectKey safetyKey) in members)
         {
-            if (member.Safety?.AwaitsCut() == true)
+            if (state.Safety is { Metadata.DeletionTimestamp: null, Spec.Volume: not null } safety && safety.RecordedId() is null)
             {
-                await watch.Client.DeleteAsync(member.SafetyKey, member.Safety.Uid, token);
+                await watch.Client.DeleteAsync(safetyKey, safety.Metadata.Uid, token);
             }
 
-            if (member is { IsMarked: true, Safety.IsBeingDeleted: false } && member.Safety.RecordedId() is { } former)
+            if (state.UndoneBy is { } former)
             {
-                await member.Volume.Reconciler.UndoRevertAsync(member.Round, former, token);
-            }
-            else if (member.Record is { AwaitsRevert: true } && member.Record.Fill!.Revert == member.Target.RecordedId())
-            {
-                held.Add(member.Name);
+                await volume.Reconciler.UndoRevertAsync(state.Round, former, token);
             }
         }
 
-        if (members.Length > 1 && held.Count == 0 && RevertPlan.Of(snapshot) is not null)
+        string? held = RevertRules.NotUndone(StatesOf(members));
+        if (members.Length > 1 && held is null && RevertPlan.Of(snapshot) is not null)
         {
             await StoreAsync(snapshot, plan: null, token);
         }
 
-        return members.Length > 1 && held.Count > 0 ? $". A revert of {SnapshotObjects.Listed(held)} has begun, and is not undone" : "";
+        return held;
     }
 
-    private static string Describe(Member[] members)
-    {
-        string subject = members is [var only]
-            ? $"the volume {only.Name} returns to this snapshot"
-            : $"{members.Length} volumes return to this group";
-        string[] places =
-        [
-            .. members.Where(member => member.Safety is not null)
-                .Select(member => member.Safety!.Value.Spec.Group is { } group ? $"group {group}" : $"snapshot {member.SafetyKey.Name}")
-                .Distinct(StringComparer.Ordinal),
-        ];
-        return places.Length == 0
-            ? $"{subject}, in place of the revert that had not ended"
-            : $"{subject}. {(members.Length > 1 ? "Their" : "Its")} former content is in the {SnapshotObjects.Listed(places)}";
-    }
+    private static RevertedVolume[] StatesOf(Member[] members) => Array.ConvertAll(members, member => member.State);
 
     private async Task CreateSafetyAsync(Member member, string? group, int groupSize, CancellationToken token)
     {
@@ -256,9 +188,9 @@ internal sealed class SnapshotReverts(
             {
                 Namespace = key.Namespace,
                 Name = key.Name,
-                Annotations = new Dictionary<string, string> { [RoundAnnotation] = $"{member.Round}" },
+                Annotations = new Dictionary<string, string> { [ReplicatedVolumeSnapshot.SafetyAnnotation] = $"{member.State.Round}" },
             },
-            Spec = new() { Volume = member.Name, Group = group, GroupSize = group is null ? 1 : groupSize },
+            Spec = new() { Volume = member.State.Name, Group = group, GroupSize = group is null ? 1 : groupSize },
         };
         try
         {
@@ -266,7 +198,7 @@ internal sealed class SnapshotReverts(
         }
         catch (ApiException e) when (e.Kind is ApiErrorKind.Forbidden or ApiErrorKind.Invalid)
         {
-            throw Refused($"the present content cannot be saved first: {e.Message}");
+            throw Refused($"{RevertRules.NotSaved}: {e.Message}");
         }
     }
 

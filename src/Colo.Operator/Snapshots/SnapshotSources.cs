@@ -28,7 +28,8 @@ internal sealed class SnapshotSources : IVolumeInput
 
     /// <summary>The name of a volume that still has to copy the snapshot, or null. One that is too small can never finish.</summary>
     public string? ReaderOf(Resource<ReplicatedVolumeSnapshot> snapshot) => readers.ReferrersOf(snapshot.Key)
-        .Where(volume => !volume.IsBeingDeleted && Fits(snapshot, volume)).Select(volume => volume.Key.Name).Min(StringComparer.Ordinal);
+        .Where(volume => !volume.IsBeingDeleted && SourceRules.Fits(snapshot.Value, volume.Value))
+        .Select(volume => volume.Key.Name).Min(StringComparer.Ordinal);
 
     /// <summary>Names the claim or volume for which the deletion of the snapshot waits. Null if there is none, or no deletion.</summary>
     public async Task<string?> AwaitedByDeletionAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token) =>
@@ -40,8 +41,8 @@ internal sealed class SnapshotSources : IVolumeInput
 
     /// <summary>The place from which a user's export reads.</summary>
     public async Task<SourceSnapshot> LocateForExportAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token) =>
-        await FindAsync(snapshot, token) is { } local
-            ? new(local.Locations[0].Among(local.Locations))
+        await LocateOnNodesAsync(snapshot, formerNode: null, token) is { } location
+            ? new(location)
             : await LocateBackupAsync(snapshot, isRandom: true, token);
 
     private async Task<string?> ClaimOrVolumeOfAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token) =>
@@ -71,34 +72,26 @@ internal sealed class SnapshotSources : IVolumeInput
             return null;
         }
 
-        if (watch.Get(key) is not { } snapshot || snapshot.IsBeingRemoved())
+        Resource<ReplicatedVolumeSnapshot>? snapshot = watch.Get(key);
+        if (SourceRules.Refusal($"{key}", snapshot?.Value, session.Volume.Value) is { } refusal)
         {
-            return new(null, watch.IsInstalled
-                ? $"The snapshot {key} does not exist. Create it, or name another snapshot of the same namespace."
-                : $"The operator cannot list snapshots. Install the CRD of {ReplicatedVolumeSnapshot.KindName}.");
+            return watch.IsInstalled
+                ? refusal
+                : new(null, $"The operator cannot list snapshots. Install the CRD of {ReplicatedVolumeSnapshot.KindName}.");
         }
 
-        if (!Fits(snapshot, session.Volume))
+        if (await LocateOnNodesAsync(snapshot!, session.SourceNode, token) is { } location)
         {
-            return new(null, $"The volume is smaller than the snapshot {key}. It needs a size of {snapshot.Value.Status!.Size}.");
-        }
-
-        if (await FindAsync(snapshot, token) is { } local)
-        {
-            // Another location restarts the reader. The first one is the best if a copy is damaged.
-            SnapshotLocation location =
-                local.Locations.FirstOrDefault(one => one.Node == session.SourceNode && local.Unprotected is null) ?? local.Locations[0];
             session.SourceNode = location.Node;
-            return new(location.Among(local.Locations));
+            return new(location);
         }
 
-        return await LocateBackupAsync(snapshot, isRandom: false, token);
+        return await LocateBackupAsync(snapshot!, isRandom: false, token);
     }
 
     public async Task<SourceSnapshot> LocateBackupAsync(
         Resource<ReplicatedVolumeSnapshot> snapshot, bool isRandom, CancellationToken token) =>
-        !snapshot.HasCompleteBackup() && !snapshot.Value.Spec.IsSalvaged(snapshot.Value.Status?.Backup)
-            ? new(null, $"The snapshot {snapshot.Key} cannot be read yet: {Explain(snapshot.Value.Status)}.")
+        !SourceRules.IsInBackup(snapshot.Value) ? SourceRules.Unreadable($"{snapshot.Key}", snapshot.Value.Status)
             : backups is null ? new(null, $"The snapshot {snapshot.Key} is only in a backup, but the operator has no backup target.")
             : await backups.LocateAsync(snapshot, isRandom, token);
 
@@ -109,22 +102,10 @@ internal sealed class SnapshotSources : IVolumeInput
             ? new(volume.Key.Namespace, name)
             : null;
 
-    private static bool Fits(Resource<ReplicatedVolumeSnapshot> snapshot, Resource<ReplicatedVolume> volume) =>
-        volume.Value.Spec.Size.Bytes >= (snapshot.Value.Status?.Size?.Bytes ?? 0);
-
-    private static string Explain(SnapshotStatus? status) =>
-        status is { Phase: SnapshotPhase.Pending or SnapshotPhase.Unavailable } ? status.Message : "no node that has it answers";
-
-    /// <summary>True if the backup has blocks that the nodes have lost, or if the spec accepts its gaps.</summary>
-    private static bool PrefersBackup(Resource<ReplicatedVolumeSnapshot> snapshot, ObservedSnapshot local) =>
-        snapshot.Value.Status!.Backup is var backup && backup.HasGaps()
-            ? snapshot.Value.Spec.IsSalvaged(backup)
-            : local.Loss is not null && snapshot.HasCompleteBackup();
-
     /// <summary>Null if it must be read from its backup. The status has the ID from the same write as the size.</summary>
-    private async Task<ObservedSnapshot?> FindAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token) =>
+    private async Task<SnapshotLocation?> LocateOnNodesAsync(
+        Resource<ReplicatedVolumeSnapshot> snapshot, string? formerNode, CancellationToken token) =>
         snapshot.Value.Status?.Id is { } id && snapshot.KeyOfVolume() is { } key && volumes.Find(key) is { } source
-        && (await source.Reconciler.ObserveAsync([], source.Holders, token)).Find(id) is { } local && !PrefersBackup(snapshot, local)
-            ? local
+            ? SourceRules.OnNodes(snapshot.Value, (await source.Reconciler.ObserveAsync([], source.Holders, token)).Find(id), formerNode)
             : null;
 }

@@ -90,12 +90,14 @@ internal sealed class SnapshotWorker(
         WantedSnapshot[] wanted =
         [
             .. from one in snapshots
-               select new WantedSnapshot(one.Uid, one.RecordedId(), LeavesNodes(one)) { VmDefinition = SnapshotDefinitions.InObject(one) },
+               let definition = SnapshotDefinitions.InObject(one.Value)
+               select new WantedSnapshot(one.Uid, one.RecordedId(), LeavesNodes(one)) { VmDefinition = definition },
         ];
         return await volume.Reconciler.ReconcileAsync(wanted, volume.Holders, token);
 
         bool LeavesNodes(Resource<ReplicatedVolumeSnapshot> snapshot) => (snapshot.IsBeingRemoved() && !cutter.MayBeCutting(snapshot))
-            || (SnapshotFacts.IsSuperseded(snapshot, snapshots, time.GetUtcNow()) && sources.ReaderOf(snapshot) is null);
+            || (SnapshotFacts.IsSuperseded(snapshot.Value, snapshots.Select(other => other.Value), time.GetUtcNow())
+                && sources.ReaderOf(snapshot) is null);
     }
 
     private async Task<Resource<ReplicatedVolumeSnapshot>?> ReconcileObjectAsync(
@@ -114,7 +116,7 @@ internal sealed class SnapshotWorker(
             return await publisher.ReleaseAsync(snapshot, token);
         }
 
-        SnapshotFacts facts = new(snapshot, volume?.Volume.Value, seen)
+        SnapshotFacts facts = new(snapshot.Value, volume?.Volume.Value, seen)
         {
             Obstacle = cutter.ObstacleOf(snapshot),
             Reader = await sources.AwaitedByDeletionAsync(snapshot, token),
@@ -131,9 +133,9 @@ internal sealed class SnapshotWorker(
 
         SnapshotStatus status = facts.ToStatus();
         status = status with { LastRevert = await reverts.AnswerAsync(snapshot, volume, token) ?? status.LastRevert };
-        status = status with { SealedDefinition = await definitions.AnswerAsync(facts, volume, token) };
+        status = status with { SealedDefinition = await definitions.AnswerAsync(snapshot, facts, volume, token) };
         Resource<ReplicatedVolumeSnapshot>? latest = await publisher.PublishAsync(snapshot, status, token);
-        if (latest is not null && definitions.MayLeaveObject(facts))
+        if (latest is not null && definitions.MayLeaveObject(snapshot, facts))
         {
             latest = await publisher.DropDefinitionAsync(latest, token);
         }
@@ -171,7 +173,7 @@ internal sealed class SnapshotWorker(
 
         TimeSpan DelayOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
             SnapshotReverts.RequestOf(snapshot) is not null ? BusyRecheck
-            : SnapshotDefinitions.OpenRequestOf(snapshot) is not null ? BusyRecheck
+            : SnapshotDefinitions.OpenRequestOf(snapshot.Value) is not null ? BusyRecheck
             : snapshot.IsBeingRemoved() && seen is { SilentNodes.Count: 0, Failures.Count: 0 } ? BusyRecheck
             : snapshot.IsBeingDeleted && !snapshot.IsBeingRemoved() ? 5 * BusyRecheck
             : backups is null || snapshot.Value.Spec.BackupTarget is null || snapshot.AwaitsCut() ? refresh

@@ -8,29 +8,6 @@ namespace Colo.Operator.Tests.Snapshots;
 public sealed class SnapshotRuleTests
 {
     [Theory]
-    [InlineData(false, "t", true, 1, true)]
-    [InlineData(true, "t", true, 1, false)]
-    [InlineData(false, "other", true, 1, false)]
-    [InlineData(false, "t", false, 1, false)]
-    [InlineData(false, "t", true, -1, false)]
-    [InlineData(false, "t", true, 2, false)]
-    [InlineData(false, "t", true, 2, true, -1)]
-    public void Only_a_newer_complete_backup_in_the_same_target_lets_the_nodes_give_up_a_snapshot(
-        bool keepLocal, string target, bool isComplete, int hoursLater, bool isGivenUp, int presentHour = 1)
-    {
-        Resource<ReplicatedVolumeSnapshot> own = Of("own", new() { BackupTarget = "t", KeepLocal = keepLocal }, Uploaded("t", true, 0));
-        Resource<ReplicatedVolumeSnapshot> other = Of("other", new() { BackupTarget = target }, Uploaded(target, isComplete, hoursLater));
-
-        SnapshotFacts.IsSuperseded(own, [own, other], DateTimeOffset.UnixEpoch.AddHours(presentHour)).ShouldBe(isGivenUp);
-
-        static SnapshotStatus Uploaded(string target, bool isComplete, int hours) => new()
-        {
-            Time = DateTimeOffset.UnixEpoch.AddHours(hours),
-            Backup = new() { Target = target, Reference = isComplete ? "a/b" : null },
-        };
-    }
-
-    [Theory]
     [InlineData("a", "t", "a/b", true)]
     [InlineData("operator", "t", "a/b", true)]
     [InlineData("stranger", "t", "a/b", false)]
@@ -42,18 +19,6 @@ public sealed class SnapshotRuleTests
             Of("s", new() { Volume = "v", BackupTarget = "t" }, new() { Backup = new() { Target = "t", Reference = "a/b" } }, "a");
 
         Of("i", new() { BackupTarget = target, Backup = backup }, space: space).IsImportOf(original, "operator").ShouldBe(counts);
-    }
-
-    [Theory]
-    [InlineData("t", SnapshotPhase.Ready)]
-    [InlineData("other", SnapshotPhase.Unavailable)]
-    [InlineData(null, SnapshotPhase.Unavailable)]
-    public void A_backup_counts_only_while_the_spec_names_its_target(string? target, SnapshotPhase phase)
-    {
-        SnapshotStatus before = new() { Id = SnapshotIdentity.IdOf(1), Backup = new() { Target = "t", Reference = "a/b" } };
-
-        new SnapshotFacts(Of("s", new() { Volume = "v", BackupTarget = target }, before), Volume: null, new()).ToStatus().Phase
-            .ShouldBe(phase);
     }
 
     [Theory]

@@ -1,12 +1,17 @@
 using Colo.Contracts;
-using Colo.Control;
-using Colo.Kubernetes;
 
-namespace Colo.Operator.Snapshots;
+namespace Colo.Control;
+
+/// <param name="Time">Of an imported backup, which no node can describe.</param>
+/// <param name="SizeBytes">Of an imported backup.</param>
+public sealed record BackupProgress(BackupStatus Status, DateTimeOffset? Time = null, long? SizeBytes = null)
+{
+    public string? Consistency { get; init; }
+}
 
 /// <summary>Everything that decides the status of one snapshot. The functions are pure.</summary>
 /// <param name="Volume">Null if the snapshot names none, or if it is gone.</param>
-internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot, ReplicatedVolume? Volume, VolumeSnapshots Seen)
+public sealed record SnapshotFacts(ReplicatedVolumeSnapshot Snapshot, ReplicatedVolume? Volume, VolumeSnapshots Seen)
 {
     public SnapshotObstacle? Obstacle { get; init; }
 
@@ -15,6 +20,8 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
 
     /// <summary>A volume or claim that still has to copy the deleted snapshot.</summary>
     public string? Reader { get; init; }
+
+    public bool IsDeleted { get; init; } = Snapshot.Metadata.DeletionTimestamp is not null;
 
     public ObservedSnapshot? Local => Seen.Find(Snapshot.RecordedId());
 
@@ -27,13 +34,13 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
         AllHaveAnswered && (Local is { } local ? local.DefinitionNodes.Count == local.Nodes.Count : Snapshot.HasCompleteBackup());
 
     /// <summary>The reader of a deleted snapshot still needs its backup to be looked up and checked.</summary>
-    private bool IsBackupWanted => !Snapshot.IsBeingDeleted || ((Spec.Backup ?? Backup?.Reference) is not null && Reader is not null);
+    private bool IsBackupWanted => !IsDeleted || ((Spec.Backup ?? Backup?.Reference) is not null && Reader is not null);
 
-    private SnapshotSpec Spec => Snapshot.Value.Spec;
+    private SnapshotSpec Spec => Snapshot.Spec;
 
     private BackupStatus? Backup => Progress is not null ? Progress.Status with { Target = Spec.BackupTarget }
         : Snapshot.HasChangedTarget() ? null
-        : Snapshot.Value.Status?.Backup;
+        : Snapshot.Status?.Backup;
 
     private bool IsInBackup => Backup.IsWhole();
 
@@ -45,20 +52,20 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
     /// <summary>True if keepLocal lets the nodes give up the snapshot. Times in the future are compared only with each other.</summary>
     /// <remarks>A block that stays unreadable is a gap in each later backup. That must not fill the nodes with snapshots.</remarks>
     public static bool IsSuperseded(
-        Resource<ReplicatedVolumeSnapshot> snapshot, IEnumerable<Resource<ReplicatedVolumeSnapshot>> ofVolume, DateTimeOffset now) =>
-        !snapshot.Value.Spec.KeepLocal && IsUploaded(snapshot) && ofVolume.Any(
-            other => IsUploaded(other) && !other.IsBeingDeleted && other.Value.Spec.BackupTarget == snapshot.Value.Spec.BackupTarget
-                && other.Value.Status!.Time > snapshot.Value.Status!.Time
-                && StoredTime.IsAhead(other.Value.Status.Time, now) == StoredTime.IsAhead(snapshot.Value.Status.Time, now));
+        ReplicatedVolumeSnapshot snapshot, IEnumerable<ReplicatedVolumeSnapshot> ofVolume, DateTimeOffset now) =>
+        !snapshot.Spec.KeepLocal && IsUploaded(snapshot) && ofVolume.Any(
+            other => IsUploaded(other) && other.Metadata.DeletionTimestamp is null && other.Spec.BackupTarget == snapshot.Spec.BackupTarget
+                && other.Status!.Time > snapshot.Status!.Time
+                && StoredTime.IsAhead(other.Status.Time, now) == StoredTime.IsAhead(snapshot.Status.Time, now));
 
     public SnapshotStatus ToStatus()
     {
-        SnapshotStatus before = Snapshot.Value.Status ?? new();
+        SnapshotStatus before = Snapshot.Status ?? new();
         (SnapshotPhase phase, string reason, string message) = Summary();
         return before with
         {
             Phase = phase,
-            Message = Snapshot.IsBeingDeleted && phase != SnapshotPhase.Deleting
+            Message = IsDeleted && phase != SnapshotPhase.Deleting
                 ? $"{message}. The deletion waits until it is copied to {Reader}, or until that is deleted"
                 : message,
             Id = before.Id ?? Local?.Id,
@@ -74,15 +81,15 @@ internal sealed record SnapshotFacts(Resource<ReplicatedVolumeSnapshot> Snapshot
         };
     }
 
-    private static bool IsUploaded(Resource<ReplicatedVolumeSnapshot> snapshot) =>
-        snapshot.HasCompleteBackup() || (!snapshot.HasChangedTarget() && snapshot.Value.Status is { } status && status.Backup.HasGaps());
+    private static bool IsUploaded(ReplicatedVolumeSnapshot snapshot) =>
+        snapshot.HasCompleteBackup() || (!snapshot.HasChangedTarget() && snapshot.Status is { } status && status.Backup.HasGaps());
 
     private static SnapshotConsistency? ConsistencyIn(string? text) =>
         Enum.GetValues<SnapshotConsistency>().Cast<SnapshotConsistency?>().FirstOrDefault(known => $"{known}" == text);
 
     private (SnapshotPhase Phase, string Reason, string Message) Summary()
     {
-        if (Snapshot.IsBeingRemoved() || (Snapshot.IsBeingDeleted && (Reader is null || !IsTaken)))
+        if (Snapshot.IsBeingRemoved() || (IsDeleted && (Reader is null || !IsTaken)))
         {
             return Plain(SnapshotPhase.Deleting, Seen.SilentNodes.Count > 0
                 ? $"the deletion waits until {string.Join(" and ", Seen.SilentNodes)} answers, or is replaced"

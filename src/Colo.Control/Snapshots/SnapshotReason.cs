@@ -1,7 +1,7 @@
-namespace Colo.Operator.Snapshots;
+namespace Colo.Control;
 
 /// <summary>Reasons of a snapshot's conditions. A failed cut or upload has a reason of its own.</summary>
-internal static class SnapshotReason
+public static class SnapshotReason
 {
     public const string NotTaken = "NotTaken";
     public const string VolumeMissing = "VolumeMissing";
@@ -24,4 +24,4 @@ internal static class SnapshotReason
 }
 
 /// <summary>Why a snapshot has not been taken.</summary>
-internal sealed record SnapshotObstacle(string Reason, string Message);
+public sealed record SnapshotObstacle(string Reason, string Message);
