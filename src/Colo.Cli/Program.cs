@@ -1,4 +1,4 @@
-using Colo.Cli.Commands;
+using Colo.Cli;
 using Colo.Linux;
 
 // coloctl, which is also kubectl-colo. README.md describes the folders.

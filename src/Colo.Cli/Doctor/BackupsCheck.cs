@@ -5,7 +5,7 @@ namespace Colo.Cli.Doctor;
 /// <summary>Reports backups that are damaged or fail, once for each target and cause. It is silent in a cluster without backups.</summary>
 internal static class BackupsCheck
 {
-    public static IEnumerable<Finding> Of(Installation installation)
+    public static IEnumerable<Finding> Of(InstalledObjects installation)
     {
         ReplicatedVolumeSnapshot[] all =
             installation.Served.OrNull?.Contains(ReplicatedVolumeSnapshot.Plural, StringComparer.Ordinal) == true

@@ -7,7 +7,7 @@ internal static class ControlPlaneCheck
 {
     private const string Elsewhere = "Or run the control plane on machines that hold no copies.";
 
-    public static IEnumerable<Finding> Of(Installation installation)
+    public static IEnumerable<Finding> Of(InstalledObjects installation)
     {
         string[] etcdPodNodes = [.. (installation.EtcdPods.OrNull ?? []).Select(pod => pod.Node()).OfType<string>()];
         ControlPlaneLayout layout = new(installation.Nodes.Value, DateTimeOffset.UtcNow, etcdPodNodes);
@@ -32,7 +32,7 @@ internal static class ControlPlaneCheck
         layout.Down.Count > 0 ? null : evacuate);
 
     /// <summary>The nodes with an agent, except those that were evacuated.</summary>
-    private static IEnumerable<string> NodesForCopies(Installation installation) => installation.PodsOf(Workloads.Agent)
+    private static IEnumerable<string> NodesForCopies(InstalledObjects installation) => installation.PodsOf(Workloads.Agent)
         .Select(pod => pod.Node()).OfType<string>()
         .Except((installation.ColoNodes.OrNull ?? [])
             .Where(node => node.Status is { Excluded: true, Online: true } && node.Status.Pools.All(pool => pool.Copies == 0))

@@ -1,5 +1,5 @@
-using Colo.Cli.Cluster;
-using Colo.Cli.Reports;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
 using Colo.Contracts;
 
 namespace Colo.Cli.Doctor;
@@ -12,14 +12,14 @@ internal sealed record Diagnosis(string? Namespace, CheckResult Result, IReadOnl
 
     public static string ClientVersion => typeof(Diagnosis).Assembly.GetName().Version!.ToString(3);
 
-    public static async Task<Diagnosis> OfAsync(ClusterConnection cluster, Installation installation, CancellationToken token)
+    public static async Task<Diagnosis> OfAsync(ClusterConnection cluster, InstalledObjects installation, CancellationToken token)
     {
         PodAnswers answers = await PodAnswers.CollectAsync(cluster, installation, token);
         Finding[] findings = [.. RunAll(installation, answers).Distinct().Select(Cleaned)];
         return new(installation.Namespace, findings.Max(finding => finding.Result), findings);
     }
 
-    private static Finding[] RunAll(Installation installation, PodAnswers answers)
+    private static Finding[] RunAll(InstalledObjects installation, PodAnswers answers)
     {
         InstallationChecks checks = new(installation, answers);
         if (installation.IsAbsent)

@@ -1,6 +1,6 @@
 using System.CommandLine;
-using Colo.Cli.Cluster;
-using Colo.Cli.Nodes;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
 using Colo.Contracts;
 
 namespace Colo.Cli.Doctor;
@@ -11,7 +11,7 @@ internal static class DoctorCommand
     {
         Command command = new("doctor", "Check the installation and its nodes, and say what to do")
         {
-            NodeOutput.Format, NodeClient.OperatorNamespace,
+            Documents.Format, NodeClient.OperatorNamespace,
         };
         command.SetAction(RunAsync);
         return command.OnCluster();
@@ -24,12 +24,12 @@ internal static class DoctorCommand
     private static async Task<int> RunAsync(ParseResult parsed, CancellationToken token)
     {
         using ClusterConnection cluster = parsed.Connect(parsed.TimeoutOfReading());
-        Installation installation = await Installation.ReadAsync(cluster, NamespaceOf(parsed), token);
+        InstalledObjects installation = await InstalledObjects.ReadAsync(cluster, NamespaceOf(parsed), token);
         Diagnosis diagnosis = await Diagnosis.OfAsync(cluster, installation, token);
-        ClusterOutput? format = parsed.GetValue(NodeOutput.Format);
-        if (!NodeOutput.TryWriteDocument(format, diagnosis))
+        OutputFormat? format = parsed.GetValue(Documents.Format);
+        if (!Documents.TryWrite(format, diagnosis))
         {
-            Console.Write(DiagnosisText.Of(diagnosis, format == ClusterOutput.Wide));
+            Console.Write(DiagnosisText.Of(diagnosis, format == OutputFormat.Wide));
         }
 
         return diagnosis.Result switch

@@ -1,12 +1,12 @@
 using System.Globalization;
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Nodes;
 using Colo.Contracts;
 using k8s.Models;
 
 namespace Colo.Cli.Doctor;
 
-internal sealed class InstallationChecks(Installation installation, PodAnswers answers)
+internal sealed class InstallationChecks(InstalledObjects installation, PodAnswers answers)
 {
     private const string Reapply = "Run `helm upgrade` with your values, or apply install.yaml again.";
     private const string EnforceLabel = "pod-security.kubernetes.io/enforce";

@@ -1,11 +1,11 @@
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
 using k8s.Models;
 
 namespace Colo.Cli.Doctor;
 
 /// <summary>The checks of one agent's node. Most need only the API, so they also cover an agent that is down or old.</summary>
-internal sealed class NodeChecks(Installation installation, PodAnswers answers, V1Pod agent)
+internal sealed class NodeChecks(InstalledObjects installation, PodAnswers answers, V1Pod agent)
 {
     /// <summary>The same as in the alert ColoPoolNearlyFull.</summary>
     private const int LowSpacePercent = 15;

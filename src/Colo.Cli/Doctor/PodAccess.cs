@@ -1,6 +1,6 @@
 using System.Net.WebSockets;
 using System.Text;
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using k8s;

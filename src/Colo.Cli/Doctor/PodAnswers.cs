@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Text.Json;
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
 using k8s.Models;
 
@@ -23,7 +23,7 @@ internal sealed class PodAnswers
 
     public ConcurrentDictionary<string, Reading<string>> CrashLogs { get; } = new(StringComparer.Ordinal);
 
-    public static async Task<PodAnswers> CollectAsync(ClusterConnection cluster, Installation installation, CancellationToken token)
+    public static async Task<PodAnswers> CollectAsync(ClusterConnection cluster, InstalledObjects installation, CancellationToken token)
     {
         PodAnswers answers = new();
         PodAccess access = new(cluster);

@@ -1,10 +1,11 @@
+using Colo.Cli.Output;
 using Colo.Contracts;
 using k8s.Models;
 
 namespace Colo.Cli.Doctor;
 
 /// <summary>Explains why a pod of the chart does not work.</summary>
-internal sealed class PodDiagnosis(Installation installation, PodAnswers answers)
+internal sealed class PodDiagnosis(InstalledObjects installation, PodAnswers answers)
 {
     public const string SetKubeletDirectory = "Set the Helm value csi.kubeletDirectory to the kubelet's --root-dir.";
 
@@ -43,7 +44,7 @@ internal sealed class PodDiagnosis(Installation installation, PodAnswers answers
         {
             V1ContainerStateTerminated? end = crashed.State.Terminated ?? crashed.LastState?.Terminated;
             string log = $"{answers.CrashLogs.GetValueOrDefault(pod.Name())?.OrNull}\n{end?.Message}";
-            IEnumerable<string> lastWords = Reports.Redaction.OfText(log)
+            IEnumerable<string> lastWords = Redaction.OfText(log)
                 .Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)
                 .Where(line => !line.StartsWith("at ", StringComparison.Ordinal)).TakeLast(3);
             string crash = $"The container {crashed.Name} exits with code {end?.ExitCode} ({end?.Reason}). {string.Join(' ', lastWords)}";

@@ -1,4 +1,4 @@
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
 using Colo.Kubernetes;
 

@@ -12,7 +12,7 @@ internal static class ScheduleCheck
     public static ResourceType<SnapshotSchedule> Type =>
         new(ReplicatedVolume.Group, ReplicatedVolume.Version, SnapshotSchedule.Plural, VolumeDocument.JsonOptions);
 
-    public static IEnumerable<Finding> Of(Installation installation)
+    public static IEnumerable<Finding> Of(InstalledObjects installation)
     {
         SnapshotSchedule[] active = installation.Served.OrNull?.Contains(SnapshotSchedule.Plural, StringComparer.Ordinal) == true
             ? [.. installation.Schedules.Value.Where(schedule => !schedule.Spec.Suspend)]

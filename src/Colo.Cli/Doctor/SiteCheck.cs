@@ -1,4 +1,4 @@
-using Colo.Cli.Site;
+using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
 
 namespace Colo.Cli.Doctor;
@@ -6,7 +6,7 @@ namespace Colo.Cli.Doctor;
 /// <summary>It is silent unless the site is shut down.</summary>
 internal static class SiteCheck
 {
-    public static IEnumerable<Finding> Of(Installation installation) => installation.Leases.OrNull?.Any(SiteClient.IsShutdown) == true
+    public static IEnumerable<Finding> Of(InstalledObjects installation) => installation.Leases.OrNull?.Any(SiteClient.IsShutdown) == true
         ?
         [
             Finding.Problem(

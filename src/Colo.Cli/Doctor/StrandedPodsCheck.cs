@@ -1,4 +1,4 @@
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
 using k8s.Models;
 
@@ -28,7 +28,7 @@ internal static class StrandedPodsCheck
         return [.. found];
     }
 
-    public static IEnumerable<Finding> Of(Installation installation)
+    public static IEnumerable<Finding> Of(InstalledObjects installation)
     {
         if (installation.KubeletDirectory is null)
         {

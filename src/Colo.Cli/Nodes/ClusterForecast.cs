@@ -1,5 +1,6 @@
-using Colo.Cli.Cluster;
 using Colo.Cli.Doctor;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
@@ -12,6 +13,9 @@ internal sealed class ClusterForecast(
     IReadOnlyList<NodeFacts> nodes, IReadOnlyList<ReplicatedVolume> volumes, IReadOnlyList<ProtectedVirtualMachine> vms,
     ControlPlaneLayout layout, Dictionary<(string, string), (string, string)> names)
 {
+    /// <summary>The static pods of etcd, as kubeadm labels them.</summary>
+    public static ListOptions StaticEtcdPods => new() { Namespace = "kube-system", LabelSelector = "component=etcd,tier=control-plane" };
+
     /// <param name="published">The ColoNodes of one installation.</param>
     public static async Task<ClusterForecast> ReadAsync(
         ClusterConnection cluster, IReadOnlyList<ColoNode> published, CancellationToken token)
@@ -23,14 +27,14 @@ internal sealed class ClusterForecast(
         }
 
         cluster.IsStrict = true;
-        IReadOnlyList<ClusterVolume> listed = await new VolumeClient(cluster).ListAsync(null, token);
+        IReadOnlyList<ListedVolume> listed = await new VolumeClient(cluster).ListAsync(null, token);
         Claims claims = await Claims.ReadAsync(cluster, token);
         ResourceClient<V1Node> client = new(cluster.Client, ResourceTypes.Nodes) { RequestTimeout = cluster.Timeout };
         Dictionary<string, V1Node> machines = (await ClusterFault.ExplainedAsync(cluster, () => client.ListAsync(new(), token)))
             .Items.ToDictionary(node => node.Key.Name, node => node.Value, StringComparer.Ordinal);
-        IReadOnlyList<Resource<V1Pod>> etcd = await cluster.TryListAsync(ResourceTypes.Pods, Installation.StaticEtcdPods, token) ?? [];
+        IReadOnlyList<Resource<V1Pod>> etcd = await cluster.TryListAsync(ResourceTypes.Pods, StaticEtcdPods, token) ?? [];
         ReplicatedVolume[] volumes = [.. listed.Select(volume => volume.Volume).OfType<ReplicatedVolume>()];
-        foreach (ClusterVolume unreadable in listed.Where(volume => volume.Volume is null))
+        foreach (ListedVolume unreadable in listed.Where(volume => volume.Volume is null))
         {
             await Console.Error.WriteLineAsync($"{unreadable.Namespace}/{unreadable.Name} is left out, because this coloctl cannot read it");
         }

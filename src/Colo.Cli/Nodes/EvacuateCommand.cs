@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text.Json.Nodes;
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
 using Colo.Kubernetes;
 using k8s.Models;
 
@@ -18,7 +19,7 @@ internal static class EvacuateCommand
     {
         Command command = new("evacuate", "Move all copies off a node, and wait until it is safe to remove. There is no default timeout")
         {
-            Node, Undo, ClusterOptions.Wait, NodeClient.OperatorNamespace,
+            Node, Undo, WaitOptions.Wait, NodeClient.OperatorNamespace,
         };
         command.SetAction(RunAsync);
         return command.OnCluster();
@@ -26,7 +27,7 @@ internal static class EvacuateCommand
 
     private static async Task<int> RunAsync(ParseResult parsed, CancellationToken token)
     {
-        using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
+        using ClusterConnection cluster = parsed.Connect(WaitOptions.ReadTimeout);
         string name = parsed.GetValue(Node)!;
         if (name.Length == 0 || !char.IsAsciiLetterOrDigit(name[0]))
         {
@@ -48,13 +49,13 @@ internal static class EvacuateCommand
 
         await LabelAsync(cluster, name, "true", token);
         Console.WriteLine($"{name} is excluded. To undo that: {CalledAs.Command} evacuate {name} --undo");
-        if (!parsed.GetValue(ClusterOptions.Wait))
+        if (!parsed.GetValue(WaitOptions.Wait))
         {
             return ExitCode.Ok;
         }
 
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
-        limit.CancelAfter(parsed.GetValue(ClusterOptions.Timeout)?.Value ?? Timeout.InfiniteTimeSpan);
+        limit.CancelAfter(parsed.GetValue(WaitOptions.Timeout)?.Value ?? Timeout.InfiniteTimeSpan);
         try
         {
             return await new Evacuation(new(cluster), nodes, await Claims.ReadAsync(cluster, limit.Token), name).FollowAsync(limit.Token);

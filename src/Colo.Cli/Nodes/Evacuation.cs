@@ -1,6 +1,8 @@
 using System.Globalization;
 using System.Text.Json.Nodes;
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
 using Colo.Contracts;
 using Colo.Kubernetes;
 
@@ -55,8 +57,8 @@ internal sealed class Evacuation(VolumeClient volumes, NodeClient nodes, Claims 
             if (Report(VolumeClient.Sorted(informer.List()), node, all))
             {
                 // Confirm with current data, a round after the operator has seen the label. It may just have placed a volume here.
-                node = node with { Status = await nodes.RequestAsync(node, [], ClusterOptions.RequestTimeout, token) };
-                IReadOnlyList<ClusterVolume> current = await volumes.ListAsync(null, token);
+                node = node with { Status = await nodes.RequestAsync(node, [], WaitOptions.RequestTimeout, token) };
+                IReadOnlyList<ListedVolume> current = await volumes.ListAsync(null, token);
                 if (Report(current, node, all) && wasExcluded && node.Status.Excluded)
                 {
                     return Conclude(node.Status, current);
@@ -69,7 +71,7 @@ internal sealed class Evacuation(VolumeClient volumes, NodeClient nodes, Claims 
     }
 
     /// <returns>True if no volume needs the node.</returns>
-    private bool Report(IReadOnlyList<ClusterVolume> current, ColoNode node, IReadOnlyList<ColoNode> all)
+    private bool Report(IReadOnlyList<ListedVolume> current, ColoNode node, IReadOnlyList<ColoNode> all)
     {
         Dictionary<(string Uid, string Name), string> before = steps;
         steps = current.Select(v => (Volume: v, Step: EvacuationStep.Of(v, node, all))).Where(p => p.Step is not null)
@@ -84,7 +86,7 @@ internal sealed class Evacuation(VolumeClient volumes, NodeClient nodes, Claims 
         return steps.Count == 0;
     }
 
-    private int Conclude(ColoNodeStatus status, IReadOnlyList<ClusterVolume> current)
+    private int Conclude(ColoNodeStatus status, IReadOnlyList<ListedVolume> current)
     {
         if (status.Orphans.Count > 0)
         {

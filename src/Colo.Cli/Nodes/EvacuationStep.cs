@@ -1,5 +1,5 @@
 using System.Globalization;
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation;
 using Colo.Contracts;
 
 namespace Colo.Cli.Nodes;
@@ -7,7 +7,7 @@ namespace Colo.Cli.Nodes;
 internal static class EvacuationStep
 {
     /// <summary>The volume's current step, or the reason that it waits. Null if it does not need the node.</summary>
-    public static string? Of(ClusterVolume volume, ColoNode node, IReadOnlyList<ColoNode> nodes)
+    public static string? Of(ListedVolume volume, ColoNode node, IReadOnlyList<ColoNode> nodes)
     {
         string name = node.Metadata.Name;
         bool hasFinalizer = volume.HasFinalizer(node.Status.Finalizer);

@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
-using Colo.Cli.Cluster;
-using Colo.Cli.Status;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
 using Colo.Contracts;
 using Colo.Control;
 
@@ -38,12 +38,12 @@ internal static class LossReport
     /// <param name="nodes">All nodes.</param>
     /// <param name="only">Null: a summary of each node.</param>
     public static async Task WriteAsync(
-        ClusterConnection cluster, IReadOnlyList<ColoNode> nodes, string? only, ClusterOutput? format, CancellationToken token)
+        ClusterConnection cluster, IReadOnlyList<ColoNode> nodes, string? only, OutputFormat? format, CancellationToken token)
     {
         ClusterForecast forecast = await ClusterForecast.ReadAsync(cluster, nodes, token);
         IEnumerable<string> dead = only is null ? nodes.Select(node => node.Metadata.Name) : [only];
         LossSummary[] summaries = [.. dead.Select(forecast.Without)];
-        if (NodeOutput.TryWriteDocument(format, new { Nodes = summaries }))
+        if (Documents.TryWrite(format, new { Nodes = summaries }))
         {
             return;
         }

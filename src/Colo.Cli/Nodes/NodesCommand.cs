@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
-using Colo.Cli.Cluster;
-using Colo.Cli.Status;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
 using Colo.Contracts;
 
 namespace Colo.Cli.Nodes;
@@ -15,19 +15,19 @@ internal static class NodesCommand
         new("NODE", row => row.Node.Metadata.Name),
         new("STATE", row => StateOf(row.Node.Status, row.Pool)),
         new("POOL", row => row.Pool.Name),
-        new("SIZE", row => NodeOutput.Size(row.Pool.TotalBytes)),
-        new("ROOM", row => NodeOutput.Size(row.Pool.RoomBytes)),
+        new("SIZE", row => Documents.Size(row.Pool.TotalBytes)),
+        new("ROOM", row => Documents.Size(row.Pool.RoomBytes)),
         new("COPIES", row => row.Pool.Copies.ToString(CultureInfo.InvariantCulture)),
         new("ORPHANS", row => row.Node.Status.Orphans.Count(o => o.Pool == row.Pool.Name).ToString(CultureInfo.InvariantCulture)),
-        new("SNAPSHOTS", row => NodeOutput.Size(row.Pool.SnapshotBytes)),
+        new("SNAPSHOTS", row => Documents.Size(row.Pool.SnapshotBytes)),
         new("REPAIRED", row => row.Pool.RepairedBlocks?.ToString(CultureInfo.InvariantCulture) ?? "-"),
     ];
 
     private static readonly TextColumn<Row>[] WideColumns =
     [
         .. Columns,
-        new("FREE", row => NodeOutput.Size(row.Pool.FreeBytes)),
-        new("MIN-FREE", row => row.Pool.MinFreeBytes is { } bytes ? NodeOutput.Size(bytes) : "-"),
+        new("FREE", row => Documents.Size(row.Pool.FreeBytes)),
+        new("MIN-FREE", row => row.Pool.MinFreeBytes is { } bytes ? Documents.Size(bytes) : "-"),
         new("RATIO", row => ((double?)row.Pool.CapacityBytes / row.Pool.TotalBytes ?? 1).ToString("0.##", CultureInfo.InvariantCulture)),
         new("LINKS", row => Links(row.Node.Status.Network)),
         new("FAULT", row => row.Pool.Fault ?? ""),
@@ -40,7 +40,7 @@ internal static class NodesCommand
         Argument<string?> name = new("node") { Description = "Show only this node", Arity = ArgumentArity.ZeroOrOne };
         Command command = new("nodes", "Show the pools of each node, with their room and copies")
         {
-            name, LossReport.IfDead, NodeOutput.Format, NodeClient.OperatorNamespace,
+            name, LossReport.IfDead, Documents.Format, NodeClient.OperatorNamespace,
         };
         command.SetAction(async (parsed, token) =>
         {
@@ -48,15 +48,15 @@ internal static class NodesCommand
             NodeClient client = new(cluster, parsed.GetValue(NodeClient.OperatorNamespace));
             IReadOnlyList<ColoNode> nodes = await client.ListAsync(parsed.GetValue(name), token);
             await NodeOutput.WarnIfOutdatedAsync(cluster, nodes, token);
-            ClusterOutput? format = parsed.GetValue(NodeOutput.Format);
+            OutputFormat? format = parsed.GetValue(Documents.Format);
             if (parsed.GetValue(LossReport.IfDead))
             {
                 await LossReport.WriteAsync(cluster, await client.ListAsync(null, token), parsed.GetValue(name), format, token);
             }
-            else if (!NodeOutput.TryWriteDocument(format, new { ApiVersion = "v1", Kind = "List", Items = nodes }))
+            else if (!Documents.TryWrite(format, new { ApiVersion = "v1", Kind = "List", Items = nodes }))
             {
                 Row[] rows = [.. nodes.SelectMany(n => n.Status.Pools.DefaultIfEmpty(UnknownPool), (node, pool) => new Row(node, pool))];
-                Terminal.Output.Write(TextTable.Of(rows, format == ClusterOutput.Wide ? WideColumns : Columns));
+                Terminal.Output.Write(TextTable.Of(rows, format == OutputFormat.Wide ? WideColumns : Columns));
                 foreach (Row row in rows.Where(row => row.Pool.Overcommitted))
                 {
                     await Console.Error.WriteLineAsync(Printable.Of(

@@ -1,6 +1,6 @@
 using System.CommandLine;
-using Colo.Cli.Cluster;
-using Colo.Cli.Status;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
 using Colo.Contracts;
 
 namespace Colo.Cli.Nodes;
@@ -19,7 +19,7 @@ internal static class OrphansCommand
         new("UID", o => o.Copy.Uid),
         new("NODE", o => o.Node.Metadata.Name),
         new("POOL", o => o.Copy.Pool),
-        new("SIZE", o => o.Copy.SizeBytes > 0 ? NodeOutput.Size(o.Copy.SizeBytes) : "?"),
+        new("SIZE", o => o.Copy.SizeBytes > 0 ? Documents.Size(o.Copy.SizeBytes) : "?"),
         new("STATE", o => o.Copy.State.ToString()),
         new("VOLUME", o => o.Copy.Name.Length > 0 ? $"{o.Copy.Namespace}/{o.Copy.Name}" : "?"),
     ];
@@ -31,7 +31,7 @@ internal static class OrphansCommand
         delete.SetAction((parsed, token) => DeleteAsync(parsed, parsed.GetValue(uids)!, token));
         Command command = new("orphans", "List or delete the copies that belong to no volume")
         {
-            Node, NodeOutput.Format, NodeClient.OperatorNamespace, delete.OnCluster(),
+            Node, Documents.Format, NodeClient.OperatorNamespace, delete.OnCluster(),
         };
         command.SetAction(ListAsync);
         return command.OnCluster();
@@ -54,7 +54,7 @@ internal static class OrphansCommand
             o.Copy.Namespace,
             o.Copy.Name,
         });
-        if (NodeOutput.TryWriteDocument(parsed.GetValue(NodeOutput.Format), document))
+        if (Documents.TryWrite(parsed.GetValue(Documents.Format), document))
         {
             return ExitCode.Ok;
         }
@@ -73,7 +73,7 @@ internal static class OrphansCommand
 
     private static async Task<int> DeleteAsync(ParseResult parsed, string[] uids, CancellationToken token)
     {
-        using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
+        using ClusterConnection cluster = parsed.Connect(WaitOptions.ReadTimeout);
         NodeClient client = new(cluster, parsed.GetValue(NodeClient.OperatorNamespace));
         IReadOnlyList<NodeOrphan> orphans = NodeClient.OrphansOf(await client.ListAsync(parsed.GetValue(Node), token));
         if (uids.Except(orphans.Select(o => o.Copy.Uid), StringComparer.Ordinal).FirstOrDefault() is { } unknown)

@@ -1,7 +1,8 @@
 using System.Text;
 using System.Text.Json.Nodes;
-using Colo.Cli.Cluster;
 using Colo.Cli.Doctor;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using k8s.Models;
@@ -9,7 +10,7 @@ using k8s.Models;
 namespace Colo.Cli.Reports;
 
 /// <summary>Fills a report, with the most useful parts first. It never requests a Secret or a ConfigMap.</summary>
-internal sealed class ReportCollector(ClusterConnection cluster, Installation installation, ReportArchive archive, int logLines)
+internal sealed class ReportCollector(ClusterConnection cluster, InstalledObjects installation, ReportArchive archive, int logLines)
 {
     private const int ParallelPods = 16;
     private const int PageSize = 250;
@@ -87,9 +88,9 @@ internal sealed class ReportCollector(ClusterConnection cluster, Installation in
         // Each list is read before the next source is requested, so these sets are complete when they are used.
         HashSet<string?> classes = [], volumes = [], claims = [];
         yield return new("", "nodes");
-        yield return new(Installation.Storage, "csinodes");
-        yield return new(Installation.Storage, "csidrivers", Keeps: r => r.Key.Name == Claims.Driver);
-        yield return new(Installation.Storage, "storageclasses", Keeps: r =>
+        yield return new(InstalledObjects.Storage, "csinodes");
+        yield return new(InstalledObjects.Storage, "csidrivers", Keeps: r => r.Key.Name == Claims.Driver);
+        yield return new(InstalledObjects.Storage, "storageclasses", Keeps: r =>
             (string?)r.Value["provisioner"] == Claims.Driver && classes.Add(r.Key.Name));
         yield return new("", "persistentvolumes", Keeps: r =>
             (string?)r.Value["spec"]?["csi"]?["driver"] == Claims.Driver && volumes.Add(r.Key.Name));

@@ -1,8 +1,8 @@
 using System.CommandLine;
 using System.Globalization;
-using Colo.Cli.Cluster;
 using Colo.Cli.Doctor;
-using Colo.Cli.Nodes;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
 
 namespace Colo.Cli.Reports;
 
@@ -45,7 +45,7 @@ internal static class ReportCommand
         int missing;
         try
         {
-            Installation installation = await Installation.ReadAsync(cluster, DoctorCommand.NamespaceOf(parsed), token);
+            InstalledObjects installation = await InstalledObjects.ReadAsync(cluster, DoctorCommand.NamespaceOf(parsed), token);
             await Console.Error.WriteLineAsync("Collecting checks, resources, Events and logs...");
             using ReportArchive archive = new(file);
             await new ReportCollector(cluster, installation, archive, lines).CollectAsync(token);

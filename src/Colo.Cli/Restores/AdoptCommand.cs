@@ -1,7 +1,9 @@
 using System.CommandLine;
 using System.Text.Json.Nodes;
-using Colo.Cli.Cluster;
-using Colo.Cli.Nodes;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
+using Colo.Cli.Snapshots;
 using Colo.Contracts;
 using Colo.Kubernetes;
 
@@ -30,12 +32,12 @@ internal static class AdoptCommand
 
     private static async Task<int> RunAsync(ParseResult parsed, CancellationToken token)
     {
-        using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
+        using ClusterConnection cluster = parsed.Connect(WaitOptions.ReadTimeout);
         VolumeClient volumes = new(cluster);
         ObjectKey key = new(cluster.Namespace, parsed.GetValue(Name)!);
         Require(VolumeRules.IsName(key.Name), $"'{key.Name}' is not a valid volume name");
         Require(!parsed.GetValue(Empty) || parsed.GetValue(Uid) is null, "--empty and --uid exclude each other");
-        ClusterVolume? volume = await volumes.FindAsync(key.Namespace, key.Name, token);
+        ListedVolume? volume = await volumes.FindAsync(key.Namespace, key.Name, token);
         if (parsed.GetValue(Empty))
         {
             volume = volume ?? throw await VolumeLookup.MissingAsync(volumes, key.Name, token);
@@ -53,7 +55,7 @@ internal static class AdoptCommand
     }
 
     private static async Task AdoptAsync(
-        ParseResult parsed, VolumeClient volumes, ObjectKey key, ClusterVolume? volume, CancellationToken token)
+        ParseResult parsed, VolumeClient volumes, ObjectKey key, ListedVolume? volume, CancellationToken token)
     {
         NodeClient client = new(volumes.Cluster, parsed.GetValue(NodeClient.OperatorNamespace));
         IReadOnlyList<ColoNode> nodes = await client.ListAsync(name: null, token);
@@ -93,7 +95,7 @@ internal static class AdoptCommand
         }
     }
 
-    private static bool HasData(ClusterVolume volume) =>
+    private static bool HasData(ListedVolume volume) =>
         volume.Readable().Status is { RecordRevision: not null } or { AdoptedUid: not null };
 
     private static Orphan Choose(ObjectKey key, Orphan[] copies, string? uid)
@@ -122,7 +124,7 @@ internal static class AdoptCommand
         ["spec"] = new JsonObject { ["size"] = new ByteQuantity(copy.SizeBytes).ToString(), ["storagePool"] = copy.Pool },
     };
 
-    private static Task<ClusterVolume> RequestAsync(VolumeClient volumes, ClusterVolume volume, string uid, CancellationToken token)
+    private static Task<ListedVolume> RequestAsync(VolumeClient volumes, ListedVolume volume, string uid, CancellationToken token)
     {
         JsonObject metadata = new() { ["uid"] = volume.Uid, ["annotations"] = new JsonObject { [VolumeIdentity.Annotation] = uid } };
         return volumes.PatchAsync(volume, new() { ["metadata"] = metadata }, token);
@@ -133,7 +135,7 @@ internal static class AdoptCommand
         long start = TimeProvider.System.GetTimestamp();
         while (true)
         {
-            ClusterVolume volume = await volumes.FindAsync(key.Namespace, key.Name, token)
+            ListedVolume volume = await volumes.FindAsync(key.Namespace, key.Name, token)
                 ?? throw new CommandException(ExitCode.Failed, $"{key} was deleted");
             if (volume.Status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" }))
             {

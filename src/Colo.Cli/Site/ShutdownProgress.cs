@@ -1,5 +1,6 @@
 using System.Diagnostics;
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using k8s.Models;
@@ -18,7 +19,7 @@ internal sealed class ShutdownProgress(ClusterConnection cluster, SiteClient sit
     private readonly Dictionary<string, VmStop?> earlierStops = new(StringComparer.Ordinal);
     private DateTimeOffset startTime = CreationOf(lease);
     private IReadOnlyList<ProtectedVirtualMachine> vms = [];
-    private IReadOnlyList<ClusterVolume>? volumes;
+    private IReadOnlyList<ListedVolume>? volumes;
     private HashSet<(string Namespace, string Name)>? ownVolumes;
     private bool isConfirmed;
 
@@ -69,8 +70,8 @@ internal sealed class ShutdownProgress(ClusterConnection cluster, SiteClient sit
 
         string[] running = [.. vms.Where(Runs).Select(NameOf)];
         string[] forced = [.. vms.Where(vm => !Runs(vm) && StopOf(vm) is { IsForced: true }).Select(NameOf)];
-        ClusterVolume[] behind = [.. (volumes ?? []).Where(IsBehind)];
-        foreach (ClusterVolume volume in behind)
+        ListedVolume[] behind = [.. (volumes ?? []).Where(IsBehind)];
+        foreach (ListedVolume volume in behind)
         {
             Console.WriteLine($"The volume {volume.Namespace}/{volume.Name} is not in sync: {Printable.Of(volume.Status.Message)}");
         }
@@ -97,7 +98,7 @@ internal sealed class ShutdownProgress(ClusterConnection cluster, SiteClient sit
         return forced.Length + behind.Length > 0 ? ExitCode.NotClean : ExitCode.Ok;
     }
 
-    private async Task<ClusterVolume[]> ListVolumesAsync(CancellationToken token) =>
+    private async Task<ListedVolume[]> ListVolumesAsync(CancellationToken token) =>
         [.. (await new VolumeClient(cluster).ListAsync(@namespace: null, token)).Where(volume => site.Has(volume.Status.CurrentPrimary))];
 
     private bool IsOwn(ProtectedVirtualMachine vm) => site.Has(vm.Status?.Record.Primary?.Node)
@@ -110,7 +111,7 @@ internal sealed class ShutdownProgress(ClusterConnection cluster, SiteClient sit
     private static bool Runs(ProtectedVirtualMachine vm) => (vm.Status?.Record.Primary ?? vm.Status?.Record.Secondary) is not null;
 
     /// <summary>A volume that has never served has nothing to lose.</summary>
-    private static bool IsBehind(ClusterVolume volume) =>
+    private static bool IsBehind(ListedVolume volume) =>
         volume is { Status: { Initialized: true, SecondaryState: not SecondaryState.InSync }, Volume.Spec.Replicas: not 1 };
 
     /// <summary>A copy whose node is offline does not catch up, and the wait would drain the battery.</summary>
@@ -119,7 +120,7 @@ internal sealed class ShutdownProgress(ClusterConnection cluster, SiteClient sit
         && status.Replicas.All(replica => replica is { Online: true, Error: null });
 
     /// <summary>The QEMU of a guest that was powered off may still write.</summary>
-    private bool HasGuest(ClusterVolume volume) => volume.Status.GuestConnected == true
+    private bool HasGuest(ListedVolume volume) => volume.Status.GuestConnected == true
         && volume.Status.Replicas.All(replica => replica.Online)
         && vms.Any(vm => vm.Metadata.Namespace == volume.Namespace && StopOf(vm) is { IsForced: true }
             && vm.Status!.Record.Machine?.Disks.Any(disk => disk.Volume == volume.Name) == true);

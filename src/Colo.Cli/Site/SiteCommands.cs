@@ -1,7 +1,8 @@
 using System.CommandLine;
 using System.Diagnostics;
-using Colo.Cli.Cluster;
-using Colo.Cli.Nodes;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
+using Colo.Cli.Snapshots;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using k8s.Models;
@@ -31,7 +32,7 @@ internal static class SiteCommands
     {
         Command shutdown = new("shutdown", "Stop all VMs in order before a loss of power. They boot again when the power returns")
         {
-            Deadline, ResumeAfter, WaitForNodes, ClusterOptions.Wait,
+            Deadline, ResumeAfter, WaitForNodes, WaitOptions.Wait,
         };
         shutdown.SetAction(ShutDownAsync);
         Command start = new("start", "End a shutdown that was called off");
@@ -46,7 +47,7 @@ internal static class SiteCommands
     {
         long begun = Stopwatch.GetTimestamp();
         Duration deadline = parsed.GetValue(Deadline);
-        using ClusterConnection cluster = parsed.Connect(parsed.GetValue(ClusterOptions.Timeout)?.Value ?? ReadTimeout);
+        using ClusterConnection cluster = parsed.Connect(parsed.GetValue(WaitOptions.Timeout)?.Value ?? ReadTimeout);
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
         limit.CancelAfter(deadline.Value);
         ShutdownProgress? progress = null;
@@ -59,7 +60,7 @@ internal static class SiteCommands
                 new(TimeLeft(), parsed.GetValue(ResumeAfter), parsed.GetValue(WaitForNodes), bootIds) { Offline = site.OfflineNodes },
                 limit.Token));
             Console.WriteLine($"The site shuts down within {deadline}. To call that off: {CalledAs.Command} site start");
-            if (!parsed.GetValue(ClusterOptions.Wait))
+            if (!parsed.GetValue(WaitOptions.Wait))
             {
                 return ExitCode.Ok;
             }

@@ -1,6 +1,6 @@
 using System.Text.Json.Nodes;
-using Colo.Cli.Cluster;
-using Colo.Cli.Status;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
 using Colo.Kubernetes;
 

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
 using Colo.Kubernetes;
 

@@ -1,5 +1,5 @@
 using System.Text.Json.Nodes;
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation.Cluster;
 using Colo.Kubernetes;
 
 namespace Colo.Cli.Snapshots;
@@ -17,7 +17,7 @@ internal sealed class ClusterObjects(ClusterConnection cluster, string group, st
     /// <summary>The spec of the PersistentVolume of each volume that has one.</summary>
     public static async Task<Dictionary<string, JsonNode>> PersistentSpecsAsync(ClusterConnection cluster, CancellationToken token) =>
         (await PersistentVolumes(cluster).ListAsync(token) ?? []).Select(persistent => persistent.Value["spec"]!)
-            .Where(spec => (string?)spec["csi"]?["driver"] == Cluster.Claims.Driver)
+            .Where(spec => (string?)spec["csi"]?["driver"] == Installation.Cluster.Claims.Driver)
             .DistinctBy(spec => (string)spec["csi"]!["volumeHandle"]!, StringComparer.Ordinal)
             .ToDictionary(spec => (string)spec["csi"]!["volumeHandle"]!, StringComparer.Ordinal);
 

@@ -1,6 +1,7 @@
 using System.CommandLine;
-using Colo.Cli.Cluster;
-using Colo.Cli.Nodes;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
 using Colo.Contracts;
 
 namespace Colo.Cli.Snapshots;
@@ -13,7 +14,7 @@ internal static class ClusterSnapshotCommands
     };
 
     public static TimeSpan TimeoutOfCopy(this ParseResult parsed) =>
-        parsed.GetValue(ClusterOptions.Timeout)?.Value ?? SnapshotOptions.CopyTimeout;
+        parsed.GetValue(WaitOptions.Timeout)?.Value ?? SnapshotOptions.CopyTimeout;
 
     /// <returns>Null while the API server is unreachable, because it may recover before the timeout.</returns>
     public static async Task<ReplicatedVolumeStatus?> TryReadStatusAsync(
@@ -38,14 +39,14 @@ internal static class ClusterSnapshotCommands
             Arity = ArgumentArity.ZeroOrOne,
             CompletionSources = { VolumeNames.Complete },
         };
-        Command command = new("list", "Show the snapshots, oldest first") { volume, NodeOutput.Format, ClusterOptions.AllNamespaces };
+        Command command = new("list", "Show the snapshots, oldest first") { volume, Documents.Format, ClusterOptions.AllNamespaces };
         command.SetAction(async (parsed, token) =>
         {
             using ClusterConnection cluster = parsed.Connect(parsed.TimeoutOfReading());
             string? scope = parsed.GetValue(ClusterOptions.AllNamespaces) ? null : cluster.Namespace, name = parsed.GetValue(volume);
             SnapshotRow[] rows = [.. (await new SnapshotClient(cluster).ListAsync(scope, token)).Where(row => row.IsOf(name))];
             string place = scope is null ? "" : $" in namespace '{scope}' (-A shows all namespaces)";
-            SnapshotTable.Write(rows, namespaces: scope is null, parsed.GetValue(NodeOutput.Format), $"no snapshots{place}");
+            SnapshotTable.Write(rows, namespaces: scope is null, parsed.GetValue(Documents.Format), $"no snapshots{place}");
         });
         return command.OnCluster();
     }
@@ -54,11 +55,11 @@ internal static class ClusterSnapshotCommands
     {
         Command command = new("delete", "Delete a snapshot. Its backup can be imported for 7 more days, and that of an imported one stays")
         {
-            SnapshotOptions.Snapshot, ClusterOptions.Wait,
+            SnapshotOptions.Snapshot, WaitOptions.Wait,
         };
         command.SetAction(async (parsed, token) =>
         {
-            using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
+            using ClusterConnection cluster = parsed.Connect(WaitOptions.ReadTimeout);
             SnapshotClient client = new(cluster);
             IReadOnlyList<SnapshotRow> rows = await client.NamedAsync(parsed.GetValue(SnapshotOptions.Snapshot)!, token);
             SnapshotRow[] ofClaims = [.. rows.Where(row => row.Claim is not null)];
@@ -71,7 +72,7 @@ internal static class ClusterSnapshotCommands
             await Task.WhenAll(rows.Select(row => client.DeleteAsync(row, token)));
             foreach (SnapshotRow row in rows)
             {
-                bool waits = parsed.GetValue(ClusterOptions.Wait);
+                bool waits = parsed.GetValue(WaitOptions.Wait);
                 if (waits)
                 {
                     await client.UntilAsync(row, status => status is null, parsed.TimeoutOfRequest(), "The deletion continues", token);

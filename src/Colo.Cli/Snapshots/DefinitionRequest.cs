@@ -1,6 +1,6 @@
 using System.CommandLine;
 using System.Diagnostics;
-using Colo.Cli.Cluster;
+using Colo.Cli.Output;
 using Colo.Contracts;
 
 namespace Colo.Cli.Snapshots;
@@ -26,7 +26,7 @@ internal static class DefinitionRequest
     public static async Task<string> ReadAsync(SnapshotClient client, SnapshotRow row, ParseResult parsed, CancellationToken token)
     {
         TimeSpan timeout = row.Status.Nodes.Count > 0 ? parsed.TimeoutOfRequest()
-            : parsed.GetValue(ClusterOptions.Timeout)?.Value ?? OpenTimeout;
+            : parsed.GetValue(WaitOptions.Timeout)?.Value ?? OpenTimeout;
         using DefinitionKey key = new();
         string own = key.Public;
         (string? Request, long Since) answered = default;

@@ -1,6 +1,6 @@
 using System.CommandLine;
-using Colo.Cli.Cluster;
-using Colo.Cli.VmAccess;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
 using Colo.Contracts;
 
 namespace Colo.Cli.Snapshots;
@@ -33,7 +33,7 @@ internal static class ExportCommand
                 ];
             await ExportSockets.RunAsync(parsed, disks, token);
 
-            ExportedDisk Disk(string shown, string inNamespace, string plural, string stored) => new(shown, () => SessionProxy.OpenAsync(
+            ExportedDisk Disk(string shown, string inNamespace, string plural, string stored) => new(shown, () => ClusterSessions.OpenAsync(
                 cluster, VmAccessApi.PathOf(inNamespace, plural, Uri.EscapeDataString(stored), VmAccessApi.Export), token));
         });
         return command.OnCluster();

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Net.Sockets;
+using Colo.Cli.Installation.Cluster;
 using Colo.Cli.VmAccess;
 using Colo.Contracts;
 

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Colo.Cli.Output;
 using Colo.Contracts;
 
 namespace Colo.Cli.Snapshots;

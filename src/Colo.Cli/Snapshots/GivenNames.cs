@@ -1,5 +1,5 @@
 using System.Text.Json.Nodes;
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation.Cluster;
 using Colo.Kubernetes;
 
 namespace Colo.Cli.Snapshots;

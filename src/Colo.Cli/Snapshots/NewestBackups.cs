@@ -1,3 +1,4 @@
+using Colo.Cli.Backups;
 using Colo.Contracts;
 
 namespace Colo.Cli.Snapshots;

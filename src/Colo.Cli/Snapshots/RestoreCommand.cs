@@ -1,6 +1,8 @@
 using System.CommandLine;
 using System.Text.Json;
-using Colo.Cli.Cluster;
+using Colo.Cli.Backups;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
 using Colo.Contracts;
 using Colo.Kubernetes;
 
@@ -23,7 +25,7 @@ internal static class RestoreCommand
     {
         Command command = new("restore", "Copy a snapshot into a new claim, or into a new volume if it had no claim")
         {
-            SnapshotOptions.Snapshot, NewName, StorageClass, CheckReport.SkipDamaged, ClusterOptions.Wait,
+            SnapshotOptions.Snapshot, NewName, StorageClass, CheckReport.SkipDamaged, WaitOptions.Wait,
         };
         command.SetAction(RunAsync);
         return command.OnCluster();
@@ -49,7 +51,7 @@ internal static class RestoreCommand
     private static async Task RunAsync(ParseResult parsed, CancellationToken token)
     {
         string newName = SnapshotNames.RequireForVolume(parsed.GetValue(NewName)!);
-        using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
+        using ClusterConnection cluster = parsed.Connect(WaitOptions.ReadTimeout);
         VolumeClient volumes = new(cluster);
         IReadOnlyList<SnapshotRow> rows = await new SnapshotClient(cluster).NamedAsync(parsed.GetValue(SnapshotOptions.Snapshot)!, token);
         bool skips = parsed.GetValue(CheckReport.SkipDamaged);
@@ -87,7 +89,7 @@ internal static class RestoreCommand
 
         foreach ((string shown, ObjectKey? volume) in begun)
         {
-            if (volume is { } key && parsed.GetValue(ClusterOptions.Wait))
+            if (volume is { } key && parsed.GetValue(WaitOptions.Wait))
             {
                 await new FillWatch(shown, cancel => volumes.TryReadStatusAsync(key.Namespace, key.Name, cancel))
                     .UntilReadyAsync(parsed.TimeoutOfCopy(), token);

@@ -1,6 +1,8 @@
 using System.CommandLine;
 using System.Globalization;
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
 using Colo.Contracts;
 using Colo.Kubernetes;
 
@@ -22,7 +24,7 @@ internal static class RevertCommand
 
     private static async Task RunAsync(ParseResult parsed, CancellationToken token)
     {
-        using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
+        using ClusterConnection cluster = parsed.Connect(WaitOptions.ReadTimeout);
         SnapshotClient client = new(cluster);
         await RevertAsync(parsed, client, await client.NamedAsync(parsed.GetValue(SnapshotOptions.Snapshot)!, token), _ => { }, token);
     }
@@ -37,7 +39,7 @@ internal static class RevertCommand
             throw new CommandException(ExitCode.Failed, "some snapshots of this group were deleted. Revert the others one by one");
         }
 
-        ClusterVolume[] before = await Task.WhenAll(rows.Select(row => RequireRevertibleAsync(volumes, row, token)));
+        ListedVolume[] before = await Task.WhenAll(rows.Select(row => RequireRevertibleAsync(volumes, row, token)));
         string request = DateTime.UtcNow.ToString("yyyy-MM-ddTHH:mm:ss.fffZ", CultureInfo.InvariantCulture)
             + (rows.Count > 1 ? ReplicatedVolumeSnapshot.RevertGroupSuffix : "");
         try
@@ -71,7 +73,7 @@ internal static class RevertCommand
             Console.WriteLine($"{row.Source} is reverted to {row.Name}");
         }
 
-        FillWatch Watch(SnapshotRow row, ClusterVolume volume) => new(row.Source, async cancel =>
+        FillWatch Watch(SnapshotRow row, ListedVolume volume) => new(row.Source, async cancel =>
             await volumes.TryReadStatusAsync(volume.Namespace, volume.Name, cancel) is { RecordFill: { } fill } status
             && fill.Round > (volume.Status.RecordFill?.Round ?? 0) && (fill.State == FillState.Complete || status.Fill is not null)
                 ? status
@@ -91,9 +93,9 @@ internal static class RevertCommand
         }
     }
 
-    public static async Task<ClusterVolume> RequireRevertibleAsync(VolumeClient volumes, SnapshotRow row, CancellationToken token)
+    public static async Task<ListedVolume> RequireRevertibleAsync(VolumeClient volumes, SnapshotRow row, CancellationToken token)
     {
-        ClusterVolume? volume = row.Snapshot.Spec.Volume is { } name ? await volumes.FindAsync(row.Key.Namespace, name, token) : null;
+        ListedVolume? volume = row.Snapshot.Spec.Volume is { } name ? await volumes.FindAsync(row.Key.Namespace, name, token) : null;
         string restore = $"Use `{CalledAs.Command} snapshot restore`";
         string? obstacle = volume?.Volume is not { Metadata.DeletionTimestamp: null } ? $"its volume does not exist. {restore}"
             : row.IsBorrowed ? $"its volume belongs to another namespace. {restore}"

@@ -1,4 +1,6 @@
 using System.CommandLine;
+using Colo.Cli.Backups;
+using Colo.Cli.Installation;
 using Colo.Contracts;
 
 namespace Colo.Cli.Snapshots;

@@ -1,5 +1,5 @@
-using Colo.Cli.Cluster;
-using Colo.Cli.Status;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
 using Colo.Kubernetes;
 

@@ -1,11 +1,9 @@
 using System.Globalization;
-using Colo.Cli.Cluster;
-using Colo.Cli.Nodes;
-using Colo.Cli.Status;
+using Colo.Cli.Output;
 using Colo.Contracts;
 using Spectre.Console;
 using Spectre.Console.Rendering;
-using Column = Colo.Cli.Status.TextColumn<Colo.Cli.Snapshots.SnapshotRow>;
+using Column = Colo.Cli.Output.TextColumn<Colo.Cli.Snapshots.SnapshotRow>;
 
 namespace Colo.Cli.Snapshots;
 
@@ -15,9 +13,9 @@ internal static class SnapshotTable
     private static readonly string[] Optional = ["SIZE", "USED", "COPIES", "BACKUP", "AGE", "VOLUME"];
 
     /// <param name="none">What to say instead of an empty table.</param>
-    public static void Write(IReadOnlyList<SnapshotRow> rows, bool namespaces, ClusterOutput? format, string none)
+    public static void Write(IReadOnlyList<SnapshotRow> rows, bool namespaces, OutputFormat? format, string none)
     {
-        if (NodeOutput.TryWriteDocument(format, rows.Select(row => row.Snapshot)))
+        if (Documents.TryWrite(format, rows.Select(row => row.Snapshot)))
         {
             return;
         }
@@ -28,7 +26,7 @@ internal static class SnapshotTable
             return;
         }
 
-        Terminal.Output.Write(Of(rows, namespaces, format == ClusterOutput.Wide, DateTimeOffset.UtcNow));
+        Terminal.Output.Write(Of(rows, namespaces, format == OutputFormat.Wide, DateTimeOffset.UtcNow));
     }
 
     private static IRenderable Of(IEnumerable<SnapshotRow> snapshots, bool namespaces, bool wide, DateTimeOffset now)
@@ -46,7 +44,7 @@ internal static class SnapshotTable
             new("PHASE", row => row.Phase.ToString(), row => StyleOf(row.Phase)),
             new("COPIES", row => row.Status.Nodes.Count.ToString(CultureInfo.InvariantCulture)),
             new("SIZE", row => row.Status.Size?.ToString() ?? ""),
-            new("USED", row => NodeOutput.Size(row.Status.UsedBytes)),
+            new("USED", row => Documents.Size(row.Status.UsedBytes)),
             new("AGE", row => row.Status.Time is { } time ? Age.Span(now - time) : ""),
         ]);
         if (rows.Any(row => row.Snapshot.Spec.BackupTarget is not null))

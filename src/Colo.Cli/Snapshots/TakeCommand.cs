@@ -1,9 +1,9 @@
 using System.CommandLine;
 using System.Text.Json.Nodes;
-using Colo.Cli.Cluster;
-using Colo.Cli.Commands;
-using Colo.Cli.Nodes;
-using Colo.Cli.Status;
+using Colo.Cli.Backups;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
 using Colo.Contracts;
 
 namespace Colo.Cli.Snapshots;
@@ -33,7 +33,7 @@ internal static class TakeCommand
     {
         Command command = new("create", "Take a snapshot while the volume is in use")
         {
-            Volumes, SnapshotOptions.Vm, SnapshotOptions.Name, Target, CheckReport.Full, Freeze, ClusterOptions.Wait,
+            Volumes, SnapshotOptions.Vm, SnapshotOptions.Name, Target, CheckReport.Full, Freeze, WaitOptions.Wait,
         };
         command.SetAction(RunAsync);
         return command.OnCluster();
@@ -42,7 +42,7 @@ internal static class TakeCommand
     /// <summary>Takes a new backup of a snapshot's volume, to the same target.</summary>
     public static async Task BackUpAgainAsync(ParseResult parsed, SnapshotClient client, SnapshotRow former, CancellationToken token)
     {
-        ClusterVolume volume = await new VolumeClient(client.Cluster).FindAsync(former.Key.Namespace, former.Snapshot.Spec.Volume!, token)
+        ListedVolume volume = await new VolumeClient(client.Cluster).FindAsync(former.Key.Namespace, former.Snapshot.Spec.Volume!, token)
             ?? throw new CommandException(ExitCode.Failed, "its volume is gone");
         string name = SnapshotNames.Dated($"repair-{former.Claim?.Name ?? volume.Name}", DateTimeOffset.UtcNow);
         SnapshotRow row = (await CreateAsync(client, [volume], name, new() { BackupTarget = former.Snapshot.Spec.BackupTarget }, token))[0];
@@ -77,9 +77,9 @@ internal static class TakeCommand
         string subject = vm ?? (names is [var only] ? only.Split('/')[^1] : "group");
         string? chosen = parsed.GetValue(SnapshotOptions.Name) is { } given ? SnapshotNames.Require(given) : null;
         SnapshotOptions.RequireGroup(names);
-        using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
+        using ClusterConnection cluster = parsed.Connect(WaitOptions.ReadTimeout);
         names = vm is null ? names : [.. (await new VmClient(cluster).GetAsync(vm, token)).VolumeNames()];
-        List<ClusterVolume> volumes = [];
+        List<ListedVolume> volumes = [];
         foreach (string name in names)
         {
             volumes.Add(await VolumeLookup.FindAsync(new(cluster), name, allNamespaces: false, token));
@@ -90,7 +90,7 @@ internal static class TakeCommand
         IReadOnlyList<SnapshotRow> rows = await CreateAsync(client, volumes, group, backup, token);
         foreach (SnapshotRow row in rows)
         {
-            string outcome = parsed.GetValue(ClusterOptions.Wait) ? await WaitAsync(parsed, client, row, token) : "is requested";
+            string outcome = parsed.GetValue(WaitOptions.Wait) ? await WaitAsync(parsed, client, row, token) : "is requested";
             SnapshotConsistency? state =
                 parsed.GetValue(Freeze) is null ? null : (await client.FindAsync(row.Key, token))?.Status?.Consistency;
             Console.WriteLine($"snapshot {row.Namespace}/{row.Name} {outcome}{(rows.Count > 1 ? $", in the group {group}" : "")}"
@@ -99,7 +99,7 @@ internal static class TakeCommand
     }
 
     private static async Task<IReadOnlyList<SnapshotRow>> CreateAsync(
-        SnapshotClient client, List<ClusterVolume> volumes, string name, SnapshotSpec backup, CancellationToken token)
+        SnapshotClient client, List<ListedVolume> volumes, string name, SnapshotSpec backup, CancellationToken token)
     {
         SnapshotOptions.RequireGroup([.. volumes.Select(volume => volume.Name)]);
         if (volumes.DistinctBy(volume => volume.Namespace, StringComparer.Ordinal).Count() != 1)
@@ -115,7 +115,7 @@ internal static class TakeCommand
         List<SnapshotRow> rows = [];
         try
         {
-            foreach (ClusterVolume volume in volumes)
+            foreach (ListedVolume volume in volumes)
             {
                 VolumeClaim? claim = claims.Of(volume);
                 string member = SnapshotNames.OfMember(name, claim?.Name ?? volume.Name, volumes.Count);
@@ -151,7 +151,7 @@ internal static class TakeCommand
         string cancel = $"It is taken as soon as possible. To cancel it, run `{CalledAs.Command} snapshot delete {row.Name}`";
         TimeSpan timeout = row.Snapshot.Spec.Vm is null
             ? parsed.TimeoutOfRequest()
-            : parsed.GetValue(ClusterOptions.Timeout)?.Value ?? GuestAgentTimeouts.Snapshot;
+            : parsed.GetValue(WaitOptions.Timeout)?.Value ?? GuestAgentTimeouts.Snapshot;
         await client.UntilAsync(row, status => status?.Time is not null, timeout, cancel, token);
         if (row.Snapshot.Spec.BackupTarget is not { } target)
         {
@@ -171,7 +171,7 @@ internal static class TakeCommand
         }
 
         return ended.Backup is { Reference: not null } backup
-            ? $"is taken. Its backup has added {NodeOutput.Size(backup.StoredBytes)} to {target}"
+            ? $"is taken. Its backup has added {Documents.Size(backup.StoredBytes)} to {target}"
             : throw new CommandException(
                 ExitCode.Failed,
                 $"{row.Name} is taken, but its upload failed and is repeated. {ended.Backup!.Reason}: {ended.Backup.Message}");

@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Diagnostics;
-using Colo.Cli.Cluster;
-using Colo.Cli.Nodes;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
 using Colo.Contracts;
 using Colo.Control;
 
@@ -126,7 +126,7 @@ internal static class VmRestoreCommands
 
     private static async Task RunAsync(ParseResult parsed, string? newName, bool isClone, CancellationToken token)
     {
-        using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
+        using ClusterConnection cluster = parsed.Connect(WaitOptions.ReadTimeout);
         (VmClient vms, VolumeClient volumes) = (new(cluster), new(cluster));
         VmSnapshot snapshot = parsed.GetValue(Target) is { } target
             ? await VmSnapshot.ImportAsync(parsed, new(cluster), target, parsed.GetValue(Snapshot)!, token)

@@ -1,6 +1,8 @@
 using System.CommandLine;
 using System.Text.Json.Nodes;
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
+using Colo.Cli.Vms;
 using Colo.Contracts;
 
 namespace Colo.Cli.Snapshots;
@@ -22,7 +24,7 @@ internal static class VmRevertCommand
 
     private static async Task RunAsync(ParseResult parsed, CancellationToken token)
     {
-        using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
+        using ClusterConnection cluster = parsed.Connect(WaitOptions.ReadTimeout);
         VmSnapshot snapshot = await VmSnapshot.FindAsync(parsed, new(cluster), parsed.GetValue(SnapshotOptions.Snapshot)!, token);
         ProtectedVirtualMachine? found = await new VmClient(cluster).FindAsync(snapshot.Definition.Name, token);
         await RequireRevertibleAsync(cluster, snapshot, found, token);
@@ -92,7 +94,7 @@ internal static class VmRevertCommand
         VmChange strict = VmChange.Stop(vm);
         VmChange stop = strict with { ResultIn = status => strict.ResultIn(status) is { } done ? done with { IsSuccess = true } : null };
         stop.MergePatch["metadata"] = Patch(Guard(snapshot.Name, ran));
-        await ClusterVmCommands.ApplyAsync(parsed, cluster, vm, "stop", stop, waits: true, token);
+        await VmCommands.ApplyAsync(cluster, vm, "stop", stop, parsed.GivenTimeout(), token);
 
         VmSpec spec = wanted.Spec with { Disks = [.. wanted.Spec.Disks.Select(disk => WithPresentSize(disk, vm))] };
         bool mayHaveBegun = false;
@@ -123,7 +125,7 @@ internal static class VmRevertCommand
         JsonObject patch = starts ? start.MergePatch : [];
         patch["metadata"] = Patch(annotations);
         return starts
-            ? ClusterVmCommands.ApplyAsync(parsed, cluster, vm, "start", start, waits: true, token)
+            ? VmCommands.ApplyAsync(cluster, vm, "start", start, parsed.GivenTimeout(), token)
             : new VmClient(cluster).PatchAsync(vm, patch, token);
     }
 

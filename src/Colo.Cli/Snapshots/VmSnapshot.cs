@@ -1,5 +1,8 @@
 using System.CommandLine;
-using Colo.Cli.Cluster;
+using Colo.Cli.Backups;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
 using Colo.Contracts;
 
 namespace Colo.Cli.Snapshots;

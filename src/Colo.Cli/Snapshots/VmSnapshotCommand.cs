@@ -1,6 +1,6 @@
 using System.CommandLine;
-using Colo.Cli.Cluster;
-using Colo.Cli.Commands;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
 using Colo.Contracts;
 
 namespace Colo.Cli.Snapshots;
@@ -14,7 +14,7 @@ internal static class VmSnapshotCommand
     {
         Command command = new("snapshot", "Take a snapshot of all disks and of the VM's definition")
         {
-            vm, SnapshotOptions.Name, TakeCommand.Target, Freeze, ClusterOptions.Wait,
+            vm, SnapshotOptions.Name, TakeCommand.Target, Freeze, WaitOptions.Wait,
         };
         command.SetAction((parsed, token) => RunAsync(parsed, parsed.GetValue(vm)!, token));
         return command.OnCluster();
@@ -23,7 +23,7 @@ internal static class VmSnapshotCommand
     private static async Task RunAsync(ParseResult parsed, string vmName, CancellationToken token)
     {
         string? chosen = parsed.GetValue(SnapshotOptions.Name) is { } given ? SnapshotNames.Require(given) : null;
-        using ClusterConnection cluster = parsed.Connect(ClusterOptions.ReadTimeout);
+        using ClusterConnection cluster = parsed.Connect(WaitOptions.ReadTimeout);
         ProtectedVirtualMachine vm = await new VmClient(cluster).GetAsync(vmName, token);
         SnapshotClient client = new(cluster);
         SnapshotSpec spec = new()
@@ -35,7 +35,7 @@ internal static class VmSnapshotCommand
             BackupTarget = parsed.GetValue(TakeCommand.Target),
         };
         List<SnapshotRow> rows = await EnsureAsync(client, vm, spec, token);
-        if (!parsed.GetValue(ClusterOptions.Wait))
+        if (!parsed.GetValue(WaitOptions.Wait))
         {
             Console.WriteLine($"snapshot {spec.Group} of {cluster.Namespace}/{vmName} is requested");
             return;

@@ -1,8 +1,7 @@
-using Colo.Cli.Cluster;
-using Colo.Cli.Doctor;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Nodes;
 using Colo.Cli.Snapshots;
-using Colo.Cli.VmAccess;
 using Colo.Contracts;
 using Colo.Kubernetes;
 
@@ -18,9 +17,9 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
     public async Task<Overview> ReadAsync(CancellationToken token)
     {
         cluster.IsStrict = true;
-        IReadOnlyList<ClusterVolume>? all = wantsAll ? await volumes.TryListAllAsync(token) : null;
-        StatusQuery query = new(volumes, Name: null, AllNamespaces: all is not null, ClusterOutput.Json);
-        IReadOnlyList<ClusterVolume> shown = all is null ? await query.ReadAsync(token) : await query.ReadClaimsAsync(all, token);
+        IReadOnlyList<ListedVolume>? all = wantsAll ? await volumes.TryListAllAsync(token) : null;
+        VolumeQuery query = new(volumes, new(Name: null, AllNamespaces: all is not null));
+        IReadOnlyList<ListedVolume> shown = all is null ? await query.ReadAsync(token) : await query.ReadClaimsAsync(all, token);
         IEnumerable<ProtectedVirtualMachine> visible = await new VmClient(cluster).ListVisibleAsync(token);
         ProtectedVirtualMachine[] vms = [.. visible.Where(vm => query.Scope is null || query.Scope == vm.Metadata.Namespace)];
         ViewBuilder views = new(vms, (words, space) => [.. words, "-n", space, .. sameCluster]);
@@ -37,13 +36,12 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
     public async Task<History> HistoryAsync(ObjectMetadata volume, CancellationToken token)
     {
         (string @namespace, string name) = (volume.Namespace, volume.Name);
-        IReadOnlyList<ClusterEvent>? events = await OptionalAsync(VolumeEventReader.ReadAsync(cluster, @namespace, name, token));
+        IReadOnlyList<RecordedEvent>? events = await OptionalAsync(VolumeEventReader.ReadAsync(cluster, @namespace, name, token));
         SnapshotClient client = new(cluster);
         IReadOnlyList<SnapshotRow>? snapshots =
             await OptionalAsync(client.ListAsync(scope: null, token)) ?? await OptionalAsync(client.ListAsync(@namespace, token));
         return new(
-            events?.Where(e => e.VolumeUid.Length == 0 || e.VolumeUid == volume.Uid)
-                .Select(e => new EventView(e.Time, e.Type == "Warning", e.Reason, e.Message)).ToArray(),
+            events?.Where(e => e.IsOf(volume.Uid)).Select(e => new EventView(e.Time, e.IsWarning, e.Reason, e.Message)).ToArray(),
             snapshots?.Where(row => row.Key.Namespace == @namespace && row.Snapshot.Spec.Volume == name).Select(SnapshotView.Of).ToArray());
     }
 
@@ -51,7 +49,7 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
         (await ClusterForecast.ReadAsync(cluster, await new NodeClient(cluster).ListAsync(null, token), token)).Without(node);
 
     public Task<Stream> ConnectAsync(VmView vm, VmChannel channel, CancellationToken token) =>
-        SessionProxy.OpenAsync(cluster, VmAccessApi.PathOf(vm.Namespace, vm.Name, channel), token);
+        cluster.Vms.ConnectAsync(vm.Namespace, vm.Name, channel, token);
 
     private NodeView ViewOf(ColoNode node) => new(
         node.Metadata.Name, node.Status.Online, NodesCommand.StateOf(node.Status, pool: null), node.Status.Pools,
@@ -60,7 +58,7 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
         Warning = NetworkFindings.Of(node.Status).FirstOrDefault(finding => finding.Result == CheckResult.Problem)?.Message,
     };
 
-    private static ReplicatedVolume Unreadable(ClusterVolume volume) => new()
+    private static ReplicatedVolume Unreadable(ListedVolume volume) => new()
     {
         Metadata = new() { Namespace = volume.Namespace, Name = volume.Name },
         Spec = new() { Size = default },

@@ -1,7 +1,6 @@
-using Colo.Cli.Commands;
-using Colo.Cli.Local;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Local;
 using Colo.Cli.Nodes;
-using Colo.Cli.VmAccess;
 using Colo.Contracts;
 using Colo.Control;
 using Grpc.Core;
@@ -10,7 +9,7 @@ namespace Colo.Cli.Ui;
 
 /// <summary>Reads from the control loop of `coloctl local`.</summary>
 /// <param name="sameDirectory">The options that select this installation.</param>
-internal sealed class LocalSource(LocalLayout layout, string[] sameDirectory) : IUiSource
+internal sealed class LocalSource(LocalInstallation local, string[] sameDirectory) : IUiSource
 {
     private static readonly TimeSpan AgentTimeout = TimeSpan.FromSeconds(1);
 
@@ -27,14 +26,11 @@ internal sealed class LocalSource(LocalLayout layout, string[] sameDirectory) : 
     public async Task<History> HistoryAsync(ObjectMetadata volume, CancellationToken token)
     {
         string name = volume.Name;
-        ControlReply status = await new ControlClient(layout).SendAsync(new("status", name), token);
+        IReadOnlyList<RecordedEvent> events = await local.Volumes.EventsAsync(volume.Namespace, name, token);
         SnapshotReply list =
-            await new SnapshotRequest(SnapshotVerb.List) { Volumes = [name] }.SendAsync(layout, Timeout.InfiniteTimeSpan, token);
+            await new SnapshotRequest(SnapshotVerb.List) { Volumes = [name] }.SendAsync(local.Layout, Timeout.InfiniteTimeSpan, token);
         return new(
-            [
-                .. status.Volumes.Where(report => report.Volume.Metadata.Name == name).SelectMany(report => report.Events)
-                    .Select(e => new EventView(e.Time, e.Event.IsWarning, e.Event.Reason, e.Event.Message)),
-            ],
+            [.. events.Select(e => new EventView(e.Time, e.IsWarning, e.Reason, e.Message))],
             [.. list.Listed.Select(one => SnapshotView.Of(new(one)))]);
     }
 
@@ -46,22 +42,18 @@ internal sealed class LocalSource(LocalLayout layout, string[] sameDirectory) : 
             LossForecast.Of(node, facts, volumes, vms, controlPlaneStops: null), volume => (volume.Namespace, volume.Name));
     }
 
-    public async Task<Stream> ConnectAsync(VmView vm, VmChannel channel, CancellationToken token)
-    {
-        RunningVm running = RunningVm.Of((await VmCommands.SendAsync(layout, new("vm-find", vm.Name), token))[0]);
-        VmDirectory directory = new(layout.Sockets(running.Primary.Node), running.Metadata.Uid!, running.Primary.Token);
-        return await VmAccessSocket.ConnectAsync(directory, channel, token);
-    }
+    public Task<Stream> ConnectAsync(VmView vm, VmChannel channel, CancellationToken token) =>
+        local.Vms.ConnectAsync(vm.Namespace, vm.Name, channel, token);
 
     private async Task<(ReplicatedVolume[], IReadOnlyList<ProtectedVirtualMachine>, NodeView[])> ReadAllAsync(CancellationToken token) => (
-        [.. (await new ControlClient(layout).SendAsync(new("status"), token)).Volumes.Select(report => report.Volume)],
-        await VmCommands.SendAsync(layout, new("vm-status"), token),
+        [.. (await local.Volumes.ListAsync(null, token)).Select(volume => volume.Readable())],
+        await local.Vms.ListAsync(null, token),
         await Task.WhenAll(LocalState.NodeNames.Select(node => ViewOfAsync(node, token))));
 
     private async Task<NodeView> ViewOfAsync(string node, CancellationToken token)
     {
         string next = ActionView.CommandOf(["local", "start-agent", node, .. sameDirectory]);
-        using AgentConnection agent = new("unix:" + layout.AgentSocket(node));
+        using AgentConnection agent = new("unix:" + local.Layout.AgentSocket(node));
         try
         {
             CallOptions options = new(deadline: DateTime.UtcNow + AgentTimeout, cancellationToken: token);

@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.WebSockets;
 using System.Text;
-using Colo.Cli.Local;
+using Colo.Cli.Installation.Local;
 using Colo.Cli.VmAccess;
 using Colo.Contracts;
 

@@ -1,7 +1,7 @@
 using System.CommandLine;
-using Colo.Cli.Cluster;
-using Colo.Cli.Commands;
-using Colo.Cli.Local;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Installation.Local;
+using Colo.Cli.Output;
 
 namespace Colo.Cli.Ui;
 
@@ -35,8 +35,8 @@ internal static class UiCommand
         command.SetAction((parsed, token) =>
         {
             LocalLayout layout = parsed.Layout();
-            LocalSource source = new(layout, parsed.GetResult(CommonOptions.Dir) is { Implicit: false } ? [$"--dir={layout.Root}"] : []);
-            return ServeAsync(source, parsed.GetValue(CommonOptions.Port), ClusterOptions.ReadTimeout, token);
+            LocalSource source = new(new(layout, WaitOptions.ReadTimeout), parsed.GetResult(LocalOptions.Dir) is { Implicit: false } ? [$"--dir={layout.Root}"] : []);
+            return ServeAsync(source, parsed.GetValue(CommonOptions.Port), WaitOptions.ReadTimeout, token);
         });
         return command;
     }

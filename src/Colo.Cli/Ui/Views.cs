@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Colo.Cli.Installation;
 using Colo.Cli.Snapshots;
 using Colo.Contracts;
 

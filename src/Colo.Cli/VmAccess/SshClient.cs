@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Net;
 using System.Net.Sockets;
+using Colo.Cli.Installation;
 using static System.FormattableString;
 
 namespace Colo.Cli.VmAccess;

@@ -1,7 +1,8 @@
 using System.CommandLine;
 using System.Net;
 using System.Net.Sockets;
-using Colo.Cli.Commands;
+using Colo.Cli.Installation;
+using Colo.Cli.Output;
 using Colo.Contracts;
 using static System.FormattableString;
 

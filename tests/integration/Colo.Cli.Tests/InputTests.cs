@@ -1,5 +1,6 @@
 using System.Text;
-using Colo.Cli.Commands;
+using Colo.Cli.Installation.Local;
+using Colo.Cli.Shell;
 using Colo.Contracts;
 using Colo.Contracts.Yaml;
 using Colo.Testing;

@@ -1,4 +1,4 @@
-using Colo.Cli.Status;
+using Colo.Cli.Output;
 
 namespace Colo.Cli.Tests;
 

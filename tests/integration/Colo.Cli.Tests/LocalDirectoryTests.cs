@@ -1,4 +1,4 @@
-using Colo.Cli.Local;
+using Colo.Cli.Installation.Local;
 using Colo.Testing;
 
 namespace Colo.Cli.Tests;

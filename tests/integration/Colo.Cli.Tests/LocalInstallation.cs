@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using Colo.Cli.Commands;
 using Colo.Testing;
 
 namespace Colo.Cli.Tests;

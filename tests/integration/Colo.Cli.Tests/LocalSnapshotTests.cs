@@ -1,5 +1,5 @@
 using System.Text.Json.Nodes;
-using Colo.Cli.Local;
+using Colo.Cli.Installation.Local;
 using Colo.Contracts;
 using Colo.Testing;
 

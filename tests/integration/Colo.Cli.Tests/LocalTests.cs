@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using System.Text.Json.Nodes;
-using Colo.Cli.Local;
+using Colo.Cli.Installation.Local;
 using Colo.Contracts;
 using Colo.Contracts.Yaml;
 using Colo.Testing;
@@ -202,7 +202,7 @@ public sealed class LocalTests
         refused.ExitCode.ShouldBe(1);
         refused.Error.ShouldContain("Stale");
         wrongUid.ExitCode.ShouldBe(1);
-        wrongUid.Error.ShouldContain("not this volume's UID");
+        wrongUid.Error.ShouldContain("'another' is not the UID of disk");
         (await local.StatusAsync("term")).ShouldBe("1");
 
         string uid = (await local.VolumeAsync())["metadata"]!["uid"]!.ToString();

@@ -1,4 +1,5 @@
-using Colo.Cli.Local;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Local;
 using Colo.Testing;
 
 namespace Colo.Cli.Tests;
@@ -26,11 +27,12 @@ public sealed class SharedLocalTests(SharedLocalTests.Installation shared) : ICl
     [Fact]
     public async Task A_request_that_has_waited_too_long_in_the_socket_is_refused()
     {
-        ControlRequest old = new("checkpoint") { SentAt = DateTimeOffset.UnixEpoch };
+        ControlRequest old = new(ControlVerb.Request) { Request = VolumeRequest.Checkpoint(), SentAt = DateTimeOffset.UnixEpoch };
 
-        ControlReply reply = await new ControlClient(new(local.State)).SendAsync(old, CancellationToken.None);
+        CommandException refusal =
+            await Should.ThrowAsync<CommandException>(() => new ControlClient(new(local.State)).SendAsync(old, CancellationToken.None));
 
-        reply.Message.ShouldContain("expired before the control loop read it");
+        refusal.Message.ShouldContain("expired before the control loop read it");
     }
 
     [Fact, Trait("Run", "rare")]

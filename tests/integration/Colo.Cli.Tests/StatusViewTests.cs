@@ -1,6 +1,6 @@
+using Colo.Cli.Installation.Local;
+using Colo.Cli.Volumes;
 using Colo.Contracts;
-using Colo.Cli.Local;
-using Colo.Cli.Status;
 using Spectre.Console;
 
 namespace Colo.Cli.Tests;
@@ -101,7 +101,7 @@ public sealed class StatusViewTests
             Spec = new() { Size = ByteQuantity.FromGibibytes(1), Checkpoint = new() { Interval = Duration.FromSeconds(30) } },
             Status = status,
         },
-        [new LoggedEvent(Now.AddSeconds(-3), new("Protected", "in sync"))]);
+        [new(Now.AddSeconds(-3), "Protected", "in sync")]);
 
     private static ReplicatedVolumeStatus Status() => new()
     {

@@ -1,4 +1,5 @@
-using Colo.Cli.Local;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Local;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Testing;
@@ -49,7 +50,7 @@ public sealed class VolumeLoopTests : IDisposable
     public async Task A_forced_failover_replaces_a_pending_request_and_is_refused_if_it_names_a_future_term()
     {
         await StartAsync(SecondaryState.InSync);
-        Task<SettledRequest> resync = loop.RequestAsync(RequestVerb.Resync, (i, _) => i with { Resync = "b" }, CancellationToken.None);
+        Task<SettledRequest> resync = loop.RequestAsync(VolumeRequest.Resync("b"), null, CancellationToken.None);
 
         Task<SettledRequest> forced = FailOverAsync(new(2, null, "v", AcceptDataLoss: true));
         await ReconcileAsync();
@@ -80,8 +81,7 @@ public sealed class VolumeLoopTests : IDisposable
     public async Task A_failover_replaces_a_switchover_that_has_changed_the_record()
     {
         VolumeRecord first = await StartAsync(SecondaryState.InSync);
-        Task<SettledRequest> switchover = loop.RequestAsync(
-            RequestVerb.Switchover, (intent, _) => intent with { SwitchOverTo = "b" }, CancellationToken.None);
+        Task<SettledRequest> switchover = loop.RequestAsync(VolumeRequest.SwitchOver("b"), null, CancellationToken.None);
         records.TryReplace(first, first.TakenOver("b", SecondaryState.InSync));
         await ReconcileAsync();
 
@@ -100,28 +100,21 @@ public sealed class VolumeLoopTests : IDisposable
         VolumeLoop restarted = NewLoop(left);
         await restarted.ReconcileAsync(CancellationToken.None);
 
-        Task<SettledRequest> verify = restarted.RequestAsync(RequestVerb.Verify, (i, _) => i with { Verify = "" }, CancellationToken.None);
+        Task<SettledRequest> verify = restarted.RequestAsync(VolumeRequest.Verify(), null, CancellationToken.None);
 
         saved.ShouldBe(VolumeIntent.None);
         (await verify).Message.ShouldBe("a failover of disk is in progress");
     }
 
     [Fact]
-    public async Task A_request_before_the_first_reconcile_gets_the_term_of_the_record()
+    public async Task The_status_for_a_request_has_the_term_of_the_record()
     {
-        TaskCompletionSource<long> term = new();
-        _ = loop.RequestAsync(
-            RequestVerb.Failover,
-            (intent, status) =>
-            {
-                term.SetResult(status.Term);
-                return intent;
-            },
-            CancellationToken.None);
+        Task<VolumeLoop> observed = loop.ObservedAsync(CancellationToken.None);
+        observed.IsCompleted.ShouldBeFalse();
 
         await StartAsync(SecondaryState.InSync);
 
-        (await term.Task).ShouldBe(1);
+        (await observed).Latest.Status!.Term.ShouldBe(1);
     }
 
     [Fact]
@@ -180,7 +173,7 @@ public sealed class VolumeLoopTests : IDisposable
     private Task<VolumeOutcome> ReconcileAsync() => loop.ReconcileAsync(CancellationToken.None);
 
     private Task<SettledRequest> FailOverAsync(FailoverRequest request) =>
-        loop.RequestAsync(RequestVerb.Failover, (intent, _) => intent with { Failover = request }, CancellationToken.None);
+        loop.RequestAsync(new(RequestVerb.Failover, "", request), null, CancellationToken.None);
 
     private void Save(VolumeIntent intent) => saved = isFull ? throw new IOException("No space left on device") : intent;
 

@@ -1,6 +1,6 @@
 using System.CommandLine;
 using Colo.Agent.Options;
-using Colo.Cli.Commands;
+using Colo.Cli;
 using Colo.Hosting;
 using Colo.Operator.Crd;
 using Colo.Operator.Options;

@@ -1,4 +1,4 @@
-using Colo.Cli.Local;
+using Colo.Cli.Installation.Local;
 using Colo.EndToEnd.Tests.SigkillRounds;
 using Colo.Testing;
 using Colo.Testing.Disks;

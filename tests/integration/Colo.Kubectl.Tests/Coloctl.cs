@@ -1,4 +1,4 @@
-using Colo.Cli.Commands;
+using Colo.Cli;
 using Colo.Testing;
 using Colo.Testing.Kube;
 using Colo.Testing.Local;

@@ -1,6 +1,6 @@
 using System.Text.Json.Nodes;
 using Colo.Cli;
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Ui;
 using Colo.Contracts;
 using Colo.Kubernetes;

@@ -1,7 +1,8 @@
 using System.Diagnostics;
 using System.Net.Sockets;
 using System.Text;
-using Colo.Cli.Local;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Local;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Testing;
@@ -84,7 +85,7 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
             await Eventually.TrueAsync(
                 async () =>
                 {
-                    ControlReply? reply = await new ControlClient(layout).TrySendAsync(new("vm-status"), CancellationToken.None);
+                    ControlReply? reply = await new ControlClient(layout).TrySendAsync(new(ControlVerb.ListVms), CancellationToken.None);
                     (uid, Status) = reply?.Vms is [var vm] ? (vm.Metadata.Uid!, vm.Status!) : (uid, Status);
                     return reply?.Vms is [_] && condition(Status);
                 },
@@ -174,7 +175,8 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
     public async Task<DateTimeOffset> RequestAsync(string verb)
     {
         VmRequest request = new(verb, DateTimeOffset.UtcNow);
-        await new ControlClient(layout).SendAsync(new("vm-request") { VmRequest = request }, CancellationToken.None);
+        await new ControlClient(layout).SendAsync(
+            new(ControlVerb.PatchVm) { Patch = VmRequestAnnotation.PatchOf(request) }, CancellationToken.None);
         return request.Time;
     }
 

@@ -1,5 +1,7 @@
 using System.Text.Json.Nodes;
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Volumes;
 using Colo.Kubernetes;
 using k8s.Models;
 using Spectre.Console;
@@ -11,7 +13,7 @@ public sealed class ClusterVolumeTests
     [Fact]
     public void An_object_that_cannot_be_read_does_not_hide_the_others()
     {
-        ClusterVolume[] volumes = [Volume("good", """{"size": "1Gi"}"""), Volume("bad", """{"size": "1Gi", "mode": "FromTheFuture"}""")];
+        ListedVolume[] volumes = [Volume("good", """{"size": "1Gi"}"""), Volume("bad", """{"size": "1Gi", "mode": "FromTheFuture"}""")];
 
         volumes[0].Problem.ShouldBeNull();
         volumes[1].Problem!.ShouldContain("mode");
@@ -29,7 +31,7 @@ public sealed class ClusterVolumeTests
         Volume("v", "{}", "opaque").IsAtLeastAsNewAs(Volume("v", "{}", "10")).ShouldBeTrue();
     }
 
-    private static string Render(ClusterVolume[] volumes)
+    private static string Render(ListedVolume[] volumes)
     {
         using StringWriter writer = new();
         IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings { Out = new AnsiConsoleOutput(writer), Ansi = AnsiSupport.No });
@@ -38,7 +40,7 @@ public sealed class ClusterVolumeTests
         return writer.ToString();
     }
 
-    private static ClusterVolume Volume(string name, string spec, string version = "1")
+    private static ListedVolume Volume(string name, string spec, string version = "1")
     {
         JsonObject document = new()
         {
@@ -47,7 +49,7 @@ public sealed class ClusterVolumeTests
             ["metadata"] = new JsonObject { ["name"] = name, ["namespace"] = "vms", ["uid"] = name },
             ["spec"] = JsonNode.Parse(spec),
         };
-        return new ClusterVolume(new Resource<JsonObject>(
+        return new ListedVolume(new Resource<JsonObject>(
             new V1ObjectMeta { Name = name, NamespaceProperty = "vms", Uid = name, ResourceVersion = version }, document));
     }
 }

@@ -1,4 +1,4 @@
-using Colo.Cli.Cluster;
+using Colo.Cli.Installation.Cluster;
 using k8s.Models;
 
 namespace Colo.Cli.Tests.Cluster;

@@ -1,5 +1,4 @@
-using Colo.Cli.Cluster;
-using Colo.Cli.Status;
+using Colo.Cli.Vms;
 using Colo.Contracts;
 
 namespace Colo.Cli.Tests.Cluster;

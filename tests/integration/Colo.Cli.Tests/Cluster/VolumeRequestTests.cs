@@ -1,5 +1,5 @@
+using Colo.Cli.Installation;
 using Colo.Contracts;
-using Colo.Cli.Cluster;
 
 namespace Colo.Cli.Tests.Cluster;
 

@@ -1,6 +1,6 @@
 using System.Globalization;
+using Colo.Cli.Installation.Local;
 using Colo.Contracts;
-using Colo.Cli.Local;
 using Colo.Testing;
 using Colo.Testing.Local;
 

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
-using Colo.Cli.Local;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Local;
 using Colo.Contracts;
 using Colo.Testing;
 using Colo.Testing.Disks;
@@ -49,10 +50,11 @@ internal sealed partial class TwoNodes
         await agent.WaitUntilAnsweringAsync(CancellationToken.None);
     }
 
-    public async Task CheckpointAsync() => await control.TrySendAsync(new ControlRequest("checkpoint"), CancellationToken.None);
+    public async Task CheckpointAsync() => await control.TrySendAsync(
+        new(ControlVerb.Request) { Request = VolumeRequest.Checkpoint(), Waits = true }, CancellationToken.None);
 
     public async Task<ReplicatedVolumeStatus> StatusAsync() =>
-        (await control.SendAsync(new ControlRequest("status"), CancellationToken.None)).Volumes.Single().Volume.Status!;
+        (await control.SendAsync(new(ControlVerb.ListVolumes), CancellationToken.None)).Volumes.Single().Volume.Status!;
 
     /// <summary>Also waits for the background resync of the writes that were in flight at a restart.</summary>
     public async Task UntilProtectedAsync()

@@ -1,6 +1,7 @@
 using System.Formats.Tar;
 using System.IO.Compression;
 using System.Text.Json.Nodes;
+using Colo.Cli.Output;
 using Colo.Cli.Reports;
 using Colo.Testing;
 using Colo.Testing.Local;

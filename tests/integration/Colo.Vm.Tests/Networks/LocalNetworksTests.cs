@@ -1,6 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
-using Colo.Cli.Local;
+using Colo.Cli.Installation.Local;
 using Colo.Contracts;
 
 namespace Colo.Vm.Tests.Networks;

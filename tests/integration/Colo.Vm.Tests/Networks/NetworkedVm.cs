@@ -1,6 +1,6 @@
 using System.Net.Sockets;
 using System.Text;
-using Colo.Cli.Local;
+using Colo.Cli.Installation.Local;
 using Colo.Contracts;
 using Colo.Testing;
 using Colo.Testing.Local;
@@ -68,7 +68,7 @@ internal sealed class NetworkedVm(bool inPods, bool hasAgent = false) : IAsyncDi
     }
 
     public Task UntilAsync(Func<VmStatus, bool> holds, string what) => Eventually.TrueAsync(
-        async () => holds((vm = (await new ControlClient(Layout).SendAsync(new("vm-status"), CancellationToken.None)).Vms[0]).Status!),
+        async () => holds((vm = (await new ControlClient(Layout).SendAsync(new(ControlVerb.ListVms), CancellationToken.None)).Vms[0]).Status!),
         what);
 
     /// <summary>Sends a line from outside the pods until the guest answers.</summary>

@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Runtime.Versioning;
 using System.Text.RegularExpressions;
-using Colo.Cli.Commands;
+using Colo.Cli;
 
 namespace Colo.Architecture.Tests.Reference;
 

@@ -1,0 +1,109 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Colo.Cli.Snapshots;
+using Colo.Contracts;
+using Colo.Kubernetes;
+
+namespace Colo.Cli.Installation.Cluster;
+
+internal sealed class VmClient(ClusterConnection cluster) : IVms
+{
+    private static readonly ResourceType<ProtectedVirtualMachine> Type =
+        new(ReplicatedVolume.Group, ReplicatedVolume.Version, ProtectedVirtualMachine.Plural, VolumeDocument.JsonOptions)
+        {
+            Kind = ProtectedVirtualMachine.KindName,
+        };
+
+    private readonly ResourceClient<ProtectedVirtualMachine> resources = new(cluster.Client, Type) { RequestTimeout = cluster.Timeout };
+
+    public async Task<ProtectedVirtualMachine> GetAsync(string? name, CancellationToken token) =>
+        string.IsNullOrEmpty(name) || name.Contains('/', StringComparison.Ordinal)
+            ? throw new CommandException(ExitCode.Usage, $"'{name}' is not a valid name of a VM")
+        : (await ExplainedAsync(() => resources.FindAsync(new(cluster.Namespace, name), token)))?.Value
+            ?? throw new CommandException(ExitCode.Usage, $"no VM '{name}' in namespace '{cluster.Namespace}'");
+
+    public async Task<ProtectedVirtualMachine?> FindAsync(string name, CancellationToken token) =>
+        (await ExplainedAsync(() => resources.FindAsync(new(cluster.Namespace, name), token)))?.Value;
+
+    public async Task<ProtectedVirtualMachine> CreateAsync(ProtectedVirtualMachine vm, CancellationToken token) => (await ExplainedAsync(
+        () => resources.CreateAsync(cluster.Namespace, JsonSerializer.SerializeToNode(vm, VolumeDocument.JsonOptions)!, token))).Value;
+
+    public Task DeleteAsync(ProtectedVirtualMachine vm, CancellationToken token) =>
+        ExplainedAsync(() => resources.DeleteAsync(new(cluster.Namespace, vm.Metadata.Name), vm.Metadata.Uid, token));
+
+    /// <summary>Unlike a merge, this also removes the fields that the new spec lacks.</summary>
+    public async Task<ProtectedVirtualMachine> ReplaceSpecAsync(
+        ProtectedVirtualMachine vm, VmSpec spec, bool isDry, CancellationToken token)
+    {
+        JsonNode? value = JsonSerializer.SerializeToNode(spec, VolumeDocument.JsonOptions);
+        JsonArray patch =
+        [
+            new JsonObject { ["op"] = "test", ["path"] = "/metadata/uid", ["value"] = vm.Metadata.Uid },
+            new JsonObject { ["op"] = "add", ["path"] = "/spec", ["value"] = value },
+        ];
+        ObjectKey key = new(vm.Metadata.Namespace, vm.Metadata.Name);
+        return (await ExplainedAsync(
+            () => isDry ? resources.DryRunAsync(key, patch, token) : resources.JsonPatchAsync(key, patch, subresource: null, token))).Value;
+    }
+
+    /// <summary>The VMs of all namespaces, or of the current one if the user may list only those.</summary>
+    public async Task<IEnumerable<ProtectedVirtualMachine>> ListVisibleAsync(CancellationToken token) =>
+        (await cluster.TryListAsync(Type, new(), token) ?? await cluster.TryListAsync(Type, new() { Namespace = cluster.Namespace }, token)
+            ?? []).Select(vm => vm.Value);
+
+    public async Task<IReadOnlyList<ProtectedVirtualMachine>> ListAsync(string? @namespace, CancellationToken token)
+    {
+        ResourceList<ProtectedVirtualMachine> list =
+            await ExplainedAsync(() => resources.ListAsync(new() { Namespace = @namespace }, token));
+        foreach (UnreadableObject vm in list.Unreadable)
+        {
+            Console.Error.WriteLine($"{vm.Key} is not shown, because this version of coloctl cannot read it");
+        }
+
+        return [.. list.Items.Select(item => item.Value)];
+    }
+
+    public Task<IReadOnlyList<ProtectedVirtualMachine>> ListWholeAsync(string? @namespace, CancellationToken token) =>
+        ClusterFault.ExplainedAsync<IReadOnlyList<ProtectedVirtualMachine>>(cluster, async () =>
+        {
+            try
+            {
+                ResourceList<ProtectedVirtualMachine> list = await resources.ListAsync(new() { Namespace = @namespace }, token);
+                return list.Unreadable is [var vm, ..]
+                    ? throw new CommandException(ExitCode.Failed, $"this version of coloctl cannot read the VM {vm.Key}")
+                    : [.. list.Items.Select(item => item.Value)];
+            }
+            catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
+            {
+                return [];
+            }
+        });
+
+    public async Task<ProtectedVirtualMachine> PatchAsync(ProtectedVirtualMachine vm, JsonObject mergePatch, CancellationToken token)
+    {
+        (mergePatch["metadata"] ??= new JsonObject())["uid"] = vm.Metadata.Uid;
+        ObjectKey key = new(vm.Metadata.Namespace, vm.Metadata.Name);
+        return (await ExplainedAsync(() => resources.MergePatchAsync(key, mergePatch, subresource: null, token))).Value;
+    }
+
+    public Task<Stream> ConnectAsync(string @namespace, string name, VmChannel channel, CancellationToken token) =>
+        ClusterSessions.OpenAsync(cluster, VmAccessApi.PathOf(@namespace, name, channel), token);
+
+    private Task<T> ExplainedAsync<T>(Func<Task<T>> call) => ClusterFault.ExplainedAsync(cluster, async () =>
+    {
+        try
+        {
+            return await call();
+        }
+        catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
+        {
+            throw new CommandException(
+                ExitCode.NotRunning,
+                $"the cluster does not have the {Type.Kind} CRD. Install the chart colo-operator with vm.enabled=true");
+        }
+        catch (ApiException e) when (e.Kind == ApiErrorKind.Conflict)
+        {
+            throw new CommandException(ExitCode.Failed, $"the VM was just recreated: {e.Message}");
+        }
+    });
+}

@@ -1,0 +1,85 @@
+using System.Text.Json.Nodes;
+using Colo.Cli.Snapshots;
+using Colo.Contracts;
+using Colo.Kubernetes;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Colo.Cli.Installation.Cluster;
+
+internal sealed class VolumeClient : IVolumes
+{
+    public const string Plural = "replicatedvolumes";
+
+    /// <summary>Raw JSON keeps machine-readable output unchanged, and one unparsable object does not hide the others.</summary>
+    private static readonly ResourceType<JsonObject> Type =
+        new(ReplicatedVolume.Group, ReplicatedVolume.Version, Plural) { Kind = ReplicatedVolume.KindName };
+
+    private readonly ResourceClient<JsonObject> resources;
+
+    public VolumeClient(ClusterConnection cluster)
+    {
+        Cluster = cluster;
+        resources = new ResourceClient<JsonObject>(cluster.Client, Type) { RequestTimeout = cluster.Timeout };
+    }
+
+    public ClusterConnection Cluster { get; }
+
+    public Task<ListedVolume> GetAsync(string? name, bool allNamespaces, CancellationToken token) =>
+        VolumeLookup.FindAsync(this, name ?? "", allNamespaces, token);
+
+    public Task<ListedVolume?> FindAsync(string @namespace, string name, CancellationToken token) =>
+        ClusterFault.ExplainedAsync(Cluster, async () =>
+        await resources.FindAsync(new ObjectKey(@namespace, name), token) is { } found ? new ListedVolume(found) : null);
+
+    public IAsyncEnumerable<VolumeListing> WatchAsync(VolumeSelection selection, CancellationToken token) =>
+        new VolumeQuery(this, selection).WatchAsync(token);
+
+    public Task<IReadOnlyList<RecordedEvent>> EventsAsync(string? @namespace, string? name, CancellationToken token) =>
+        VolumeEventReader.ReadAsync(Cluster, @namespace, name, token);
+
+    public Task<IReadOnlyList<ListedVolume>> ListAsync(string? @namespace, CancellationToken token) =>
+        ClusterFault.ExplainedAsync(Cluster, async () =>
+        Sorted((await resources.ListAsync(new ListOptions { Namespace = @namespace }, token)).Items));
+
+    /// <summary>Null if the volumes of all namespaces cannot be listed.</summary>
+    public async Task<IReadOnlyList<ListedVolume>?> TryListAllAsync(CancellationToken token) =>
+        await Cluster.TryListAsync(Type, new(), token) is { } all ? Sorted(all) : null;
+
+    public Task CreateAsync(string @namespace, JsonObject manifest, CancellationToken token) =>
+        ClusterFault.ExplainedAsync(Cluster, () => resources.CreateAsync(@namespace, manifest, token));
+
+    /// <summary>Adds the UID to the patch, so that a recreated volume of the same name is not changed.</summary>
+    public Task<ListedVolume> PatchAsync(ListedVolume volume, JsonObject mergePatch, CancellationToken token)
+    {
+        (mergePatch["metadata"] ??= new JsonObject())["uid"] ??= volume.Uid;
+        ObjectKey key = new(volume.Namespace, volume.Name);
+        return ClusterFault.ExplainedAsync(
+            Cluster, async () => new ListedVolume(await resources.MergePatchAsync(key, mergePatch, subresource: null, token)));
+    }
+
+    public async Task<RequestStatus?> RequestAsync(ListedVolume volume, VolumeRequest request, TimeSpan? timeout, CancellationToken token)
+    {
+        ListedVolume patched = await PatchAsync(volume, request.MergePatch(volume.Uid), token);
+        return timeout is { } limit
+            ? await new RequestOutcomeWatch(this, request, volume, Console.Error).WaitForResultAsync(patched, token).WaitAsync(limit, token)
+            : new() { Verb = request.Verb, Outcome = RequestOutcome.Accepted };
+    }
+
+    /// <param name="namespace">Null: all namespaces.</param>
+    /// <param name="name">Null: all volumes.</param>
+    public Informer<JsonObject> Follow(string? @namespace, string? name) => new(
+        Cluster.Client,
+        Type,
+        new InformerOptions
+        {
+            Namespace = @namespace,
+            FieldSelector = name is null ? null : $"metadata.name={name}",
+            MaxBackoff = TimeSpan.FromSeconds(2),
+        },
+        TimeProvider.System,
+        NullLogger.Instance);
+
+    public static IReadOnlyList<ListedVolume> Sorted(IEnumerable<Resource<JsonObject>> resources) =>
+        [.. resources.Select(r => new ListedVolume(r)).OrderBy(v => v.Namespace, StringComparer.Ordinal)
+            .ThenBy(v => v.Name, StringComparer.Ordinal)];
+}

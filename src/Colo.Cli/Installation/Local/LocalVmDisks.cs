@@ -1,0 +1,41 @@
+using Colo.Contracts;
+using Colo.Contracts.Yaml;
+
+namespace Colo.Cli.Installation.Local;
+
+/// <summary>Turns the disks that have a size into manifests of volumes, which `up` then applies like any other.</summary>
+internal static class LocalVmDisks
+{
+    /// <summary>The volumes of the manifests, and those of their VMs.</summary>
+    public static IReadOnlyList<ReplicatedVolume> VolumesOf(Manifests manifests, LocalState? known)
+    {
+        List<ReplicatedVolume> volumes = [.. manifests.Volumes];
+        foreach ((ProtectedVirtualMachine vm, VmDiskSpec disk) in manifests.Vms.SelectMany(vm => vm.Spec.Disks, (vm, disk) => (vm, disk)))
+        {
+            if (vm.NewVolumeFor(disk) is not { Metadata.Name: var name } wanted)
+            {
+                continue;
+            }
+
+            ReplicatedVolume? existing =
+                volumes.Find(v => v.Metadata.Name == name) ?? known?.Volumes.FirstOrDefault(v => v.Name == name)?.Manifest;
+            if (vm.NameConflictOf(disk, existing) is { } conflict)
+            {
+                throw new CommandException(ExitCode.Usage, $"{vm.Metadata.Name}: {conflict}");
+            }
+
+            volumes.RemoveAll(v => ReferenceEquals(v, existing));
+            volumes.Add(existing is null ? wanted : existing with
+            {
+                Spec = existing.Spec with
+                {
+                    Size = wanted.Spec.Size,
+                    Source = disk.Source ?? existing.Spec.Source,
+                    StoragePool = disk.StoragePool ?? existing.Spec.StoragePool,
+                },
+            });
+        }
+
+        return volumes;
+    }
+}

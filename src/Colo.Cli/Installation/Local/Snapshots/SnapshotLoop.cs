@@ -1,0 +1,107 @@
+using Colo.Contracts;
+using Colo.Control;
+
+namespace Colo.Cli.Installation.Local;
+
+/// <summary>Fetches and removes the snapshots of one local volume in a loop.</summary>
+internal sealed class SnapshotLoop(LocalLayout layout, VolumeLoop volume, SnapshotStore store, IAgents agents)
+{
+    private static readonly TimeSpan BusyPause = TimeSpan.FromMilliseconds(250), IdlePause = TimeSpan.FromSeconds(1);
+
+    private readonly SemaphoreSlim wake = new(0);
+
+    public VolumeLoop Volume => volume;
+
+    public string Uid => Reconciler.Uid;
+
+    public SnapshotReconciler Reconciler { get; } =
+        new(volume.Latest.Metadata.Uid!, agents, RecordOf(layout, volume.Latest.Metadata.Uid!), TimeProvider.System);
+
+    /// <summary>True while the volume waits for the content of spec.source.</summary>
+    public bool AwaitsSource => RecordOf(layout, Uid).Read() is null or { AwaitsFill: true, Fill.Revert: null };
+
+    private IReadOnlyList<LocalSnapshot> Own => [.. store.All.Where(snapshot => snapshot.VolumeUid == Uid)];
+
+    public static VolumeRecordFile RecordOf(LocalLayout layout, string uid) => new(layout.Records, uid) { DamagedCountsAsLost = true };
+
+    public async Task RunAsync(CancellationToken token)
+    {
+        while (true)
+        {
+            IReadOnlyList<LocalSnapshot> own = Own;
+            VolumeSnapshots seen = await Reconciler.ReconcileAsync([.. own.Select(s => s.AsWanted())], LocalState.NodeNames, token);
+            foreach (string failure in own.Count > 0 ? seen.Failures : [])
+            {
+                volume.Events.Add(new("SnapshotFailed", failure, IsWarning: true));
+            }
+
+            try
+            {
+                store.Change(all => all.Where(s => !seen.RemovedOwners.Contains(s.Uid, StringComparer.Ordinal)).Concat(Found(seen, all)));
+            }
+            catch (IOException e)
+            {
+                volume.Events.Add(new("SaveFailed", e.Message, IsWarning: true)); // the next reconcile retries
+            }
+
+            await wake.WaitAsync(seen.IsBusy ? BusyPause : IdlePause, token);
+        }
+    }
+
+    public void Wake() => wake.Release();
+
+    public Task<VolumeSnapshots> ObserveAsync(CancellationToken token) =>
+        Reconciler.ObserveAsync([.. Own.Select(snapshot => snapshot.AsWanted())], LocalState.NodeNames, token);
+
+    /// <summary>The snapshots as a cluster would show them.</summary>
+    public async Task<IReadOnlyList<ReplicatedVolumeSnapshot>> ListAsync(CancellationToken token)
+    {
+        IReadOnlyList<LocalSnapshot> own = Own;
+        VolumeSnapshots seen = own.Count == 0 ? new() : await ObserveAsync(token);
+        return [.. own.Select(snapshot => Describe(snapshot, seen.Find(snapshot.Id)))];
+    }
+
+    /// <summary>Names the layers that snapshots.json has lost, so that the user can restore or delete them.</summary>
+    private IEnumerable<LocalSnapshot> Found(VolumeSnapshots seen, IReadOnlyList<LocalSnapshot> known) =>
+        from orphan in seen.Orphans
+        where orphan.Nodes.Contains(volume.Latest.Status!.CurrentPrimary, StringComparer.Ordinal)
+        where !known.Any(snapshot => snapshot.Uid == orphan.Identity.Owner)
+        select new LocalSnapshot($"found-{orphan.Id}", orphan.Identity.Owner, Uid).TakenAs(orphan.Identity);
+
+    private ReplicatedVolumeSnapshot Describe(LocalSnapshot snapshot, ObservedSnapshot? seen)
+    {
+        (SnapshotPhase phase, string message) = snapshot switch
+        {
+            { IsDeleted: true } => (SnapshotPhase.Deleting, "it is listed until every copy has removed it"),
+            { Id: null } => (SnapshotPhase.Pending, "it is being taken"),
+            _ when seen is null => (SnapshotPhase.Unavailable, "no node that answers holds it"),
+            _ when seen.Loss is { } loss => (SnapshotPhase.Unavailable, loss),
+            _ => (SnapshotPhase.Ready, seen.Unprotected ?? ""),
+        };
+        return new()
+        {
+            Metadata = new() { Name = snapshot.Name, Namespace = volume.Latest.Metadata.Namespace, Uid = snapshot.Uid },
+            Spec = new()
+            {
+                Volume = volume.Name,
+                Vm = snapshot.Vm?.Name,
+                Group = snapshot.Group,
+                GroupSize = snapshot.Group is null ? 1 : store.All.Count(s => (s.Group, s.Time) == (snapshot.Group, snapshot.Time)),
+            },
+            Status = new()
+            {
+                Phase = phase,
+                Message = message,
+                Id = snapshot.Id,
+                Consistency = snapshot.Vm?.Consistency,
+                Time = snapshot.Time,
+                Size = snapshot.Id is null ? null : new ByteQuantity(snapshot.SizeBytes),
+                Nodes = seen?.Nodes ?? [],
+                UsedBytes = seen?.UsedBytes ?? 0,
+                Conditions = seen?.Loss is null
+                    ? []
+                    : [new() { Type = ConditionType.Ready, Status = "False", Reason = UnreadableBlocks.Reason, Message = seen.Loss }],
+            },
+        };
+    }
+}

@@ -1,0 +1,24 @@
+using System.Globalization;
+using System.Text.Json.Nodes;
+using Colo.Contracts;
+using Colo.Control;
+
+namespace Colo.Cli.Installation;
+
+/// <summary>A request to a VM, as part of a merge patch.</summary>
+public static class VmRequestAnnotation
+{
+    private const string Key = ReplicatedVolume.Group + "/vm-request";
+
+    public static JsonObject PatchOf(VmRequest request)
+    {
+        string time = request.Time.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.FFFFFFF'Z'", CultureInfo.InvariantCulture);
+        return new() { ["metadata"] = new JsonObject { ["annotations"] = new JsonObject { [Key] = $"{request.Verb} {time}" } } };
+    }
+
+    /// <summary>Removes the request from the patch.</summary>
+    public static VmRequest? TakeFrom(JsonObject patch) =>
+        patch["metadata"]?["annotations"] is JsonObject all && all[Key]?.ToString().Split(' ') is [var verb, var time] && all.Remove(Key)
+            ? new(verb, DateTimeOffset.Parse(time, CultureInfo.InvariantCulture))
+            : null;
+}

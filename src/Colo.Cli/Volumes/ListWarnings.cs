@@ -1,0 +1,32 @@
+using Colo.Cli.Installation;
+using Colo.Cli.Output;
+using Colo.Control;
+using Spectre.Console;
+
+namespace Colo.Cli.Volumes;
+
+/// <summary>The warnings below a list of volumes. They repeat the conditions DataDamaged and ControlPlaneSurvives.</summary>
+internal static class ListWarnings
+{
+    private const int Width = 80;
+    private const int MaxListed = 3;
+
+    /// <summary>Names each cause once. The control plane does not matter to volumes with one copy, which never fail over.</summary>
+    /// <returns>Whole lines, or an empty text.</returns>
+    public static string Of(IReadOnlyList<ListedVolume> volumes, Func<ListedVolume, string> nameOf) => Terminal.Capture(
+        console =>
+        {
+            foreach (IGrouping<string?, string> cause in volumes
+                .GroupBy(volume => DataDamage.In(volume.Status)?.Message, nameOf, StringComparer.Ordinal)
+                .Concat(volumes.Where(volume => volume.Status.CurrentSecondary.Length > 0)
+                    .GroupBy(volume => StatusView.ControlPlaneWarning(volume.Status), nameOf, StringComparer.Ordinal))
+                .Where(cause => cause.Key is not null))
+            {
+                int more = cause.Count() - MaxListed;
+                string names = string.Join(", ", cause.Take(MaxListed)) + (more > 0 ? $" and {more} more" : "");
+                console.Write(SafeText.Of($"Warning for {names}: {cause.Key}"));
+                console.WriteLine();
+            }
+        },
+        Width);
+}

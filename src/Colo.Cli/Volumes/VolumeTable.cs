@@ -1,0 +1,92 @@
+using System.Globalization;
+using Colo.Cli.Installation;
+using Colo.Cli.Installation.Cluster;
+using Colo.Cli.Output;
+using Colo.Contracts;
+using Spectre.Console;
+using Spectre.Console.Rendering;
+using Column = Colo.Cli.Output.TextColumn<Colo.Cli.Installation.ListedVolume>;
+
+namespace Colo.Cli.Volumes;
+
+internal static class VolumeTable
+{
+    private const int MaxWidth = 80;
+    private const int MinPodWidth = 12;
+    private const string Ellipsis = "...";
+
+    /// <summary>These columns are left out in this order until the table fits.</summary>
+    private static readonly string[] Optional = ["CHECKPOINT", "AGE", "SYNC", "SIZE", "SECONDARY", "PRIMARY"];
+
+    private static readonly Column[] WideColumns =
+    [
+        new("TERM", v => v.Volume is null ? "" : v.Status.Term.ToString(CultureInfo.InvariantCulture)),
+        new("MODE", v => v.Volume?.Spec.Mode.ToString() ?? ""),
+        new("POOL", v => v.Volume?.Spec.StoragePool ?? ""),
+        new("UID", v => v.DataUid),
+        new("MESSAGE", v => v.Problem ?? v.Status.Message),
+    ];
+
+    public static IRenderable Of(IReadOnlyList<ListedVolume> volumes, Claims claims, bool namespaces, bool wide, DateTimeOffset now)
+    {
+        ListedVolume[] rows =
+            [.. volumes.OrderBy(claims.NamespaceOf, StringComparer.Ordinal).ThenBy(claims.NameOf, StringComparer.Ordinal)];
+        List<Column> columns = namespaces ? [new("NAMESPACE", claims.NamespaceOf)] : [];
+        columns.AddRange([new("NAME", claims.NameOf), .. StateColumns(now)]);
+        Column pods = new("POD", v => Pods(claims.Of(v)));
+        if (rows.Any(v => claims.Of(v) is not null))
+        {
+            columns.AddRange(wide ? [pods, new("VOLUME", v => $"{v.Namespace}/{v.Name}")] : [pods]);
+        }
+
+        if (wide)
+        {
+            return TextTable.Of(rows, [.. columns, .. WideColumns]);
+        }
+
+        int Excess() => TextTable.Width(rows, columns) - MaxWidth;
+        foreach (string title in Optional.TakeWhile(_ => Excess() > 0))
+        {
+            columns.RemoveAll(column => column.Title == title);
+        }
+
+        // Commands need the other names in full.
+        int podWidth = Math.Max(MinPodWidth, TextTable.Width(rows, [pods]) - Excess());
+        return TextTable.Of(rows, [.. columns.Select(c => c == pods ? c with { Text = v => Tail(pods.Text(v), podWidth) } : c)]);
+    }
+
+    private static Column[] StateColumns(DateTimeOffset now) =>
+    [
+        new("PHASE", v => Phase(v)?.ToString() ?? "Unreadable", v => ChecksumsView.PhaseStyle(Phase(v) ?? VolumePhase.Faulted, v.Status)),
+        new("PRIMARY", v => Primary(v.Status)),
+        new("SECONDARY", v => v.Status.CurrentSecondary),
+        new("SYNC", v => v.Volume is null ? "" : Sync(v.Status),
+            v => new Style(v.Status.SecondaryState == SecondaryState.InSync ? Color.Green : Color.Yellow)),
+        new("CHECKPOINT", v => v.Status.Checkpoint?.LastTime is { } last ? Age.Span(now - last) : "-"),
+        new("SIZE", v => (v.Status.Size ?? v.Volume?.Spec.Size)?.ToString() ?? ""),
+        new("AGE", v => v.Created is { } created ? Age.Span(now - created) : ""),
+    ];
+
+    private static VolumePhase? Phase(ListedVolume volume) =>
+        volume.Volume is not { } read ? null : read.Metadata.DeletionTimestamp is null ? volume.Status.Phase : VolumePhase.Deleting;
+
+    private static string Primary(ReplicatedVolumeStatus status) =>
+        status.TargetPrimary.Length == 0 || status.TargetPrimary == status.CurrentPrimary
+            ? status.CurrentPrimary
+            : $"{status.CurrentPrimary}->{status.TargetPrimary}";
+
+    private static string Sync(ReplicatedVolumeStatus status) => status.Resync is { } resync
+        ? string.Create(CultureInfo.InvariantCulture, $"{status.SecondaryState} {resync.Percent:0} %")
+        : status.SecondaryState.ToString();
+
+    private static string Pods(VolumeClaim? claim) => claim switch
+    {
+        { Pods: null } => "?",
+        { Pods: [var only] } => only,
+        { Pods: [var first, ..] all } => string.Create(CultureInfo.InvariantCulture, $"{first}+{all.Count - 1}"),
+        _ => "-",
+    };
+
+    /// <summary>The pods of one workload differ at the end of their names.</summary>
+    private static string Tail(string text, int width) => text.Length <= width ? text : Ellipsis + text[^(width - Ellipsis.Length)..];
+}
