@@ -8,7 +8,7 @@ namespace Colo.Cli.Doctor;
 internal static class DamageCheck
 {
     public static ResourceType<Volume> Type =>
-        new(ReplicatedVolume.Group, ReplicatedVolume.Version, Cluster.VolumeClient.Plural, VolumeDocument.JsonOptions);
+        new(ReplicatedVolume.Group, ReplicatedVolume.Version, VolumeClient.Plural, VolumeDocument.JsonOptions);
 
     /// <summary>Omits the spec, so that one tenant's invalid spec does not prevent the check.</summary>
     public sealed record Volume(ObjectMetadata Metadata, ReplicatedVolumeStatus? Status = null);

@@ -273,7 +273,7 @@ public static class StatusView
         foreach (RecordedEvent happened in events)
         {
             grid.AddRow(SafeText.Of(Age.Ago(now - happened.Time), new Style(Color.Grey)), SafeText.Of(happened.Reason),
-                SafeText.Of(happened.Count > 1 ? Invariant($"{happened.Message} (x{happened.Count})") : happened.Message));
+                SafeText.Of(happened.Count > 1 ? $"{happened.Message} (x{happened.Count})" : happened.Message));
         }
 
         return grid;
