@@ -1,3 +1,4 @@
+using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;

@@ -104,7 +104,7 @@ public sealed class LocalBackupTests
 
         ToolResult result = await InProcess.RunAsync(
             Testing.Local.Built.Program("Colo.Cli", "coloctl"),
-            Commands.ColoctlCommand.RunAsync,
+            ColoctlCommand.RunAsync,
             ["local", "backup", "restore", "disk", .. options]);
 
         result.Error.ShouldContain(reason);

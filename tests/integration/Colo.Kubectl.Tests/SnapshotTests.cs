@@ -123,7 +123,7 @@ public sealed class SnapshotTests(ColoCluster kube)
         {
             Task<ToolResult> command = InProcess.RunAsync(
                 Coloctl.Program,
-                Cli.Commands.ColoctlCommand.RunAsync,
+                Cli.ColoctlCommand.RunAsync,
                 ["backup", .. arguments, "--target", "s3", "--kubeconfig", kube.Server.AdminKubeconfig, .. home]);
             foreach (CatalogPage page in answers)
             {
