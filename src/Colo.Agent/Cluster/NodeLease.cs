@@ -1,5 +1,5 @@
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
-using Colo.Agent.Service;
 using Colo.Contracts;
 using k8s;
 using k8s.Autorest;
