@@ -1,3 +1,4 @@
+using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
@@ -8,12 +9,12 @@ namespace Colo.Cli.Doctor;
 internal static class DamageCheck
 {
     public static ResourceType<Volume> Type =>
-        new(ReplicatedVolume.Group, ReplicatedVolume.Version, Cluster.VolumeClient.Plural, VolumeDocument.JsonOptions);
+        new(ReplicatedVolume.Group, ReplicatedVolume.Version, VolumeClient.Plural, VolumeDocument.JsonOptions);
 
     /// <summary>Omits the spec, so that one tenant's invalid spec does not prevent the check.</summary>
     public sealed record Volume(ObjectMetadata Metadata, ReplicatedVolumeStatus? Status = null);
 
-    public static IEnumerable<Finding> Of(Installation installation) =>
+    public static IEnumerable<Finding> Of(InstalledObjects installation) =>
         installation.Served.OrNull?.Contains(Type.Plural, StringComparer.Ordinal) == true
             ? installation.Volumes.Value.Select(FaultOf).OfType<Finding>()
             : [];

@@ -1,4 +1,5 @@
 using Colo.Blocks;
+using Colo.Contracts;
 
 namespace Colo.Replication;
 
@@ -10,7 +11,9 @@ public sealed partial class PrimaryReplica
 {
     private readonly FailedResync failedMove;
 
-    internal PeerReplica? NextPeer => peers.Next;
+    /// <summary>Null unless a further peer is attached.</summary>
+    internal MoveProgress? Move => peers.Next is not { } next ? null : new(
+        next.Link.PeerNode, next.IsBound ? MoveState.Bound : next.IsComplete ? MoveState.Copied : MoveState.Copying, next.Resync?.Progress);
 
     internal string? ReasonToDelayMoveTo(string node) => failedMove.ReasonToWait(node);
 
@@ -219,3 +222,5 @@ public sealed partial class PrimaryReplica
         }
     }
 }
+
+internal sealed record MoveProgress(string Node, MoveState State, ResyncProgress? Copy);

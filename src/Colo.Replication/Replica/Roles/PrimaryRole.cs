@@ -261,7 +261,7 @@ public sealed partial class PrimaryRole
         status.CheckpointSequence = observer.Checkpoints;
         ProtoMapping.Fill(status, replica.LastCheckpoint);
         status.Resync = ProtoMapping.ToProto(replica.ResyncProgress);
-        status.Move = Move;
+        status.Move = ProtoMapping.ToProto(replica.Move);
         status.ResyncMaxBytesPerSecond = replica.ResyncSettings.MaxBytesPerSecond;
         status.Verify = ProtoMapping.ToProto(replica.VerifyProgress, replica.VerifyBytesPerSecond);
         (status.Verify.Wanted, status.Verify.SavesBlocks, status.Verify.UnsavedBytes) = (replica.WantsVerify, true, replica.UnsavedBytes);
