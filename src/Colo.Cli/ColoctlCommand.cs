@@ -115,7 +115,7 @@ internal static class ColoctlCommand
     private static Command[] Shared(Mode mode) =>
     [
         StatusCommand.Create(mode),
-        mode.IsLocal ? UiCommand.Local() : UiCommand.OnCluster(),
+        UiCommand.Create(mode),
         RequestCommands.Checkpoint(mode),
         RequestCommands.SwitchOver(mode),
         RequestCommands.FailOver(mode),

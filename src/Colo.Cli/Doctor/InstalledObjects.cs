@@ -84,7 +84,7 @@ internal sealed class InstalledObjects
         space ??= found.Length <= 1
             ? found.FirstOrDefault()
             : throw new CommandException(ExitCode.Usage, $"there are installations in {string.Join(", ", found)}. Choose one with -n");
-        ResourceClient<V1Namespace> namespaces = new(cluster.Client, new("", "v1", "namespaces")) { RequestTimeout = cluster.Timeout };
+        ResourceClient<V1Namespace> namespaces = cluster.Of<V1Namespace>(new("", "v1", "namespaces"));
         Reading<V1Node[]> nodes = await All(ResourceTypes.Nodes, new());
         return new()
         {
@@ -131,8 +131,7 @@ internal sealed class InstalledObjects
     private static async Task<T[]> ListAsync<T>(
         ClusterConnection cluster, ResourceType<T> type, ListOptions options, CancellationToken token)
     {
-        ResourceClient<T> client = new(cluster.Client, type) { RequestTimeout = cluster.Timeout };
-        ResourceList<T> list = await client.ListAsync(options, token);
+        ResourceList<T> list = await cluster.Of(type).ListAsync(options, token);
         return list.Unreadable is [var first, ..]
             ? throw new NotCheckedException($"{type.Plural} {first.Key} cannot be read: {first.Reason}", "Use a newer coloctl.")
             : [.. list.Items.Select(item => item.Value)];

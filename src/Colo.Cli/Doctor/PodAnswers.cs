@@ -79,10 +79,7 @@ internal sealed class PodAnswers
         }
         catch (JsonException)
         {
-            // Only the parser of the agent's options starts its errors with the program's name.
-            throw error.StartsWith("colo-agent:", StringComparison.Ordinal)
-                ? new NotCheckedException("The agent is of an older release, which cannot check its node.", "Upgrade the chart.")
-                : new NotCheckedException($"The agent's check failed. {error}", "Read the agent's log.");
+            throw new NotCheckedException($"The agent's check failed. {error}", "Read the agent's log.");
         }
     }
 }

@@ -1,4 +1,3 @@
-using Colo.Cli.Doctor;
 using Colo.Cli.Installation;
 using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
@@ -29,7 +28,7 @@ internal sealed class ClusterForecast(
         cluster.IsStrict = true;
         IReadOnlyList<ListedVolume> listed = await new VolumeClient(cluster).ListAsync(null, token);
         Claims claims = await Claims.ReadAsync(cluster, token);
-        ResourceClient<V1Node> client = new(cluster.Client, ResourceTypes.Nodes) { RequestTimeout = cluster.Timeout };
+        ResourceClient<V1Node> client = cluster.Of(ResourceTypes.Nodes);
         Dictionary<string, V1Node> machines = (await ClusterFault.ExplainedAsync(cluster, () => client.ListAsync(new(), token)))
             .Items.ToDictionary(node => node.Key.Name, node => node.Value, StringComparer.Ordinal);
         IReadOnlyList<Resource<V1Pod>> etcd = await cluster.TryListAsync(ResourceTypes.Pods, StaticEtcdPods, token) ?? [];
@@ -45,7 +44,7 @@ internal sealed class ClusterForecast(
             [.. published.Select(node => FactsOf(node, machines.GetValueOrDefault(node.Metadata.Name), volumes))],
             volumes,
             [.. await new VmClient(cluster).ListVisibleAsync(token)],
-            new(machines.Values, later, [.. etcd.Select(pod => pod.Value.Node()).OfType<string>()]),
+            new(machines.Values, later, [.. etcd.Select(pod => pod.Value.Spec.NodeName).OfType<string>()]),
             listed.ToDictionary(volume => (volume.Namespace, volume.Name), volume => (claims.NamespaceOf(volume), claims.NameOf(volume))));
     }
 

@@ -55,7 +55,7 @@ internal static class EvacuateCommand
         }
 
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
-        limit.CancelAfter(parsed.GetValue(WaitOptions.Timeout)?.Value ?? Timeout.InfiniteTimeSpan);
+        limit.CancelAfter(parsed.GivenTimeout() ?? Timeout.InfiniteTimeSpan);
         try
         {
             return await new Evacuation(new(cluster), nodes, await Claims.ReadAsync(cluster, limit.Token), name).FollowAsync(limit.Token);
@@ -68,18 +68,11 @@ internal static class EvacuateCommand
         }
     }
 
-    private static Task<Resource<V1Node>> LabelAsync(ClusterConnection cluster, string name, string? value, CancellationToken token) =>
-        ClusterFault.ExplainedAsync(cluster, async () =>
-        {
-            ResourceClient<V1Node> nodes = new(cluster.Client, ResourceTypes.Nodes) { RequestTimeout = cluster.Timeout };
-            JsonObject patch = new() { ["metadata"] = new JsonObject { ["labels"] = new JsonObject { [ExcludedLabel] = value } } };
-            try
-            {
-                return await nodes.MergePatchAsync(new("", name), patch, subresource: null, token);
-            }
-            catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
-            {
-                throw new CommandException(ExitCode.Usage, $"the cluster has no Node '{name}'");
-            }
-        });
+    private static Task<Resource<V1Node>> LabelAsync(ClusterConnection cluster, string name, string? value, CancellationToken token)
+    {
+        JsonObject patch = new() { ["metadata"] = new JsonObject { ["labels"] = new JsonObject { [ExcludedLabel] = value } } };
+        return ClusterFault.ExplainedAsync(
+            cluster, () => cluster.Of(ResourceTypes.Nodes).MergePatchAsync(new("", name), patch, subresource: null, token),
+            e => e.Kind == ApiErrorKind.NotFound ? new(ExitCode.Usage, $"the cluster has no Node '{name}'") : null);
+    }
 }

@@ -1,10 +1,8 @@
 using System.Globalization;
-using System.Text.Json.Nodes;
 using Colo.Cli.Installation;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Output;
 using Colo.Contracts;
-using Colo.Kubernetes;
 
 namespace Colo.Cli.Nodes;
 
@@ -20,25 +18,9 @@ internal sealed class Evacuation(VolumeClient volumes, NodeClient nodes, Claims 
 
     public async Task<int> FollowAsync(CancellationToken token)
     {
-        // The informer would retry for ever if the user may not list the volumes.
-        await volumes.ListAsync(null, token);
-        Informer<JsonObject> informer = volumes.Follow(null, null);
-        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(token);
-        Task following = informer.RunAsync(end.Token);
-        try
-        {
-            await informer.Synced.WaitAsync(token);
-            return await WaitUntilEmptyAsync(informer, token);
-        }
-        finally
-        {
-            await end.CancelAsync();
-            await following.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-    }
-
-    private async Task<int> WaitUntilEmptyAsync(Informer<JsonObject> informer, CancellationToken token)
-    {
+        // This read reports a missing permission.
+        IReadOnlyList<ListedVolume> first = await volumes.ListAsync(null, token);
+        await using FollowedVolumes followed = new(volumes.Cluster, @namespace: null, name: null);
         bool wasExcluded = false;
         for (int round = 0; ; round++)
         {
@@ -54,7 +36,7 @@ internal sealed class Evacuation(VolumeClient volumes, NodeClient nodes, Claims 
                 throw new CommandException(ExitCode.Failed, $"the evacuation has stopped: {name} was removed, or is no longer excluded");
             }
 
-            if (Report(VolumeClient.Sorted(informer.List()), node, all))
+            if (Report(followed.Current ?? first, node, all))
             {
                 // Confirm with current data, a round after the operator has seen the label. It may just have placed a volume here.
                 node = node with { Status = await nodes.RequestAsync(node, [], WaitOptions.RequestTimeout, token) };

@@ -1,6 +1,5 @@
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
-using Colo.Cli.Reports;
 using Colo.Contracts;
 
 namespace Colo.Cli.Output;

@@ -12,8 +12,6 @@ namespace Colo.Cli.Restores;
 /// <summary>Completes a restore that the operator cannot complete alone. Every step can be repeated.</summary>
 internal static class AdoptCommand
 {
-    private static readonly TimeSpan StatusPoll = TimeSpan.FromMilliseconds(250);
-
     private static readonly Argument<string> Name = new("name") { Description = "Name of the volume. That of a claim is pvc-UID" };
     private static readonly Option<bool> Empty = new("--empty") { Description = "Start with an empty disk. The former copies stay" };
 
@@ -126,29 +124,24 @@ internal static class AdoptCommand
 
     private static Task<ListedVolume> RequestAsync(VolumeClient volumes, ListedVolume volume, string uid, CancellationToken token)
     {
-        JsonObject metadata = new() { ["uid"] = volume.Uid, ["annotations"] = new JsonObject { [VolumeIdentity.Annotation] = uid } };
+        JsonObject metadata = new() { ["annotations"] = new JsonObject { [VolumeIdentity.Annotation] = uid } };
         return volumes.PatchAsync(volume, new() { ["metadata"] = metadata }, token);
     }
 
     private static async Task WaitUntilReadyAsync(VolumeClient volumes, ObjectKey key, TimeSpan timeout, CancellationToken token)
     {
-        long start = TimeProvider.System.GetTimestamp();
-        while (true)
+        ReplicatedVolumeStatus status = new();
+        if (await volumes.Cluster.UntilAsync(ReadyAsync, timeout, token) is null)
         {
-            ListedVolume volume = await volumes.FindAsync(key.Namespace, key.Name, token)
+            string reason = status.Message is { Length: > 0 } message ? message : "no operator has answered";
+            throw new CommandException(ExitCode.TimedOut, $"{key} is not ready after {new Duration(timeout)}: {reason}");
+        }
+
+        async Task<VolumeCondition?> ReadyAsync()
+        {
+            status = (await volumes.FindAsync(key.Namespace, key.Name, token))?.Status
                 ?? throw new CommandException(ExitCode.Failed, $"{key} was deleted");
-            if (volume.Status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" }))
-            {
-                return;
-            }
-
-            if (TimeProvider.System.GetElapsedTime(start) > timeout)
-            {
-                string reason = volume.Status.Message is { Length: > 0 } message ? message : "no operator has answered";
-                throw new CommandException(ExitCode.TimedOut, $"{key} is not ready after {new Duration(timeout)}: {reason}");
-            }
-
-            await Task.Delay(StatusPoll, token);
+            return status.Conditions.FirstOrDefault(c => c is { Type: ConditionType.Ready, Status: "True" });
         }
     }
 

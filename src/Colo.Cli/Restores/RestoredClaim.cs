@@ -48,5 +48,5 @@ internal sealed class RestoredClaim(ClusterConnection cluster, Resource<JsonObje
     private static JsonObject Step(string op, string uid) => new() { ["op"] = op, ["path"] = "/spec/claimRef/uid", ["value"] = uid };
 
     private static ResourceClient<JsonObject> ClientFor(ClusterConnection cluster, string plural) =>
-        new(cluster.Client, new("", "v1", plural)) { RequestTimeout = cluster.Timeout };
+        cluster.Of<JsonObject>(new("", "v1", plural));
 }

@@ -34,7 +34,7 @@ internal static class DownCommand
 
         // An `up` may have added a VM meanwhile.
         state = LocalState.Load(layout) ?? state;
-        await new BackgroundProcess(layout.ControlPid, layout.ControlLog).StopAsync(TimeSpan.FromSeconds(10), token);
+        await layout.ControlLoop().StopAsync(TimeSpan.FromSeconds(10), token);
         await Task.WhenAll(VmProcesses.Find(layout, state.Nodes, state.Vms).ToList().Select(vm => vm.RemoveAsync(token)));
         await Task.WhenAll(state.Agents.Select(a => new AgentProcess(layout, a).StopAsync(token)));
         if (deletesData)

@@ -62,7 +62,7 @@ internal static class UpCommand
         }
         catch (CommandException e) when (e.Code == ExitCode.NotRunning)
         {
-            string log = new BackgroundProcess(layout.ControlPid, layout.ControlLog).LogTail(15);
+            string log = layout.ControlLoop().LogTail(15);
             throw new CommandException(e.Code, $"no control loop runs for {layout.Root}{Environment.NewLine}{log}".TrimEnd());
         }
     }

@@ -47,7 +47,7 @@ internal static class SiteCommands
     {
         long begun = Stopwatch.GetTimestamp();
         Duration deadline = parsed.GetValue(Deadline);
-        using ClusterConnection cluster = parsed.Connect(parsed.GetValue(WaitOptions.Timeout)?.Value ?? ReadTimeout);
+        using ClusterConnection cluster = parsed.Connect(parsed.GivenTimeout() ?? ReadTimeout);
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
         limit.CancelAfter(deadline.Value);
         ShutdownProgress? progress = null;

@@ -1,44 +1,33 @@
 using System.CommandLine;
+using Colo.Cli.Installation;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Installation.Local;
 using Colo.Cli.Output;
 
 namespace Colo.Cli.Ui;
 
-/// <summary>`ui` and `local ui`.</summary>
 internal static class UiCommand
 {
-    private const string Description = "Serve a web page with the volumes, VMs and nodes on 127.0.0.1, until Ctrl-C";
-
-    public static Command OnCluster()
+    public static Command Create(Mode mode)
     {
-        Command command = new("ui", Description) { CommonOptions.Port, ClusterOptions.AllNamespaces };
-        command.SetAction(async (parsed, token) =>
+        Command command = new("ui", "Serve a web page with the volumes, VMs and nodes on 127.0.0.1, until Ctrl-C")
         {
-            using ClusterConnection cluster = parsed.Connect(parsed.TimeoutOfReading());
-
-            // The kubeconfig's current context may change while the page is open, and an action must not follow it.
-            string[] same =
-            [
-                .. parsed.GetValue(ClusterOptions.Kubeconfig) is { } file ? [$"--kubeconfig={file}"] : (string[])[],
-                .. cluster.Context is { } context ? [$"--context={context}"] : (string[])[],
-            ];
-            ClusterSource source = new(cluster, wantsAll: parsed.GetValue(ClusterOptions.Namespace) is null, same);
-            return await ServeAsync(source, parsed.GetValue(CommonOptions.Port), cluster.Timeout, token);
-        });
-        return command.OnCluster();
+            CommonOptions.Port, ClusterOptions.AllNamespaces,
+        };
+        return mode.Reading(command, (installation, parsed, token) =>
+            ServeAsync(SourceOf(installation, parsed), parsed.GetValue(CommonOptions.Port), parsed.TimeoutOfReading(), token));
     }
 
-    public static Command Local()
+    private static IUiSource SourceOf(IInstallation installation, ParseResult parsed)
     {
-        Command command = new("ui", Description) { CommonOptions.Port };
-        command.SetAction((parsed, token) =>
+        if (installation is LocalInstallation local)
         {
-            LocalLayout layout = parsed.Layout();
-            LocalSource source = new(new(layout, WaitOptions.ReadTimeout), parsed.GetResult(LocalOptions.Dir) is { Implicit: false } ? [$"--dir={layout.Root}"] : []);
-            return ServeAsync(source, parsed.GetValue(CommonOptions.Port), WaitOptions.ReadTimeout, token);
-        });
-        return command;
+            return new LocalSource(local, parsed.GetResult(LocalOptions.Dir) is { Implicit: false } ? [$"--dir={local.Layout.Root}"] : []);
+        }
+
+        // The kubeconfig's current context may change while the page is open, and an action must not follow it.
+        ClusterConnection cluster = (ClusterConnection)installation;
+        return new ClusterSource(cluster, wantsAll: parsed.GetValue(ClusterOptions.Namespace) is null, parsed.SameCluster(cluster.Context));
     }
 
     private static async Task<int> ServeAsync(IUiSource source, int port, TimeSpan timeout, CancellationToken token)

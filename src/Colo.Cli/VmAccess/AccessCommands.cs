@@ -88,7 +88,7 @@ internal static class AccessCommands
         string[] route = vm.PodNetwork is not { } network ? SshClient.RouteToReportedAddress(vm)
             : installation.Mode.IsLocal ? SshClient.RouteToLocalPort(LocalSshPort(network))
             : SshClient.RouteThrough(
-                [.. self, "vm", "ssh", Stdio.Name, vm.Metadata.Name, "-n", installation.Namespace, .. SameCluster(parsed)]);
+                [.. self, "vm", "ssh", Stdio.Name, vm.Metadata.Name, "-n", installation.Namespace, .. parsed.SameCluster()]);
         return await SshClient.RunAsync(parsed, vm, route, token);
     }
 
@@ -103,10 +103,9 @@ internal static class AccessCommands
         ClusterConnection cluster, RunningVm vm, string operatorNamespace, CancellationToken token)
     {
         ObjectKey key = new(operatorNamespace, "vm-" + VmDirectory.NameOf(vm.Metadata.Uid!, vm.Primary.Token));
-        ResourceClient<V1Pod> pods = new(cluster.Client, ResourceTypes.Pods) { RequestTimeout = cluster.Timeout };
         try
         {
-            return (await pods.FindAsync(key, token))?.Value;
+            return (await cluster.Of(ResourceTypes.Pods).FindAsync(key, token))?.Value;
         }
         catch (ApiException)
         {
@@ -120,16 +119,10 @@ internal static class AccessCommands
         V1Container qemu = pod.Spec.Containers.Single(container => container.Name == "qemu");
         string[] arguments =
         [
-            .. SameCluster(parsed),
+            .. parsed.SameCluster(),
             "exec", Console.IsInputRedirected ? "-i" : "-it", "-n", pod.Metadata.NamespaceProperty, pod.Metadata.Name,
             "-c", "keeper", "--", "dotnet", "/app/colo-vm-keeper.dll", "console", (qemu.Args ?? qemu.Command)[^1],
         ];
         return await UserProgram.RunAsync("kubectl", arguments, token) == 0 ? ExitCode.Ok : ExitCode.Failed;
     }
-
-    private static string[] SameCluster(ParseResult parsed) =>
-    [
-        .. parsed.GetValue(ClusterOptions.Kubeconfig) is { } file ? [$"--kubeconfig={file}"] : (string[])[],
-        .. parsed.GetValue(ClusterOptions.Context) is { } context ? [$"--context={context}"] : (string[])[],
-    ];
 }

@@ -33,35 +33,18 @@ internal static class EventsCommand
             return ExitCode.Ok;
         }
 
-        Render(Terminal.Output, events, all, DateTimeOffset.UtcNow);
+        DateTimeOffset now = DateTimeOffset.UtcNow;
+        TextColumn<RecordedEvent>[] columns =
+        [
+            new("NAMESPACE", e => e.Namespace),
+            new("AGE", e => AgeOf(e, now), _ => new(Color.Grey)),
+            new("TYPE", e => e.IsWarning ? "Warning" : "Normal", e => e.IsWarning ? new(Color.Yellow) : Style.Plain),
+            new("VOLUME", e => e.Volume),
+            new("REASON", e => e.Reason),
+            new("MESSAGE", e => e.Message),
+        ];
+        Terminal.Output.Write(TextTable.Of(events, all ? columns : columns[1..]));
         return ExitCode.Ok;
-    }
-
-    internal static void Render(IAnsiConsole console, IReadOnlyList<RecordedEvent> events, bool namespaces, DateTimeOffset now)
-    {
-        string[] columns = [.. namespaces ? (string[])["NAMESPACE"] : [], "AGE", "TYPE", "VOLUME", "REASON", "MESSAGE"];
-        Grid grid = new();
-        foreach (string column in columns)
-        {
-            GridColumn shown = new GridColumn().PadLeft(0).PadRight(3);
-            grid.AddColumn(column == "MESSAGE" ? shown : shown.NoWrap());
-        }
-
-        grid.AddRow([.. columns.Select(c => SafeText.Of(c, new Style(decoration: Decoration.Bold)))]);
-        foreach (RecordedEvent happened in events)
-        {
-            grid.AddRow(
-            [
-                .. namespaces ? (Text[])[SafeText.Of(happened.Namespace)] : [],
-                SafeText.Of(AgeOf(happened, now), new Style(Color.Grey)),
-                happened.IsWarning ? SafeText.Of("Warning", new Style(Color.Yellow)) : SafeText.Of("Normal"),
-                SafeText.Of(happened.Volume),
-                SafeText.Of(happened.Reason),
-                SafeText.Of(happened.Message),
-            ]);
-        }
-
-        console.Write(new Unwrapped(grid));
     }
 
     private static string AgeOf(RecordedEvent happened, DateTimeOffset now) => happened.Count > 1

@@ -28,7 +28,7 @@ public static class StatusView
 
         Section(console, "Volume", VolumeGrid(volume, status, now));
         Section(console, "Replicas", Replicas(status, now), wrap: false);
-        if (ChecksumsView.Of(status) is { } checksums)
+        if (Checksums(status) is { Rows.Count: > 0 } checksums)
         {
             Section(console, "Checksums", checksums);
         }
@@ -125,13 +125,9 @@ public static class StatusView
         Grid grid = Pairs();
         Pair(grid, "Name", $"{volume.Metadata.Namespace}/{volume.Metadata.Name}");
         Pair(grid, "UID", volume.DataUid);
-        grid.AddRow(SafeText.Of("Phase:"), SafeText.Of(status.Phase.ToString(), ChecksumsView.PhaseStyle(status.Phase, status)));
+        Pair(grid, "Phase", status.Phase.ToString(), PhaseStyle(status.Phase, status));
         Pair(grid, "Reason", status.Message);
-        if (ControlPlaneWarning(status) is { } warning)
-        {
-            grid.AddRow(SafeText.Of("Warning:"), SafeText.Of(warning, new Style(Color.Yellow)));
-        }
-
+        Pair(grid, "Warning", ControlPlaneWarning(status), new(Color.Yellow));
         if (status.FailoverHold is { } hold)
         {
             Pair(grid, "Hold", hold.Limit is { } limit ? $"{hold.Name}, for at most {limit}" : $"{hold.Name}, no time limit");
@@ -146,11 +142,8 @@ public static class StatusView
             : $"{status.CurrentPrimary} -> {status.TargetPrimary}");
         if (status.LastRequest is { } request)
         {
-            grid.AddRow(
-                SafeText.Of("Last request:"),
-                SafeText.Of(
-                    $"{request.Verb} {request.Outcome.ToString().ToLowerInvariant()}: {request.Message} ({Age.Ago(now - request.Time)})",
-                    OutcomeStyle(request.Outcome)));
+            string outcome = $"{request.Verb} {request.Outcome.ToString().ToLowerInvariant()}: {request.Message}";
+            Pair(grid, "Last request", $"{outcome} ({Age.Ago(now - request.Time)})", OutcomeStyle(request.Outcome));
         }
 
         if (volume.Metadata.DeletionTimestamp is { } deletion)
@@ -185,6 +178,26 @@ public static class StatusView
         return table;
     }
 
+    private static Grid Checksums(ReplicatedVolumeStatus status)
+    {
+        Grid grid = Pairs();
+        foreach (ReplicaStatus replica in status.Replicas.Where(replica => replica.Checksums is not null))
+        {
+            Style style = replica.Checksums!.DamagedBytes > 0 ? new(Color.Red) : Style.Plain;
+            Pair(grid, replica.Node, string.Join('\n', Lines(replica.Checksums)), style);
+        }
+
+        return grid;
+    }
+
+    private static IEnumerable<string> Lines(ChecksumStatus checksums) =>
+    [
+        $"{checksums.CoveredPercent} % covered"
+        + (checksums.RepairedBlocks > 0 ? $", repaired blocks: {checksums.RepairedBlocks}" : "")
+        + (checksums.DamagedBytes > 0 ? $", {new ByteQuantity(checksums.DamagedBytes).ToDisplayString()} damaged" : ""),
+        .. (checksums.Damaged ?? []).Select(range => $"  {range.LengthBytes} bytes at offset {range.OffsetBytes}"),
+    ];
+
     private static Grid Consumers(ReplicatedVolumeStatus status)
     {
         Grid grid = Pairs();
@@ -196,7 +209,7 @@ public static class StatusView
 
         foreach (WaitingConsumer waiting in status.WaitingConsumers ?? [])
         {
-            grid.AddRow(SafeText.Of(waiting.Node + ":"), SafeText.Of(waiting.Message, new Style(Color.Yellow)));
+            Pair(grid, waiting.Node, waiting.Message, new(Color.Yellow));
         }
 
         return grid;
@@ -231,15 +244,11 @@ public static class StatusView
         }
 
         Grid grid = Pairs();
-        if (damage is not null)
-        {
-            grid.AddRow(SafeText.Of(damage.Type + ":"), SafeText.Of(damage.Message, new Style(Color.Red)));
-        }
-
+        Pair(grid, ConditionType.DataDamaged, damage?.Message, new(Color.Red));
         foreach (VolumeError error in status.Errors)
         {
             string number = error.Number > 0 ? $"{error.Number} " : "";
-            grid.AddRow(SafeText.Of(error.Node + ":"), SafeText.Of($"{number}{error.Name}: {error.Message}", new Style(Color.Red)));
+            Pair(grid, error.Node, $"{number}{error.Name}: {error.Message}", new(Color.Red));
         }
 
         return grid;
@@ -268,8 +277,7 @@ public static class StatusView
 
     private static Grid Events(IReadOnlyList<RecordedEvent> events, DateTimeOffset now)
     {
-        Grid grid =
-            new Grid().AddColumn(new GridColumn().NoWrap().PadRight(2)).AddColumn(new GridColumn().NoWrap().PadRight(2)).AddColumn();
+        Grid grid = Columns(unwrapped: 2);
         foreach (RecordedEvent happened in events)
         {
             grid.AddRow(SafeText.Of(Age.Ago(now - happened.Time), new Style(Color.Grey)), SafeText.Of(happened.Reason),
@@ -281,13 +289,7 @@ public static class StatusView
 
     private static Grid Conditions(ReplicatedVolumeStatus status, DateTimeOffset now)
     {
-        Grid grid = new();
-        foreach (int _ in Enumerable.Range(0, 4))
-        {
-            grid.AddColumn(new GridColumn().NoWrap().PadRight(2));
-        }
-
-        grid.AddColumn();
+        Grid grid = Columns(unwrapped: 4);
         foreach (VolumeCondition condition in status.Conditions)
         {
             string since = condition.LastTransitionTime is { } at ? Age.Span(now - at) : "";
@@ -306,13 +308,17 @@ public static class StatusView
             new Style(ratio > warnAbove ? Color.Yellow : Color.Default));
     }
 
-    private static Grid Pairs() => new Grid().AddColumn(new GridColumn().NoWrap().PadRight(2)).AddColumn();
+    private static Grid Pairs() => Columns(unwrapped: 1);
 
-    private static void Pair(Grid grid, string name, string? value)
+    /// <summary>One more column follows, which wraps.</summary>
+    private static Grid Columns(int unwrapped) =>
+        new Grid().AddColumns([.. Enumerable.Range(0, unwrapped).Select(_ => new GridColumn().NoWrap().PadRight(2)), new()]);
+
+    private static void Pair(Grid grid, string name, string? value, Style? style = null)
     {
         if (!string.IsNullOrEmpty(value))
         {
-            grid.AddRow(SafeText.Of(name + ":"), SafeText.Of(value));
+            grid.AddRow(SafeText.Of(name + ":"), SafeText.Of(value, style));
         }
     }
 
@@ -325,8 +331,9 @@ public static class StatusView
         _ => Style.Plain,
     };
 
-    public static Style PhaseStyle(VolumePhase phase) => new(
-        phase switch
+    /// <summary>A volume whose reads fail is never shown as healthy.</summary>
+    public static Style PhaseStyle(VolumePhase phase, ReplicatedVolumeStatus status) => new(
+        (DataDamage.FailsReads(status) ? VolumePhase.Faulted : phase) switch
         {
             VolumePhase.Protected or VolumePhase.SingleCopy => Color.Green,
             VolumePhase.Faulted => Color.Red,

@@ -44,20 +44,15 @@ internal static class VolumeTable
             return TextTable.Of(rows, [.. columns, .. WideColumns]);
         }
 
-        int Excess() => TextTable.Width(rows, columns) - MaxWidth;
-        foreach (string title in Optional.TakeWhile(_ => Excess() > 0))
-        {
-            columns.RemoveAll(column => column.Title == title);
-        }
-
         // Commands need the other names in full.
-        int podWidth = Math.Max(MinPodWidth, TextTable.Width(rows, [pods]) - Excess());
-        return TextTable.Of(rows, [.. columns.Select(c => c == pods ? c with { Text = v => Tail(pods.Text(v), podWidth) } : c)]);
+        IReadOnlyList<Column> kept = TextTable.Fitting(rows, columns, Optional);
+        int podWidth = Math.Max(MinPodWidth, TextTable.Width(rows, [pods]) - (TextTable.Width(rows, kept) - MaxWidth));
+        return TextTable.Of(rows, [.. kept.Select(c => c == pods ? c with { Text = v => Tail(pods.Text(v), podWidth) } : c)]);
     }
 
     private static Column[] StateColumns(DateTimeOffset now) =>
     [
-        new("PHASE", v => Phase(v)?.ToString() ?? "Unreadable", v => ChecksumsView.PhaseStyle(Phase(v) ?? VolumePhase.Faulted, v.Status)),
+        new("PHASE", v => Phase(v)?.ToString() ?? "Unreadable", v => StatusView.PhaseStyle(Phase(v) ?? VolumePhase.Faulted, v.Status)),
         new("PRIMARY", v => Primary(v.Status)),
         new("SECONDARY", v => v.Status.CurrentSecondary),
         new("SYNC", v => v.Volume is null ? "" : Sync(v.Status),

@@ -35,6 +35,17 @@ public sealed class SharedLocalTests(SharedLocalTests.Installation shared) : ICl
         refusal.Message.ShouldContain("expired before the control loop read it");
     }
 
+    [Fact]
+    public async Task A_request_without_waiting_is_carried_out_and_its_event_is_listed()
+    {
+        (await local.LocalAsync("resync", "--node", "node-b", "--wait=false")).EnsureSuccess().ShouldBe("resync of disk is requested\n");
+
+        await Eventually.TrueAsync(
+            async () => (await local.LocalAsync("events", "disk")).EnsureSuccess().Contains("Syncing", StringComparison.Ordinal),
+            "the resync has begun");
+        (await local.LocalAsync("events", "other")).ExitCode.ShouldBe(2);
+    }
+
     [Fact, Trait("Run", "rare")]
     public async Task An_up_takes_over_from_one_in_the_foreground()
     {

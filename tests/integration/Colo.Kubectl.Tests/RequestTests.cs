@@ -205,6 +205,16 @@ public sealed class RequestTests(ColoCluster cluster)
     }
 
     [Fact]
+    public async Task Wait_ends_when_the_volume_has_the_phase_or_at_its_timeout()
+    {
+        Coloctl coloctl = await cluster.AsAdminAsync();
+        await cluster.CreateVolumeAsync(coloctl.Namespace, "db");
+
+        (await coloctl.RunAsync("wait", "db", "--primary", "node-a")).ExitCode.ShouldBe(0);
+        (await coloctl.RunAsync("wait", "db", "--for", "Degraded", "--timeout", "0s")).ExitCode.ShouldBe(3);
+    }
+
+    [Fact]
     public async Task A_switchover_without_a_secondary_needs_a_node()
     {
         Coloctl coloctl = await cluster.AsAdminAsync();

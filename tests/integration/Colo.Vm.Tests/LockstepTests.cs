@@ -100,6 +100,22 @@ public sealed class LockstepTests
         await RequireTakeoverAsync(vm, secondary);
     }
 
+    [Fact, Trait("Run", "rare")]
+    public async Task Suspend_removes_the_secondary_and_protect_brings_one_back()
+    {
+        await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync(Lockstep);
+        await vm.UntilProtectedAsync();
+        (VmInstance primary, long first) = (vm.Primary, vm.Secondary.Token);
+
+        await vm.RunAsync("vm", "suspend");
+        await vm.UntilAsync(status => status.Record.Secondary is null, "it runs alone");
+        await vm.RunAsync("vm", "protect");
+
+        await vm.UntilProtectedAsync();
+        vm.Primary.ShouldBe(primary);
+        vm.Secondary.Token.ShouldNotBe(first);
+    }
+
     [Fact, Trait("Run", "faults")]
     public async Task The_secondary_takes_over_from_a_frozen_qemu()
     {

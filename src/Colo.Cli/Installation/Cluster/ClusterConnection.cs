@@ -71,12 +71,14 @@ internal sealed class ClusterConnection : IInstallation
         }
     }
 
+    public ResourceClient<T> Of<T>(ResourceType<T> type) => new(Client, type) { RequestTimeout = Timeout };
+
     /// <summary>For optional information. Returns null if the request fails, for example without the permission.</summary>
     public async Task<IReadOnlyList<Resource<T>>?> TryListAsync<T>(ResourceType<T> type, ListOptions options, CancellationToken token)
     {
         try
         {
-            return (await new ResourceClient<T>(Client, type) { RequestTimeout = Timeout }.ListAsync(options, token)).Items;
+            return (await Of(type).ListAsync(options, token)).Items;
         }
         catch (ApiException e)
         {

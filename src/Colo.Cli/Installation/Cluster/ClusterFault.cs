@@ -6,7 +6,9 @@ namespace Colo.Cli.Installation.Cluster;
 
 internal static class ClusterFault
 {
-    public static async Task<T> ExplainedAsync<T>(ClusterConnection cluster, Func<Task<T>> call)
+    /// <param name="explain">Explains the errors that have a special meaning for this call, and returns null for the others.</param>
+    public static async Task<T> ExplainedAsync<T>(
+        ClusterConnection cluster, Func<Task<T>> call, Func<ApiException, CommandException?>? explain = null)
     {
         try
         {
@@ -14,7 +16,7 @@ internal static class ClusterFault
         }
         catch (ApiException e)
         {
-            throw Explain(e, cluster);
+            throw explain?.Invoke(e) ?? Explain(e, cluster);
         }
         catch (Exception e) when (e is KubeConfigException or KubernetesClientException)
         {

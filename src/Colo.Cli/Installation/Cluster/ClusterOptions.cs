@@ -60,6 +60,14 @@ internal static class ClusterOptions
         return command;
     }
 
+    /// <summary>The options with which another command reaches the same cluster.</summary>
+    /// <param name="context">Null means the one that the user has given, if any.</param>
+    public static string[] SameCluster(this ParseResult parsed, string? context = null) =>
+    [
+        .. parsed.GetValue(Kubeconfig) is { } file ? [$"--kubeconfig={file}"] : (string[])[],
+        .. (context ?? parsed.GetValue(Context)) is { } name ? [$"--context={name}"] : (string[])[],
+    ];
+
     public static ClusterConnection Connect(this ParseResult parsed, TimeSpan readTimeout) =>
         ClusterConnection.Open(parsed.GetValue(Kubeconfig), parsed.GetValue(Context), parsed.GetValue(Namespace), readTimeout);
 }

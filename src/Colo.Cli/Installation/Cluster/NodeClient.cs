@@ -25,7 +25,7 @@ internal sealed class NodeClient(ClusterConnection cluster, string? operatorName
 
     private static readonly TimeSpan AnswerPoll = TimeSpan.FromMilliseconds(250);
 
-    private readonly ResourceClient<ColoNode> objects = new(cluster.Client, Type) { RequestTimeout = cluster.Timeout };
+    private readonly ResourceClient<ColoNode> objects = cluster.Of(Type);
 
     public static IReadOnlyList<NodeOrphan> OrphansOf(IEnumerable<ColoNode> nodes) =>
         [.. nodes.SelectMany(node => node.Status.Orphans, (node, copy) => new NodeOrphan(node, copy))];
@@ -112,16 +112,7 @@ internal sealed class NodeClient(ClusterConnection cluster, string? operatorName
         }
     }
 
-    private Task<T> ExplainedAsync<T>(Func<Task<T>> call) => ClusterFault.ExplainedAsync(cluster, async () =>
-    {
-        try
-        {
-            return await call();
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
-        {
-            throw new CommandException(
-                ExitCode.NotRunning, $"{ColoNode.Plural}.{ReplicatedVolume.Group} not found. Install or upgrade the chart colo-operator");
-        }
-    });
+    private Task<T> ExplainedAsync<T>(Func<Task<T>> call) => ClusterFault.ExplainedAsync(cluster, call, e => e.Kind == ApiErrorKind.NotFound
+        ? new(ExitCode.NotRunning, $"{ColoNode.Plural}.{ReplicatedVolume.Group} not found. Install or upgrade the chart colo-operator")
+        : null);
 }

@@ -9,7 +9,7 @@ namespace Colo.Cli.Installation.Cluster;
 /// <summary>Creates, reads and deletes the Leases of the site's shutdowns.</summary>
 internal sealed class SiteClient(ClusterConnection cluster, IReadOnlyList<ColoNode> nodes)
 {
-    private readonly ResourceClient<V1Lease> leases = new(cluster.Client, ResourceTypes.Leases) { RequestTimeout = cluster.Timeout };
+    private readonly ResourceClient<V1Lease> leases = cluster.Of(ResourceTypes.Leases);
 
     public static string Notice =>
         $"The site is shut down, so no VM boots and no lost node causes a failover. `{CalledAs.Command} site start` ends that.";
@@ -40,8 +40,7 @@ internal sealed class SiteClient(ClusterConnection cluster, IReadOnlyList<ColoNo
 
     public async Task<Dictionary<string, string>> ReadBootIdsAsync(CancellationToken token)
     {
-        ResourceClient<V1Node> machines = new(cluster.Client, ResourceTypes.Nodes) { RequestTimeout = cluster.Timeout };
-        return (await ClusterFault.ExplainedAsync(cluster, () => machines.ListAsync(new(), token))).Items
+        return (await ClusterFault.ExplainedAsync(cluster, () => cluster.Of(ResourceTypes.Nodes).ListAsync(new(), token))).Items
             .Where(machine => Has(machine.Key.Name))
             .ToDictionary(machine => machine.Key.Name, machine => machine.Value.Status?.NodeInfo?.BootID ?? "", StringComparer.Ordinal);
     }

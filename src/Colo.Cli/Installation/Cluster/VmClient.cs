@@ -14,12 +14,12 @@ internal sealed class VmClient(ClusterConnection cluster) : IVms
             Kind = ProtectedVirtualMachine.KindName,
         };
 
-    private readonly ResourceClient<ProtectedVirtualMachine> resources = new(cluster.Client, Type) { RequestTimeout = cluster.Timeout };
+    private readonly ResourceClient<ProtectedVirtualMachine> resources = cluster.Of(Type);
 
     public async Task<ProtectedVirtualMachine> GetAsync(string? name, CancellationToken token) =>
         string.IsNullOrEmpty(name) || name.Contains('/', StringComparison.Ordinal)
             ? throw new CommandException(ExitCode.Usage, $"'{name}' is not a valid name of a VM")
-        : (await ExplainedAsync(() => resources.FindAsync(new(cluster.Namespace, name), token)))?.Value
+        : await FindAsync(name, token)
             ?? throw new CommandException(ExitCode.Usage, $"no VM '{name}' in namespace '{cluster.Namespace}'");
 
     public async Task<ProtectedVirtualMachine?> FindAsync(string name, CancellationToken token) =>
@@ -89,21 +89,11 @@ internal sealed class VmClient(ClusterConnection cluster) : IVms
     public Task<Stream> ConnectAsync(string @namespace, string name, VmChannel channel, CancellationToken token) =>
         ClusterSessions.OpenAsync(cluster, VmAccessApi.PathOf(@namespace, name, channel), token);
 
-    private Task<T> ExplainedAsync<T>(Func<Task<T>> call) => ClusterFault.ExplainedAsync(cluster, async () =>
+    private Task<T> ExplainedAsync<T>(Func<Task<T>> call) => ClusterFault.ExplainedAsync(cluster, call, e => e.Kind switch
     {
-        try
-        {
-            return await call();
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
-        {
-            throw new CommandException(
-                ExitCode.NotRunning,
-                $"the cluster does not have the {Type.Kind} CRD. Install the chart colo-operator with vm.enabled=true");
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.Conflict)
-        {
-            throw new CommandException(ExitCode.Failed, $"the VM was just recreated: {e.Message}");
-        }
+        ApiErrorKind.NotFound => new(
+            ExitCode.NotRunning, $"the cluster does not have the {Type.Kind} CRD. Install the chart colo-operator with vm.enabled=true"),
+        ApiErrorKind.Conflict => new(ExitCode.Failed, $"the VM was just recreated: {e.Message}"),
+        _ => null,
     });
 }

@@ -2,27 +2,20 @@ using System.Text.Json.Nodes;
 using Colo.Cli.Snapshots;
 using Colo.Contracts;
 using Colo.Kubernetes;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Colo.Cli.Installation.Cluster;
 
-internal sealed class VolumeClient : IVolumes
+internal sealed class VolumeClient(ClusterConnection cluster) : IVolumes
 {
     public const string Plural = "replicatedvolumes";
 
     /// <summary>Raw JSON keeps machine-readable output unchanged, and one unparsable object does not hide the others.</summary>
-    private static readonly ResourceType<JsonObject> Type =
+    public static readonly ResourceType<JsonObject> Type =
         new(ReplicatedVolume.Group, ReplicatedVolume.Version, Plural) { Kind = ReplicatedVolume.KindName };
 
-    private readonly ResourceClient<JsonObject> resources;
+    private readonly ResourceClient<JsonObject> resources = cluster.Of(Type);
 
-    public VolumeClient(ClusterConnection cluster)
-    {
-        Cluster = cluster;
-        resources = new ResourceClient<JsonObject>(cluster.Client, Type) { RequestTimeout = cluster.Timeout };
-    }
-
-    public ClusterConnection Cluster { get; }
+    public ClusterConnection Cluster => cluster;
 
     public Task<ListedVolume> GetAsync(string? name, bool allNamespaces, CancellationToken token) =>
         VolumeLookup.FindAsync(this, name ?? "", allNamespaces, token);
@@ -61,23 +54,9 @@ internal sealed class VolumeClient : IVolumes
     {
         ListedVolume patched = await PatchAsync(volume, request.MergePatch(volume.Uid), token);
         return timeout is { } limit
-            ? await new RequestOutcomeWatch(this, request, volume, Console.Error).WaitForResultAsync(patched, token).WaitAsync(limit, token)
+            ? await RequestOutcomeWatch.WaitAsync(this, request, volume, patched, limit, token)
             : new() { Verb = request.Verb, Outcome = RequestOutcome.Accepted };
     }
-
-    /// <param name="namespace">Null: all namespaces.</param>
-    /// <param name="name">Null: all volumes.</param>
-    public Informer<JsonObject> Follow(string? @namespace, string? name) => new(
-        Cluster.Client,
-        Type,
-        new InformerOptions
-        {
-            Namespace = @namespace,
-            FieldSelector = name is null ? null : $"metadata.name={name}",
-            MaxBackoff = TimeSpan.FromSeconds(2),
-        },
-        TimeProvider.System,
-        NullLogger.Instance);
 
     public static IReadOnlyList<ListedVolume> Sorted(IEnumerable<Resource<JsonObject>> resources) =>
         [.. resources.Select(r => new ListedVolume(r)).OrderBy(v => v.Namespace, StringComparer.Ordinal)

@@ -12,10 +12,9 @@ internal static class VolumeEventReader
         ClusterConnection cluster, string? @namespace, string? name, CancellationToken token) =>
         ClusterFault.ExplainedAsync<IReadOnlyList<RecordedEvent>>(cluster, async () =>
         {
-            ResourceClient<Corev1Event> events = new(cluster.Client, ResourceTypes.Events) { RequestTimeout = cluster.Timeout };
             string selector = $"involvedObject.kind={ReplicatedVolume.KindName}" + (name is null ? "" : $",involvedObject.name={name}");
             ResourceList<Corev1Event> list =
-                await events.ListAsync(new ListOptions { Namespace = @namespace, FieldSelector = selector }, token);
+                await cluster.Of(ResourceTypes.Events).ListAsync(new ListOptions { Namespace = @namespace, FieldSelector = selector }, token);
             return [.. list.Items.Select(r => Read(r.Value)).OrderBy(e => e.Time)];
         });
 

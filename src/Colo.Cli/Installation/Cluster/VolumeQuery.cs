@@ -1,8 +1,5 @@
 using System.Diagnostics;
 using System.Runtime.CompilerServices;
-using System.Text.Json.Nodes;
-using Colo.Cli.Output;
-using Colo.Kubernetes;
 
 namespace Colo.Cli.Installation.Cluster;
 
@@ -56,42 +53,20 @@ internal sealed class VolumeQuery(VolumeClient client, VolumeSelection selection
         yield return new(all, Claims);
 
         ListedVolume? one = selection.Name is null ? null : all[0];
-        Informer<JsonObject> informer = client.Follow(one?.Namespace ?? (readsAllNamespaces ? null : Scope), one?.Name);
-        using SemaphoreSlim changed = new(1);
-        informer.Changed += _ => changed.Release();
-        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(token);
-        Task following = informer.RunAsync(end.Token);
-        try
+        await using FollowedVolumes followed = new(client.Cluster, one?.Namespace ?? (readsAllNamespaces ? null : Scope), one?.Name);
+        for (long claimsReadAt = Stopwatch.GetTimestamp(); ;)
         {
-            for (long claimsReadAt = Stopwatch.GetTimestamp(); ;)
+            await followed.WaitAsync(LongestPause, token);
+            all = followed.Current ?? all;
+            if (Stopwatch.GetElapsedTime(claimsReadAt) >= ReadClaimsEvery)
             {
-                await changed.WaitAsync(LongestPause, token);
-                while (changed.Wait(0, token))
-                {
-                    // A burst of changes gives one listing.
-                }
-
-                all = informer.Synced.IsCompletedSuccessfully ? VolumeClient.Sorted(informer.List()) : all;
-                if (Stopwatch.GetElapsedTime(claimsReadAt) >= ReadClaimsEvery)
-                {
-                    await ReadClaimsAsync(all, token);
-                    claimsReadAt = Stopwatch.GetTimestamp();
-                }
-
-                yield return new([.. all.Where(Shows)], Claims, SilenceOf(informer));
+                await ReadClaimsAsync(all, token);
+                claimsReadAt = Stopwatch.GetTimestamp();
             }
-        }
-        finally
-        {
-            await end.CancelAsync();
-            await following.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+            yield return new([.. all.Where(Shows)], Claims, followed.Outage);
         }
     }
-
-    /// <summary>An idle watch still receives a bookmark every minute.</summary>
-    private static string? SilenceOf(Informer<JsonObject> informer) => informer.SilentFor is { TotalSeconds: > 90 } silent
-        ? $"the cluster has not answered for {Age.Span(silent)}. This status may be outdated"
-        : null;
 
     private bool Shows(ListedVolume volume) =>
         selection.Name is not null || Scope is null || volume.Namespace == Scope || Claims.NamespaceOf(volume) == Scope;

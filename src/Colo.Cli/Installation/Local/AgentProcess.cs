@@ -4,23 +4,14 @@ using Colo.Control;
 
 namespace Colo.Cli.Installation.Local;
 
-public sealed class AgentProcess
+public sealed class AgentProcess(LocalLayout layout, LocalAgent agent)
 {
     /// <summary>Only detects a hang. An agent on an emulated machine needs up to a minute.</summary>
     private static readonly TimeSpan StartTimeout = TimeSpan.FromMinutes(2);
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(25);
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(50);
 
-    private readonly LocalLayout layout;
-    private readonly LocalAgent agent;
-    private readonly BackgroundProcess process;
-
-    public AgentProcess(LocalLayout layout, LocalAgent agent)
-    {
-        this.layout = layout;
-        this.agent = agent;
-        process = new BackgroundProcess(layout.AgentPid(agent.Node), layout.AgentLog(agent.Node));
-    }
+    private readonly BackgroundProcess process = new(layout.AgentPid(agent.Node), layout.AgentLog(agent.Node));
 
     public string Node => agent.Node;
 
@@ -28,7 +19,7 @@ public sealed class AgentProcess
 
     public void Start(string binary, LocalState state)
     {
-        List<string> arguments =
+        string[] arguments =
         [
             "--node-name", agent.Node,
             "--socket-directory", layout.Sockets(agent.Node),
@@ -41,19 +32,10 @@ public sealed class AgentProcess
 
             // The user owns this machine, and may serve images on it.
             "--source-allow", "127.0.0.0/8,::1/128",
+            .. state.Nodes.Where(node => node != agent.Node)
+                .SelectMany(peer => new[] { "--peer-address", $"{peer}=unix:{layout.ReplicationSocket(peer)}" }),
+            .. state.Pools.SelectMany(pool => new[] { "--pool", $"{pool}={layout.Pool(agent.Node, pool)}" }),
         ];
-        foreach (string peer in state.Nodes.Where(node => node != agent.Node))
-        {
-            arguments.Add("--peer-address");
-            arguments.Add($"{peer}=unix:{layout.ReplicationSocket(peer)}");
-        }
-
-        foreach (string pool in state.Pools)
-        {
-            arguments.Add("--pool");
-            arguments.Add($"{pool}={layout.Pool(agent.Node, pool)}");
-        }
-
         process.StartUnlessRunning(binary, arguments);
     }
 
@@ -63,17 +45,12 @@ public sealed class AgentProcess
         long start = Stopwatch.GetTimestamp();
         while (!await connection.AnswersAsync(token))
         {
-            if (process.Pid is null)
+            string? fault = process.Pid is null ? "exited during startup"
+                : Stopwatch.GetElapsedTime(start) > StartTimeout ? $"did not answer within {StartTimeout.TotalSeconds:0} s"
+                : null;
+            if (fault is not null)
             {
-                throw new CommandException(
-                    ExitCode.Failed, $"the agent of {Node} exited during startup:{Environment.NewLine}{process.LogTail(15)}");
-            }
-
-            if (Stopwatch.GetElapsedTime(start) > StartTimeout)
-            {
-                throw new CommandException(ExitCode.Failed,
-                    $"the agent of {Node} did not answer within {StartTimeout.TotalSeconds:0} s:"
-                    + $"{Environment.NewLine}{process.LogTail(15)}");
+                throw new CommandException(ExitCode.Failed, $"the agent of {Node} {fault}:{Environment.NewLine}{process.LogTail(15)}");
             }
 
             await Task.Delay(Poll, token);

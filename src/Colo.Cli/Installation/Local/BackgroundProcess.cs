@@ -50,16 +50,12 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
     public void Start(string file, IReadOnlyList<string> arguments)
     {
         // The shell only redirects and forks: `exec` makes the pid it prints the process's own.
-        ProcessStartInfo info = new("/bin/sh") { RedirectStandardOutput = true, RedirectStandardInput = true, UseShellExecute = false };
-        info.ArgumentList.Add("-c");
-        info.ArgumentList.Add("log=$1; shift; { exec setsid \"$@\"; } </dev/null >>\"$log\" 2>&1 & echo $!");
-        info.ArgumentList.Add("sh");
-        info.ArgumentList.Add(LogFile);
-        foreach (string argument in ProgramPath.CommandOf(file).Concat(arguments))
+        const string Script = "log=$1; shift; { exec setsid \"$@\"; } </dev/null >>\"$log\" 2>&1 & echo $!";
+        ProcessStartInfo info = new("/bin/sh", ["-c", Script, "sh", LogFile, .. ProgramPath.CommandOf(file), .. arguments])
         {
-            info.ArgumentList.Add(argument);
-        }
-
+            RedirectStandardOutput = true,
+            RedirectStandardInput = true,
+        };
         using Process shell = Process.Start(info) ?? throw new CommandException(ExitCode.Failed, "/bin/sh did not start");
         string answer = shell.StandardOutput.ReadToEnd();
         shell.WaitForExit();

@@ -78,7 +78,7 @@ public sealed class ControlClient(LocalLayout layout)
 
     private async Task<bool> RunsAsync(CancellationToken token)
     {
-        BackgroundProcess loop = new(layout.ControlPid, layout.ControlLog);
+        BackgroundProcess loop = layout.ControlLoop();
 
         // An `up` may be replacing it.
         using IDisposable? held = loop.Pid is null && File.Exists(layout.State) ? await InstallationLock.TakeAsync(layout, token) : null;

@@ -16,7 +16,7 @@ public sealed class ControlLoop : IDisposable
     private readonly LocalLayout layout;
     private readonly TextWriter log;
     private readonly TimeProvider time = TimeProvider.System;
-    private readonly Dictionary<string, AgentConnection> agents;
+    private readonly LocalAgents agents;
     private readonly PolledAgents polled;
     private readonly Dictionary<string, VolumeLoop> loops = new(StringComparer.Ordinal);
     private readonly Dictionary<string, VmLoop> vmLoops = new(StringComparer.Ordinal);
@@ -30,9 +30,8 @@ public sealed class ControlLoop : IDisposable
         this.layout = layout;
         this.log = log;
         state = LocalState.LoadRequired(layout);
-        agents =
-            state.Agents.ToDictionary(a => a.Node, a => new AgentConnection("unix:" + layout.AgentSocket(a.Node)), StringComparer.Ordinal);
-        polled = new PolledAgents(agents, time);
+        agents = new(layout, state);
+        polled = agents.Polled();
         snapshots = new(layout, new(layout, state), polled, () => vmLoops.Values.Select(vm => vm.Latest));
     }
 
@@ -60,13 +59,7 @@ public sealed class ControlLoop : IDisposable
         }
     }
 
-    public void Dispose()
-    {
-        foreach (AgentConnection agent in agents.Values)
-        {
-            agent.Dispose();
-        }
-    }
+    public void Dispose() => agents.Dispose();
 
     private void StartLoops(CancellationToken token)
     {

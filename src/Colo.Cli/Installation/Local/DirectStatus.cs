@@ -3,43 +3,25 @@ using Colo.Control;
 
 namespace Colo.Cli.Installation.Local;
 
-public static class DirectStatus
+/// <summary>Reads the status from the records and the agents, for an installation without a control loop. It changes nothing.</summary>
+internal static class DirectStatus
 {
     public static async Task<IReadOnlyList<VolumeReport>> ReadAsync(LocalLayout layout, LocalState state, CancellationToken token)
     {
-        Dictionary<string, AgentConnection> agents =
-            state.Agents.ToDictionary(a => a.Node, a => new AgentConnection("unix:" + layout.AgentSocket(a.Node)), StringComparer.Ordinal);
-        try
+        using LocalAgents agents = new(layout, state);
+        List<VolumeReport> reports = [];
+        foreach ((string uid, ReplicatedVolume manifest, VolumeIntent intent) in state.Volumes)
         {
-            List<VolumeReport> reports = [];
-            foreach (LocalVolume volume in state.Volumes)
-            {
-                VolumeObserver observer = new(volume.Uid, new PolledAgents(agents, TimeProvider.System),
-                    new VolumeRecordFile(layout.Records, volume.Uid), TimeProvider.System);
-                VolumeObservation seen = await observer.ObserveAsync(volume.Manifest.Spec.StoragePool, [], poll: false, token);
-                VolumeInput input = new(volume.Uid, volume.Manifest.Spec, seen.Record, seen.Replicas, volume.Intent)
-                {
-                    Metadata = volume.Manifest.Metadata,
-                };
-                VolumePlan plan = VolumePlanner.Plan(input);
-                reports.Add(new VolumeReport(
-                    volume.Manifest with
-                    {
-                        Metadata = volume.Manifest.Metadata with { Uid = volume.Uid },
-                        Status = DataDamage.AddTo(
-                            VolumeStatusBuilder.Build(plan, input, seen, layout.GuestSocket(volume.Name)), seen, before: null),
-                    },
-                    []));
-            }
+            VolumeObserver observer = new(uid, agents.Polled(), new VolumeRecordFile(layout.Records, uid), TimeProvider.System);
+            VolumeObservation seen = await observer.ObserveAsync(manifest.Spec.StoragePool, [], poll: false, token);
+            VolumeInput input = new(uid, manifest.Spec, seen.Record, seen.Replicas, intent) { Metadata = manifest.Metadata };
+            ReplicatedVolumeStatus status =
+                VolumeStatusBuilder.Build(VolumePlanner.Plan(input), input, seen, layout.GuestSocket(manifest.Metadata.Name));
+            reports.Add(new(
+                manifest with { Metadata = manifest.Metadata with { Uid = uid }, Status = DataDamage.AddTo(status, seen, before: null) },
+                []));
+        }
 
-            return reports;
-        }
-        finally
-        {
-            foreach (AgentConnection agent in agents.Values)
-            {
-                agent.Dispose();
-            }
-        }
+        return reports;
     }
 }

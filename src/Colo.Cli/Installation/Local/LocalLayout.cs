@@ -44,6 +44,8 @@ public sealed class LocalLayout
 
     public string ControlLog => Path.Combine(Root, "control.log");
 
+    public BackgroundProcess ControlLoop() => new(ControlPid, ControlLog);
+
     public static string DefaultDirectory()
     {
         string? state = Environment.GetEnvironmentVariable("XDG_STATE_HOME");

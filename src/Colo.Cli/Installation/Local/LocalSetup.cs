@@ -49,7 +49,7 @@ internal static class LocalSetup
     private static async Task<LocalState> StartAsync(
         LocalLayout layout, Func<LocalState> loadState, string binary, bool foreground, bool hasNewPool, CancellationToken token)
     {
-        BackgroundProcess loop = new(layout.ControlPid, layout.ControlLog);
+        BackgroundProcess loop = layout.ControlLoop();
         layout.Create();
         bool wasRunning = loop.Pid is not null;
         if (wasRunning)

@@ -5,40 +5,31 @@ using Colo.Linux;
 namespace Colo.Cli.Installation.Local;
 
 /// <summary>The keeper and the QEMU of one instance. On a cluster they are the two containers of a pod.</summary>
-public sealed class VmProcesses
+public sealed class VmProcesses(LocalLayout layout, string node, string vmUid, long token)
 {
-    private readonly LocalLayout layout;
-    private readonly string vmUid;
-    private readonly string node;
-    private readonly BackgroundProcess keeper;
-    private readonly BackgroundProcess qemu;
-
-    public VmProcesses(LocalLayout layout, string node, string vmUid, long token)
-    {
-        (this.layout, this.node, this.vmUid, Token) = (layout, node, vmUid, token);
-        keeper = new(Path.Combine(PidDirectory, "keeper.pid"), layout.VmLog(node));
-        qemu = new(Path.Combine(PidDirectory, "qemu.pid"), layout.VmLog(node));
-    }
-
-    public long Token { get; }
+    public long Token => token;
 
     public VmDirectory Files => new(layout.Sockets(node), vmUid, Token);
 
     /// <summary>A keeper cannot distinguish a QEMU that was killed before it opened its monitor from one that starts slowly.</summary>
-    public bool HasEnded => keeper.Pid is null
-        ? qemu.Pid is null || !HasStarted
-        : qemu.Pid is null && !File.Exists(Path.Combine(Files.Qemu, "exit-code"));
+    public bool HasEnded => Keeper.Pid is null
+        ? Qemu.Pid is null || !HasStarted
+        : Qemu.Pid is null && !File.Exists(Path.Combine(Files.Qemu, "exit-code"));
 
     public string EndReason =>
-        keeper.Pid is not null ? "QEMU was killed" : HasStarted ? "it was killed" : $"its keeper has exited. See {keeper.LogFile}";
+        Keeper.Pid is not null ? "QEMU was killed" : HasStarted ? "it was killed" : $"its keeper has exited. See {Keeper.LogFile}";
 
     /// <summary>The process groups.</summary>
-    public IEnumerable<int> Pids => new[] { qemu.Pid, keeper.Pid }.OfType<int>();
+    public IEnumerable<int> Pids => new[] { Qemu.Pid, Keeper.Pid }.OfType<int>();
 
     /// <summary>A keeper that exits in order removes its socket.</summary>
     private bool HasStarted => File.Exists(Files.KeeperSocket) || File.Exists(Files.KeeperState);
 
     private string PidDirectory => Path.Combine(layout.VmInstances(node, vmUid), Token.ToString(CultureInfo.InvariantCulture));
+
+    private BackgroundProcess Keeper => new(Path.Combine(PidDirectory, "keeper.pid"), layout.VmLog(node));
+
+    private BackgroundProcess Qemu => new(Path.Combine(PidDirectory, "qemu.pid"), layout.VmLog(node));
 
     private string MachineFile => Path.Combine(PidDirectory, "machine.json");
 
@@ -55,23 +46,23 @@ public sealed class VmProcesses
         Directories.Create(Files.Qemu);
         Directories.Create(PidDirectory);
         PrivateFile.Replace(MachineFile, VolumeDocument.ToJson(machine));
-        qemu.Start("/bin/sh", ["-c", VmDirectory.QemuScript, "sh", Files.Qemu]);
+        Qemu.Start("/bin/sh", ["-c", VmDirectory.QemuScript, "sh", Files.Qemu]);
         StartKeeper(program);
     }
 
     /// <summary>The kubelet does the same for a pod.</summary>
     public void RestartKeeperIfExited()
     {
-        if (keeper.Pid is null && !HasEnded)
+        if (Keeper.Pid is null && !HasEnded)
         {
             StartKeeper(ProgramPath.VmKeeper());
         }
     }
 
-    public async Task RemoveAsync(CancellationToken token)
+    public async Task RemoveAsync(CancellationToken cancellation)
     {
         BackgroundProcess.KillGroups(Pids);
-        await keeper.KillAsync(token);
+        await Keeper.KillAsync(cancellation);
         try
         {
             Directories.Delete(Files.Root);
@@ -84,7 +75,7 @@ public sealed class VmProcesses
         Directories.Delete(PidDirectory);
     }
 
-    private void StartKeeper(string program) => keeper.Start(
+    private void StartKeeper(string program) => Keeper.Start(
         program,
         ["--socket-directory", layout.Sockets(node), "--vm-uid", vmUid, "--token", $"{Token}", "--machine", File.ReadAllText(MachineFile)]);
 }

@@ -239,24 +239,15 @@ public sealed class VolumeLoop
     {
         lock (requestLock)
         {
-            foreach (SettledRequest request in settled.Where(r => r.Verb switch
+            foreach (SettledRequest request in settled)
             {
-                RequestVerb.Switchover => reconciled.SwitchOverTo is not null && volume.Intent.SwitchOverTo == reconciled.SwitchOverTo,
-                RequestVerb.Failover => reconciled.Failover is not null && volume.Intent.Failover == reconciled.Failover,
-                RequestVerb.Checkpoint => reconciled.Checkpoint && volume.Intent.Checkpoint,
-                RequestVerb.Verify => reconciled.Verify is not null && volume.Intent.Verify == reconciled.Verify,
-                RequestVerb.Resync => reconciled.Resync is not null && volume.Intent.Resync == reconciled.Resync,
-                _ => false,
-            }))
-            {
-                SetIntent(request.Verb switch
+                (object? asked, VolumeIntent rest) = Split(volume.Intent, request.Verb);
+                if (asked is null || !asked.Equals(Split(reconciled, request.Verb).Asked))
                 {
-                    RequestVerb.Switchover => volume.Intent with { SwitchOverTo = null },
-                    RequestVerb.Failover => volume.Intent with { Failover = null },
-                    RequestVerb.Verify => volume.Intent with { Verify = null },
-                    RequestVerb.Resync => volume.Intent with { Resync = null },
-                    _ => volume.Intent with { Checkpoint = false },
-                });
+                    continue;
+                }
+
+                SetIntent(rest);
                 if (pending?.Verb == request.Verb)
                 {
                     pending.Answer.TrySetResult(request);
@@ -265,6 +256,16 @@ public sealed class VolumeLoop
             }
         }
     }
+
+    /// <returns>Asked is null if the intent has no such request.</returns>
+    private static (object? Asked, VolumeIntent Others) Split(VolumeIntent intent, RequestVerb verb) => verb switch
+    {
+        RequestVerb.Switchover => (intent.SwitchOverTo, intent with { SwitchOverTo = null }),
+        RequestVerb.Failover => (intent.Failover, intent with { Failover = null }),
+        RequestVerb.Verify => (intent.Verify, intent with { Verify = null }),
+        RequestVerb.Resync => (intent.Resync, intent with { Resync = null }),
+        _ => (intent.Checkpoint ? true : null, intent with { Checkpoint = false }),
+    };
 
     /// <summary>For a request that has ended. It must not run again, even if the save fails.</summary>
     private void SetIntent(VolumeIntent intent)

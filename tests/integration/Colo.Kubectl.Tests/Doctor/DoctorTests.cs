@@ -114,7 +114,7 @@ public sealed class DoctorTests(KubeApiServerFixture kube) : IClassFixture<KubeA
         Has(found, NotChecked, "agents", "dead", "not Ready");
         Has(found, Problem, "kernel", "old", "5.8");
         Has(found, Warning, "versions", "old", "colo-agent:old");
-        Has(found, NotChecked, "modules", "old", "older release");
+        Has(found, NotChecked, "modules", "old", "check failed");
         Has(found, Problem, "kubelet-directory", "old", "has not registered");
         Has(found, NotChecked, "pools", "old", "No operator");
         Has(found, NotChecked, "kubelet-directory", "new", "still starting");

@@ -1,4 +1,4 @@
-namespace Colo.Cli.Reports;
+namespace Colo.Cli.Output;
 
 /// <summary>
 /// The fields whose text a report copies: names, states, times, amounts and messages. A new field stays out until it is listed here.
