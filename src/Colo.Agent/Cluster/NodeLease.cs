@@ -1,5 +1,5 @@
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
-using Colo.Agent.Service;
 using Colo.Contracts;
 using k8s;
 using k8s.Autorest;
@@ -185,7 +185,7 @@ public sealed class NodeLease(
         witness.Examine(found);
         using HttpOperationResponse<V1Lease>? written = MayWrite(found)
             ? await cluster.Client.CoordinationV1.ReplaceNamespacedLeaseWithHttpMessagesAsync(
-                Written(found), Name, cluster.Namespace, customHeaders: ApiTransport.Repeatable, cancellationToken: token)
+                Written(found), Name, cluster.Namespace, customHeaders: RepeatableWrite.Headers, cancellationToken: token)
             : null;
         return written?.Body;
     }

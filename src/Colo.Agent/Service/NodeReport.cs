@@ -1,8 +1,10 @@
 using Colo.Agent.Cluster;
+using Colo.Agent.Listeners;
 using Colo.Agent.Options;
 using Colo.Agent.Pools;
 using Colo.Agent.Volumes;
 using Colo.Contracts;
+using Colo.Linux;
 using Google.Protobuf.WellKnownTypes;
 
 namespace Colo.Agent.Service;

@@ -4,6 +4,7 @@ using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Installation.Local;
 using Colo.Contracts;
 using Colo.Kubernetes;
+using Colo.Linux;
 using k8s.Models;
 
 namespace Colo.Cli.VmAccess;
