@@ -1,8 +1,11 @@
 namespace Colo.Contracts;
 
-/// <summary>The protocol version in NodeStatus.api_level. Upgrade the control plane first, because it supports older agents.</summary>
+/// <summary>
+/// The protocol version in NodeStatus.api_level. It is the only way to recognize an agent of the previous release. A control plane works
+/// with agents of the current level and the one before.
+/// </summary>
 public static class AgentApiLevel
 {
-    /// <summary>Level 2 added heartbeats in Watch and records in Kubernetes.</summary>
-    public const int Current = 2;
+    /// <summary>Level 3 added checksums, saved blocks, the definitions of VMs in snapshots, and fetches of damaged snapshots.</summary>
+    public const int Current = 3;
 }

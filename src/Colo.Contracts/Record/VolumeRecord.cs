@@ -81,7 +81,7 @@ public sealed record VolumeRecord
     /// <summary>The store increases this with each change. 0 means that the record is not stored yet.</summary>
     public long Revision { get; init; }
 
-    /// <summary>A random ID that distinguishes this record from a later one. Empty if an older version wrote it.</summary>
+    /// <summary>A random ID that distinguishes this record from a later one. Empty if the first release wrote it.</summary>
     public string RecordId { get; init; }
 
     /// <summary>
@@ -129,8 +129,8 @@ public sealed record VolumeRecord
     public bool AwaitsFirstFill => AwaitsFill && !AwaitsRevert;
 
     /// <summary>
-    /// A primary must not be created empty. Older versions do not write <see cref="Initialized"/>, but a second term or a secondary that
-    /// was in sync implies it. Only a first fill can start again on an empty disk, in a later term.
+    /// A primary must not be created empty. The first release did not store <see cref="Initialized"/>, but a second term or a secondary
+    /// that was in sync implies it. Only a first fill can start again on an empty disk, in a later term.
     /// </summary>
     [JsonIgnore]
     public bool MayHoldData =>

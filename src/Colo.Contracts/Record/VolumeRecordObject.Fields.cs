@@ -100,33 +100,25 @@ public sealed partial class VolumeRecordObject
         }
     }
 
-    /// <summary>
-    /// A record without an ID is written as older versions write it. The newer fields are then absent. A null value removes its field.
-    /// </summary>
-    private static JsonObject ToFields(VolumeRecord record)
+    /// <summary>A null value removes its field.</summary>
+    private static JsonObject ToFields(VolumeRecord record) => new()
     {
-        JsonObject fields = new()
-        {
-            [Term] = record.Term,
-            [Primary] = record.Primary,
-            [Secondary] = record.Secondary,
-            [SecondaryState] = record.SecondaryState.ToString(),
-            [NextSecondary] = record.NextSecondary.Length == 0 ? null : record.NextSecondary,
-            [RollbackTerm] = record.RollbackTerm == 0 ? null : record.RollbackTerm,
-            [Revision] = record.Revision,
-            [Consumers] = record.Consumers.Count == 0 ? null : new JsonArray([.. record.Consumers.Select(ToJson)]),
-            [MinSizeBytes] = record.MinSizeBytes == 0 ? null : record.MinSizeBytes,
-            [Fill] = JsonSerializer.SerializeToNode(record.Fill, VolumeDocument.JsonOptions),
-        };
-        if (record.RecordId.Length > 0)
-        {
-            fields[RecordId] = record.RecordId;
-            fields[Initialized] = record.Initialized;
-            fields[Content] = $"{record.Revision}:{record.Content}";
-        }
+        [Term] = record.Term,
+        [Primary] = record.Primary,
+        [Secondary] = record.Secondary,
+        [SecondaryState] = record.SecondaryState.ToString(),
+        [NextSecondary] = record.NextSecondary.Length == 0 ? null : record.NextSecondary,
+        [RollbackTerm] = record.RollbackTerm == 0 ? null : record.RollbackTerm,
+        [Revision] = record.Revision,
+        [Consumers] = record.Consumers.Count == 0 ? null : new JsonArray([.. record.Consumers.Select(ToJson)]),
+        [MinSizeBytes] = record.MinSizeBytes == 0 ? null : record.MinSizeBytes,
+        [Fill] = JsonSerializer.SerializeToNode(record.Fill, VolumeDocument.JsonOptions),
+        [Content] = $"{record.Revision}:{record.Content}",
 
-        return fields;
-    }
+        // A record of the first release lacks these two. The admission policy lets only the operator add them.
+        [RecordId] = record.RecordId.Length == 0 ? null : record.RecordId,
+        [Initialized] = record is { RecordId.Length: 0, Initialized: false } ? null : record.Initialized,
+    };
 
     private static JsonObject ToJson(VolumeConsumer consumer) =>
         new() { ["node"] = consumer.Node, ["token"] = consumer.Token, ["access"] = consumer.Access.ToString() };
@@ -152,7 +144,7 @@ public sealed partial class VolumeRecordObject
         {
             if (value is not null)
             {
-                // "add" replaces a field that exists, and creates one that an older version did not write.
+                // "add" replaces a field that exists, and creates one that is absent.
                 patch.Add(Step("add", "/status/" + field, value.DeepClone()));
             }
             else if (before[field] is not null)
@@ -171,7 +163,7 @@ public sealed partial class VolumeRecordObject
     private static JsonObject NullFields() => new(FieldNames.Select(field => KeyValuePair.Create(field, (JsonNode?)null)));
 
     /// <summary>
-    /// The content is stored with the revision that wrote it. An older version changes the record without updating this field, so a
+    /// The content is stored with the revision that wrote it. An edit may change the record without updating this field, so a
     /// different revision means "unknown". So does malformed text, because an agent may write anything here.
     /// </summary>
     private static string ContentOf(string? stored, long revision)

@@ -47,7 +47,7 @@ public sealed class AgentConnection : IDisposable
             await Client.StatusAsync(new StatusRequest(), deadline: DateTime.UtcNow + ReplyTimeout, cancellationToken: token);
             return true;
         }
-        catch (RpcException e) when (!token.IsCancellationRequested && e.StatusCode != StatusCode.Unimplemented)
+        catch (RpcException) when (!token.IsCancellationRequested)
         {
             return false;
         }

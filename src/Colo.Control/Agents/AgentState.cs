@@ -37,17 +37,6 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         }
     }
 
-    public int ApiLevel
-    {
-        get
-        {
-            lock (guard)
-            {
-                return status?.ApiLevel ?? 0;
-            }
-        }
-    }
-
     /// <summary>The shortest timeout of the volumes with a <see cref="FastFailover"/>, or null.</summary>
     public TimeSpan? FastTimeout
     {

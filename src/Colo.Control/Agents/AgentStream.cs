@@ -128,9 +128,7 @@ internal sealed class AgentStream : IAsyncDisposable
             }
 
             changed(new AgentChange(node, null));
-            return state.ApiLevel >= AgentApiLevel.Current
-                ? await StreamOrPollAsync(token)
-                : await PollRepeatedlyAsync(int.MaxValue, token);
+            return await StreamOrPollAsync(token);
         }
         catch (Exception e)
         {
@@ -148,7 +146,7 @@ internal sealed class AgentStream : IAsyncDisposable
         catch (RpcException e) when (e.StatusCode == StatusCode.ResourceExhausted)
         {
             // The agent has no free stream. Poll it for a while, then retry.
-            return await PollRepeatedlyAsync(PollsWithoutStream, token);
+            return await PollRepeatedlyAsync(token);
         }
     }
 
@@ -187,10 +185,10 @@ internal sealed class AgentStream : IAsyncDisposable
     }
 
     /// <summary>Poll replies count as heartbeats.</summary>
-    private async Task<string> PollRepeatedlyAsync(int times, CancellationToken token)
+    private async Task<string> PollRepeatedlyAsync(CancellationToken token)
     {
         log.AgentIsPolled(node, Connection.Address);
-        for (int polls = 0; polls < times; polls++)
+        for (int polls = 0; polls < PollsWithoutStream; polls++)
         {
             await Task.Delay(options.PollInterval, time, token);
             if (await PollAsync("", isInOrder: true, token) is { } fault)

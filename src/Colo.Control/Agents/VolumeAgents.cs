@@ -5,7 +5,7 @@ namespace Colo.Control;
 
 /// <summary>
 /// The agents as some volumes may see and call them. A replica or a front that has one of their UIDs under other names is invisible, and
-/// its node is not called. The agent checks the same again, unless it is older.
+/// its node is not called. The agent checks the same again.
 /// </summary>
 public sealed class VolumeAgents(IAgents all, params IReadOnlyList<VolumeId> volumes) : IAgents
 {

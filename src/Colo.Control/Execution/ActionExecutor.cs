@@ -28,24 +28,6 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
 
     public async Task<ActionOutcome> DoAsync(VolumeAction action, VolumeObservation seen, CancellationToken token)
     {
-        if (action is VolumeAction.PreparePrimary or VolumeAction.PrepareSecondary or VolumeAction.Fill
-            && seen.Record is { AwaitsFill: true } && seen.Agents.GetValueOrDefault(NodeOf(action)!) is { Status.CanFill: false } older)
-        {
-            return ActionOutcome.Failure($"the agent of {older.Node} is too old to fill a volume. Upgrade it");
-        }
-
-        if (action is VolumeAction.Fill import && (Spec.Source.Format ?? Spec.Source.SecretName) is not null
-            && seen.Agents.GetValueOrDefault(import.Node) is { Status.CanImport: false })
-        {
-            return ActionOutcome.Failure($"the agent of {import.Node} is too old for source.format and source.secretName. Upgrade it");
-        }
-
-        if (action is VolumeAction.Fill restore && Spec.Source.Snapshot is not null
-            && seen.Agents.GetValueOrDefault(restore.Node) is { Status.CanSnapshot: false })
-        {
-            return ActionOutcome.Failure($"the agent of {restore.Node} is too old to restore a snapshot. Upgrade it");
-        }
-
         try
         {
             return action switch
@@ -108,21 +90,13 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
     {
         RecordChange change = await store.TryReplaceAsync(replace.Expected, WithId(replace.Next, seen), token);
 
-        // An API server with the older definition drops the ID. That must not stop a failover, only the attempts to add an ID.
-        bool addsOnlyId = replace.Next with { Initialized = replace.Expected.Initialized } == replace.Expected;
-        return addsOnlyId && change is { Done: true, Current.RecordId.Length: 0 }
-            ? ActionOutcome.Failure("the API server drops status.recordId: install the CustomResourceDefinition of this version")
-            : change is { Done: true, Current.Consumers.Count: 0 } && replace.Next.Consumers.Count > 0
-            ? ActionOutcome.Failure("the API server drops status.consumers: install the CustomResourceDefinition of this version")
-            : change is { Done: true, Current.NextSecondary.Length: 0 } && replace.Next.NextSecondary.Length > 0
-            ? ActionOutcome.Failure("the API server drops status.nextSecondary: install the CustomResourceDefinition of this version")
-            : change.Done
+        return change.Done
             ? ActionOutcome.Success(
                 $"record: term {replace.Next.Term}, primary {replace.Next.Primary} ({replace.Reason})") with { Written = change.Current }
             : ActionOutcome.Failure("the record has changed. Retrying");
     }
 
-    /// <summary>An older version may have dropped the ID from the record. The replicas still store it and reject another one.</summary>
+    /// <summary>A stored record may have lost its ID in an edit or a restore. The replicas still store it and reject another one.</summary>
     private VolumeRecord WithId(VolumeRecord record, VolumeObservation seen)
     {
         if (record.RecordId.Length == 0)
@@ -284,25 +258,15 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         {
             Volume = Ref(action.Term),
             RecoveryPoint = action.RecoveryPoint,
-            Pool = Spec.StoragePool,
             AcceptDataLoss = action.AcceptDataLoss,
             MaxUncheckpointedSeconds = MaxUncheckpointedSeconds(seen.StatusOf(action.Node)),
         };
-        try
-        {
-            CheckPromotionReply reply = await Client(action.Node).CheckPromotionAsync(request, Options(token));
-            ObservedReplica planned = seen.Replicas.First(r => r.Node == action.Node);
-            ObservedReplica now = planned with { MayMissWrites = reply.MayMissWrites, HasInterruptedFlush = reply.InterruptedFlush };
-            return now.RiskOfLoss > planned.RiskOfLoss && !action.AcceptDataLoss
-                ? ActionOutcome.Failure($"{action.Node} has restarted since its last report, and may lack writes")
-                : ActionOutcome.Success($"{action.Node} can serve as primary");
-        }
-        catch (RpcException e) when (e.StatusCode == StatusCode.Unimplemented)
-        {
-            return seen.StatusOf(action.Node) is { Fault.Length: 0 }
-                ? ActionOutcome.Success($"{action.Node} runs an older agent, which cannot say whether it can serve as primary")
-                : ActionOutcome.Failure($"{action.Node} runs an older agent, and reports no replica that can serve");
-        }
+        CheckPromotionReply reply = await Client(action.Node).CheckPromotionAsync(request, Options(token));
+        ObservedReplica planned = seen.Replicas.First(r => r.Node == action.Node);
+        ObservedReplica now = planned with { MayMissWrites = reply.MayMissWrites, HasInterruptedFlush = reply.InterruptedFlush };
+        return now.RiskOfLoss > planned.RiskOfLoss && !action.AcceptDataLoss
+            ? ActionOutcome.Failure($"{action.Node} has restarted since its last report, and may lack writes")
+            : ActionOutcome.Success($"{action.Node} can serve as primary");
     }
 
     private async Task<ActionOutcome> PromoteAsync(VolumeAction.Promote action, VolumeObservation seen, CancellationToken token)
@@ -370,30 +334,21 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         return ActionOutcome.Success("the record is deleted");
     }
 
-    private PrepareRequest NewPrepare(long term, Role role)
+    private PrepareRequest NewPrepare(long term, Role role) => new()
     {
-        ReplicaSettings settings = ReplicaSettings.Of(Spec);
-        return new()
-        {
-            Volume = Ref(term),
-            Name = volume.Metadata.Name,
-            Namespace = volume.Metadata.Namespace,
-            Role = role,
-            SizeBytes = Spec.Size.Bytes,
-            Pool = Spec.StoragePool,
-            RecoveryPoint = Spec.EffectiveRecoveryPoint,
-            Arbiter = options.Arbiter.ToAgent(),
-            GuestTcp = options.GuestTcp,
-            WithoutCheckpoints = Spec.EffectiveCheckpointInterval is null,
-            ReadOnlyVmDisk = Spec.Mode != VolumeMode.Colo,
-            Settings = settings.Json,
-
-            // Older agents ignore Settings and read these two. Do not add new fields here.
-            Buffer =
-                new() { Medium = settings.Buffer.Medium, LimitBytes = settings.Buffer.SizeLimit.Bytes, OnFull = settings.Buffer.OnFull },
-            Resync = new() { MaxBytesPerSecond = settings.Resync.MaxBytesPerSecond },
-        };
-    }
+        Volume = Ref(term),
+        Name = volume.Metadata.Name,
+        Namespace = volume.Metadata.Namespace,
+        Role = role,
+        SizeBytes = Spec.Size.Bytes,
+        Pool = Spec.StoragePool,
+        RecoveryPoint = Spec.EffectiveRecoveryPoint,
+        Arbiter = options.Arbiter.ToAgent(),
+        GuestTcp = options.GuestTcp,
+        WithoutCheckpoints = Spec.EffectiveCheckpointInterval is null,
+        ReadOnlyVmDisk = Spec.Mode != VolumeMode.Colo,
+        Settings = ReplicaSettings.Of(Spec).Json,
+    };
 
     private async Task<Peer> PeerAsync(string node, VolumeObservation seen, CancellationToken token)
     {

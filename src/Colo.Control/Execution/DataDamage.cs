@@ -70,7 +70,7 @@ public static class DataDamage
             { Opening: true } or { State: ReplicaState.Absent or ReplicaState.WaitingArbiter }
                 or { State: ReplicaState.Faulted or ReplicaState.Fenced } => ChecksumsOn(replica.Node, before),
 
-            // An older agent.
+            // An outdated agent keeps no checksums.
             _ => new(),
         };
 

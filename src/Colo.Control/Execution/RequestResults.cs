@@ -104,7 +104,7 @@ internal static class RequestResults
 
         return !plan.HasCompleteCopies ? new(RequestVerb.Verify, false, $"{name} is {plan.Phase}: {plan.Message}")
             : input.Replica(input.Record!.Primary) is not { } primary || !VerifySchedule.CanRun(id, input, primary) ? new(
-                RequestVerb.Verify, false, $"{input.Record.Primary} runs an older agent, which cannot verify in this way. Upgrade it")
+                RequestVerb.Verify, false, $"{input.Record.Primary} runs an outdated agent, which cannot verify in this way. Upgrade it")
             : input.Verify is not { State: VerifyState.Running } running ? null
             : running.Id == id ? new(RequestVerb.Verify, true, "it is running")
             : new(RequestVerb.Verify, false, $"another verify has been running since {running.Started:u} ({running.Percent:0} %)");

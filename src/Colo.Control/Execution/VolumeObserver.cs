@@ -222,7 +222,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         string own = view.Pool is { Length: > 0 } made ? made : pool;
         PoolStatus? probed = agent.Status?.Pools.FirstOrDefault(p => p.Name == own);
         view = view with { IsPoolSlow = IsPoolSlow(agent.Node, probed), HasPoolError = probed is { Healthy: false, TimedOut: false } };
-        view = view with { IsStopping = agent.Status is { Stopping: true } };
+        view = view with { IsStopping = agent.Status is { Stopping: true }, IsAgentOutdated = agent.Status is { IsOutdated: true } };
         if (probed is not { Healthy: false } failing)
         {
             timer.Stop((Timed.PoolFailing, agent.Node));

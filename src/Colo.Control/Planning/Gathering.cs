@@ -55,7 +55,7 @@ internal sealed record Gathering(string Message)
         .Destination([.. input.Candidates!.Where(node => node.Name != record.Secondary)], out _)
         .FirstOrDefault(node => node != record.Primary);
 
-    /// <summary>With an older agent, the move begins with a detach. So no condition may require that this volume is in sync.</summary>
+    /// <summary>A lost secondary is replaced too. So no condition may require that this volume is in sync.</summary>
     private static string? ObstacleTo(VolumeInput input, VolumeRecord record, DiskGroup group, string target)
     {
         GroupDisk[] present = [.. group.Disks.Where(disk => disk.IsOn(target))];

@@ -50,7 +50,7 @@ internal sealed record Growth(UnappliedSpec Progress, params VolumeAction[] Acti
             return Waits(wanted);
         }
 
-        return copies.FirstOrDefault(c => !(c.MaxSizeBytes >= wanted.Bytes)) is { } unfit ? Refused(unfit, wanted) : Record(record, wanted);
+        return RecordIfRoom(record, wanted, copies);
     }
 
     /// <summary>Completes a growth that the record names, or that a copy shows although the record was rebuilt without it.</summary>
@@ -62,15 +62,9 @@ internal sealed record Growth(UnappliedSpec Progress, params VolumeAction[] Acti
         }
 
         // A disk is sparse, so a recorded growth is completed even if the room has been taken since.
-        bool isRecorded = record.MinSizeBytes == size.Bytes;
-        if (smaller.FirstOrDefault(c => c.MaxSizeBytes is null || (!isRecorded && c.MaxSizeBytes < size.Bytes)) is { } unfit)
+        if (record.MinSizeBytes != size.Bytes)
         {
-            return Refused(unfit, size);
-        }
-
-        if (!isRecorded)
-        {
-            return Record(record, size);
+            return RecordIfRoom(record, size, smaller);
         }
 
         // Any other secondary grows when it is prepared.
@@ -82,20 +76,22 @@ internal sealed record Growth(UnappliedSpec Progress, params VolumeAction[] Acti
             ]);
     }
 
-    private static Growth Record(VolumeRecord record, ByteQuantity size) =>
-        new(Running(size), new VolumeAction.ReplaceRecord(record, record with { MinSizeBytes = size.Bytes }, $"growing to {size}"));
+    private static Growth RecordIfRoom(VolumeRecord record, ByteQuantity size, ObservedReplica[] copies) =>
+        copies.FirstOrDefault(c => !(c.MaxSizeBytes >= size.Bytes)) switch
+        {
+            null => new(
+                Running(size), new VolumeAction.ReplaceRecord(record, record with { MinSizeBytes = size.Bytes }, $"growing to {size}")),
+            { MaxSizeBytes: { } maxBytes } unfit => Blocked(
+                UnappliedSpec.CannotGrow,
+                $"the disk cannot grow to {size}, because the pool on {unfit.Node} has room for {new ByteQuantity(maxBytes >> 20 << 20)}. "
+                + "It keeps its size. Add space, or request a smaller size"),
+            _ => Waits(size),
+        };
 
     private static UnappliedSpec Running(ByteQuantity size) => new(UnappliedSpec.Growing, $"the disk is growing to {size}");
 
     private static Growth Waits(ByteQuantity size) =>
         Blocked(UnappliedSpec.Growing, $"the disk grows to {size} when its primary serves and no copy in sync is unreachable");
-
-    private static Growth Refused(ObservedReplica copy, ByteQuantity wanted) => Blocked(
-        UnappliedSpec.CannotGrow,
-        copy.MaxSizeBytes is { } maxBytes
-            ? $"the disk cannot grow to {wanted}, because the pool on {copy.Node} has room for {new ByteQuantity(maxBytes >> 20 << 20)}. "
-                + "It keeps its size. Add space, or request a smaller size"
-            : $"the disk cannot grow to {wanted}, because the agent of {copy.Node} is too old. Upgrade it");
 
     private static Growth Blocked(string reason, string message) => new(new UnappliedSpec(reason, message));
 }

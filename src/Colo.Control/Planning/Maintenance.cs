@@ -25,21 +25,15 @@ internal static class Maintenance
             && primary.ReplicationAddress != secondary.ReplicationAddress;
     }
 
-    /// <summary>An older version wrote the record. Its primary serves, so a guest may have written.</summary>
-    private static bool LacksId(VolumeRecord record, ObservedReplica primary)
-    {
-        bool isOfOlderVersion = record.Revision > 0 && (record.RecordId.Length == 0 || !record.Initialized);
-        return isOfOlderVersion && primary.IsPrimaryOf(record.Term) && primary.Serves;
-    }
+    /// <summary>The first release stored records without an ID. Its primary serves, so a guest may have written.</summary>
+    private static bool LacksId(VolumeRecord record, ObservedReplica primary) =>
+        record.Revision > 0 && (record.RecordId.Length == 0 || !record.Initialized) && primary.IsPrimaryOf(record.Term) && primary.Serves;
 
     /// <summary>The stored settings are not changed while a promoted primary commits its buffer.</summary>
     private static bool HasOutdatedSettings(ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary)
     {
         bool isSettled = primary.State is ReplicaState.Prepared or ReplicaState.Syncing or ReplicaState.Running or ReplicaState.Degraded;
-        return primary.IsPrimaryOf(record.Term) && primary.IsAvailable && isSettled && Differ();
-
-        bool Differ() => primary.SettingsHash is { } hash
-            ? hash != ReplicaSettings.Of(spec).Hash || primary.KeepsCheckpoint == (spec.EffectiveCheckpointInterval is null)
-            : primary.ResyncBytesPerSecond is { } limit && !ReportCheck.Matches(limit, spec.Resync.MaxBytesPerSecond);
+        return primary.IsPrimaryOf(record.Term) && primary.IsAvailable && isSettled && primary.SettingsHash is { } hash
+            && (hash != ReplicaSettings.Of(spec).Hash || primary.KeepsCheckpoint == (spec.EffectiveCheckpointInterval is null));
     }
 }

@@ -8,10 +8,10 @@ namespace Colo.Control;
 /// </summary>
 internal sealed record Move(string Message, params VolumeAction[] Actions)
 {
-    /// <summary>Null if the secondary must be detached first, because it is lost or an agent is too old.</summary>
+    /// <summary>Null if the secondary must be detached first, because it is lost.</summary>
     public static Move? Begin(VolumeInput input, VolumeRecord record, string target, string reason)
     {
-        if (IsSecondaryLost(input, record) || !AreAgentsAble(input, record, target))
+        if (IsSecondaryLost(input, record))
         {
             return null;
         }
@@ -116,7 +116,6 @@ internal sealed record Move(string Message, params VolumeAction[] Actions)
 
             // A cancelled move releases a drain. So it outlasts the restart of any of its three agents.
             { IsAvailable: false } when outages.Max() >= Replacement.GoneGrace => "that node is unavailable",
-            { Answers: true } when !AreAgentsAble(input, record, next.Node) => "an agent is too old",
             _ when IsSecondaryLost(input, record) => $"the copy on {record.Secondary} is lost",
             _ when (primary.Move is null || !next.IsUsable) && Replacement.GivesUpTarget(input, record) => "the copy keeps failing",
             _ => null,
@@ -136,9 +135,6 @@ internal sealed record Move(string Message, params VolumeAction[] Actions)
         return record.SecondaryState != SecondaryState.InSync
             && (outages.Max() >= Replacement.GoneGrace || FillRecovery.GivesUpSecondary(input, record, secondary));
     }
-
-    private static bool AreAgentsAble(VolumeInput input, VolumeRecord record, string target) =>
-        input.Facts(record.Primary) is { CanMove: true } && input.Facts(target) is { CanMove: true };
 
     private static bool IsReplicating(VolumeRecord record, ObservedReplica primary) =>
         record.SecondaryState == SecondaryState.InSync && primary is { State: ReplicaState.Running, Connected: true, ResyncRatio: null };

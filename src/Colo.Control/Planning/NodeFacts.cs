@@ -28,9 +28,6 @@ public sealed record NodeFacts(string Name)
 
     public bool AgentAnswers { get; init; }
 
-    /// <summary>False for an older agent, which cannot take part in a <see cref="Move"/>.</summary>
-    public bool CanMove { get; init; }
-
     /// <summary>False: cordoned. Its primaries are switched over. A secondary stays while its primary's node is schedulable.</summary>
     public bool Schedulable { get; init; } = true;
 
@@ -57,10 +54,10 @@ public sealed record NodeFacts(string Name)
 
     public IReadOnlyDictionary<string, PoolFacts> Pools { get; init; } = NoPools;
 
-    /// <summary>Memory for buffers that no other volume has reserved. Null: an older agent does not report it.</summary>
+    /// <summary>Memory for buffers that no other volume has reserved. Null until its agent has reported.</summary>
     public long? FreeBufferMemoryBytes { get; init; }
 
-    /// <summary>The number of additional replicas that the agent accepts. Null for an older agent.</summary>
+    /// <summary>The number of additional replicas that the agent accepts. Null until it has reported.</summary>
     public int? FreeVolumes { get; init; }
 
     /// <summary>The node's free room for the pods of VMs, or null if unknown. Only a forecast reads it.</summary>
@@ -82,7 +79,7 @@ public sealed record NodeFacts(string Name)
         spec.Size.Bytes + (spec.EffectiveCheckpointInterval is not null
             && !HasBufferMemory(spec) ? Math.Min(spec.Buffer.SizeLimit.Bytes, spec.Size.Bytes) : 0);
 
-    /// <summary>Also true if an older agent does not report its memory.</summary>
+    /// <summary>Also true if the memory is unknown.</summary>
     public bool HasBufferMemory(ReplicatedVolumeSpec spec) =>
         spec.Buffer.Medium == BufferMedium.Memory && !(FreeBufferMemoryBytes < spec.Buffer.SizeLimit.Bytes);
 

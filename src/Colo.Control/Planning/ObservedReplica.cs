@@ -21,6 +21,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>The agent has announced its shutdown, and still answers.</summary>
     public bool IsStopping { get; init; }
 
+    /// <inheritdoc cref="NodeStatus.IsOutdated"/>
+    public bool IsAgentOutdated { get; init; }
+
     public Role Role { get; init; }
 
     public ReplicaState State { get; init; }
@@ -80,20 +83,14 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: the unreadable data that blocks the resync, and the remedy. Otherwise empty.</summary>
     public string ResyncObstacle { get; init; } = "";
 
-    /// <summary>Primary: its resync rate limit, or 0 for none. Used only if its agent is too old to report a settings hash.</summary>
-    public long? ResyncBytesPerSecond { get; init; }
-
-    /// <summary>The <see cref="ReplicaSettings.Hash"/> that the replica last received. Null for an older agent.</summary>
+    /// <summary>The <see cref="ReplicaSettings.Hash"/> that the replica last received. Null if it is not open.</summary>
     public string? SettingsHash { get; init; }
 
-    /// <summary>Primary: the rate limit of the current or last verify. 0: unlimited. Null: the agent cannot verify.</summary>
+    /// <summary>Primary: the rate limit of the current or last verify. 0: unlimited. Null if it is not open.</summary>
     public long? VerifyBytesPerSecond { get; init; }
 
     /// <summary>Primary: either copy came back from a power loss, and no verify has completed since.</summary>
     public bool VerifyWanted { get; init; }
-
-    /// <summary>Primary: its agent is older, and overwrites a block that differs without saving it.</summary>
-    public bool VerifyOverwrites { get; init; }
 
     /// <summary>It lost power, failed a flush or was reverted since it was last attached. False for a serving primary.</summary>
     public bool MayMissWrites { get; init; }
@@ -158,7 +155,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>A resync has begun on this secondary, and no complete content is left.</summary>
     public bool IsPartlyFilled => this is { Role: not Role.Primary, State: ReplicaState.Syncing, HoldsOlder: false, Content.Length: 0 };
 
-    /// <summary>It has never had a generation. An older agent reports none either.</summary>
+    /// <summary>It has never had a generation.</summary>
     public bool IsEmpty => this is { Connected: false, HoldsOlder: false, Content.Length: 0, FormerContents.Count: 0 };
 
     /// <summary>A complete secondary with a connected primary. It has that primary's content, and reports none of its own.</summary>
@@ -184,7 +181,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Secondary: it rejects writes of a secondary VM. Null if unknown.</summary>
     public bool? IsVmDiskReadOnly { get; init; }
 
-    /// <summary>Secondary: it has a checkpoint that a failover can go back to. Null if the agent is too old to report it.</summary>
+    /// <summary>Secondary: it has a checkpoint that a failover can go back to. Null if unknown.</summary>
     public bool? HoldsCheckpoint { get; init; }
 
     /// <summary>The term of the last check before a failover, if that failover goes to the last checkpoint. Otherwise 0.</summary>
@@ -216,7 +213,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>0: unknown.</summary>
     public long SizeBytes { get; init; }
 
-    /// <summary>The largest size for which the replica's pool has room. Null: unknown, or the agent is too old to grow a replica.</summary>
+    /// <summary>The largest size for which the replica's pool has room. Null if unknown.</summary>
     public long? MaxSizeBytes { get; init; }
 
     public string? Pool { get; init; }
@@ -333,11 +330,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         AttachFailure = status.AttachFailure,
         SinceCheckpoint = sinceCheckpoint,
         SizeBytes = status.SizeBytes,
-        ResyncBytesPerSecond = status.HasResyncMaxBytesPerSecond ? status.ResyncMaxBytesPerSecond : null,
         SettingsHash = status.HasSettingsHash ? status.SettingsHash : null,
         VerifyBytesPerSecond = status.Verify?.MaxBytesPerSecond,
         VerifyWanted = status.Verify is { Wanted: true },
-        VerifyOverwrites = status.Verify is { SavesBlocks: false },
         Pool = status.Pool,
         Error = status.Fault.Length > 0 ? status.Fault : status.Error?.Message,
     };

@@ -44,15 +44,16 @@ public static class VerifySchedule
         }
 
         bool isDamaged = input.Damage == DamageState.NeedsVerify && input.Spec.Verify.Interval.Value > TimeSpan.Zero;
-        return primary is { RecoversWrites: false, VerifyOverwrites: false } && (IsDue(input) || IsWanted(input, primary) || isDamaged)
+
+        // An outdated agent overwrites a block that differs without saving it.
+        return primary is { RecoversWrites: false, IsAgentOutdated: false } && (IsDue(input) || IsWanted(input, primary) || isDamaged)
             ? new VolumeAction.Verify(primary.Node, record.Term)
             : null;
     }
 
-    /// <summary>An older agent cannot read an only copy, and would take a choice for an ordinary verify.</summary>
+    /// <summary>An outdated agent cannot read an only copy, and would take a choice for an ordinary verify.</summary>
     internal static bool CanRun(string id, VolumeInput input, ObservedReplica primary) =>
-        primary.VerifyBytesPerSecond is not null
-        && (!primary.VerifyOverwrites || (VerifyId.ChoiceOf(id) is null && input.Record is { Secondary.Length: > 0 }));
+        !primary.IsAgentOutdated || (VerifyId.ChoiceOf(id) is null && input.Record is { Secondary.Length: > 0 });
 
     /// <summary>
     /// Replaces an end in the future by the time at which it was first seen. Ignoring it would repeat the verify for as long as the

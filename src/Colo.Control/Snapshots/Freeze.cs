@@ -4,7 +4,7 @@ using Grpc.Core;
 namespace Colo.Control;
 
 /// <summary>One freeze on one node. The node thaws by itself, so a caller may die at any time.</summary>
-/// <param name="order">Sends the freeze's ID, and whether it ends. An older node returns null.</param>
+/// <param name="order">Sends the freeze's ID, and whether it ends.</param>
 /// <param name="server">Names the program that answers, such as "its keeper on node-a".</param>
 internal sealed class Freeze(Func<long, bool, CallOptions, Task<FreezeReport?>> order, string server, TimeProvider time)
 {
@@ -54,11 +54,9 @@ internal sealed class Freeze(Func<long, bool, CallOptions, Task<FreezeReport?>> 
             {
                 switch (await SendAsync(ends: wanted == FreezeState.Held, token))
                 {
-                    case null:
-                        return $"{server} is not upgraded yet";
                     case { State: FreezeState.Failed } failed:
                         return ReportCheck.Cut(failed.Fault);
-                    case var freeze when freeze.State == wanted:
+                    case { } freeze when freeze.State == wanted:
                         return null;
                 }
             }
@@ -67,7 +65,7 @@ internal sealed class Freeze(Func<long, bool, CallOptions, Task<FreezeReport?>> 
         }
         catch (Exception e) when (e is RpcException or ObjectDisposedException && !token.IsCancellationRequested)
         {
-            return $"{server} {(e is RpcException { StatusCode: StatusCode.Unimplemented } ? "is not upgraded yet" : "does not answer")}";
+            return $"{server} does not answer";
         }
     }
 }

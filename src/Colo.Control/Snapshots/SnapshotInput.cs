@@ -6,13 +6,8 @@ namespace Colo.Control;
 /// <param name="Address">The address of its replication listener.</param>
 internal sealed record SnapshotCopy(string Node, string Address, IReadOnlyList<SnapshotReport> Reports)
 {
-    /// <summary>Its agent knows no snapshots, so it holds none and can get none.</summary>
-    public bool IsTooOld { get; init; }
-
-    public bool KeepsDefinitions { get; init; }
-
-    /// <summary>Its agent can fetch a snapshot from copies that cannot read all of it.</summary>
-    public bool CarriesDamage { get; init; }
+    /// <summary>Its agent keeps no definitions of VMs, and cannot fetch a snapshot from copies that cannot read all of it.</summary>
+    public bool IsOutdated { get; init; }
 
     public IEnumerable<SnapshotReport> Complete => Reports.Where(report => report.Stage == SnapshotStage.Complete);
 
@@ -24,7 +19,7 @@ internal sealed record SnapshotCopy(string Node, string Address, IReadOnlyList<S
     public bool MayGainFrom(SnapshotCopy source, string id) => source.Node != Node && !HoldsUndamaged(id) && source.Find(id) is { } offered
         && (!offered.Damaged || Find(id)?.LackingNodes.Contains(source.Node) != true);
 
-    public bool CanFetchFrom(SnapshotCopy source, string id) => MayGainFrom(source, id) && (CarriesDamage || source.HoldsUndamaged(id));
+    public bool CanFetchFrom(SnapshotCopy source, string id) => MayGainFrom(source, id) && (!IsOutdated || source.HoldsUndamaged(id));
 
     public bool HasDefinition(string id) => Find(id) is { HasVmDefinition: true };
 

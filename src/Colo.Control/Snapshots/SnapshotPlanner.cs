@@ -32,7 +32,7 @@ internal static class SnapshotPlanner
             select new SnapshotAction.Remove(copy.Node, report.Snapshot.Id, report.Stage == SnapshotStage.Cutting);
         IEnumerable<SnapshotAction> definitions =
             from copy in input.Copies
-            where copy.KeepsDefinitions && input.CurrentNodes.Contains(copy.Node, StringComparer.Ordinal)
+            where !copy.IsOutdated && input.CurrentNodes.Contains(copy.Node, StringComparer.Ordinal)
             from report in copy.Complete
             let id = report.Snapshot.Id
             where !report.HasVmDefinition && input.IsKept(report.Snapshot)
@@ -94,9 +94,8 @@ internal static class SnapshotPlanner
             Unprotected = LossOf(input, snapshot.Id) ?? input.CurrentNodes.Select(node => input.CopyOn(node) switch
             {
                 null => $"{node} does not report its snapshots",
-                { IsTooOld: true } => $"the agent of {node} is too old for snapshots. Upgrade it",
                 var copy when copy.Find(snapshot.Id) is { } report => report.Damaged ? $"it is damaged on {node}"
-                    : copy.KeepsDefinitions && LacksDefinition(input, copy, snapshot.Id)
+                    : !copy.IsOutdated && LacksDefinition(input, copy, snapshot.Id)
                         ? $"{node} does not have the definition of its VM yet"
                     : null,
                 _ => $"{node} does not have it yet",
@@ -129,7 +128,7 @@ internal static class SnapshotPlanner
     private static SnapshotAction? NextFetch(SnapshotInput input, string node)
     {
         bool isInSync = input.Record.SecondaryState == SecondaryState.InSync;
-        if (input.CopyOn(node) is not { IsTooOld: false } target || (node != input.Record.Primary && !isInSync))
+        if (input.CopyOn(node) is not { } target || (node != input.Record.Primary && !isInSync))
         {
             return null;
         }

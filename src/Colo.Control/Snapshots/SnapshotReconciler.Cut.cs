@@ -6,7 +6,7 @@ namespace Colo.Control;
 /// <param name="Owner">The UID of its object.</param>
 public sealed record SnapshotOrder(SnapshotReconciler Volume, string Owner, SnapshotLimits Limits)
 {
-    /// <summary>The encoded definition of the VM. Each copy stores it before the cut, unless its agent is too old for that.</summary>
+    /// <summary>The encoded definition of the VM. Each copy stores it before the cut, unless its agent is outdated.</summary>
     public string? VmDefinition { get; init; }
 }
 
@@ -79,10 +79,6 @@ public sealed partial class SnapshotReconciler
         string node = input.Record.Primary;
         SnapshotCopy primary = input.CopyOn(node)
             ?? throw new SnapshotException(SnapshotRefusal.VolumeNotReady, $"its primary on {node} does not answer");
-        if (primary.IsTooOld)
-        {
-            throw new SnapshotException(SnapshotRefusal.AgentTooOld, $"the agent of {node} is too old for snapshots. Upgrade it");
-        }
 
         // An unrecorded attempt of the same object is removed only after this one has succeeded, so it must not prevent that.
         RequireWithin(order.Limits, [.. primary.Complete.Where(r => !r.Snapshot.IsTemporary && r.Snapshot.Owner != order.Owner)]);
@@ -133,7 +129,7 @@ public sealed partial class SnapshotReconciler
         public async Task PrepareAsync(long time, CancellationToken token)
         {
             snapshot.TimeUnixMilliseconds = time;
-            bool isWanted = Record.SecondaryState == SecondaryState.InSync && input.CopyOn(Record.Secondary) is { IsTooOld: false };
+            bool isWanted = Record.SecondaryState == SecondaryState.InSync && input.CopyOn(Record.Secondary) is not null;
             Task<bool> secondary = isWanted ? TryPrepareSecondaryAsync(token) : Task.FromResult(false);
             await Task.WhenAll(secondary, PrepareOnAsync(Record.Primary, token));
             withSecondary = await secondary;
@@ -171,7 +167,7 @@ public sealed partial class SnapshotReconciler
         private async Task PrepareOnAsync(string node, CancellationToken token)
         {
             await StepAsync(node, CutStep.Prepare, token);
-            if (definition is not null && input.CopyOn(node)!.KeepsDefinitions)
+            if (definition is not null && !input.CopyOn(node)!.IsOutdated)
             {
                 await volume.StoreDefinitionAsync(node, snapshot.Id, definition, token);
             }

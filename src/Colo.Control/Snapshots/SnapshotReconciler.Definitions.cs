@@ -5,12 +5,12 @@ namespace Colo.Control;
 // Each copy of a VM's snapshot keeps the VM's definition beside its layer.
 public sealed partial class SnapshotReconciler
 {
-    /// <summary>False if a snapshot that is taken now could be on an agent that is too old to keep a definition.</summary>
+    /// <summary>False if a snapshot that is taken now could be on an outdated agent, which keeps no definition.</summary>
     /// <exception cref="SnapshotException">The volume has no record.</exception>
     public async Task<bool> KeepsDefinitionsAsync(CancellationToken token)
     {
         SnapshotInput input = await ReadAsync([], [], token);
-        return input.CopyOn(input.Record.Primary) is not null && input.Copies.All(copy => copy.KeepsDefinitions);
+        return input.CopyOn(input.Record.Primary) is not null && input.Copies.All(copy => !copy.IsOutdated);
     }
 
     /// <summary>Returns the encoded <see cref="VmDefinition"/> from the first of these nodes that answers with one.</summary>

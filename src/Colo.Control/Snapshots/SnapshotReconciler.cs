@@ -156,22 +156,16 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
     private async Task<SnapshotCopy?> ListAsync(ObservedAgent agent, CancellationToken token)
     {
         // A released copy is not reported, but it lists its snapshots.
-        if (agent is not { Answers: true, Status: { } node } || (agent.Volume is null && !node.CanSnapshot))
+        if (agent is not { Answers: true, Status: { } node })
         {
             return null;
         }
 
         try
         {
-            ListSnapshotsReply reply = !node.CanSnapshot ? new()
-                : await agents.Client(agent.Node).ListSnapshotsAsync(new() { Uid = uid }, Options(ListTimeout, token));
+            ListSnapshotsReply reply = await agents.Client(agent.Node).ListSnapshotsAsync(new() { Uid = uid }, Options(ListTimeout, token));
             SnapshotReport[] valid = [.. reply.Snapshots.Where(report => IsValid(report.Snapshot))];
-            return new(agent.Node, node.ReplicationAddress, valid)
-            {
-                IsTooOld = !node.CanSnapshot,
-                KeepsDefinitions = reply.KeepsVmDefinitions,
-                CarriesDamage = reply.CarriesDamage,
-            };
+            return new(agent.Node, node.ReplicationAddress, valid) { IsOutdated = node.IsOutdated };
         }
         catch (Exception e) when (e is RpcException or ObjectDisposedException && !token.IsCancellationRequested)
         {

@@ -3,7 +3,6 @@ namespace Colo.Control;
 /// <summary>The reasons of a <see cref="SnapshotException"/>.</summary>
 public static class SnapshotRefusal
 {
-    public const string AgentTooOld = "AgentTooOld";
     public const string Filling = "Filling";
     public const string InUse = "InUse";
     public const string InvalidGroup = "InvalidGroup";

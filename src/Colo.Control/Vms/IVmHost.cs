@@ -38,9 +38,6 @@ public interface IVmHost
 
     RoomForVm RoomFor(ProtectedVirtualMachine vm) => RoomForVm.Unlimited;
 
-    /// <summary>False if the node's agent is too old for a migration.</summary>
-    bool CanHandOver(string node) => true;
-
     /// <summary>True if an administrator lets a drain of the node end, whatever still needs it.</summary>
     bool IsDrainAllowed(string node) => false;
 

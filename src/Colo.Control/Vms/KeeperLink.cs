@@ -158,14 +158,14 @@ internal sealed class KeeperLink : IAsyncDisposable
                 changed();
             }
 
-            // An older keeper, or a faulty node, might answer at once without news.
+            // A faulty node might answer at once without news.
             return isNews || time.GetElapsedTime(start) > RetryPause;
         }
         catch (Exception e) when (e is RpcException or InvalidDataException or ObjectDisposedException)
         {
             if (!token.IsCancellationRequested)
             {
-                NoteSilence(start, agentAnswers: e is RpcException { StatusCode: StatusCode.NotFound or StatusCode.Unimplemented });
+                NoteSilence(start, agentAnswers: e is RpcException { StatusCode: StatusCode.NotFound });
             }
 
             return false;

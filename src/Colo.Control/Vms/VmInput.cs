@@ -35,9 +35,6 @@ public sealed record VmInput(string Uid, VmSpec Spec, VmRecord Record, IReadOnly
     /// <inheritdoc cref="IVmHost.IsShuttingDown"/>
     public Func<string, bool> IsShuttingDown { get; init; } = _ => false;
 
-    /// <inheritdoc cref="IVmHost.CanHandOver"/>
-    public Func<string, bool> CanHandOver { get; init; } = _ => true;
-
     /// <summary>An administrator lets a drain of the primary's node end.</summary>
     public bool IsDrainAllowed { get; init; }
 

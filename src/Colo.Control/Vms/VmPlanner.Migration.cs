@@ -50,8 +50,6 @@ public static partial class VmPlanner
             ? new(VmStatusReason.NeedsSecondNode, $"no schedulable node besides {primary.Node} has a copy of each disk")
         : input.Disks.FirstOrDefault(disk => disk.Primary != node && !disk.IsProtected) is { } behind
             ? new(VmStatusReason.NeedsSecondNode, $"the volume {behind.Volume} is not in sync on {node}")
-        : input.Disks.Select(disk => disk.Primary).Append(node).FirstOrDefault(each => !input.CanHandOver(each)) is { } old
-            ? new(VmStatusReason.AgentOutdated, $"the agent on {old} is not upgraded yet")
         : input.Room.LackNow(node) is { } lack ? new(VmStatusReason.NoRoom, lack)
         : null;
 

@@ -156,7 +156,6 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             TryReserveMigration = () => host.TryReserveMigration(record.Primary!.Node),
             KeptFromMigratingFor = keptFromMigratingSince is { } kept ? time.GetElapsedTime(kept) : TimeSpan.Zero,
             IsShuttingDown = host.IsShuttingDown,
-            CanHandOver = host.CanHandOver,
             Group = host.Group,
             IsDrainAllowed = record.Primary is { } primary && host.IsDrainAllowed(primary.Node),
             ReconciledFor = time.GetElapsedTime(reconciles.First, reconciles.Latest),
@@ -225,8 +224,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
                 MaxPause = input.Spec.Migration.MaxPause is { } pause ? Wire.Duration.FromTimeSpan(pause) : null,
                 UsesMultus = record.Machine.Networks.Any(network => network.NetworkAttachmentDefinition is not null),
 
-                // Only an older keeper reports no processor.
-                MayOmitDescription = input.Primary.Report is not { Qemu.Length: > 0, Processor.Length: 0 },
+                MayOmitDescription = true,
                 HangTimeout = input.StalledDisk is null ? Wire.Duration.FromTimeSpan(input.Spec.HangTimeout) : null,
             };
             seed.AddTo(order, input);

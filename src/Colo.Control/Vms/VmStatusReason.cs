@@ -45,9 +45,6 @@ public static class VmStatusReason
     /// <summary>The VM cannot migrate until its keeper is upgraded. That happens once the VM is Protected, or at its next boot.</summary>
     public const string KeeperOutdated = "KeeperOutdated";
 
-    /// <summary>The VM cannot migrate until the agent that the message names is upgraded.</summary>
-    public const string AgentOutdated = "AgentOutdated";
-
     /// <summary>The guest is shutting down.</summary>
     public const string ShuttingDown = "ShuttingDown";
 

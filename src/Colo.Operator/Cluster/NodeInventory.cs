@@ -165,7 +165,6 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
         {
             Labels = labels,
             AgentAnswers = agent.Answers,
-            CanMove = agent.Status is not { CanMove: false },
             Schedulable = node?.IsDraining() != true,
             IsAvoided = node?.IsAvoided() == true,
             Excluded = node is not null && cluster.IsExcluded(node),

@@ -86,12 +86,6 @@ public sealed class CustomResource
 
     private IReadOnlyList<Column> Columns { get; init; } = [];
 
-    /// <summary>The same kind without its CEL rules.</summary>
-    public CustomResource WithoutRules() => new()
-    {
-        Kind = Kind, Plural = Plural, ShortName = ShortName, Columns = Columns, Schema = () => SchemaBuilder.WithoutRules(Schema()),
-    };
-
     public string ToYaml() => YamlText.Write(ToJson(), Header);
 
     public JsonObject ToJson() => new()

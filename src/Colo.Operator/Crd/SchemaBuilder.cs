@@ -86,17 +86,6 @@ internal static class SchemaBuilder
             $"has(self.{name}) ? has(oldSelf.{name}) && self.{name} == oldSelf.{name} : !has(oldSelf.{name})";
     }
 
-    public static JsonObject WithoutRules(JsonObject root)
-    {
-        root.Remove(Validations);
-        foreach (JsonObject inner in root.Select(keyword => keyword.Value).OfType<JsonObject>())
-        {
-            WithoutRules(inner);
-        }
-
-        return root;
-    }
-
     public static JsonObject With(this JsonObject schema, params IEnumerable<(string Name, object? Value)> keywords)
     {
         foreach ((string name, object? value) in keywords.Where(k => k.Value is not null))

@@ -76,10 +76,6 @@ internal sealed class CopyLists(AgentWatcher agents, TimeProvider time)
 
             return new(copies, "it has too many copies");
         }
-        catch (RpcException e) when (e.StatusCode == StatusCode.Unimplemented)
-        {
-            return new([.. agent.Volumes.Select(PoolCopy.Of).Select(Bounded)], "its agent is too old to list closed copies");
-        }
         catch (Exception e) when (e is RpcException or ObjectDisposedException)
         {
             // A connection is disposed when the agent's address changes.

@@ -115,10 +115,6 @@ internal sealed class NodeConfigurator(ClusterWatch cluster, ClusterAddresses ad
             return await cluster.Agents.Client(node).Setup.ConfigureAsync(
                 settings, deadline: (time.GetUtcNow() + Interval).UtcDateTime, cancellationToken: token);
         }
-        catch (RpcException e) when (e.StatusCode == StatusCode.Unimplemented)
-        {
-            return new() { Fault = "its agent is too old for a replication network. Upgrade it" };
-        }
         catch (Exception e) when (e is RpcException or ObjectDisposedException)
         {
             // The agent keeps its settings, and the next round retries.

@@ -57,7 +57,6 @@ internal sealed class AgentTunnels(AgentWatcher agents, TimeProvider time, Agent
             throw new AccessRefusedException(HttpStatusCode.BadGateway, e.StatusCode switch
             {
                 StatusCode.FailedPrecondition => Printable.Of(Cause.Of(e), VolumeStatus.MaxTextLength),
-                StatusCode.Unimplemented => $"the agent on {node} is of an older version. Upgrade it",
                 _ => $"the agent on {node} does not answer ({e.StatusCode})",
             });
         }

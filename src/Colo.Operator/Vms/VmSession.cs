@@ -168,8 +168,6 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
     public RoomForVm RoomFor(ProtectedVirtualMachine vm) => objects.Rooms.For(vm);
 
-    public bool CanHandOver(string node) => watch.Cluster.Agents.Describe(node).Status is not { CanHandOver: false };
-
     public bool IsDrainAllowed(string node) =>
         watch.Cluster.Node(node)?.Value.GetAnnotation(NodeInventory.AllowDrainAnnotation) == "true";
 

@@ -132,7 +132,7 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
                 continue;
             }
 
-            if (status.ApiLevel >= AgentApiLevel.Current)
+            if (!status.IsOutdated)
             {
                 session.Reported.Remove(key);
             }
@@ -141,8 +141,7 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
                 events.Send(session.Volume, new(
                     EventReason.AgentOutdated,
                     $"the agent of {node.Node} (version {(status.Version.Length > 0 ? status.Version : "unknown")}) "
-                    + $"has API level {Math.Max(1, status.ApiLevel)}, and this operator has level {AgentApiLevel.Current}. "
-                    + "The operator polls it every second. Upgrade the agents",
+                    + $"has API level {status.ApiLevel}, and this operator has level {AgentApiLevel.Current}. Upgrade the agents",
                     IsWarning: true));
             }
         }

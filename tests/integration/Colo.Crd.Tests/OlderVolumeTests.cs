@@ -17,7 +17,7 @@ public sealed class OlderVolumeTests
     {
         await using KubeApiServer server = await KubeApiServer.StartAsync();
         using TempDirectory older = new();
-        await File.WriteAllTextAsync(older.File("crd.yaml"), CustomResource.Volume.WithoutRules().ToYaml());
+        await File.WriteAllTextAsync(older.File("crd.yaml"), WithoutRules(CustomResource.Volume.ToJson()).ToJsonString());
         await CrdFixture.InstallAsync(server, older.File("crd.yaml"));
         string[] specs = [.. InvalidManifestTests.OnlyRules.Select(row => row.Data.Item1).Append("{'size': '1.5Gi'}")];
         for (int i = 0; i < specs.Length; i++)
@@ -44,5 +44,13 @@ public sealed class OlderVolumeTests
                 written.IsSuccess.ShouldBeTrue($"{specs[i]}: {written.Body.ToJsonString()}");
             }
         }
+    }
+
+    private static JsonNode WithoutRules(JsonNode node)
+    {
+        (node as JsonObject)?.Remove("x-kubernetes-validations");
+        IEnumerable<JsonNode?> inner = node as JsonArray ?? (node as JsonObject)?.Select(keyword => keyword.Value) ?? [];
+        inner.OfType<JsonNode>().ToList().ForEach(child => WithoutRules(child));
+        return node;
     }
 }

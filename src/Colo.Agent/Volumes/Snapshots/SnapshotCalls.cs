@@ -25,8 +25,7 @@ public sealed class SnapshotCalls(
     {
         LayeredDisk disk = await DiskOfAsync(request.Uid, token);
         await disk.RecheckDamage().WaitAsync(RecheckPatience, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        ListSnapshotsReply reply = new() { Snapshots = { disk.List() }, CarriesDamage = true };
-        reply.KeepsVmDefinitions = replicaOf(request.Uid).Definitions is not null;
+        ListSnapshotsReply reply = new() { Snapshots = { disk.List() } };
         IReadOnlyDictionary<string, string> definitions =
             reply.Snapshots.Count > 0 ? await DefinitionsOfAsync(request.Uid, token) : ReadOnlyDictionary<string, string>.Empty;
         foreach (SnapshotReport report in reply.Snapshots)

@@ -202,7 +202,7 @@ internal sealed partial class LocalSnapshots(
             }
             catch (SnapshotException e)
             {
-                if (e.Reason is SnapshotRefusal.LimitReached or SnapshotRefusal.NoSpace or SnapshotRefusal.AgentTooOld
+                if (e.Reason is SnapshotRefusal.LimitReached or SnapshotRefusal.NoSpace
                     || Stopwatch.GetElapsedTime(start) > RetryTime)
                 {
                     throw new CommandException(ExitCode.Failed, $"{failure}: {e.Message}");

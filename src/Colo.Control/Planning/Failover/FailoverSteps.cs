@@ -153,7 +153,7 @@ internal sealed class FailoverSteps(VolumeInput input, VolumeRecord record, Fail
         }
 
         // A primary that has grown attaches only a secondary of its own size.
-        if (secondary.MustGrowFor(record) && secondary.MaxSizeBytes is not null && secondary.IsSecondaryOf(record.Term))
+        if (secondary.MustGrowFor(record) && secondary.IsSecondaryOf(record.Term))
         {
             return new VolumeAction.Grow(record.Secondary, record.Term, Role.Secondary);
         }

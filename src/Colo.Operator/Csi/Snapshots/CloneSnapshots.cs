@@ -140,10 +140,7 @@ internal sealed class CloneSnapshots(
     private bool NeedsSnapshot(Resource<ReplicatedVolume> clone) =>
         watch.IsInstalled && IsCopying(clone) && clone.Value.Spec.Source.Volume is { } name
         && volumes.Cached(name) is { IsBeingDeleted: false, Value: { Spec.Snapshots.MaxCount: > 0 } source }
-        && CanSnapshot(source) && CanSnapshot(clone.Value) && IsInUse(source);
-
-    private bool CanSnapshot(ReplicatedVolume volume) =>
-        volume.Status?.CurrentPrimary is { Length: > 0 } node && cluster.Agents.Describe(node).Status is { CanSnapshot: true };
+        && source.Status is { CurrentPrimary.Length: > 0 } && IsInUse(source);
 
     private bool IsInUse(ReplicatedVolume volume) => volume.Status!.Consumers is { Count: > 0 }
         || cluster.Agents.Describe(volume.Status.CurrentPrimary).Volumes.Any(v => v.Uid == volume.DataUid && v.GuestConnections > 0);

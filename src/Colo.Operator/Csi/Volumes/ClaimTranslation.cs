@@ -78,7 +78,7 @@ internal static class ClaimTranslation
                 ClaimRef = StorageResources.Claims.ReferenceTo(claim),
                 Csi = new() { Driver = CsiDriver.Name, VolumeHandle = name, FsType = FilesystemOf(spec, storageClass) },
                 MountOptions = storageClass.MountOptions,
-                NodeAffinity = VolumeTopology.ToAffinity(),
+                NodeAffinity = new() { Required = new() { NodeSelectorTerms = [NodesWithDriver()] } },
                 PersistentVolumeReclaimPolicy = storageClass.ReclaimPolicy,
                 StorageClassName = storageClass.Metadata.Name,
                 VolumeMode = spec.VolumeMode,
@@ -117,4 +117,8 @@ internal static class ClaimTranslation
         };
         return capability;
     }
+
+    /// <summary>A PersistentVolume's affinity is immutable, so it cannot be a list of nodes or the agents' selector.</summary>
+    private static V1NodeSelectorTerm NodesWithDriver() =>
+        new() { MatchExpressions = [new() { Key = CsiDriver.PresenceKey, OperatorProperty = "In", Values = [CsiDriver.Present] }] };
 }

@@ -48,7 +48,7 @@ internal sealed class ControllerService(DriverVolumes volumes, SnapshotCalls sna
                     VolumeId = order.Name,
                     CapacityBytes = capacity,
                     ContentSource = request.VolumeContentSource,
-                    AccessibleTopology = { VolumeTopology.ToSegments(request.AccessibilityRequirements) },
+                    AccessibleTopology = { new Topology { Segments = { [CsiDriver.PresenceKey] = CsiDriver.Present } } },
                 },
             };
         });

@@ -244,7 +244,7 @@ internal sealed class DataSources(
         ? AsSource(found)
         : SourceVolume.Missing($"The source volume {key} does not exist. Create it, or name another source of the same namespace.");
 
-    /// <summary>An older agent serves a source by its UID alone.</summary>
+    /// <summary>An outdated agent serves a source by its UID alone.</summary>
     private SourceVolume AsSource(Resource<ReplicatedVolume> volume) =>
         volume.Value.Status?.AdoptedUid is not null && cluster.IsDisputed(volume.Id())
             ? SourceVolume.Missing($"Another volume or a node gives the data of the source {volume.Key} other names.")

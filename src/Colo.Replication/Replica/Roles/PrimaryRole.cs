@@ -264,7 +264,7 @@ public sealed partial class PrimaryRole
         status.Move = replica.Move;
         status.ResyncMaxBytesPerSecond = replica.ResyncSettings.MaxBytesPerSecond;
         status.Verify = ProtoMapping.ToProto(replica.VerifyProgress, replica.VerifyBytesPerSecond);
-        (status.Verify.Wanted, status.Verify.SavesBlocks, status.Verify.UnsavedBytes) = (replica.WantsVerify, true, replica.UnsavedBytes);
+        (status.Verify.Wanted, status.Verify.UnsavedBytes) = (replica.WantsVerify, replica.UnsavedBytes);
         if (status.SecondaryState == SecondaryState.InSync)
         {
             status.BytesOutOfSync = 0;

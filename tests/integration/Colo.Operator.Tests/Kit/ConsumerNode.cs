@@ -24,6 +24,8 @@ internal sealed class ConsumerNode(string name) : Contracts.Agent.AgentBase, IAs
 
     public FrontStatus? Front { get; set; }
 
+    public int ApiLevel { get; set; } = AgentApiLevel.Current;
+
     public static async Task<ConsumerNode> StartAsync(ColoCluster cluster, string letter)
     {
         ConsumerNode node = new(cluster.Node(letter));
@@ -74,7 +76,7 @@ internal sealed class ConsumerNode(string name) : Contracts.Agent.AgentBase, IAs
     public async ValueTask DisposeAsync() => await KillAsync();
 
     private NodeStatus Report() =>
-        new() { Node = name, ApiLevel = AgentApiLevel.Current, Fronts = { Front is { } front ? [front] : Array.Empty<FrontStatus>() } };
+        new() { Node = name, ApiLevel = ApiLevel, Fronts = { Front is { } front ? [front] : Array.Empty<FrontStatus>() } };
 }
 
 internal static class ClusterObjects

@@ -118,9 +118,7 @@ public sealed partial class CsiSocketTests(StorageCluster cluster) : IAsyncLifet
             r.Parameters["csi.storage.k8s.io/pv/name"] = name;
         });
 
-        // The request has the topology of an older agent.
-        Topology[] nodes =
-            [new() { Segments = { ["csi.colo.dev/driver"] = "true" } }, new() { Segments = { ["csi.colo.dev/node"] = node } }];
+        Topology nodes = new() { Segments = { ["csi.colo.dev/driver"] = "true" } };
         volume.ShouldBe(new() { VolumeId = name, CapacityBytes = Size + 4096, AccessibleTopology = { nodes } });
         JsonNode stored = await cluster.Colo.VolumeAsync(name);
         ((string?)stored["status"]!["phase"]).ShouldBe("Protected");

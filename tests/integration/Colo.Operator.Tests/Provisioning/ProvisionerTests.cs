@@ -53,10 +53,7 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
         ((string?)spec["capacity"]!["storage"]).ShouldBe("301Mi");
         ((string?)spec["mountOptions"]![0]).ShouldBe("noatime");
         spec["nodeAffinity"]!["required"]!["nodeSelectorTerms"]!.AsArray().Select(t => t!["matchExpressions"]!.ToJsonString()).ShouldBe(
-        [
-            """[{"key":"csi.colo.dev/driver","operator":"In","values":["true"]}]""",
-            """[{"key":"csi.colo.dev/node","operator":"Exists"}]""",
-        ]);
+            ["""[{"key":"csi.colo.dev/driver","operator":"In","values":["true"]}]"""]);
 
         await cluster.DeleteAsync(Claim);
         await NothingIsLeftAsync();

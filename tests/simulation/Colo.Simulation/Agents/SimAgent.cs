@@ -89,8 +89,7 @@ internal sealed class SimAgent
                 Instance = parts.Process.Name,
                 BootId = $"{parts.Machine.Boot}",
                 Stopping = IsStopping,
-                CanFill = true,
-                CanSnapshot = true,
+                ApiLevel = AgentApiLevel.Current,
             },
         };
         reply.Node.Pools.Add(new PoolStatus

@@ -31,7 +31,7 @@ internal sealed class GroupMember(SimProcess process, Dice dice, Action switched
     public IReadOnlyCollection<string> NodesOf(string uid) => [Node];
 
     public Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
-        Task.FromResult<IReadOnlyList<ObservedAgent>>([new(Node, TimeSpan.Zero, null, new() { CanSnapshot = true }, new())]);
+        Task.FromResult<IReadOnlyList<ObservedAgent>>([new(Node, TimeSpan.Zero, null, new() { ApiLevel = AgentApiLevel.Current }, new())]);
 
     public Task<IReadOnlyList<ObservedAgent>> PollAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
         LookAsync(uid, nodes, token);

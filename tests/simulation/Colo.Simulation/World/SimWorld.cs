@@ -127,7 +127,6 @@ internal sealed class SimWorld : IDisposable
         .. Machines.Select(m => new NodeFacts(m.Node)
         {
             AgentAnswers = m.IsRunning && !m.Process!.IsPaused,
-            CanMove = Profile.HasMoves,
             Excluded = Excluded.Contains(m.Node),
             Pools = new Dictionary<string, PoolFacts> { ["default"] = new(1L << 40) },
         }),

@@ -130,24 +130,9 @@ public sealed class AgentWatcherTests
     }
 
     [Fact]
-    public async Task An_agent_of_the_version_before_sends_no_heartbeats_and_is_polled()
-    {
-        await using FakeAgent old = await FakeAgent.StartAsync(apiLevel: 0);
-        await using AgentWatcher watcher = NewWatcher(new AgentWatcherOptions { PollInterval = TimeSpan.FromMilliseconds(50) });
-        watcher.Set("node-a", old.Address);
-
-        await Eventually.TrueAsync(() => old.Service.Polls > 5 && watcher.Describe("node-a").Answers, "polled");
-        old.Service.Volumes = [new VolumeStatus { Uid = Uid, Role = Role.Secondary }];
-        await Eventually.TrueAsync(() => watcher.NodesOf(Uid).Contains("node-a"), "its volume is seen");
-        old.Service.Volumes = [];
-        await Eventually.TrueAsync(() => watcher.NodesOf(Uid).Count == 0, "and that it is gone");
-        old.Service.Streams.ShouldBe(0);
-    }
-
-    [Fact]
     public async Task An_agent_without_a_stream_to_spare_is_polled()
     {
-        await using FakeAgent busy = await FakeAgent.StartAsync(apiLevel: 2);
+        await using FakeAgent busy = await FakeAgent.StartAsync();
         busy.Service.NoStreamLeft = true;
         await using AgentWatcher watcher = NewWatcher(new AgentWatcherOptions { PollInterval = TimeSpan.FromMilliseconds(20) });
         watcher.Set("node-a", busy.Address);
@@ -163,7 +148,7 @@ public sealed class AgentWatcherTests
     public async Task An_agent_that_does_not_answer_for_its_volumes_holds_up_few_callers()
     {
         TaskCompletionSource answer = new();
-        await using FakeAgent agent = await FakeAgent.StartAsync(apiLevel: 2);
+        await using FakeAgent agent = await FakeAgent.StartAsync();
         agent.Service.Answers = answer.Task;
         await using AgentWatcher watcher = NewWatcher(new AgentWatcherOptions { ReplyTimeout = TimeSpan.FromMinutes(5) });
         watcher.Set("node-a", agent.Address);
@@ -189,8 +174,8 @@ public sealed class AgentWatcherTests
     [InlineData("a long uid", "it reports a volume whose uid has 64 characters")]
     public async Task An_agent_that_reports_too_much_counts_as_unreachable_and_the_others_do_not_notice(string what, string words)
     {
-        await using FakeAgent hostile = await FakeAgent.StartAsync(apiLevel: 2);
-        await using FakeAgent honest = await FakeAgent.StartAsync(apiLevel: 2);
+        await using FakeAgent hostile = await FakeAgent.StartAsync();
+        await using FakeAgent honest = await FakeAgent.StartAsync();
         honest.Service.Volumes =
             [.. Enumerable.Range(0, 256).Select(i => new VolumeStatus { Uid = $"v{i}", Fault = new string('f', 4000) })];
         await using AgentWatcher watcher = NewWatcher();
@@ -229,7 +214,7 @@ public sealed class AgentWatcherTests
     [Fact]
     public async Task An_invalid_status_faults_only_its_volume_and_counters_are_clamped()
     {
-        await using FakeAgent agent = await FakeAgent.StartAsync(apiLevel: 2);
+        await using FakeAgent agent = await FakeAgent.StartAsync();
         agent.Service.Volumes =
         [
             new VolumeStatus { Uid = "invalid", State = ReplicaState.Running, SizeBytes = 1L << 59 },
@@ -251,7 +236,7 @@ public sealed class AgentWatcherTests
     [InlineData("host:1/path")]
     public async Task An_agent_with_an_invalid_address_counts_as_unreachable(string address)
     {
-        await using FakeAgent agent = await FakeAgent.StartAsync(apiLevel: 2);
+        await using FakeAgent agent = await FakeAgent.StartAsync();
         await using AgentWatcher watcher = NewWatcher();
         watcher.Set("a", agent.Address);
         await Eventually.TrueAsync(() => watcher.Describe("a").Answers, "the node answers");
@@ -300,16 +285,16 @@ public sealed class AgentWatcherTests
         AgentWatcherOptions options = new() { Tls = new(() => own) };
         using X509Certificate2 named = ours.Issue("node-n.colo-agent", DateTimeOffset.UtcNow.AddDays(1));
 
-        await using FakeAgent trusted = await FakeAgent.StartAsync(2, good);
-        await using FakeAgent late = await FakeAgent.StartAsync(2, expired);
-        await using FakeAgent other = await FakeAgent.StartAsync(2, foreign);
-        await using FakeAgent misnamed = await FakeAgent.StartAsync(2, me);
+        await using FakeAgent trusted = await FakeAgent.StartAsync(good);
+        await using FakeAgent late = await FakeAgent.StartAsync(expired);
+        await using FakeAgent other = await FakeAgent.StartAsync(foreign);
+        await using FakeAgent misnamed = await FakeAgent.StartAsync(me);
         await using AgentWatcher watcher = NewWatcher(options);
         watcher.Set("trusted", trusted.Address);
         watcher.Set("late", late.Address);
         watcher.Set("other", other.Address);
         watcher.Set("misnamed", misnamed.Address);
-        await using FakeAgent oneNodes = await FakeAgent.StartAsync(2, named);
+        await using FakeAgent oneNodes = await FakeAgent.StartAsync(named);
         watcher.Set("node-n", oneNodes.Address);
         watcher.Set("node-m", oneNodes.Address);
 

@@ -13,7 +13,7 @@ public sealed class ClaimTests
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
-        await using FakeAgent former = await FakeAgent.StartAsync(apiLevel: 2);
+        await using FakeAgent former = await FakeAgent.StartAsync();
         volume.Watcher.Set("node-x", former.Address);
         volume.Holders.Add("node-x");
 
@@ -83,7 +83,7 @@ public sealed class ClaimTests
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         VolumeRecord before = volume.Record;
-        await using FakeAgent hostile = await FakeAgent.StartAsync(apiLevel: 2);
+        await using FakeAgent hostile = await FakeAgent.StartAsync();
         hostile.Service.Volumes =
         [
             new VolumeStatus
@@ -113,7 +113,7 @@ public sealed class ClaimTests
 
     private static async Task<FakeAgent> ClaimAsync(VolumeFixture volume, string recordId)
     {
-        FakeAgent hostile = await FakeAgent.StartAsync(apiLevel: 2);
+        FakeAgent hostile = await FakeAgent.StartAsync();
         hostile.Service.Volumes =
         [
             new VolumeStatus

@@ -12,7 +12,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Control.Tests.Execution;
 
-/// <summary>A scriptable agent. It can omit heartbeats like an older version, have no free stream, or use a certificate.</summary>
+/// <summary>A scriptable agent. It can have no free stream, or use a certificate.</summary>
 internal sealed class FakeAgent : IAsyncDisposable
 {
     private readonly WebApplication app;
@@ -24,12 +24,12 @@ internal sealed class FakeAgent : IAsyncDisposable
 
     public FakeService Service => app.Services.GetRequiredService<FakeService>();
 
-    public static async Task<FakeAgent> StartAsync(int apiLevel, X509Certificate2? certificate = null)
+    public static async Task<FakeAgent> StartAsync(X509Certificate2? certificate = null)
     {
         WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();
         builder.Logging.ClearProviders();
         builder.Services.AddGrpc();
-        builder.Services.AddSingleton(new FakeService(apiLevel));
+        builder.Services.AddSingleton<FakeService>();
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(System.Net.IPAddress.Loopback, 0, listen =>
         {
             listen.Protocols = HttpProtocols.Http2;
@@ -56,7 +56,7 @@ internal sealed class FakeAgent : IAsyncDisposable
     public ValueTask DisposeAsync() => app.DisposeAsync();
 }
 
-internal sealed class FakeService(int apiLevel) : Contracts.Agent.AgentBase
+internal sealed class FakeService : Contracts.Agent.AgentBase
 {
     private int streams;
     private int polls;
@@ -119,14 +119,10 @@ internal sealed class FakeService(int apiLevel) : Contracts.Agent.AgentBase
 
         while (true)
         {
-            if (apiLevel >= 2)
-            {
-                await responseStream.WriteAsync(new WatchEvent { Node = Node() }, context.CancellationToken);
-            }
-
+            await responseStream.WriteAsync(new WatchEvent { Node = Node() }, context.CancellationToken);
             await Task.Delay(TimeSpan.FromMilliseconds(200), context.CancellationToken);
         }
     }
 
-    private NodeStatus Node() => new() { ApiLevel = apiLevel, ReplicationAddress = "127.0.0.1:1" };
+    private NodeStatus Node() => new() { ApiLevel = AgentApiLevel.Current, ReplicationAddress = "127.0.0.1:1" };
 }

@@ -49,7 +49,7 @@ public sealed class FrontReportTests
     public async Task An_agent_may_report_256_fronts_and_no_more()
     {
         static NodeStatus Many(int count) => Status([.. Enumerable.Range(0, count).Select(_ => Guid.NewGuid().ToString())]);
-        await using FakeAgent agent = await FakeAgent.StartAsync(apiLevel: 2);
+        await using FakeAgent agent = await FakeAgent.StartAsync();
         agent.Service.Words = [new WatchEvent { Node = Many(256) }];
         using AgentConnection connection = new(agent.Address);
         using Grpc.Core.AsyncServerStreamingCall<WatchEvent> call = connection.Client.Watch(new());

@@ -10,7 +10,7 @@ public sealed class HostileReportTests
     public async Task Unknown_fields_and_refused_messages_count_as_received()
     {
         byte[] unknownField = [0xfa, 0x7f, 100, .. new byte[100]];
-        await using FakeAgent agent = await FakeAgent.StartAsync(apiLevel: 2);
+        await using FakeAgent agent = await FakeAgent.StartAsync();
         int received = 0;
         using AgentConnection connection = new(agent.Address, received: bytes => received = bytes);
 
@@ -80,7 +80,7 @@ public sealed class HostileReportTests
     [Fact]
     public async Task Elements_of_inner_lists_are_counted()
     {
-        await using FakeAgent agent = await FakeAgent.StartAsync(apiLevel: 2);
+        await using FakeAgent agent = await FakeAgent.StartAsync();
         agent.Service.Volumes = [new VolumeStatus { Uid = "v", FormerContents = { Enumerable.Repeat("x", 2000) } }];
         using AgentConnection connection = new(agent.Address);
 
@@ -91,7 +91,7 @@ public sealed class HostileReportTests
     [Fact]
     public async Task Only_the_list_of_all_volumes_may_be_large()
     {
-        await using FakeAgent agent = await FakeAgent.StartAsync(apiLevel: 2);
+        await using FakeAgent agent = await FakeAgent.StartAsync();
         agent.Service.Volumes = [.. Enumerable.Repeat(new VolumeStatus { Uid = "v", Fault = new string('x', 1000) }, 100)];
         using AgentConnection connection = new(agent.Address);
 

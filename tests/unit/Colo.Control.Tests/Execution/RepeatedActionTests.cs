@@ -11,8 +11,8 @@ public sealed class RepeatedActionTests
     [Fact]
     public async Task An_action_that_succeeds_without_changing_the_plan_is_repeated_only_after_a_pause()
     {
-        await using FakeAgent primary = await FakeAgent.StartAsync(apiLevel: 2);
-        await using FakeAgent agent = await FakeAgent.StartAsync(apiLevel: 2);
+        await using FakeAgent primary = await FakeAgent.StartAsync();
+        await using FakeAgent agent = await FakeAgent.StartAsync();
         primary.Service.AcceptsPrepare = true;
         primary.Service.Volumes =
         [

@@ -14,7 +14,7 @@ public sealed class WaitingPromotionTests
     [InlineData(0, 800)]
     public async Task A_promotion_is_retried_without_a_backoff_while_a_VM_follows(long followerToken, int thirdPauseMilliseconds)
     {
-        await using FakeAgent agent = await FakeAgent.StartAsync(apiLevel: 2);
+        await using FakeAgent agent = await FakeAgent.StartAsync();
         agent.Service.Volumes =
             [new() { Uid = Given.Uid, Role = Role.Secondary, State = ReplicaState.Running, Term = 7, FollowerToken = followerToken }];
         await using AgentWatcher watcher = new(new AgentWatcherOptions(), TimeProvider.System, NullLogger.Instance);

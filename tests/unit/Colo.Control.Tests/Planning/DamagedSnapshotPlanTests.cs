@@ -20,7 +20,7 @@ public sealed class DamagedSnapshotPlanTests
 
     [Fact]
     public void An_older_agent_gets_no_damaged_source() =>
-        Fetches(Input(Damaged("a") with { CarriesDamage = false }, Damaged("b"))).ShouldBe([("b", "a")]);
+        Fetches(Input(Damaged("a") with { IsOutdated = true }, Damaged("b"))).ShouldBe([("b", "a")]);
 
     [Fact]
     public void A_block_is_not_lost_while_a_copy_is_silent()
@@ -69,7 +69,7 @@ public sealed class DamagedSnapshotPlanTests
             DamagedRanges = { new DiskRange { OffsetBytes = 16384, LengthBytes = 16384 } },
             LackingNodes = { lacking },
         };
-        return new(node, "", [report]) { CarriesDamage = true };
+        return new(node, "", [report]);
     }
 
     private static SnapshotInput Input(params SnapshotCopy[] copies) =>

@@ -63,19 +63,6 @@ public sealed class FillPlannerTests
             .ShouldNotBeNull().State.ShouldBe(FillState.Complete);
 
     [Fact]
-    public async Task An_older_agent_gets_no_replica_of_a_volume_that_is_not_filled()
-    {
-        ObservedAgent older = new("node-a", TimeSpan.Zero, null, new NodeStatus(), null);
-        VolumeObservation seen = new(
-            Given.Record() with { Fill = new() }, null, [], new Dictionary<string, ObservedAgent> { [older.Node] = older });
-        ActionExecutor executor = new(Given.Uid, new() { Metadata = new() { Name = "disk" }, Spec = Spec }, null!, null!, null!);
-
-        ActionOutcome outcome = await executor.DoAsync(new VolumeAction.PreparePrimary(older.Node, 1, false), seen, CancellationToken.None);
-
-        (outcome.Done, outcome.Message).ShouldBe((false, "the agent of node-a is too old to fill a volume. Upgrade it"));
-    }
-
-    [Fact]
     public void An_edit_of_the_record_neither_skips_nor_repeats_a_fill()
     {
         VolumePlan skipped = Given.Plan(Given.Record(), Primary, Secondary, Spec);

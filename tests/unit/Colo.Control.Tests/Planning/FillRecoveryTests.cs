@@ -24,7 +24,6 @@ public sealed class FillRecoveryTests
         VolumeInput input = PrimaryLost with
         {
             Record = Filling with { Fill = Filling.Fill! with { State = state } },
-            Candidates = [.. PrimaryLost.Candidates!.Select(node => node with { CanMove = true })],
             Nodes =
             [
                 Given.Primary(stage: ReplicaState.Degraded) with { Connected = false },

@@ -24,14 +24,14 @@ public sealed class GrowthPlanTests
     }
 
     [Theory]
-    [InlineData(Wanted - 4096, "the pool on node-b has room for 1023Mi")]
-    [InlineData(null, "the agent of node-b is too old")]
-    public void Nothing_grows_unless_both_copies_can(long? maxSizeBytes, string reason)
+    [InlineData(Wanted - 4096, UnappliedSpec.CannotGrow, "the pool on node-b has room for 1023Mi")]
+    [InlineData(null, UnappliedSpec.Growing, "the disk grows to 1Gi when")]
+    public void Nothing_grows_unless_both_copies_can(long? maxSizeBytes, string reason, string message)
     {
         VolumePlan plan = Given.Plan(Given.Record(), Primary, Secondary with { MaxSizeBytes = maxSizeBytes });
 
-        (plan.State, plan.Actions.Count, plan.Unapplied!.Reason).ShouldBe((VolumeState.Protected, 0, UnappliedSpec.CannotGrow));
-        plan.Unapplied.Message.ShouldContain(reason);
+        (plan.State, plan.Actions.Count, plan.Unapplied!.Reason).ShouldBe((VolumeState.Protected, 0, reason));
+        plan.Unapplied.Message.ShouldContain(message);
     }
 
     [Fact]
@@ -89,10 +89,6 @@ public sealed class GrowthPlanTests
         static VolumePlan PlanWith(long freeBytes) => VolumePlanner.Plan(
             Given.Input(Given.Record(), Primary, Secondary) with { Candidates = [Node("node-a", Wanted), Node("node-b", freeBytes)] });
     }
-
-    [Fact]
-    public void A_smaller_copy_whose_agent_cannot_grow_it_does_not_take_over() =>
-        Given.Plan(Recorded, Given.Silent("node-a", 60), Secondary with { MaxSizeBytes = null }).Message.ShouldContain("must grow first");
 
     [Fact]
     public void A_growth_that_the_record_has_lost_is_recorded_again() =>

@@ -17,8 +17,6 @@ public sealed class HoldTests
         ["NotInSync"] = (Of(Dead, Copy) with { Record = Given.Record(SecondaryState.Stale) }, null, false),
         ["CopySilent"] = (Of(Dead, Given.Silent("node-b", 20)), null, false),
         ["PoolFailing"] = (Of(Dead, Copy with { PoolFailingFor = TimeSpan.Zero }), null, false),
-        ["CannotGrow"] =
-            (Of(Dead, Copy with { SizeBytes = 4096 }) with { Record = Given.Record() with { MinSizeBytes = 8192 } }, null, false),
         ["CopyOpening"] = (Of(Dead, Copy with { State = ReplicaState.WaitingArbiter }), null, false),
         ["CopyFaulted"] = (Of(Dead, Copy with { State = ReplicaState.Faulted }), null, false),
         ["NoCheckpoint"] = (Of(Dead, Copy with { HoldsCheckpoint = false }), null, false),

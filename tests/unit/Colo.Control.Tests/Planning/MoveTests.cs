@@ -5,9 +5,9 @@ namespace Colo.Control.Tests.Planning;
 
 public sealed class MoveTests
 {
-    private static readonly NodeFacts A = PlacementTests.Node("node-a") with { CanMove = true };
+    private static readonly NodeFacts A = PlacementTests.Node("node-a");
     private static readonly NodeFacts B = PlacementTests.Node("node-b") with { Excluded = true };
-    private static readonly NodeFacts C = PlacementTests.Node("node-c") with { CanMove = true };
+    private static readonly NodeFacts C = PlacementTests.Node("node-c");
     private static readonly VolumeRecord Moving = Given.Record() with { NextSecondary = "node-c" };
     private static readonly VolumeRecord Moved = Given.Record() with { Secondary = "node-c" };
     private static readonly ObservedReplica Next = Given.Secondary() with { Node = "node-c", Connected = true };
@@ -21,15 +21,6 @@ public sealed class MoveTests
         plan.NewCopies.ShouldBe(["node-c"]);
         plan.Phase.ShouldBe(VolumePhase.Protected);
     }
-
-    [Theory]
-    [InlineData(false, true)]
-    [InlineData(true, false)]
-    public void With_an_older_agent_the_secondary_is_detached_first(bool primary, bool target) => Plan(
-        Input(Given.Record(), Given.Primary(), Given.Secondary()) with
-        {
-            Candidates = [A with { CanMove = primary }, B, C with { CanMove = target }],
-        }).Actions.ShouldBe([new VolumeAction.DetachSecondary("node-a", 7)]);
 
     [Fact]
     public void The_swap_follows_a_bind_in_the_same_plan()
@@ -181,7 +172,7 @@ public sealed class MoveTests
         input = input with { FailedTargets = failures.Update(Moving, input.Nodes) };
         Plan(input).Actions.ShouldContain(Step(MoveStep.Copy));
 
-        input = input with { Candidates = [A, B, C, PlacementTests.Node("node-d") with { CanMove = true, IsAvoided = true }] };
+        input = input with { Candidates = [A, B, C, PlacementTests.Node("node-d") with { IsAvoided = true }] };
         Written(Plan(input)).ShouldBe(isGivenUp ? Given.Record() : null);
         Plan(input with { Record = Given.Record() }).NewCopies.ShouldBe([isGivenUp ? "node-d" : "node-c"]);
     }

@@ -152,7 +152,7 @@ public sealed class SingleCopyTests
         {
             Record = Given.Record() with { NextSecondary = "node-c" },
             Nodes = [.. Pair.Nodes, Given.Empty("node-c")],
-            Candidates = [A with { CanMove = true }, B with { Excluded = true }, PlacementTests.Node("node-c") with { CanMove = true }],
+            Candidates = [A, B with { Excluded = true }, PlacementTests.Node("node-c")],
         };
 
         Step<VolumeAction.ReplaceRecord>(moving).Next.ShouldBe(Given.Record());

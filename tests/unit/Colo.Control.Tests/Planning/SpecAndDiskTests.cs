@@ -80,20 +80,6 @@ public sealed class SpecAndDiskTests
     }
 
     [Fact]
-    public void A_changed_limit_of_resyncs_is_sent_to_the_primary_once_and_to_no_older_agent()
-    {
-        ReplicatedVolumeSpec spec = Given.Spec() with { Resync = new ResyncSpec { MaxBytesPerSecond = 5 } };
-
-        Given.Plan(Given.Record(), Given.Primary() with { ResyncBytesPerSecond = 0 }, Given.Secondary(), spec)
-            .Actions.ShouldBe([new VolumeAction.ApplySettings("node-a", 7)]);
-        Given.Plan(Given.Record(), Given.Primary() with { ResyncBytesPerSecond = 5 }, Given.Secondary(), spec).Actions.ShouldBeEmpty();
-        Given.Plan(Given.Record(), Given.Primary(), Given.Secondary(), spec).Actions.ShouldBeEmpty();
-        Given.Plan(
-            Given.Record(), Given.Primary(stage: ReplicaState.FailingOver) with { ResyncBytesPerSecond = 0 }, Given.Secondary(), spec)
-            .Actions.ShouldNotContain(a => a is VolumeAction.ApplySettings);
-    }
-
-    [Fact]
     public void A_primary_whose_disk_hangs_for_the_full_time_is_replaced_though_its_agent_answers()
     {
         ObservedReplica Hangs(double seconds) =>

@@ -101,17 +101,13 @@ public sealed class VerifyScheduleTests
             .ShouldBe(new VolumeAction.Verify("node-a", 7, "first"));
     }
 
-    [Fact]
-    public void An_older_agent_gets_no_request() =>
-        Plan(Last(Now - Week), Now, Spec(), new VolumeIntent { Verify = "mine" }, Given.Primary(), Given.Uid, Now).Actions.ShouldBeEmpty();
-
     [Theory]
     [InlineData(null, false)]
     [InlineData("keep-other:1", false)]
     [InlineData("mine", true)]
     public void A_primary_that_saves_no_blocks_verifies_only_on_request(string? request, bool runs)
     {
-        ObservedReplica older = Given.Primary() with { VerifyBytesPerSecond = Limit, VerifyOverwrites = true, VerifyWanted = true };
+        ObservedReplica older = Given.Primary() with { VerifyBytesPerSecond = Limit, IsAgentOutdated = true, VerifyWanted = true };
 
         Plan(Last(Now - Week), Now, Spec(), new VolumeIntent { Verify = request }, older, Given.Uid, Now).Actions.Any().ShouldBe(runs);
     }

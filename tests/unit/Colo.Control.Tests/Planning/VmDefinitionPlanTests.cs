@@ -21,7 +21,7 @@ public sealed class VmDefinitionPlanTests
     [Fact]
     public void The_object_stands_in_for_an_agent_that_is_too_old()
     {
-        SnapshotCopy old = Copy("b", has: false) with { KeepsDefinitions = false };
+        SnapshotCopy old = Copy("b", has: false) with { IsOutdated = true };
 
         SnapshotPlanner.Plan(Input("AAAA", Copy("a", has: false), old)).ShouldBe([new SnapshotAction.CopyDefinition("a", Monday.Id)]);
         ObservedSnapshot seen = SnapshotPlanner.Describe(Input("AAAA", Copy("a", has: true), old)).All.Single();
@@ -33,7 +33,7 @@ public sealed class VmDefinitionPlanTests
     }
 
     private static SnapshotCopy Copy(string node, bool has) =>
-        new(node, "", [new() { Snapshot = Monday, Stage = SnapshotStage.Complete, HasVmDefinition = has }]) { KeepsDefinitions = true };
+        new(node, "", [new() { Snapshot = Monday, Stage = SnapshotStage.Complete, HasVmDefinition = has }]);
 
     private static SnapshotInput Input(string? inObject, params SnapshotCopy[] copies) => new(
         new("uid", 1, "a", "b", SecondaryState.InSync),

@@ -236,7 +236,7 @@ public sealed class RoomTests
     [
         .. "abcd"[..count].Select(letter => new NodeFacts($"{letter}")
         {
-            AgentAnswers = true, CanMove = true, Pools = new Dictionary<string, PoolFacts> { ["default"] = new(100 * Gi) },
+            AgentAnswers = true, Pools = new Dictionary<string, PoolFacts> { ["default"] = new(100 * Gi) },
         }),
     ];
 

@@ -175,14 +175,6 @@ public sealed class VmMigrationPlannerTests
     }).ShouldBeTrue();
 
     [Fact]
-    public void A_vm_waits_for_the_upgrade_of_an_agent_without_an_attempt()
-    {
-        VmInput input = Cordoned with { CanHandOver = node => node != "b" };
-
-        (VmPlanner.HoldsNode(input), VmPlanner.Plan(input).Next).ShouldBe((true, null));
-    }
-
-    [Fact]
     public void A_blocking_vm_in_lockstep_holds_its_node_and_frees_its_disks_if_both_nodes_are_cordoned()
     {
         VmInput pair = Cordoned with
