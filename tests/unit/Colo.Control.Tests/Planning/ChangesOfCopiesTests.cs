@@ -133,9 +133,9 @@ public sealed class ChangesOfCopiesTests
     }
 
     [Fact]
-    public void An_excluded_node_that_is_attached_is_detached_before_the_record_changes()
+    public void A_lost_node_that_is_attached_is_detached_before_the_record_changes()
     {
-        VolumePlan plan = Plan([A, B with { Excluded = true }, C], Given.Record(), Given.Primary(), Given.Secondary());
+        VolumePlan plan = Plan([A, C], Given.Record(SecondaryState.Syncing), Given.Primary(stage: ReplicaState.Syncing), Gone);
 
         plan.Actions.ShouldHaveSingleItem().ShouldBe(new VolumeAction.DetachSecondary("node-a", 7));
     }

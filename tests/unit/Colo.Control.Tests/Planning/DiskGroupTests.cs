@@ -80,7 +80,7 @@ public sealed class DiskGroupTests
     {
         DiskGroup group = new("vm", [Disk("root", 1, "a", "b"), Disk("data", 9, "a", "c")]);
         VolumeInput input = Input(group, group.Disks[0], Nodes);
-        VolumePlanner.Plan(input).Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.DetachSecondary>();
+        VolumePlanner.Plan(input).NewCopies.ShouldBe(["c"]);
 
         Waits(input with { Nodes = [input.Nodes[0], input.Nodes[1] with { SinceGuest = TimeSpan.Zero }] }, "a guest uses it on b");
         Waits(input with { Nodes = [input.Nodes[0] with { RecoversWrites = true }, input.Nodes[1]] }, "may need the copy on b");
@@ -129,7 +129,7 @@ public sealed class DiskGroupTests
 
         VolumePlan plan = VolumePlanner.Plan(input with { Nodes = [input.Nodes[0], input.Nodes[1] with { SinceGuest = TimeSpan.Zero }] });
 
-        (plan.State == VolumeState.Replacing).ShouldBe(moves);
+        plan.NewCopies.Any().ShouldBe(moves);
     }
 
     [Theory]
@@ -148,22 +148,11 @@ public sealed class DiskGroupTests
         group.Disks[0].Primary.ShouldBe(primary);
     }
 
-    /// <summary>Completes the switchover or the replacement that the volume's planner begins.</summary>
-    private static GroupDisk Step(DiskGroup group, GroupDisk disk, NodeFacts[] nodes)
-    {
-        VolumeInput input = Input(group, disk, nodes);
-        VolumeInput detached = input with
-        {
-            Record = input.Record! with { SecondaryState = SecondaryState.Stale },
-            Nodes = [input.Nodes[0] with { State = ReplicaState.Degraded, Connected = false }, input.Nodes[1]],
-        };
-        return VolumePlanner.Plan(input).State switch
-        {
-            VolumeState.SwitchingOver => disk with { Primary = disk.Secondary, Secondary = disk.Primary },
-            VolumeState.Replacing => disk with { Secondary = VolumePlanner.Plan(detached).NewCopies.Single() },
-            _ => disk,
-        };
-    }
+    /// <summary>Completes the switchover or the move that the volume's planner begins.</summary>
+    private static GroupDisk Step(DiskGroup group, GroupDisk disk, NodeFacts[] nodes) =>
+        VolumePlanner.Plan(Input(group, disk, nodes)) is var plan && plan.State == VolumeState.SwitchingOver
+            ? disk with { Primary = disk.Secondary, Secondary = disk.Primary }
+            : disk with { Secondary = plan.NewCopies.SingleOrDefault() ?? disk.Secondary };
 
     private static VolumeInput Input(DiskGroup group, GroupDisk disk, NodeFacts[] nodes) => Given.Input(
         Given.Record() with { Primary = disk.Primary, Secondary = disk.Secondary },

@@ -69,8 +69,9 @@ public sealed class GrowthPlanTests
     [Fact]
     public void A_replacement_and_a_rebuild_wait_for_the_growth_of_the_primary_only()
     {
-        VolumeInput replace = Given.Input(Recorded, Primary, Secondary) with
+        VolumeInput replace = Given.Input(Recorded with { SecondaryState = SecondaryState.Stale }, Primary, Secondary) with
         {
+            Stalls = new() { SecondaryUnreachable = Replacement.GoneGrace },
             Candidates = [Node("node-a", Wanted), Node("node-b", Wanted) with { Excluded = true }, Node("node-c", Wanted * 4)],
         };
         VolumeInput rebuild = Given.Input(Recorded, Primary, Secondary, intent: new() { Resync = "node-b" });

@@ -37,5 +37,8 @@ internal sealed class ModelAgent(string node)
     /// <summary>Primary: the current or last replication peer.</summary>
     public string? PeerNode { get; set; }
 
+    /// <summary>Primary: the further peer of a move. It counts only while the primary is connected.</summary>
+    public MoveReport? Move { get; set; }
+
     public int Content { get; set; }
 }

@@ -129,8 +129,10 @@ internal sealed class ModelWorld
         ModelAgent? peer = Peer(at);
         if (at.State == ReplicaState.Running || at.State == ReplicaState.Syncing)
         {
-            if (at.Connected && peer is { Answers: true, Opened: true } && peer.Role == Role.Secondary && peer.Term == at.Term)
+            ModelAgent? bound = at.Move is { State: MoveState.Bound } move ? this[move.Node] : null;
+            if (at.Connected && peer is not null && Is(peer, Role.Secondary, at.Term) && bound?.Answers != false)
             {
+                bound?.Content = write;
                 peer.Content = at.State == ReplicaState.Running ? write : peer.Content;
                 Acknowledge(at, write);
                 return;
@@ -246,6 +248,7 @@ internal sealed class ModelWorld
             Term = agent.Opened ? agent.Term : 0,
             Connected = agent.Connected,
             PeerNode = agent.Opened ? agent.PeerNode : null,
+            Move = agent.Connected ? agent.Move : null,
             PoolFailingFor = agent.DiskHangs ? hanging.GetValueOrDefault(agent.Node) : null,
         };
 
@@ -262,12 +265,14 @@ internal sealed class ModelWorld
     /// <summary>Closes both ends of the agent's connection.</summary>
     private void Disconnect(ModelAgent agent)
     {
-        foreach (ModelAgent other in Agents.Where(a => a.PeerNode == agent.Node || a.Node == agent.PeerNode))
+        foreach (ModelAgent other in Agents.Where(a => Replicates(a, agent) || Replicates(agent, a)))
         {
             other.Connected = false;
         }
 
-        agent.Connected = false;
+        (agent.Connected, agent.Move) = (false, null);
+
+        static bool Replicates(ModelAgent from, ModelAgent to) => from.PeerNode == to.Node || from.Move?.Node == to.Node;
     }
 
     private void MarkStale() =>
@@ -307,6 +312,7 @@ internal sealed class ModelWorld
             this[detach.Node].State = ReplicaState.Degraded;
             Disconnect(this[detach.Node]);
         }),
+        VolumeAction.MoveSecondary move => Move(this[move.Node], this[move.PeerNode], move),
         VolumeAction.DeleteReplica delete => Change(MayPrepare(this[delete.Node], delete.Term), () => Delete(this[delete.Node])),
         VolumeAction.Checkpoint checkpoint => Is(this[checkpoint.Node], Role.Primary, checkpoint.Term) && this[checkpoint.Node].Connected,
         VolumeAction.HoldWrites hold => Change(Is(this[hold.Node], Role.Primary, hold.Term), () =>
@@ -327,7 +333,9 @@ internal sealed class ModelWorld
             throw new InvalidOperationException($"{Record} became {replace.Next}");
         }
 
-        if (sameTerm && replace.Next.SecondaryState != SecondaryState.Syncing)
+        bool staysTrue = replace.Next.SecondaryState == Record.SecondaryState
+            && (replace.Next.Secondary == Record.Secondary || this[replace.Next.Secondary].Content >= Acknowledged);
+        if (sameTerm && replace.Next.SecondaryState != SecondaryState.Syncing && !staysTrue)
         {
             throw new InvalidOperationException(
                 $"{replace.Next.Secondary} was recorded as {replace.Next.SecondaryState} by the control plane");
@@ -388,7 +396,31 @@ internal sealed class ModelWorld
         agent.Role = role;
         agent.Term = term;
         agent.State = ReplicaState.Prepared;
+        agent.PeerNode = agent.Node == Record!.NextSecondary ? null : agent.PeerNode;
         Disconnect(agent);
+    }
+
+    private bool Move(ModelAgent agent, ModelAgent peer, VolumeAction.MoveSecondary move)
+    {
+        if (!Is(agent, Role.Primary, move.Term) || !agent.Connected)
+        {
+            return false;
+        }
+
+        if (move.Step == MoveStep.End)
+        {
+            return Change(agent.Move is not null, () =>
+            {
+                this[peer.Node == agent.PeerNode ? agent.Move!.Node : agent.PeerNode!].Connected = false;
+                (agent.PeerNode, agent.Move) = (peer.Node, null);
+            });
+        }
+
+        return Change(Is(peer, Role.Secondary, move.Term) && peer.State == ReplicaState.Running, () =>
+        {
+            agent.Move = new() { Node = peer.Node, State = move.Step == MoveStep.Bind ? MoveState.Bound : MoveState.Copied };
+            (peer.Content, peer.Connected) = (agent.Content, true);
+        });
     }
 
     private bool Join(ModelAgent agent, string secondary, long term)
@@ -403,7 +435,7 @@ internal sealed class ModelWorld
         }
 
         Record = Record with { Secondary = secondary, SecondaryState = SecondaryState.Syncing };
-        agent.PeerNode = secondary;
+        (agent.PeerNode, agent.Move) = (secondary, null);
         agent.Connected = peer.Connected = true;
         agent.State = ReplicaState.Syncing;
         return true;
