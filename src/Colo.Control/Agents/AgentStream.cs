@@ -113,8 +113,7 @@ internal sealed class AgentStream : IAsyncDisposable
             wait = state.MessageCount != heardBefore
                 ? options.FirstReconnect
                 : new Backoff(options.FirstReconnect, options.LongestReconnect).After(wait);
-            await Task.Delay(wait, time, token)
-                .ContinueWith(_ => { }, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+            await Task.Delay(wait, time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -162,7 +161,7 @@ internal sealed class AgentStream : IAsyncDisposable
             if (!await ArrivesAsync(next, token))
             {
                 await end.CancelAsync();
-                await AbandonAsync(next);
+                await ((Task)next).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 return $"it has sent nothing for {options.IdleTimeout.TotalSeconds:0.0} s";
             }
 
@@ -241,17 +240,5 @@ internal sealed class AgentStream : IAsyncDisposable
         bool done = await Task.WhenAny(work, Task.Delay(bound, time, timer.Token)) == work;
         await timer.CancelAsync();
         return done;
-    }
-
-    private static async Task AbandonAsync(Task work)
-    {
-        try
-        {
-            await work;
-        }
-        catch (Exception e) when (e is RpcException or OperationCanceledException)
-        {
-            // The call is being abandoned, so cancellation and failure are both expected.
-        }
     }
 }

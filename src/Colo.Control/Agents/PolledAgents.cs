@@ -5,21 +5,13 @@ using Grpc.Core;
 namespace Colo.Control;
 
 /// <summary>Polls a fixed set of agents, for `coloctl local`. Does not own the connections.</summary>
-public sealed class PolledAgents : IAgents
+public sealed class PolledAgents(IReadOnlyDictionary<string, AgentConnection> agents, TimeProvider time) : IAgents
 {
     /// <summary>A slower agent counts as unreachable. Even a busy machine answers much sooner.</summary>
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromMilliseconds(1000);
 
-    private readonly IReadOnlyDictionary<string, AgentConnection> agents;
-    private readonly TimeProvider time;
     private readonly ConcurrentDictionary<string, DateTimeOffset> lastSeen = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, long> silentSince = new(StringComparer.Ordinal);
-
-    public PolledAgents(IReadOnlyDictionary<string, AgentConnection> agents, TimeProvider time)
-    {
-        this.agents = agents;
-        this.time = time;
-    }
 
     public bool AnnouncesChanges => false;
 

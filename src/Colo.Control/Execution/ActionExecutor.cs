@@ -39,19 +39,29 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
                 VolumeAction.StartSecondary start => await StartSecondaryAsync(start, token),
                 VolumeAction.StartPrimary start => await StartPrimaryAsync(start, seen, token),
                 VolumeAction.AttachSecondary attach => await AttachAsync(attach, seen, token),
-                VolumeAction.DetachSecondary detach => await DetachAsync(detach, token),
+                VolumeAction.DetachSecondary(var node, var term) => await DoneAsync(
+                    Client(node).DetachSecondaryAsync(new() { Volume = Ref(term) }, Options(token)), $"{node} detached its secondary"),
                 VolumeAction.MoveSecondary move => await MoveAsync(move, seen, token),
-                VolumeAction.ApplySettings apply => await ApplySettingsAsync(apply, token),
-                VolumeAction.Grow grow => await GrowAsync(grow, token),
+
+                // Prepare with the current term only updates the settings and the size of an open replica.
+                VolumeAction.ApplySettings(var node, var term) => await DoneAsync(
+                    Client(node).PrepareAsync(NewPrepare(term, Role.Primary), Options(token)), $"{node} applied the changed spec"),
+                VolumeAction.Grow(var node, var term, var role) => await DoneAsync(
+                    Client(node).PrepareAsync(NewPrepare(term, role), Options(token)), $"the disk on {node} has grown"),
                 VolumeAction.UpdatePeer update => await UpdatePeerAsync(update, seen, token),
-                VolumeAction.FindReplica find => await FindReplicaAsync(find, token),
+
+                // AsStored ignores the role, but it must be valid.
+                VolumeAction.FindReplica(var node, var term) => await DoneAsync(
+                    Client(node).PrepareAsync(NewPrepare(term, Role.Secondary, CreatePolicy.AsStored), BriefOptions(token)),
+                    $"{node} found its replica"),
                 VolumeAction.Checkpoint checkpoint => await CheckpointAsync(checkpoint, token),
                 VolumeAction.Verify verify => await VerifyAsync(verify, seen, token),
                 VolumeAction.Fill fill => await FillAsync(fill, token),
                 VolumeAction.Revert revert => await RevertAsync(revert, token),
                 VolumeAction.CheckCandidate check => await CheckAsync(check, seen, token),
                 VolumeAction.Promote promote => await PromoteAsync(promote, seen, token),
-                VolumeAction.HoldWrites hold => await HoldAsync(hold, token),
+                VolumeAction.HoldWrites(var node, var term) => await DoneAsync(
+                    Client(node).ReleaseAsync(new() { Volume = Ref(term) }, Options(token)), $"{node} has stopped serving"),
                 VolumeAction.DeleteReplica delete => await DeleteAsync(delete, seen, token),
                 VolumeAction.DeleteRecord => await DeleteRecordAsync(token),
                 _ => throw new InvalidOperationException($"unknown action {action}"),
@@ -110,9 +120,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
 
     private async Task<ActionOutcome> PreparePrimaryAsync(VolumeAction.PreparePrimary action, CancellationToken token)
     {
-        PrepareRequest request = NewPrepare(action.Term, Role.Primary);
+        PrepareRequest request = NewPrepare(action.Term, Role.Primary, PolicyOf(action.MustExist));
         request.RecoveryPoint = action.RecoveryPoint ?? request.RecoveryPoint;
-        request.Create = action.MustExist ? CreatePolicy.MustExist : CreatePolicy.Unspecified;
         PrepareReply reply = await Client(action.Node).PrepareAsync(request, Options(token));
         return ActionOutcome.Success($"{action.Node} opened as primary of term {action.Term}{(reply.Created ? ", new" : "")}");
     }
@@ -120,8 +129,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
     private async Task<ActionOutcome> PrepareSecondaryAsync(
         VolumeAction.PrepareSecondary action, VolumeObservation seen, CancellationToken token)
     {
-        PrepareRequest request = NewPrepare(action.Term, Role.Secondary);
-        request.Create = action.MustExist ? CreatePolicy.MustExist : CreatePolicy.Unspecified;
+        PrepareRequest request = NewPrepare(action.Term, Role.Secondary, PolicyOf(action.MustExist));
 
         // An existing copy is also opened to take over from a dead primary.
         bool isPrimaryAway = action.MustExist && !seen.Replicas.Any(r => r.Node == action.PrimaryNode && r.Answers);
@@ -156,12 +164,6 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
 
     private static ResyncMode ModeOf(bool isFull) => isFull ? ResyncMode.Full : ResyncMode.Unspecified;
 
-    private async Task<ActionOutcome> DetachAsync(VolumeAction.DetachSecondary action, CancellationToken token)
-    {
-        await Client(action.Node).DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(action.Term) }, Options(token));
-        return ActionOutcome.Success($"{action.Node} detached its secondary");
-    }
-
     private async Task<ActionOutcome> MoveAsync(VolumeAction.MoveSecondary action, VolumeObservation seen, CancellationToken token)
     {
         Peer peer = await PeerAsync(action.PeerNode, seen, token);
@@ -174,37 +176,12 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         });
     }
 
-    private async Task<ActionOutcome> ApplySettingsAsync(VolumeAction.ApplySettings action, CancellationToken token)
-    {
-        // Prepare with the current term only updates the settings of an open replica.
-        PrepareRequest request = NewPrepare(action.Term, Role.Primary);
-        request.Create = CreatePolicy.MustExist;
-        await Client(action.Node).PrepareAsync(request, Options(token));
-        return ActionOutcome.Success($"{action.Node} applied the changed spec");
-    }
-
-    private async Task<ActionOutcome> GrowAsync(VolumeAction.Grow action, CancellationToken token)
-    {
-        PrepareRequest request = NewPrepare(action.Term, action.Role);
-        request.Create = CreatePolicy.MustExist;
-        await Client(action.Node).PrepareAsync(request, Options(token));
-        return ActionOutcome.Success($"the disk on {action.Node} has grown");
-    }
-
     private async Task<ActionOutcome> UpdatePeerAsync(VolumeAction.UpdatePeer action, VolumeObservation seen, CancellationToken token)
     {
         PrepareRequest request = NewPrepare(action.Term, Role.Primary);
-        (request.Create, request.Peer) = (CreatePolicy.MustExist, await PeerAsync(action.SecondaryNode, seen, token));
-        await Client(action.Node).PrepareAsync(request, Options(token).WithDeadline(DateTime.UtcNow + options.CleanupTimeout));
+        request.Peer = await PeerAsync(action.SecondaryNode, seen, token);
+        await Client(action.Node).PrepareAsync(request, BriefOptions(token));
         return ActionOutcome.Success($"{action.Node} has the new address of {action.SecondaryNode}");
-    }
-
-    private async Task<ActionOutcome> FindReplicaAsync(VolumeAction.FindReplica action, CancellationToken token)
-    {
-        PrepareRequest request = NewPrepare(action.BegunTerm, Role.Secondary); // AsStored ignores the role, but it must be valid.
-        request.Create = CreatePolicy.AsStored;
-        await Client(action.Node).PrepareAsync(request, Options(token).WithDeadline(DateTime.UtcNow + options.CleanupTimeout));
-        return ActionOutcome.Success($"{action.Node} found its replica");
     }
 
     private async Task<ActionOutcome> CheckpointAsync(VolumeAction.Checkpoint action, CancellationToken token)
@@ -288,12 +265,6 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
     private static uint MaxUncheckpointedSeconds(VolumeStatus? planned) =>
         (uint)Math.Max(planned?.UncheckpointedSeconds ?? 0, 0) + CheckpointAgeMarginSeconds;
 
-    private async Task<ActionOutcome> HoldAsync(VolumeAction.HoldWrites action, CancellationToken token)
-    {
-        await Client(action.Node).ReleaseAsync(new ReleaseRequest { Volume = Ref(action.Term) }, Options(token));
-        return ActionOutcome.Success($"{action.Node} has stopped serving");
-    }
-
     /// <summary>True if the primary has damaged blocks, unless that copy is known to have the same.</summary>
     private static bool MayHaveGoodBlocks(VolumeAction.DeleteReplica action, VolumeObservation seen) =>
         seen.StatusOf(action.Record?.Primary ?? "")?.Checksums is { DamagedBytes: > 0 } ofPrimary
@@ -311,10 +282,10 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             SavedBlocksVersion = seen.StatusOf(action.Record?.Primary ?? "")?.SavedBlocks?.Version ?? "",
             Unreported = seen.StatusOf(action.Node) is null or { State: ReplicaState.Absent },
         };
-        TimeSpan timeout = action.Record?.Names(action.Node) == false ? options.CleanupTimeout : options.CallTimeout;
         try
         {
-            await Client(action.Node).DeleteAsync(request, Options(token).WithDeadline(DateTime.UtcNow + timeout));
+            await Client(action.Node).DeleteAsync(
+                request, action.Record?.Names(action.Node) == false ? BriefOptions(token) : Options(token));
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.NotFound)
         {
@@ -334,8 +305,17 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         return ActionOutcome.Success("the record is deleted");
     }
 
-    private PrepareRequest NewPrepare(long term, Role role) => new()
+    private static async Task<ActionOutcome> DoneAsync<TReply>(AsyncUnaryCall<TReply> call, string message)
     {
+        await call;
+        return ActionOutcome.Success(message);
+    }
+
+    private static CreatePolicy PolicyOf(bool mustExist) => mustExist ? CreatePolicy.MustExist : CreatePolicy.Unspecified;
+
+    private PrepareRequest NewPrepare(long term, Role role, CreatePolicy create = CreatePolicy.MustExist) => new()
+    {
+        Create = create,
         Volume = Ref(term),
         Name = volume.Metadata.Name,
         Namespace = volume.Metadata.Namespace,
@@ -367,4 +347,6 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
     private Contracts.Agent.AgentClient Client(string node) => agents.Client(node);
 
     private CallOptions Options(CancellationToken token) => new(deadline: DateTime.UtcNow + options.CallTimeout, cancellationToken: token);
+
+    private CallOptions BriefOptions(CancellationToken token) => Options(token).WithDeadline(DateTime.UtcNow + options.CleanupTimeout);
 }

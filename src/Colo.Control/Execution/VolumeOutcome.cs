@@ -1,51 +1,10 @@
-using System.Collections.ObjectModel;
 using Colo.Contracts;
 
 namespace Colo.Control;
 
 /// <param name="Volume">Spec, metadata and the last published status.</param>
-public sealed record ReconcileRequest(ReplicatedVolume Volume, VolumeIntent Intent)
+public sealed record ReconcileRequest(ReplicatedVolume Volume, VolumeIntent Intent) : VolumeContext(Intent)
 {
-    /// <summary>Nodes that have a finalizer on the volume. They may hold a replica even if the record does not name them.</summary>
-    public IReadOnlyCollection<string> Holders { get; init; } = [];
-
-    public IReadOnlyList<NodeFacts>? Candidates { get; init; }
-
-    /// <inheritdoc cref="VolumeInput.UnheardNodes"/>
-    public IReadOnlyCollection<string> UnheardNodes { get; init; } = [];
-
-    /// <inheritdoc cref="VolumeInput.UnconfirmedNodes"/>
-    public IReadOnlyCollection<string> UnconfirmedNodes { get; init; } = [];
-
-    /// <inheritdoc cref="VolumeInput.IsSiteShutDown"/>
-    public bool IsSiteShutDown { get; init; }
-
-    /// <inheritdoc cref="VolumeInput.Pods"/>
-    public IReadOnlyDictionary<string, PodCheck> Pods { get; init; } = ReadOnlyDictionary<string, PodCheck>.Empty;
-
-    /// <inheritdoc cref="VolumeInput.SourceVolume"/>
-    public SourceVolume? SourceVolume { get; init; }
-
-    public SourceSecret? SourceSecret { get; init; }
-
-    /// <inheritdoc cref="VolumeInput.SourceSnapshot"/>
-    public SourceSnapshot? SourceSnapshot { get; init; }
-
-    /// <summary>Needed only while the volume is to be deleted. The reconciler adds the pods and the guests.</summary>
-    public VolumeUse Use { get; init; } = VolumeUse.None;
-
-    /// <inheritdoc cref="VolumeInput.RevertAwaits"/>
-    public string? RevertAwaits { get; init; }
-
-    /// <inheritdoc cref="VolumeInput.Group"/>
-    public DiskGroup? Group { get; init; }
-
-    /// <inheritdoc cref="VolumeInput.Vm"/>
-    public string? Vm { get; init; }
-
-    /// <inheritdoc cref="VolumeInput.NodeHeldByVm"/>
-    public string? NodeHeldByVm { get; init; }
-
     /// <summary>The socket path to show in the status. Null: the agent's own path.</summary>
     public string? GuestSocket { get; init; }
 }

@@ -172,31 +172,18 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         VerifyStatus? verify = VerifySchedule.WithoutFutureEnd(
             VolumeStatusBuilder.Verify(request.Volume.Status?.Verify, primary, time.GetUtcNow()), request.Volume.Status?.Verify,
             time.GetUtcNow());
-        return new VolumeInput(uid, request.Volume.Spec, seen.Record, seen.Replicas, request.Intent)
+        return new VolumeInput(uid, request.Volume.Spec, seen.Record, seen.Replicas, request)
         {
             Metadata = request.Volume.Metadata,
-            Candidates = request.Candidates,
-            Holders = request.Holders,
-            UnheardNodes = request.UnheardNodes,
-            UnconfirmedNodes = request.UnconfirmedNodes,
-            IsSiteShutDown = request.IsSiteShutDown,
             PrimaryNodeBefore = request.Volume.Status?.ObservedPrimaryNode,
             PrimaryChosenAtRevision = request.Volume.Status?.PrimaryChosenAtRevision,
             TargetPrimaryBefore =
                 request.Volume.Status is { } last && last.TargetPrimary != last.CurrentPrimary ? last.TargetPrimary : null,
-            Vm = request.Vm,
-            NodeHeldByVm = request.NodeHeldByVm,
             DiskSizeBefore = request.Volume.Status?.Size,
             DeadNodeGrace = options.DeadNodeGrace,
             HighestRevision = observer.HighestRevision,
             Fronts = observer.Timers.WithUnusedTimes(seen.Fronts, request.Pods),
-            Pods = request.Pods,
-            SourceVolume = request.SourceVolume,
-            SourceSecret = request.SourceSecret,
-            SourceSnapshot = request.SourceSnapshot,
             Use = request.Intent.Delete ? request.Use with { HasGuest = guest.Update(HasGuest(seen)) } : request.Use,
-            RevertAwaits = request.RevertAwaits,
-            Group = request.Group,
             Stalls = observer.Stalls,
             FailedTargets = moveFailures.Update(seen.Record, seen.Replicas),
             NewestRecord = observer.NewestRecord,

@@ -173,51 +173,21 @@ public static class VolumeStatusBuilder
 
     private static IEnumerable<VolumeError> Errors(string node, VolumeStatus status)
     {
-        if (status.Error is { } error)
-        {
-            yield return new VolumeError { Node = node, Number = error.Number, Name = error.Name, Message = error.Message };
-        }
-
-        if (status.Suspended)
-        {
-            yield return new VolumeError
-            {
-                Node = node,
-                Name = "Suspended",
-                Message = "acknowledgements of writes are held: " + status.SuspendedReason,
-            };
-        }
-
-        if (status.LacksSnapshotRoom)
-        {
-            string message = $"overwrites fail because snapshots have no room in the pool of {node}. Delete snapshots, or grow the pool";
-            yield return new VolumeError { Node = node, Name = "NoSnapshotRoom", Message = message };
-        }
-
-        if (status.DroppedOlder)
-        {
-            yield return new VolumeError
-            {
-                Node = node,
-                Name = OlderContentDropped,
-                Message = $"{node} could not keep its content from before the resync. It cannot take over until the resync has ended",
-            };
-        }
-
-        if (status.GaveUpWrites)
-        {
-            yield return new VolumeError
-            {
-                Node = node,
-                Name = UnflushedWritesLost,
-                Message = $"{node} lost its write cache, and could not copy it back. "
-                    + "Writes that the guest had not flushed may be lost",
-            };
-        }
-
-        if (status.Fault.Length > 0)
-        {
-            yield return new VolumeError { Node = node, Name = status.State.ToString(), Message = status.Fault };
-        }
+        (bool Holds, string Name, string Message)[] flags =
+        [
+            (status.Suspended, "Suspended", "acknowledgements of writes are held: " + status.SuspendedReason),
+            (status.LacksSnapshotRoom, "NoSnapshotRoom",
+                $"overwrites fail because snapshots have no room in the pool of {node}. Delete snapshots, or grow the pool"),
+            (status.DroppedOlder, OlderContentDropped,
+                $"{node} could not keep its content from before the resync. It cannot take over until the resync has ended"),
+            (status.GaveUpWrites, UnflushedWritesLost,
+                $"{node} lost its write cache, and could not copy it back. Writes that the guest had not flushed may be lost"),
+            (status.Fault.Length > 0, status.State.ToString(), status.Fault),
+        ];
+        IEnumerable<VolumeError> errors =
+            from flag in flags where flag.Holds select new VolumeError { Node = node, Name = flag.Name, Message = flag.Message };
+        return status.Error is { } error
+            ? errors.Prepend(new() { Node = node, Number = error.Number, Name = error.Name, Message = error.Message })
+            : errors;
     }
 }

@@ -1,29 +1,30 @@
-using System.Collections.ObjectModel;
 using Colo.Contracts;
 
 namespace Colo.Control;
 
 /// <summary>The whole input of the planner. The planner reads no clock and does no I/O, so the same input gives the same plan.</summary>
-/// <param name="Nodes">The nodes that may hold a replica. Without candidates: all nodes, in order of preference.</param>
-public sealed record VolumeInput(
-    string Uid, ReplicatedVolumeSpec Spec, VolumeRecord? Record, IReadOnlyList<ObservedReplica> Nodes, VolumeIntent Intent)
+public sealed record VolumeInput : VolumeContext
 {
+    public VolumeInput(
+        string uid, ReplicatedVolumeSpec spec, VolumeRecord? record, IReadOnlyList<ObservedReplica> nodes, VolumeContext context)
+        : base(context) => (Uid, Spec, Record, Nodes) = (uid, spec, record, nodes);
+
+    public VolumeInput(
+        string uid, ReplicatedVolumeSpec spec, VolumeRecord? record, IReadOnlyList<ObservedReplica> nodes, VolumeIntent intent)
+        : this(uid, spec, record, nodes, new VolumeContext(intent))
+    {
+    }
+
+    public string Uid { get; init; }
+
+    public ReplicatedVolumeSpec Spec { get; init; }
+
+    public VolumeRecord? Record { get; init; }
+
+    /// <summary>The nodes that may hold a replica. Without candidates: all nodes, in order of preference.</summary>
+    public IReadOnlyList<ObservedReplica> Nodes { get; init; }
+
     public ObjectMetadata Metadata { get; init; } = new() { Name = "NAME" };
-
-    /// <summary>Must list all nodes of the cluster, because a missing node counts as removed. Null: the nodes are fixed.</summary>
-    public IReadOnlyList<NodeFacts>? Candidates { get; init; }
-
-    /// <summary>Nodes that have a finalizer on the volume. They get a delete call even if they report no replica.</summary>
-    public IReadOnlyCollection<string> Holders { get; init; } = [];
-
-    /// <summary>
-    /// Unreachable agents that may hold copies, although the object says that the volume has never served. It may come from a backup.
-    /// Empty for a volume that this process has seen unused since its creation.
-    /// </summary>
-    public IReadOnlyCollection<string> UnheardNodes { get; init; } = [];
-
-    /// <summary>The nodes of the record whose copies have not confirmed it since a restore of etcd.</summary>
-    public IReadOnlyCollection<string> UnconfirmedNodes { get; init; } = [];
 
     /// <summary>Includes revisions that were reported by agents that are unreachable now.</summary>
     public long HighestRevision { get; init; }
@@ -35,9 +36,6 @@ public sealed record VolumeInput(
 
     public bool IsRecordConfirmed { get; init; }
 
-    /// <summary>The nodes are expected to lose power and to return, so none counts as lost.</summary>
-    public bool IsSiteShutDown { get; init; }
-
     /// <summary>Nodes whose reports the user allows to overrule the record.</summary>
     public IReadOnlyCollection<string> TrustedNodes { get; init; } = [];
 
@@ -46,12 +44,6 @@ public sealed record VolumeInput(
 
     /// <summary>The last status.targetPrimary, if it differed from the primary.</summary>
     public string? TargetPrimaryBefore { get; init; }
-
-    /// <summary>The name of the ProtectedVirtualMachine that has this volume as a disk, or null.</summary>
-    public string? Vm { get; init; }
-
-    /// <summary>The node whose copy must stay until that VM has migrated, or null.</summary>
-    public string? NodeHeldByVm { get; init; }
 
     /// <summary>A VM's disk keeps its secondary, whatever the spec says.</summary>
     public bool WantsSingleCopy => Spec.Replicas == 1 && (Vm is null || Record is not { Secondary.Length: > 0 });
@@ -66,26 +58,6 @@ public sealed record VolumeInput(
 
     /// <summary>The record's consumers, and the nodes that report a front of the volume.</summary>
     public IReadOnlyList<ObservedFront> Fronts { get; init; } = [];
-
-    /// <summary>Recent results by node. See <see cref="ConsumerPlan.PodsToCheck"/>.</summary>
-    public IReadOnlyDictionary<string, PodCheck> Pods { get; init; } = ReadOnlyDictionary<string, PodCheck>.Empty;
-
-    /// <summary>Needed only while the volume is filled from another volume or claim.</summary>
-    public SourceVolume? SourceVolume { get; init; }
-
-    public SourceSecret? SourceSecret { get; init; }
-
-    /// <summary>Needed only while the volume is restored from a snapshot.</summary>
-    public SourceSnapshot? SourceSnapshot { get; init; }
-
-    /// <summary>Needed only while the volume is to be deleted. The planner adds the pods.</summary>
-    public VolumeUse Use { get; init; } = VolumeUse.None;
-
-    /// <summary>Set while a revert must not complete. See <see cref="GroupRevert"/>.</summary>
-    public string? RevertAwaits { get; init; }
-
-    /// <summary>The disks of this volume's VM, including this one. Null if it has no others, and avoids no node.</summary>
-    public DiskGroup? Group { get; init; }
 
     /// <summary>The primary seems silent in <see cref="Nodes"/>, but a direct check has found a newer heartbeat.</summary>
     public bool HasLateHeartbeat { get; init; }

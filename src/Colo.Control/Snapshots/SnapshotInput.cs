@@ -23,8 +23,7 @@ internal sealed record SnapshotCopy(string Node, string Address, IReadOnlyList<S
 
     public bool HasDefinition(string id) => Find(id) is { HasVmDefinition: true };
 
-    public SnapshotLocation LocationOf(string id) =>
-        new() { Id = id, Node = Node, Address = Address, Export = Find(id)!.Export, CanBind = Find(id)!.CanBind };
+    public SnapshotLocation LocationOf(string id) => new() { Id = id, Node = Node, Address = Address, Export = Find(id)!.Export };
 }
 
 /// <summary>The whole input of <see cref="SnapshotPlanner"/>.</summary>

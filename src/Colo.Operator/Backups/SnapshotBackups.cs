@@ -94,7 +94,7 @@ internal sealed class SnapshotBackups(
             ? $"the backup of {snapshot.Key} cannot be read ({failure.Reason}): {BackupConnection.TextOf(failure)}"
             : null;
         return reply?.Location is { } location
-            ? new(new() { Id = location.Id, Address = location.Address, Export = location.Export, CanBind = location.CanBind }, fault)
+            ? new(new() { Id = location.Id, Address = location.Address, Export = location.Export }, fault)
             {
                 VmDefinition = reply.Backup?.VmDefinition,
             }

@@ -153,7 +153,7 @@ public sealed class ClusterWatch : IDisposable
     /// <summary>Only for the order of work. It may lag behind <see cref="Agents"/>.</summary>
     public bool IsUnreachable(string? node) => node is not null && unreachable.GetValueOrDefault(node);
 
-    /// <inheritdoc cref="VolumeInput.UnheardNodes"/>
+    /// <inheritdoc cref="VolumeContext.UnheardNodes"/>
     public IReadOnlyCollection<string> UnheardNodesFor(Resource<ReplicatedVolume> volume) => RestoreSignOf(volume) switch
     {
         RestoreSign.HasServed => [.. watcher.Nodes.Where(n => !watcher.Describe(n).Answers)],

@@ -28,7 +28,7 @@ public sealed class RestoreDoubts(Informer<V1Lease> leases, AgentWatcher agents)
     /// <summary>True until the operator has listed the volumes that are in doubt.</summary>
     public bool IsRestoreReported => Leases.Any(lease => lease.Metadata.Annotation(Annotation) == All);
 
-    /// <inheritdoc cref="VolumeInput.UnconfirmedNodes"/>
+    /// <inheritdoc cref="VolumeContext.UnconfirmedNodes"/>
     /// <remarks>Only a copy in sync is promoted, and only a primary ends that state. So other records need no confirmation.</remarks>
     public string[] UnconfirmedNodesOf(ReplicatedVolume volume)
     {

@@ -4,91 +4,37 @@ using Colo.Kubernetes;
 namespace Colo.Operator.Cluster;
 
 /// <summary>Finds volumes by node or UID. Thread-safe.</summary>
-public sealed class VolumeIndex
+internal sealed class VolumeIndex
 {
-    private readonly Lock guard = new();
-    private readonly Dictionary<string, ObjectKey[]> byUid = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, HashSet<ObjectKey>> byNode = new(StringComparer.Ordinal);
-    private readonly HashSet<ObjectKey> unplaced = [];
+    private static readonly ObjectKey Unplaced = new("unplaced", "");
+
+    private readonly KeyIndex<ReplicatedVolume> byUid = new(volume => [KeyOf(volume.Value.DataUid)]);
+    private readonly KeyIndex<ReplicatedVolume> byNode = new(volume => NodesOf(volume.Value));
 
     public void Apply(ResourceChange<ReplicatedVolume> change)
     {
-        lock (guard)
-        {
-            if (change.Old is { } old)
-            {
-                Remove(old);
-            }
-
-            if (change.New is { } now)
-            {
-                Add(now);
-            }
-        }
+        byUid.Apply(change);
+        byNode.Apply(change);
     }
 
     /// <summary>More than one only if a status was forged.</summary>
-    public IReadOnlyList<ObjectKey> OfUid(string uid)
-    {
-        lock (guard)
-        {
-            return byUid.GetValueOrDefault(uid, []);
-        }
-    }
+    public IReadOnlyList<ObjectKey> OfUid(string uid) => [.. byUid.ReferrersOf(KeyOf(uid)).Select(volume => volume.Key)];
 
     /// <summary>The volumes with a replica, a role, a consumer or a finalizer on this node, and those that are not placed yet.</summary>
-    public IReadOnlyList<ObjectKey> OfNode(string node)
+    public IEnumerable<ObjectKey> OfNode(string node) =>
+        byNode.ReferrersOf(KeyOf(node)).Concat(byNode.ReferrersOf(Unplaced)).Select(volume => volume.Key);
+
+    private static ObjectKey KeyOf(string name) => new("", name);
+
+    private static IEnumerable<ObjectKey> NodesOf(ReplicatedVolume volume)
     {
-        lock (guard)
-        {
-            return [.. byNode.GetValueOrDefault(node) ?? [], .. unplaced];
-        }
+        string[] replicas =
+        [
+            .. (volume.Metadata.Finalizers ?? []).Where(VolumeFinalizers.IsOfNode).Select(f => f[VolumeFinalizers.NodePrefix.Length..])
+                .Union([volume.Status?.CurrentPrimary ?? "", volume.Status?.CurrentSecondary ?? ""], StringComparer.Ordinal)
+                .Where(node => node.Length > 0),
+        ];
+        IEnumerable<ObjectKey> nodes = replicas.Concat(volume.Status?.Consumers?.Select(c => c.Node) ?? []).Select(KeyOf);
+        return replicas.Length < 2 ? nodes.Append(Unplaced) : nodes;
     }
-
-    private void Add(Resource<ReplicatedVolume> volume)
-    {
-        byUid[volume.Value.DataUid] = [.. OfUid(volume.Value.DataUid), volume.Key];
-        foreach (string node in Nodes(volume.Value))
-        {
-            if (!byNode.TryGetValue(node, out HashSet<ObjectKey>? keys))
-            {
-                byNode[node] = keys = [];
-            }
-
-            keys.Add(volume.Key);
-        }
-
-        if (ReplicaNodes(volume.Value).Length < 2)
-        {
-            unplaced.Add(volume.Key);
-        }
-    }
-
-    private void Remove(Resource<ReplicatedVolume> volume)
-    {
-        if ((byUid[volume.Value.DataUid] = [.. OfUid(volume.Value.DataUid).Where(key => key != volume.Key)]).Length == 0)
-        {
-            byUid.Remove(volume.Value.DataUid);
-        }
-
-        unplaced.Remove(volume.Key);
-        foreach (string node in Nodes(volume.Value))
-        {
-            if (byNode.TryGetValue(node, out HashSet<ObjectKey>? keys) && keys.Remove(volume.Key) && keys.Count == 0)
-            {
-                byNode.Remove(node);
-            }
-        }
-    }
-
-    private static IEnumerable<string> Nodes(ReplicatedVolume volume) =>
-        ReplicaNodes(volume).Union(volume.Status?.Consumers?.Select(c => c.Node) ?? [], StringComparer.Ordinal);
-
-    private static string[] ReplicaNodes(ReplicatedVolume volume) =>
-    [
-        .. (volume.Metadata.Finalizers ?? []).Where(VolumeFinalizers.IsOfNode).Select(f => f[VolumeFinalizers.NodePrefix.Length..])
-            .Concat([volume.Status?.CurrentPrimary ?? "", volume.Status?.CurrentSecondary ?? ""])
-            .Where(n => n.Length > 0)
-            .Distinct(StringComparer.Ordinal),
-    ];
 }

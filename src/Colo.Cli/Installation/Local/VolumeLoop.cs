@@ -44,10 +44,10 @@ public sealed class VolumeLoop
     /// <summary>Looks up spec.source.snapshot.</summary>
     public Func<ReplicatedVolume, CancellationToken, Task<SourceSnapshot>>? FindSnapshot { get; init; }
 
-    /// <summary>Returns <see cref="VolumeInput.RevertAwaits"/> for this round of the fill.</summary>
+    /// <summary>Returns <see cref="VolumeContext.RevertAwaits"/> for this round of the fill.</summary>
     public Func<VolumeFill, string?>? AwaitedByRevert { get; init; }
 
-    /// <inheritdoc cref="VolumeInput.Vm"/>
+    /// <inheritdoc cref="VolumeContext.Vm"/>
     public string? Vm { get; init; }
 
     /// <summary>Stores <see cref="LocalVolume.Holders"/>.</summary>

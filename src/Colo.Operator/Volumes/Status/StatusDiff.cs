@@ -13,7 +13,7 @@ public static class StatusDiff
     public static bool DiffersAtAll(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now) =>
         VolumeDocument.ToJson(WithoutTimestamps(before)) != VolumeDocument.ToJson(WithoutTimestamps(now));
 
-    private static string Of(ReplicatedVolumeStatus status) => VolumeDocument.ToJson(status with
+    private static string Of(ReplicatedVolumeStatus status) => VolumeDocument.ToJson(WithoutTimestamps(status) with
     {
         // Messages contain counters. Their meaning is also in a phase, state or reason.
         Message = "",
@@ -38,19 +38,6 @@ public static class StatusDiff
         CurrentSecondary = "",
         NextSecondary = null,
         SecondaryState = default,
-        RecordRevision = null,
-        RecordRollbackTerm = null,
-        RecordId = null,
-        AdoptedUid = null,
-        Initialized = null,
-        RecordContent = null,
-        RecordFill = null,
-        Consumers = null,
-        MinSizeBytes = null,
-        LastUpdateTime = null,
-
-        // The writer sets this field, and the publisher compares it separately.
-        ObservedGeneration = null,
     });
 
     /// <summary>Each crash uncovers a part of every volume of its node, so only complete coverage counts.</summary>
@@ -76,6 +63,8 @@ public static class StatusDiff
         Consumers = null,
         MinSizeBytes = null,
         LastUpdateTime = null,
+
+        // The writer sets this field, and the publisher compares it separately.
         ObservedGeneration = null,
     };
 }

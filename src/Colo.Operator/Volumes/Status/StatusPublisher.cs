@@ -6,7 +6,9 @@ using k8s;
 
 namespace Colo.Operator.Volumes.Status;
 
-internal sealed class StatusPublisher
+internal sealed class StatusPublisher(
+    IKubernetes api, VolumeSessions sessions, VolumeEventSender events, VolumeMetrics metrics, TimeProvider time,
+    ILogger<StatusPublisher> log)
 {
     /// <summary>Minimum time between writes of a volume's counters. It grows with the number of volumes.</summary>
     private static readonly TimeSpan CounterInterval = TimeSpan.FromSeconds(10);
@@ -19,24 +21,10 @@ internal sealed class StatusPublisher
 
     private static readonly TimeSpan WriteTimeout = TimeSpan.FromSeconds(5);
 
-    private readonly StatusWriter<ReplicatedVolume> writer;
-    private readonly VolumeSessions sessions;
-    private readonly VolumeEventSender events;
-    private readonly VolumeMetrics metrics;
-    private readonly TimeProvider time;
-    private readonly ILogger<StatusPublisher> log;
-
-    public StatusPublisher(IKubernetes api, VolumeSessions sessions, VolumeEventSender events, VolumeMetrics metrics, TimeProvider time,
-        ILogger<StatusPublisher> log)
-    {
-        HashSet<string> foreign = [.. VolumeRecordObject.FieldNames, VolumeIdentity.AdoptedUidField];
-        writer = new(api, ResourceVolumes.Type, new StatusWriterOptions { ForeignFields = foreign }, time);
-        this.sessions = sessions;
-        this.events = events;
-        this.metrics = metrics;
-        this.time = time;
-        this.log = log;
-    }
+    private readonly StatusWriter<ReplicatedVolume> writer = new(
+        api, ResourceVolumes.Type,
+        new() { ForeignFields = VolumeRecordObject.FieldNames.Append(VolumeIdentity.AdoptedUidField).ToHashSet(StringComparer.Ordinal) },
+        time);
 
     /// <param name="plan">Null: nothing could be decided.</param>
     /// <returns>False: a required write failed.</returns>

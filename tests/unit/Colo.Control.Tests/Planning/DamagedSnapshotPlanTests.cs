@@ -64,7 +64,6 @@ public sealed class DamagedSnapshotPlanTests
             Snapshot = Monday,
             Stage = SnapshotStage.Complete,
             Export = $"ticket/{node}",
-            CanBind = true,
             Damaged = true,
             DamagedRanges = { new DiskRange { OffsetBytes = 16384, LengthBytes = 16384 } },
             LackingNodes = { lacking },
