@@ -1,53 +1,34 @@
-using System.Diagnostics;
 using System.Net.Sockets;
 using System.Text.Json;
-using Colo.Contracts;
 using Colo.Linux;
 using Microsoft.Extensions.Logging;
 using Wire = Google.Protobuf.WellKnownTypes;
 
 namespace Colo.VmKeeper;
 
-/// <summary>Supervises one QEMU. This file has the main loop and the orders. Keeper.Steps.cs has the steps.</summary>
-internal sealed partial class Keeper
+/// <summary>
+/// Supervises one QEMU. It passes each step of <see cref="KeeperPolicy"/> to its activity. A step stores its state before it changes QEMU.
+/// One that was interrupted is either repeated, or ends the lockstep.
+/// </summary>
+internal sealed class Keeper
 {
-    /// <summary>Longest wait of a caller for news. The control plane counts a longer silence as a failure.</summary>
-    private static readonly TimeSpan HoldTime = TimeSpan.FromMilliseconds(250);
-    private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(5);
-
     /// <summary>Time between two steps while QEMU works on a change, and otherwise.</summary>
     private static readonly TimeSpan BusyPause = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan IdlePause = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>QEMU chooses the texts of its errors, and a report must fit into one message.</summary>
-    private const int MaxMessageLength = VolumeStatus.MaxTextLength;
+    private readonly KeptVm vm;
+    private readonly GuestWatch guest;
+    private readonly BootWatch boots;
+    private readonly RunningActivity running;
+    private readonly LockstepActivity lockstep;
+    private readonly MigrationActivity migration;
 
-    private readonly KeeperOptions options;
-    private readonly VmDirectory directory;
-    private readonly QemuProcess qemu;
-    private readonly MemoryChannel memory;
-    private readonly GuestReader reader;
-    private readonly ILogger log;
-    private readonly Lock guard = new();
-    private KeeperState own;
-    private VmOrder order = new();
-
-    /// <summary>Cancelled when the goal changes, because a step may wait for a QEMU that hangs on a dead peer. Never disposed.</summary>
-    private CancellationTokenSource sameGoal = new();
-
-    /// <summary>Starts with the time, so that a restarted keeper repeats no version.</summary>
-    private long version = DateTimeOffset.UtcNow.Ticks / TimeSpan.TicksPerMicrosecond;
-    private TaskCompletionSource changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
-
-    private Keeper(KeeperOptions options, VmDirectory directory, QemuProcess qemu, MemoryChannel memory, ILogger log)
+    private Keeper(KeptVm vm, GuestReader reader, MemoryChannel memory)
     {
-        (this.options, this.directory, this.qemu, this.memory, this.log) = (options, directory, qemu, memory, log);
-        reader = new(options, directory, log);
-        shutdown = new(directory, TimeProvider.System);
-        own = Paths.Exists(StateFile) ? VolumeDocument.FromJson<KeeperState>(File.ReadAllText(StateFile)) : new();
+        GuestClock clock = new(TimeProvider.System);
+        (this.vm, guest, boots, running) = (vm, new(vm, reader, clock), new(vm), new(vm, reader));
+        (lockstep, migration) = (new(vm, running, memory), new(vm, running, memory, clock));
     }
-
-    private string StateFile => directory.KeeperState;
 
     public static async Task RunAsync(KeeperOptions options, ILogger log, CancellationToken stop)
     {
@@ -58,15 +39,18 @@ internal sealed partial class Keeper
         PrivateDirectory.Close(directory.Root);
         using QemuProcess qemu = new(options, directory);
         using MemoryChannel memory = new(directory);
-        Keeper keeper = new(options, directory, qemu, memory, log);
-        using Socket orders = Listen(directory.KeeperSocket);
-        using Socket errors = Listen(Path.Combine(directory.Root, VmDirectory.DiskErrorSocketName));
+        KeptVm vm = new(options, directory, qemu, new(directory.KeeperState, log), log);
+        GuestReader reader = new(options, directory, log);
+        Keeper keeper = new(vm, reader, memory);
+        using Socket orders = UnixListener.Open(directory.KeeperSocket);
+        using Socket errors = UnixListener.Open(Path.Combine(directory.Root, VmDirectory.DiskErrorSocketName));
         try
         {
-            AccessServer access = new(directory, AccessServer.SshOf(keeper.Machine));
+            AccessServer access = new(directory, AccessServer.SshOf(vm.Machine));
             await await Task.WhenAny(
-                keeper.ServeAsync(orders, stop), keeper.reader.RunAsync(keeper.Networks.NeedsDhcpServer, stop), keeper.StepAsync(stop),
-                keeper.WatchGuestAsync(stop), keeper.WatchDisksAsync(errors, stop), access.RunAsync(stop), keeper.WatchBootsAsync(stop));
+                vm.Orders.ServeAsync(orders, keeper.Report, stop), reader.RunAsync(vm.Networks.NeedsDhcpServer, stop),
+                keeper.StepAsync(stop), keeper.guest.RunAsync(stop), keeper.lockstep.WatchDisksAsync(errors, stop), access.RunAsync(stop),
+                keeper.boots.RunAsync(stop));
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
         {
@@ -74,31 +58,17 @@ internal sealed partial class Keeper
         }
     }
 
-    public static Socket Listen(string path, SocketType type = SocketType.Stream)
-    {
-        File.Delete(path);
-        Socket listener = new(AddressFamily.Unix, type, ProtocolType.Unspecified);
-        listener.Bind(new UnixDomainSocketEndPoint(path));
-        listener.Listen();
-        return listener;
-    }
-
     private async Task StepAsync(CancellationToken stop)
     {
         while (true)
         {
-            (VmOrder current, CancellationToken goalToken) = (order, default);
-            lock (guard)
-            {
-                (current, goalToken) = (order, sameGoal.Token);
-            }
-
-            using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(goalToken, stop);
-            (VmState, string?) before = (own.State, own.MigrationFault);
-            KeeperStep step = shutdown.Next(own, KeeperPolicy.Next(own, current.Goal, current.Secondary?.Token ?? 0), HasRecentOrder);
+            (VmOrder order, CancellationTokenSource sameGoal, _) = vm.Orders.Latest;
+            using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(sameGoal.Token, stop);
+            KeeperState own = vm.Own;
+            KeeperStep step = guest.Shutdown.Next(own, KeeperPolicy.Next(own, order.Goal, order.Secondary?.Token ?? 0), vm.Orders.IsRecent);
             try
             {
-                await RunStepAsync(step, current, either.Token);
+                await RunStepAsync(step, order, either.Token);
             }
             catch (OperationCanceledException) when (either.IsCancellationRequested)
             {
@@ -107,187 +77,118 @@ internal sealed partial class Keeper
             }
             catch (Exception e) when (e is IOException or SocketException or JsonException or UnauthorizedAccessException)
             {
-                log.StepFailed(step, Printable.Of(e.Message, MaxMessageLength));
-                await FailAsync(step, e.Message);
+                await FailAsync(step, Printable.Of(e.Message, VolumeStatus.MaxTextLength));
             }
 
-            if ((own.State, own.MigrationFault) == before)
+            if ((vm.Own.State, vm.Own.MigrationFault) == (own.State, own.MigrationFault))
             {
                 TimeSpan pause = own.State is VmState.Copying or VmState.Listening or VmState.Migrating ? BusyPause : IdlePause;
-                await qemu.News.WaitAsync(pause, either.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await vm.Qemu.News.WaitAsync(pause, either.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 stop.ThrowIfCancellationRequested();
             }
         }
     }
 
+    private async Task RunStepAsync(KeeperStep step, VmOrder order, CancellationToken token)
+    {
+        switch (step)
+        {
+            case KeeperStep.StartPrimary or KeeperStep.StartSecondary or KeeperStep.StartTarget:
+                await running.StartAsync(step, order, token);
+                return;
+            case KeeperStep.Abandon when vm.Own.State == VmState.Idle:
+                vm.Stored.Enter(VmState.PoweredOff);
+                return;
+            case KeeperStep.Abandon:
+                vm.Stored.Enter(VmState.Failed, "it was ended before it had started");
+                return;
+            case KeeperStep.GiveUp:
+                await vm.DisconnectAndEnterAsync(VmState.Failed, "its node cannot reach the primary of a disk");
+                return;
+            case KeeperStep.Wait when vm.Own.State is VmState.Idle or VmState.Failed or VmState.PoweredOff:
+                return;
+        }
+
+        if (guest.IsHung)
+        {
+            await vm.DisconnectAndEnterAsync(VmState.PoweredOff, "the guest hangs. It has shown no sign of life within spec.hangTimeout");
+            return;
+        }
+
+        KeepDirectory(step);
+        QmpClient monitor = await running.ReachQemuAsync(token);
+        await (step switch
+        {
+            KeeperStep.GoLive or KeeperStep.Supervise => running.SuperviseAsync(monitor, token),
+            KeeperStep.PressPowerButton => ShutDownAsync(monitor, token),
+            KeeperStep.AwaitSource or KeeperStep.ReceiveMemory or KeeperStep.ResumeOnTarget or KeeperStep.BeginMigration
+                or KeeperStep.WatchMigration or KeeperStep.EndMigration => migration.RunAsync(step, monitor, order, token),
+            _ => lockstep.RunAsync(step, monitor, order, token),
+        });
+    }
+
+    /// <summary>A failure here is no reason to give up the VM.</summary>
+    private void KeepDirectory(KeeperStep step)
+    {
+        try
+        {
+            vm.Qemu.TrimLogs();
+            vm.Disks.ShareSockets();
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            vm.Log.StepFailed(step, e.Message);
+        }
+    }
+
+    private async Task ShutDownAsync(QmpClient monitor, CancellationToken token)
+    {
+        await (vm.Own.State == VmState.Running ? running.SuperviseAsync(monitor, token)
+            : guest.Shutdown.IsWanted ? running.KeepRunningAsync(monitor, token)
+            : lockstep.LeaveAsync(monitor, token));
+        await guest.PressPowerButtonAsync(monitor, token);
+    }
+
     private async Task FailAsync(KeeperStep step, string reason)
     {
-        if (qemu.HasEnded)
+        vm.Log.StepFailed(step, reason);
+        if (vm.Qemu.HasEnded)
         {
-            Enter(qemu.HasPoweredOff ? VmState.PoweredOff : VmState.Failed, await qemu.DescribeEndAsync());
-            return;
+            vm.Stored.Enter(vm.Qemu.HasPoweredOff ? VmState.PoweredOff : VmState.Failed, await vm.Qemu.DescribeEndAsync());
         }
-
-        if (step is KeeperStep.BeginMigration or KeeperStep.WatchMigration && own.State == VmState.Migrating)
+        else if (step is KeeperStep.BeginMigration or KeeperStep.WatchMigration && vm.Own.State == VmState.Migrating)
         {
             // The next step cancels the copy. The guest stays on its networks.
-            Enter(own.State, change: state => state with { MigrationFault = Printable.Of(reason, MaxMessageLength) });
-            return;
+            vm.Stored.Enter(VmState.Migrating, change: state => state with { MigrationFault = reason });
         }
-
-        await DisconnectAndEnterAsync(KeeperPolicy.AfterFailure(step), reason);
-    }
-
-    private async Task DisconnectAndEnterAsync(VmState state, string reason)
-    {
-        // The other VM may take over. This one must then not answer ARP, which the lockstep does not hold, with the same address.
-        if (own is { IsSecondary: false, State: not (VmState.Idle or VmState.Copying) })
+        else
         {
-            isConnected = false;
-            await Task.WhenAny(Networks.DisconnectAsync());
-        }
-
-        Enter(state, reason);
-    }
-
-    /// <summary>Ends the checkpoints before QEMU sees a disk error. See <see cref="VmDirectory.DiskErrorSocketName"/>.</summary>
-    private async Task WatchDisksAsync(Socket listener, CancellationToken stop)
-    {
-        while (true)
-        {
-            using Socket agent = await listener.AcceptAsync(stop);
-            if (qemu.Monitor is { } monitor && own.State != VmState.Running)
-            {
-                qemu.NoteDiskError();
-                await Task.WhenAny(new Lockstep(monitor, Machine, directory).CutConnectionsAsync(stop));
-            }
-        }
-    }
-
-    private async Task ServeAsync(Socket listener, CancellationToken stop)
-    {
-        while (true)
-        {
-            // Outside this pod, only the agent reaches the directory. Each call has a timeout, so the number of calls is small.
-            _ = AnswerAsync(await listener.AcceptAsync(stop), stop);
-        }
-    }
-
-    private async Task AnswerAsync(Socket connection, CancellationToken stop)
-    {
-        using Socket socket = connection;
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(stop);
-        limit.CancelAfter(CallTimeout);
-        try
-        {
-            VmOrder received = await KeeperMessage.ReceiveAsync(socket, VmOrder.Parser, limit.Token);
-            if (received.VmUid == options.VmUid && received.Token == options.Token)
-            {
-                await Accept(received).WaitAsync(HoldTime, limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                VmReport report = Report(received);
-                report.Seed = received.WantsSeed ? new SeedDisk(directory).Load() : report.Seed;
-                DescribeBoots(received, report);
-                await KeeperMessage.SendAsync(socket, report, limit.Token);
-            }
-        }
-        catch (Exception e) when (e is IOException or SocketException or OperationCanceledException)
-        {
-            // The caller repeats its order.
-        }
-    }
-
-    /// <returns>Completes when the report differs from the one that the caller has seen.</returns>
-    private Task Accept(VmOrder received)
-    {
-        lock (guard)
-        {
-            if (received.Goal != VmGoal.Unspecified && TryRaiseRevision(received.Revision))
-            {
-                if (received.Goal != order.Goal || received.Secondary?.Token != order.Secondary?.Token)
-                {
-                    log.NewGoal(received.Goal, received.Revision);
-                    _ = sameGoal.CancelAsync();
-                    sameGoal = new();
-                }
-
-                (order, orderedAt) = (received, Stopwatch.GetTimestamp());
-            }
-
-            return received.SeenVersion == version ? changed.Task : Task.CompletedTask;
-        }
-    }
-
-    /// <summary>False if the order is outdated, or if a restarted keeper would not know that.</summary>
-    private bool TryRaiseRevision(long revision)
-    {
-        try
-        {
-            if (revision > own.Revision)
-            {
-                Store(own with { Revision = revision });
-            }
-
-            return revision == own.Revision;
-        }
-        catch (IOException)
-        {
-            return false;
+            await vm.DisconnectAndEnterAsync(KeeperPolicy.AfterFailure(step), reason);
         }
     }
 
     private VmReport Report(VmOrder received)
     {
-        lock (guard)
+        (KeeperState own, long version, _) = vm.Stored.Observe();
+        VmReport report = new()
         {
-            return new()
-            {
-                Version = version,
-                State = own.State,
-                Message = own.Message,
-                Qemu = qemu.Build,
-                Processor = qemu.Processor,
-                KvmFault = own.KvmFault ?? "",
-                MachineType = qemu.MachineType,
-                Migration = DescribeMigration(),
-                Freeze = received.FreezeId == 0 ? null : AcceptFreeze(received),
-                IsTerminating = shutdown.IsTerminating,
-                ClockFault = clock.Fault,
-                HasAskedGuest = addresses is not null,
-                Addresses = { addresses ?? [] },
-                Endpoint = own.State == VmState.Listening ? VmEndpoint.Parser.ParseFrom(own.Endpoint) : null,
-                SecondaryToken = own.SecondaryToken,
-                Revision = own.Revision,
-                Checkpoints = qemu.Checkpoints,
-                LastPause = qemu.LastPause is { } pause ? Wire.Duration.FromTimeSpan(pause) : null,
-            };
-        }
-    }
-
-    private void Enter(VmState state, string message = "", Func<KeeperState, KeeperState>? change = null)
-    {
-        message = Printable.Of(message, MaxMessageLength);
-        lock (guard)
-        {
-            KeeperState next = (change?.Invoke(own) ?? own) with { State = state, Message = message };
-            if (next == own)
-            {
-                return;
-            }
-
-            Store(next);
-            version++;
-            changed.SetResult();
-            changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            progressAt = Stopwatch.GetTimestamp();
-        }
-
-        log.Entered(state, message);
-    }
-
-    /// <summary>The file needs no sync, because QEMU does not survive the machine either.</summary>
-    private void Store(KeeperState next)
-    {
-        PrivateFile.Replace(StateFile, VolumeDocument.ToJson(next));
-        own = next;
+            Version = version,
+            State = own.State,
+            Message = own.Message,
+            Qemu = vm.Qemu.Build,
+            Processor = vm.Qemu.Processor,
+            KvmFault = own.KvmFault ?? "",
+            MachineType = vm.Qemu.MachineType,
+            Migration = migration.Describe(own),
+            Endpoint = own.State == VmState.Listening ? VmEndpoint.Parser.ParseFrom(own.Endpoint) : null,
+            SecondaryToken = own.SecondaryToken,
+            Revision = own.Revision,
+            Checkpoints = vm.Qemu.Checkpoints,
+            LastPause = vm.Qemu.LastPause is { } pause ? Wire.Duration.FromTimeSpan(pause) : null,
+        };
+        guest.Describe(received, report);
+        report.Seed = received.WantsSeed ? new SeedDisk(vm.Directory).Load() : report.Seed;
+        boots.Describe(received, report);
+        return report;
     }
 }

@@ -1,6 +1,5 @@
 using System.Net;
 using System.Text.Json;
-using Colo.Contracts;
 using Colo.Hosting;
 
 namespace Colo.VmKeeper;

@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using Colo.Contracts;
 using Colo.Linux;
 
 namespace Colo.VmKeeper;
@@ -26,9 +25,9 @@ internal sealed class BridgedTap(VmNetworkSpec network, int index, TapDevice tap
         if (network.Bridge is null)
         {
             RequireForeignAddresses(link["linkinfo"]);
-            await Task.WhenAny(Ip.RunAsync($"link add {Bridge} type bridge", token)); // fails if it exists
-            await Ip.RunAsync($"link set dev net{index + 1} master {Bridge} up", token);
-            await Ip.RunAsync($"link set dev {Bridge} up", token);
+            await Task.WhenAny(Tool.IpAsync($"link add {Bridge} type bridge", token)); // fails if it exists
+            await Tool.IpAsync($"link set dev net{index + 1} master {Bridge} up", token);
+            await Tool.IpAsync($"link set dev {Bridge} up", token);
         }
     }
 
@@ -78,7 +77,7 @@ internal sealed class BridgedTap(VmNetworkSpec network, int index, TapDevice tap
     /// <summary>Some versions of ip print an empty object for each interface that the filter has left out.</summary>
     private static async Task<JsonNode[]> ShowAsync(string filter, CancellationToken token) =>
     [
-        .. JsonNode.Parse(await Ip.RunAsync($"-json -details link show {filter}", token))!.AsArray().OfType<JsonNode>()
+        .. JsonNode.Parse(await Tool.IpAsync($"-json -details link show {filter}", token))!.AsArray().OfType<JsonNode>()
             .Where(link => link["ifname"] is not null),
     ];
 }

@@ -1,6 +1,5 @@
 using System.Net;
 using System.Text;
-using Colo.Contracts;
 
 namespace Colo.VmKeeper;
 

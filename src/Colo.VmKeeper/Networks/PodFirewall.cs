@@ -1,5 +1,3 @@
-using Colo.Contracts;
-
 namespace Colo.VmKeeper;
 
 /// <summary>The nftables rules of a pod whose guest is on the pod network.</summary>

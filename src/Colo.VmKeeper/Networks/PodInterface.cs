@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using Colo.Contracts;
 
 namespace Colo.VmKeeper;
 
@@ -24,5 +23,5 @@ internal static class PodInterface
             ?? (int)(await ShowAsync("link", token))[0]!["mtu"]!;
 
     private static async Task<JsonArray> ShowAsync(string kind, CancellationToken token) =>
-        JsonNode.Parse(await Ip.RunAsync($"-json -4 {kind} show dev {Name}", token))!.AsArray();
+        JsonNode.Parse(await Tool.IpAsync($"-json -4 {kind} show dev {Name}", token))!.AsArray();
 }

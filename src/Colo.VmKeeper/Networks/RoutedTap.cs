@@ -1,4 +1,3 @@
-using Colo.Contracts;
 using Colo.Linux;
 
 namespace Colo.VmKeeper;
@@ -15,7 +14,7 @@ internal sealed class RoutedTap(VmNetworkSpec network, TapDevice tap) : INetwork
         Ipv4Interface.Enable(PodInterface.Name, Ipv4Setting.Forwarding);
 
         // While the tap is down, packets for the guest must neither take the default route nor cause an error that ends a connection.
-        await Ip.RunAsync($"route replace blackhole {PodNetwork.GuestAddress} metric 1", token);
+        await Tool.IpAsync($"route replace blackhole {PodNetwork.GuestAddress} metric 1", token);
     }
 
     public async Task ConnectAsync(CancellationToken token)
@@ -25,7 +24,7 @@ internal sealed class RoutedTap(VmNetworkSpec network, TapDevice tap) : INetwork
 
         // The cluster may use the guest's subnet too. So the tap claims only two addresses, and answers the guest's ARP for the others.
         Ipv4Interface.Enable(tap.Name, Ipv4Setting.ProxyArp);
-        await Ip.RunAsync($"address replace {PodNetwork.Gateway} peer {PodNetwork.GuestAddress} dev {tap.Name}", token);
+        await Tool.IpAsync($"address replace {PodNetwork.Gateway} peer {PodNetwork.GuestAddress} dev {tap.Name}", token);
         await tap.SetUpAsync($"address {PodNetwork.GatewayMac} mtu {await PodInterface.ReadMtuAsync(token)}", token);
     }
 

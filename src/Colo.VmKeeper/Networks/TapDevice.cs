@@ -30,7 +30,7 @@ internal sealed class TapDevice(string vmUid, long instanceToken, int index, boo
     /// <param name="settings">Arguments of `ip link set`.</param>
     public async Task SetUpAsync(string settings, CancellationToken token)
     {
-        await Ip.RunAsync($"link set dev {Name} {settings} up", token);
+        await Tool.IpAsync($"link set dev {Name} {settings} up", token);
         await RemoveFiltersAsync(token);
     }
 
@@ -39,7 +39,7 @@ internal sealed class TapDevice(string vmUid, long instanceToken, int index, boo
         .Select(line => line.Split([' ', ':'], StringSplitOptions.RemoveEmptyEntries))
         .Where(columns => columns[0] == Name).Sum(columns => long.Parse(columns[2], CultureInfo.InvariantCulture));
 
-    public Task SetDownAsync() => Ip.RunAsync($"link set dev {Name} down", CancellationToken.None);
+    public Task SetDownAsync() => Tool.IpAsync($"link set dev {Name} down", CancellationToken.None);
 
     public async Task DropUnheldFramesAsync(CancellationToken token)
     {

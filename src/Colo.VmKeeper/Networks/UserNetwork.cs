@@ -1,16 +1,11 @@
 using System.Text.Json.Nodes;
-using Colo.Contracts;
 
 namespace Colo.VmKeeper;
 
 /// <summary>The pod network on one machine: QEMU's own NAT, which needs no root. The live primary listens on the local ports.</summary>
 internal sealed class UserNetwork(VmNetworkSpec network, int index, Func<CancellationToken, Task<QmpClient>> monitor) : INetworkBackend
 {
-    private const string Backend = "user,restrict=on";
     private const string Localhost = "127.0.0.1";
-    private const string LibraryMissing = "the pod network on one machine needs user-network.so. Install a C compiler, and build again";
-
-    private static readonly string Library = Path.Combine(AppContext.BaseDirectory, "user-network.so");
 
     /// <summary>QEMU may hang on a dead peer until the keeper's next step cuts that connection. It then runs the command late.</summary>
     private static readonly TimeSpan CommandTimeout = TimeSpan.FromSeconds(2);
@@ -18,19 +13,13 @@ internal sealed class UserNetwork(VmNetworkSpec network, int index, Func<Cancell
     /// <summary>The library lifts restrict=on, and keeps the guest away from the host's loopback instead.</summary>
     public IEnumerable<string> QemuArguments =>
     [
-        "-netdev", $"{Backend},id=net{index},ipv4=on,ipv6=off",
+        "-netdev", $"{QemuCommand.UserBackend},id=net{index},ipv4=on,ipv6=off",
         "-chardev", $"null,id={Discard}",
         "-object", $"filter-redirector,id={Discard},netdev=net{index},queue=rx,outdev={Discard}",
     ];
 
     /// <summary>The last filter that the guest's packets pass. Unlike set_link, it is invisible to the guest and to a checkpoint.</summary>
     private string Discard => $"discard{index}";
-
-    /// <summary>The lines of QEMU's script that load the library. LD_PRELOAD cannot hold a path with a space or a colon.</summary>
-    public static string PreloadFor(IEnumerable<string> arguments) => arguments.Any(a => a.StartsWith(Backend, StringComparison.Ordinal))
-        ? $"[ -e {QemuCommand.Quote(Library)} ] || {{ echo '{LibraryMissing}' >&2; exit 1; }}\n"
-            + $"exec 7<{QemuCommand.Quote(Library)}; export LD_PRELOAD=\"/proc/self/fd/7 $LD_PRELOAD\"\n"
-        : "";
 
     public Task PrepareAsync(CancellationToken token) => Task.CompletedTask;
 

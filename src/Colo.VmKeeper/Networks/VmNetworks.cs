@@ -1,5 +1,3 @@
-using Colo.Contracts;
-
 namespace Colo.VmKeeper;
 
 /// <summary>The guest's network cards, and what each leads to. Only those of a live primary are connected.</summary>
@@ -11,6 +9,9 @@ internal sealed class VmNetworks(VmMachine machine, KeeperOptions options, Func<
         .. BackendOf(network, i).QemuArguments,
         "-device", $"{(network.Model == NetworkModel.E1000 ? "e1000" : VirtioCard)},netdev=net{i},mac={network.Mac},romfile=",
     ]);
+
+    /// <summary>False after a lockstep, a disconnection or a restart of the keeper, which then connects the networks again.</summary>
+    public bool IsAnnounced { get; set; }
 
     public bool HasLostBridge => Backends.OfType<BridgedTap>().Any(tap => tap.HasLostBridge);
 
@@ -28,7 +29,11 @@ internal sealed class VmNetworks(VmMachine machine, KeeperOptions options, Func<
     /// <exception cref="IOException">A network is missing. The others are connected.</exception>
     public Task ConnectAsync(CancellationToken token) => ForEachAsync(backend => backend.ConnectAsync(token));
 
-    public Task DisconnectAsync() => ForEachAsync(backend => backend.DisconnectAsync());
+    public Task DisconnectAsync()
+    {
+        IsAnnounced = false;
+        return ForEachAsync(backend => backend.DisconnectAsync());
+    }
 
     /// <summary>QEMU holds only IPv4. Any other answer could confirm a write that the secondary VM has not made.</summary>
     /// <exception cref="IOException">The kernel lacks the filters.</exception>

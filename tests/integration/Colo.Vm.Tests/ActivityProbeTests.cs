@@ -40,7 +40,7 @@ public sealed class ActivityProbeTests
     private async Task<GuestActivity> SampleAsync(Firmware firmware, string registers, bool reads, Func<int, bool> hasDrivers)
     {
         using TempDirectory files = new(onTmpfs: true);
-        using Socket listener = Keeper.Listen(files.File("monitor"));
+        using Socket listener = UnixListener.Open(files.File("monitor"));
         Socket client = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         await client.ConnectAsync(listener.LocalEndPoint!);
         ActivityProbe probe = new(firmware, NullLogger.Instance);

@@ -78,9 +78,9 @@ public sealed class ConfinementTests
         async Task<string> RequireConfinedAsync()
         {
             string dhcp = await HolderAsync($"ss -Huapn 'sport = :{DhcpServer.Port}'");
-            string end = $"ss -Hxn | awk '$5 ~ /{GuestAgent.SocketName}$/ {{ print $8 }}'";
+            string end = $"ss -Hxn | awk '$5 ~ /{QemuCommand.AgentSocketName}$/ {{ print $8 }}'";
             (await HolderAsync($"ss -Hxpn | awk -v end=$({end}) '$6 == end'")).ShouldBe(dhcp);
-            string qemu = await HolderAsync($"ss -Hxlpn | grep -F {GuestAgent.SocketName}");
+            string qemu = await HolderAsync($"ss -Hxlpn | grep -F {QemuCommand.AgentSocketName}");
             QemuRights.RequireNone(qemu);
             QemuRights.RequireNone(dhcp, needsFilter: false);
             UserOf(dhcp).ShouldNotBe(UserOf(qemu));
@@ -101,7 +101,7 @@ public sealed class ConfinementTests
     public async Task A_reader_that_cannot_give_up_its_rights_ends(string limit, string reason)
     {
         using TempDirectory directory = new(onTmpfs: true);
-        using Socket keeper = Keeper.Listen(directory.File("s"), SocketType.Seqpacket);
+        using Socket keeper = UnixListener.Open(directory.File("s"), SocketType.Seqpacket);
 
         ToolResult result = await Testing.Tool.RunAsync(
             "setpriv", limit, Built.Program("Colo.VmKeeper", "colo-vm-keeper"), ReaderProgram.Verb, directory.File("s"), "65534", "");

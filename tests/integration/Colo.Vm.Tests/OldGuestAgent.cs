@@ -24,7 +24,7 @@ internal sealed class OldGuestAgent : IAsyncDisposable
     /// <param name="answer">Gets a command and its arguments. Returns the members of the reply, or null for no reply.</param>
     public OldGuestAgent(Func<string, JsonNode?, string?> answer)
     {
-        port.Bind(new UnixDomainSocketEndPoint(qemu.File(GuestAgent.SocketName)));
+        port.Bind(new UnixDomainSocketEndPoint(qemu.File(QemuCommand.AgentSocketName)));
         port.Listen();
         Client = new(qemu.Path, TranslateHere);
         serving = ServeAsync(answer);

@@ -85,7 +85,7 @@ internal sealed class BridgedNodes : IAsyncDisposable
 
         // Until the keeper listens, an agent would probe the monitor, which takes only one connection.
         await Eventually.TrueAsync(() => File.Exists(files.KeeperSocket) || keeper.Process.HasExited, "the keeper listens");
-        using Socket monitor = Keeper.Listen(Path.Combine(files.Qemu, VmDirectory.MonitorSocketName));
+        using Socket monitor = UnixListener.Open(Path.Combine(files.Qemu, VmDirectory.MonitorSocketName));
         TaskCompletionSource supervised = new(TaskCreationOptions.RunContinuationsAsynchronously);
         int rounds = 0;
         _ = ScriptedQemu.AnswerAsync(monitor, command =>

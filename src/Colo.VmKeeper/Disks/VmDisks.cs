@@ -1,0 +1,157 @@
+using System.Diagnostics;
+using Colo.Blocks;
+using Colo.Linux;
+using Colo.Nbd.Client;
+using Colo.Nbd.Wire;
+using Microsoft.Win32.SafeHandles;
+
+namespace Colo.VmKeeper;
+
+/// <summary>The keeper's dealings with the agent. Colo.Agent/Volumes/Guests/README.md describes the exports.</summary>
+internal sealed class VmDisks(VmMachine machine, VmDirectory directory, long instanceToken)
+{
+    /// <summary>
+    /// Without a geometry, QEMU would parse the disk's partition table, before it has changed its user. ATA prescribes these values for
+    /// every disk above 8 GB. The firmware and the guest take the size from the number of sectors.
+    /// </summary>
+    public const string Geometry = "cyls=16383,heads=16,secs=63";
+
+    /// <summary>Requests wait this long for an agent that restarts. Then the VM fails and boots again.</summary>
+    public const int ReconnectSeconds = 300;
+
+    /// <summary>The promotion needs the operator and the API server. After this time the VM boots again instead.</summary>
+    private static readonly TimeSpan PromotionTimeout = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
+    private static readonly string NotPromoted = $"was not promoted within {PromotionTimeout.TotalMinutes} minutes";
+
+    private readonly List<NbdClientDevice> watched = [];
+
+    public static string ScratchImageOf(int index) => $"scratch{index}.qcow";
+
+    /// <summary>Admits QEMU's user to the sockets. An agent of API level 2 may link them without that.</summary>
+    public void ShareSockets()
+    {
+        foreach (string name in Enumerable.Range(0, machine.Disks.Count).Select(VmDirectory.DiskSocketName))
+        {
+            VmDirectory.ShareWithQemu(directory.Qemu, Path.Combine(directory.Root, name));
+        }
+    }
+
+    /// <summary>Creates the lower image of each trigger. It never holds data.</summary>
+    public void CreateScratchImages()
+    {
+        for (int index = 0; index < machine.Disks.Count; index++)
+        {
+            using SafeFileHandle file = PrivateFile.Create(Path.Combine(directory.Qemu, ScratchImageOf(index)));
+            RandomAccess.Write(file, TriggerImage.Create(), 0);
+        }
+    }
+
+    /// <summary>Returns why the secondary VM can no longer take over, or null. A flush fails if it no longer follows a disk.</summary>
+    public async Task<string?> FindLossAsync(CancellationToken token)
+    {
+        foreach ((int index, VmDisk disk) in machine.Disks.Index())
+        {
+            try
+            {
+                if (watched.Count == index)
+                {
+                    watched.Add(await ConnectAsync(disk, "secondary", token));
+                }
+
+                if (await watched[index].FlushAsync().AsTask().WaitAsync(token) != BlockStatus.Ok)
+                {
+                    return Loss(disk);
+                }
+            }
+            catch (NbdClientException)
+            {
+                return Loss(disk);
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Call this after QEMU has left the lockstep. No disk is promoted for the VM unless all still match its memory. Returns when each has
+    /// made the VM's writes durable.
+    /// </summary>
+    /// <exception cref="IOException">A disk no longer matches the VM's memory.</exception>
+    public async Task TakeOverAsync(CancellationToken token)
+    {
+        foreach (NbdClientDevice device in watched)
+        {
+            await device.DisposeAsync();
+        }
+
+        watched.Clear();
+        await RetryAsync(disk => TryFlushAsync(disk, "secondary", token), token);
+        await RetryAsync(disk => TryFlushAsync(disk, "takeover", token), token);
+    }
+
+    /// <summary>The disks then reject a takeover by that secondary VM, even if a restored record orders it. May be repeated.</summary>
+    /// <exception cref="NbdClientException">An agent restarts, or has no primary yet.</exception>
+    public Task DropSecondaryAsync(long secondaryToken) => Task.WhenAll(machine.Disks.Select(
+        async disk => await (await ConnectAsync(disk, "drop", CancellationToken.None, secondaryToken)).DisposeAsync()));
+
+    /// <summary>On the target of a migration. The disks then serve it, and fence the source. May be repeated.</summary>
+    /// <exception cref="IOException">A disk is unavailable, or the migration was cancelled.</exception>
+    public Task HandOverAsync(CancellationToken token) => RetryAsync(disk => TryOpenAsync(disk, "handover", instanceToken, token), token);
+
+    /// <summary>On the source of a migration. The disks then reject a handover to that target. May be repeated.</summary>
+    /// <exception cref="IOException">A disk is unavailable, or was handed over.</exception>
+    public Task DropTargetAsync(long targetToken, CancellationToken token) =>
+        RetryAsync(disk => TryOpenAsync(disk, "drop", targetToken, token), token);
+
+    /// <summary>Repeats an attempt for each disk while its agent restarts, or while it fails over.</summary>
+    /// <param name="attempt">Returns null if it has succeeded, and otherwise what the volume has not done.</param>
+    private Task RetryAsync(Func<VmDisk, Task<string?>> attempt, CancellationToken token) => Task.WhenAll(machine.Disks.Select(async disk =>
+    {
+        for (long start = Stopwatch.GetTimestamp(); await attempt(disk) is { } failure; await Task.Delay(RetryPause, token))
+        {
+            if (Stopwatch.GetElapsedTime(start) > PromotionTimeout)
+            {
+                throw new IOException($"the volume {disk.Volume} {failure}");
+            }
+        }
+    }));
+
+    private async Task<string?> TryOpenAsync(VmDisk disk, string export, long fencingToken, CancellationToken token)
+    {
+        try
+        {
+            await (await ConnectAsync(disk, export, token, fencingToken)).DisposeAsync();
+            return null;
+        }
+        catch (NbdClientException e)
+        {
+            return $"does not allow it to continue after the migration: {e.Message}";
+        }
+    }
+
+    private async Task<string?> TryFlushAsync(VmDisk disk, string export, CancellationToken token)
+    {
+        try
+        {
+            await using NbdClientDevice device = await ConnectAsync(disk, export, token);
+            return await device.FlushAsync().AsTask().WaitAsync(PromotionTimeout, token) == BlockStatus.Ok ? null : NotPromoted;
+        }
+        catch (Exception e) when (e is NbdClientException or TimeoutException)
+        {
+            return e is NbdClientException { Refusal: NbdOptionReply.ErrorPolicy } ? throw new IOException(Loss(disk), e) : NotPromoted;
+        }
+    }
+
+    private Task<NbdClientDevice> ConnectAsync(VmDisk disk, string export, CancellationToken token, long? otherToken = null)
+    {
+        string name = $"{disk.Uid}/{export}@{otherToken ?? instanceToken}";
+        return NbdClient.ConnectAsync(new NbdClientOptions { Endpoint = NbdEndpoint.Unix(AgentSocketOf(disk), name) }, token);
+    }
+
+    private static string Loss(VmDisk disk) =>
+        $"the volume {disk.Volume} no longer matches the memory of the secondary VM. The agent's log says why";
+
+    private string AgentSocketOf(VmDisk disk) =>
+        Path.Combine(directory.Root, VmDirectory.DiskSocketName(machine.Disks.Index().First(each => each.Item == disk).Index));
+}

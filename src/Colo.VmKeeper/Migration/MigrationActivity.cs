@@ -1,0 +1,138 @@
+using Google.Protobuf;
+using Wire = Google.Protobuf.WellKnownTypes;
+
+namespace Colo.VmKeeper;
+
+/// <summary>The steps of a live migration. None of them resumes a guest before its disks reject the other instance.</summary>
+internal sealed class MigrationActivity(KeptVm vm, RunningActivity running, MemoryChannel memory, GuestClock clock)
+{
+    private readonly Convergence convergence = new();
+    private readonly Progress copied = new(vm.Stored);
+    private volatile MigrationReport progress = new();
+
+    public Task RunAsync(KeeperStep step, QmpClient monitor, VmOrder order, CancellationToken token) => step switch
+    {
+        KeeperStep.AwaitSource => AwaitSourceAsync(new(monitor, vm.Directory), order, token),
+        KeeperStep.ReceiveMemory => ReceiveMemoryAsync(new(monitor, vm.Directory), token),
+        KeeperStep.ResumeOnTarget => ResumeOnTargetAsync(monitor, token),
+        KeeperStep.BeginMigration => BeginMigrationAsync(new(monitor, vm.Directory), order, token),
+        KeeperStep.WatchMigration => WatchMigrationAsync(new(monitor, vm.Directory), order, token),
+        KeeperStep.EndMigration => EndMigrationAsync(new(monitor, vm.Directory), token),
+        _ => Task.CompletedTask,
+    };
+
+    public MigrationReport Describe(KeeperState own) => own switch
+    {
+        { State: VmState.Migrated } => new(progress)
+        {
+            LastPass = Wire.Duration.FromTimeSpan(own.MigrationPause?.Value ?? TimeSpan.Zero),
+            Waiting = Wire.Duration.FromTimeSpan(WaitedSince(own.MigratedAt)),
+        },
+        { MigrationFault: { } fault } => new() { Fault = fault },
+        { State: VmState.Migrating } => progress,
+        _ => new() { Waiting = Wire.Duration.FromTimeSpan(own.MigrationPause?.Value ?? TimeSpan.Zero) },
+    };
+
+    private async Task AwaitSourceAsync(MigrationCommands migration, VmOrder order, CancellationToken token)
+    {
+        VmEndpoint endpoint = await migration.ListenAsync(vm.Options.Address, order, token);
+        memory.Listen(endpoint);
+        vm.Stored.Enter(VmState.Listening, change: state => state with { Endpoint = endpoint.ToByteArray() });
+    }
+
+    private async Task ReceiveMemoryAsync(MigrationCommands migration, CancellationToken token)
+    {
+        await memory.TryReceiveAsync(migration.Monitor, token);
+        if (await migration.HasArrivedAsync(token))
+        {
+            vm.Stored.Enter(VmState.Migrated, change: state => state with { Endpoint = null, MigratedAt = DateTimeOffset.UtcNow });
+        }
+    }
+
+    private async Task ResumeOnTargetAsync(QmpClient monitor, CancellationToken token)
+    {
+        await vm.Disks.HandOverAsync(token);
+        string problem = await running.ConnectAndRunAsync(monitor, token);
+        Duration pause = new(WaitedSince(vm.Own.MigratedAt));
+        vm.Stored.Enter(VmState.Running, problem, state => state with { IsTarget = false, MigrationPause = pause });
+
+        // Only the source knows the length of the last pass.
+        clock.NotePause(pause.Value + GuestClock.Tolerance);
+    }
+
+    private async Task BeginMigrationAsync(MigrationCommands migration, VmOrder order, CancellationToken token)
+    {
+        // A VM that has just left a lockstep is not connected yet.
+        await running.SuperviseAsync(migration.Monitor, token);
+        if (order.Secondary.Address.Length > 0)
+        {
+            progress = new();
+            vm.Qemu.ForgetLockstep();
+            vm.Stored.Enter(VmState.Migrating, change: own => own with { SecondaryToken = order.Secondary.Token, MigrationFault = null });
+            await migration.BeginAsync(order, token);
+        }
+    }
+
+    private async Task WatchMigrationAsync(MigrationCommands migration, VmOrder order, CancellationToken token)
+    {
+        QmpValue state;
+        try
+        {
+            // Ordinary commands wait while QEMU sends its last pass to a dead node.
+            bool mayComplete = vm.Orders.IsRecent && !order.IsStale;
+            state = await migration.AdvanceAsync(order, mayComplete, token).WaitAsync(Progress.CopyTimeout, token);
+        }
+        catch (TimeoutException e)
+        {
+            throw new IOException(Progress.CopyStall, e);
+        }
+
+        progress = MigrationCommands.ProgressOf(state);
+        if (state["status"].OptionalText == "completed")
+        {
+            Duration lastPass = new(MigrationCommands.TimeIn(state, "downtime"));
+            vm.Stored.Enter(VmState.Migrated, change: next => next with { MigratedAt = DateTimeOffset.UtcNow, MigrationPause = lastPass });
+            return;
+        }
+
+        copied.RequireCopied(state["ram"]["transferred"].OptionalNumber ?? 0);
+        if (vm.Qemu.HasDiskError)
+        {
+            throw new IOException("a request to a disk has failed");
+        }
+
+        if (convergence.IsHopeless(state))
+        {
+            throw new IOException($"the copy of the memory does not catch up. {DescribeRate()}. "
+                + $"Raise spec.migration.maxPause{(order.MaxBytesPerSecond > 0 ? " or maxBytesPerSecond" : "")}");
+        }
+
+        if (order.CopyTimeout?.ToTimeSpan() is { } limit && MigrationCommands.TimeIn(state, "total-time") > limit)
+        {
+            throw new IOException(DescribeTimeout(limit));
+        }
+    }
+
+    private async Task EndMigrationAsync(MigrationCommands migration, CancellationToken token)
+    {
+        if (await migration.CancelAsync(token))
+        {
+            await vm.Disks.DropTargetAsync(vm.Own.SecondaryToken, token);
+        }
+
+        vm.Stored.Enter(VmState.Running);
+    }
+
+    private string DescribeTimeout(TimeSpan limit) => $"the memory was not copied within {new Duration(limit)}. {DescribeRate()}. "
+        + "Raise spec.migration.timeout, maxPause or maxBytesPerSecond";
+
+    private string DescribeRate() => progress.ThrottlePercent > 0
+        ? $"The guest changes it faster than the link carries {Rate(progress.BytesPerSecond)}, "
+            + $"although it was throttled by {progress.ThrottlePercent} %"
+        : $"The link carries {Rate(progress.BytesPerSecond)}";
+
+    private static string Rate(long bytesPerSecond) => $"{new ByteQuantity(Math.Max(0, bytesPerSecond)).ToDisplayString()}/s";
+
+    private static TimeSpan WaitedSince(DateTimeOffset? start) =>
+        DateTimeOffset.UtcNow - start is { Ticks: > 0 } waited ? waited : TimeSpan.Zero;
+}
