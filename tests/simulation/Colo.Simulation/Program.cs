@@ -3,6 +3,7 @@ using System.Globalization;
 using Colo.Simulation;
 using Colo.Simulation.Checks;
 using Colo.Simulation.Mutants;
+using Colo.Simulation.Transcripts;
 
 SimulationOptions? options = SimulationOptions.Parse(args, Console.Error);
 if (options is null)
@@ -13,6 +14,17 @@ if (options is null)
 if (options.Find.Count > 0)
 {
     return await MutantSearch.FindAllAsync(options) ? 0 : 1;
+}
+
+if (options.Replay.Count > 0)
+{
+    foreach ((int index, string path) in options.Replay.Index())
+    {
+        string text = await Transcript.ReplayAsync(await File.ReadAllLinesAsync(path), options.ShowsTrace ? Console.Out : null);
+        Console.Write(index > 0 ? $"\f{text}" : text);
+    }
+
+    return 0;
 }
 
 Coverage coverage = new();

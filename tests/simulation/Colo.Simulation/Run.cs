@@ -73,7 +73,7 @@ internal sealed class Run
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {
-            failure = $"{e.GetType().Name}: {e}";
+            failure = world.Violation?.Message ?? $"{e.GetType().Name}: {e}";
         }
 
         RunResult result = new(

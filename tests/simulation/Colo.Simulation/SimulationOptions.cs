@@ -9,6 +9,7 @@ internal sealed record SimulationOptions
             [--checksums]
         Colo.Simulation --seed SEED [--without 3,5] [--trace] [--mutant NAME] [--checksums]
         Colo.Simulation --find NAME[=SEED],... [--first SEED] [--seeds N]
+        Colo.Simulation --replay TRANSCRIPT [--replay TRANSCRIPT]... [--trace]
         """;
 
     public long FirstSeed { get; private set; } = 1;
@@ -22,6 +23,9 @@ internal sealed record SimulationOptions
 
     /// <summary>Planted bugs to search for, each with the seed to try first.</summary>
     public IReadOnlyList<(string Name, long Seed)> Find { get; private set; } = [];
+
+    /// <summary>The paths of transcripts to run instead of seeds.</summary>
+    public IReadOnlyList<string> Replay { get; private set; } = [];
 
     /// <summary>Numbers of the faults to leave out.</summary>
     public IReadOnlyList<int> Without { get; private set; } = [];
@@ -67,6 +71,9 @@ internal sealed record SimulationOptions
                         break;
                     case "--find":
                         options.Find = [.. Next().Split(',').Select(MutantAndSeed)];
+                        break;
+                    case "--replay":
+                        options.Replay = [.. options.Replay, Next()];
                         break;
                     case "--without":
                         options.Without = [.. Next().Split(',', StringSplitOptions.RemoveEmptyEntries).Select(n => (int)Number(n))];

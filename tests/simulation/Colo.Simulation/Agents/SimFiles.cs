@@ -31,7 +31,10 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
     public bool HasInterruptedFlush =>
         Machine is { Medium.HasInterruptedFlush: true, NeverDiesInFlush: false } && parts.Mutant.SeesInterruptedFlush;
 
-    public IReplicaStateFile OpenState() => new SimStateFile(parts.Process, Machine, parts.Coverage, parts.Mutant.WaitsForState);
+    public IReplicaStateFile OpenState() => new SimStateFile(parts.Process, Machine, parts.Coverage, parts.Mutant.WaitsForState)
+    {
+        Narrator = parts.World.Narrator,
+    };
 
     public void Create()
     {
@@ -218,6 +221,8 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
 /// <summary>Writes are atomic and durable.</summary>
 internal sealed class SimStateFile(SimProcess process, Machine machine, Coverage coverage, bool waitsForDisk) : IReplicaStateFile
 {
+    public Transcripts.Narrator? Narrator { get; init; }
+
     public Task<StoredReplica?> ReadAsync() => machine.IsStateRotten
         ? throw new VolumeFaultException(VolumeFaultKind.Damaged, "the replica's state is damaged: its checksum is wrong")
         : Task.FromResult(machine.State);
@@ -263,6 +268,7 @@ internal sealed class SimStateFile(SimProcess process, Machine machine, Coverage
             coverage.Count(BufferLoss.PromotionStored);
         }
 
+        Narrator?.Say(machine.Node, Transcripts.StoredChanges.Of(machine.State, state));
         machine.State = state;
     }
 }

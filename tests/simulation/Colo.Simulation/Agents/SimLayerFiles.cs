@@ -34,7 +34,7 @@ internal sealed class SimLayerFiles(AgentParts parts, Medium disk) : ILayerFiles
             FlushFailed = parts.World.Registers.FlushFailed,
             IsSparse = parts.Profile.HasSparseDisks,
         };
-        return new SimFiles.OpenedDisk(parts.Mutant.WrapLayer(file), file, Mutant.None);
+        return new SimFiles.OpenedDisk(parts.Mutant.WrapLayer(file, parts), file, Mutant.None);
     }
 
     private sealed class SavedFile(SimLayerFiles owner, Medium disk) : ISavedBlockFile
@@ -73,6 +73,7 @@ internal sealed class SimLayerFiles(AgentParts parts, Medium disk) : ILayerFiles
             }
 
             parts.Coverage.Count("case:a write is deferred");
+            parts.World.Narrator?.Say(parts.Node, "write log: holds the write until the layer is flushed");
             disk.Defer(new(BinaryPrimitives.ReadInt64LittleEndian(bytes), bytes.ToArray(), HeaderBytes));
             return true;
         }

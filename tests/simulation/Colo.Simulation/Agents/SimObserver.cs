@@ -43,6 +43,7 @@ internal sealed class SimObserver(AgentParts parts, Role role, ReplicaObserver i
             parts.Process.UninformedUntil = parts.Process.Engine.Elapsed;
         }
 
+        (serve == next || parts.Process.IsDead ? null : parts.World.Narrator)?.Say(parts.Node, $"is {next}");
         serve = next;
         if (parts.Process.IsDead)
         {

@@ -1,9 +1,12 @@
 namespace Colo.Simulation.Engine;
 
 /// <summary>Seeded random numbers (SplitMix64). Each purpose has its own sequence, so its draws do not affect other purposes.</summary>
-internal sealed class Dice(ulong seed)
+internal sealed class Dice(ulong seed, bool isSteady = false)
 {
     private ulong state = seed;
+
+    /// <summary>Gives every delay of one kind the same length, and lets no chance happen.</summary>
+    public static Dice Steady { get; } = new(0, isSteady: true);
 
     public static Dice For(long seed, string purpose)
     {
@@ -27,12 +30,12 @@ internal sealed class Dice(ulong seed)
     }
 
     /// <summary>0 to <paramref name="below"/> - 1.</summary>
-    public int Below(int below) => (int)(Next() % (ulong)below);
+    public int Below(int below) => isSteady ? 0 : (int)(Next() % (ulong)below);
 
-    public bool Chance(double of) => (Next() >> 11) * (1.0 / (1UL << 53)) < of;
+    public bool Chance(double of) => !isSteady && (Next() >> 11) * (1.0 / (1UL << 53)) < of;
 
     public TimeSpan Between(TimeSpan least, TimeSpan most) =>
-        least + TimeSpan.FromTicks((long)(Next() % (ulong)((most - least).Ticks + 1)));
+        isSteady ? most : least + TimeSpan.FromTicks((long)(Next() % (ulong)((most - least).Ticks + 1)));
 
     public T Pick<T>(IReadOnlyList<T> of) => of[Below(of.Count)];
 }

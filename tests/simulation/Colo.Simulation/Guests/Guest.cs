@@ -106,6 +106,20 @@ internal sealed class Guest
         }
     }
 
+    public Task WriteBlockAsync(int block) =>
+        WriteAsync(disk!.Value.Device, block * Medium.BlockSectors, Medium.BlockSectors, disk.Value.Term, zeroes: false);
+
+    /// <returns>The number of the write that the block holds.</returns>
+    public async Task<int> ReadBlockAsync(int block)
+    {
+        byte[] content = new byte[Medium.BlockBytes];
+        return await disk!.Value.Device.ReadAsync((long)block * Medium.BlockBytes, content) == BlockStatus.Ok
+            ? Content.ValuesOf(content, block * Medium.BlockSectors).Distinct().Single()
+            : throw new IOException($"block {block} cannot be read");
+    }
+
+    public Task FlushAsync() => FlushAsync(disk!.Value.Device, disk.Value.Term);
+
     /// <summary>Sends as many reads or FUA writes as the connection allows.</summary>
     public void FillQueue(bool withReads)
     {

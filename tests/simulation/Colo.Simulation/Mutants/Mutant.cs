@@ -77,7 +77,7 @@ internal class Mutant
     /// <summary>If false, an open finds checksums in the page cache whose writeback has failed.</summary>
     public bool DropsCacheOfChecksums { get; init; } = true;
 
-    public virtual IBlockDevice WrapLayer(IBlockDevice file) => file;
+    public virtual IBlockDevice WrapLayer(IBlockDevice file, AgentParts parts) => file;
 
     public virtual IBlockDevice WrapChecksums(IBlockDevice file, World.Medium content) => file;
 

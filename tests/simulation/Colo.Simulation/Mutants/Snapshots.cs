@@ -51,7 +51,7 @@ internal static class SnapshotBugs
 
     public sealed class LayerNotFlushed : OfSnapshots
     {
-        public override IBlockDevice WrapLayer(IBlockDevice file) => new Devices.NoFlush(file);
+        public override IBlockDevice WrapLayer(IBlockDevice file, AgentParts parts) => new Devices.NoFlush(file);
     }
 
     public sealed class LastChangeMissed : OfSnapshots

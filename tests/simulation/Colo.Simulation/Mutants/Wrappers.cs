@@ -65,7 +65,7 @@ internal abstract class WrappedLink(IReplicationLink inner) : WrappedDevice(inne
 
     public virtual ValueTask<BlockStatus> CheckpointAsync(long epoch) => inner.CheckpointAsync(epoch);
 
-    public ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token) => inner.OpenChecksumsAsync(token);
+    public virtual ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token) => inner.OpenChecksumsAsync(token);
 
     public virtual ValueTask<IBlockDevice?> OpenDigestsAsync(CancellationToken token) => inner.OpenDigestsAsync(token);
 
@@ -91,6 +91,8 @@ internal sealed class WrappedEpochs(IBufferStore inner, Func<EpochOverlays, Epoc
 
     public bool IgnoresFailedFlush { get; init; }
 
+    public Action<EpochRecord>? Committed { get; init; }
+
     public async Task<bool> TryFlushAsync(EpochOverlays pair) => await inner.TryFlushAsync(pair) || IgnoresFailedFlush;
 
     public EpochRecord Read() => inner.Read();
@@ -103,7 +105,11 @@ internal sealed class WrappedEpochs(IBufferStore inner, Func<EpochOverlays, Epoc
 
     public async ValueTask<EpochOverlays> PrepareAsync(long epoch) => wrap(await inner.PrepareAsync(epoch));
 
-    public ValueTask CommitAsync(EpochRecord record) => inner.CommitAsync(record);
+    public async ValueTask CommitAsync(EpochRecord record)
+    {
+        await inner.CommitAsync(record);
+        Committed?.Invoke(record);
+    }
 
     public ValueTask DiscardAsync(EpochOverlays pair) => inner.DiscardAsync(pair);
 }

@@ -162,6 +162,17 @@ internal sealed record Profile
 
     public IReadOnlyList<string> Nodes => HasThirdNode ? ["node-a", "node-b", "node-c"] : ["node-a", "node-b"];
 
+    /// <summary>A small volume on two nodes, with nothing special.</summary>
+    public static Profile Plain => Of(1) with
+    {
+        Users = UserKind.LocalGuests, HasSparseDisks = true, IsLatestWrite = true, DiskBytes = 512 << 10, Grows = false,
+        CarriesCheckpoints = true, KeepsLineage = true, OffersDigests = true,
+        CheckpointInterval = null, HeartbeatTimeout = TimeSpan.FromSeconds(3), PeerTimeout = TimeSpan.FromSeconds(2),
+        BufferBytes = 4 << 20, DetachesWhenFull = false, GuestPause = TimeSpan.FromMilliseconds(500), ResyncChunkBytes = 256 << 10,
+        ResyncBytesPerSecond = 0, ResyncSettleBytes = 32 << 20, ServerRequests = 256, LinkRequests = 320, VerifyBytesPerSecond = 0,
+        HasThirdNode = false, RepeatsCalls = 0,
+    };
+
     public static Profile Of(long seed)
     {
         Dice dice = Dice.For(seed, "profile");

@@ -19,6 +19,7 @@ internal sealed class SimWorld : IDisposable
     private readonly Dictionary<string, Dice> diskDice = new(StringComparer.Ordinal);
     private readonly List<SimProcess> processes = [];
     private readonly Dictionary<string, int> lives = new(StringComparer.Ordinal);
+    private readonly FiredAssertions assertions;
     private Dice? mutantDice;
     private long contents;
     private int generations;
@@ -31,6 +32,7 @@ internal sealed class SimWorld : IDisposable
         Mutant = mutant;
         Profile = profile;
         Engine = new(() => isOver);
+        assertions = new(Violated);
         Trace = new(Engine, keep: 400, live);
         Network = new(
             Engine, NewDice("network"),
@@ -76,6 +78,9 @@ internal sealed class SimWorld : IDisposable
     public Profile Profile { get; }
 
     public Mutant Mutant { get; }
+
+    /// <summary>Null unless a transcript runs.</summary>
+    public Transcripts.Narrator? Narrator => Mutant as Transcripts.Narrator;
 
     public Coverage Coverage { get; } = new();
 
@@ -162,7 +167,7 @@ internal sealed class SimWorld : IDisposable
 
     public Machine Machine(string node) => Machines.Single(m => m.Node == node);
 
-    public Dice NewDice(string purpose) => Dice.For(seed, purpose);
+    public Dice NewDice(string purpose) => Narrator is null ? Dice.For(seed, purpose) : Dice.Steady;
 
     public Dice DiskDice(Machine machine)
     {
@@ -231,7 +236,7 @@ internal sealed class SimWorld : IDisposable
 
     public void Violated(ViolationException what)
     {
-        if (Violation is null && CheckedPromises(what.Promise))
+        if (Violation is null && (what.Promise == FiredAssertions.Promise || CheckedPromises(what.Promise)))
         {
             Violation = what;
             Trace.Log($"VIOLATED {what.Message}");
@@ -305,7 +310,11 @@ internal sealed class SimWorld : IDisposable
         }
     }
 
-    public void Dispose() => Trace.Dispose();
+    public void Dispose()
+    {
+        assertions.Dispose();
+        Trace.Dispose();
+    }
 
     /// <summary>Called when the record becomes InSync. Checks that both copies are equal.</summary>
     private void Synced(Contracts.VolumeRecord record)
