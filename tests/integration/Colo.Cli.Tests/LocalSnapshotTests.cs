@@ -1,5 +1,5 @@
 using System.Text.Json.Nodes;
-using Colo.Cli.Local;
+using Colo.Cli.Installation.Local;
 using Colo.Contracts;
 using Colo.Testing;
 
@@ -200,6 +200,6 @@ public sealed class LocalSnapshotTests
             async () => (location = (await locate.SendAsync(new(local.State), Eventually.Bound, CancellationToken.None))
                 .Locations.FirstOrDefault(found => found.Node == node)) is not null,
             $"{node} holds {snapshot}");
-        return $"nbd+unix:///{location!.Export}?socket={location.Address["unix:".Length..]}";
+        return $"nbd+unix:///{location!.For(node).Export}?socket={location.Address["unix:".Length..]}";
     }
 }
