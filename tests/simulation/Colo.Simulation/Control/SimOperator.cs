@@ -79,6 +79,7 @@ internal sealed class SimOperator
             };
             VolumeObservation seen = await reconciler.ObserveAsync(request, CancellationToken.None);
             ReconcileDecision decision = await reconciler.PlanAsync(request, seen, CancellationToken.None);
+            decision = decision with { Plan = decision.Plan is { } planned ? world.Mutant.Change(planned, decision.Input.Record) : null };
             ChangeFinalizers(nodes => nodes.Union(decision.Nodes));
             VolumeOutcome result = await reconciler.ExecuteAsync(request, decision, CancellationToken.None);
             if (result.Bug is { } bug)

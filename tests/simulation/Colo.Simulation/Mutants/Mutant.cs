@@ -124,5 +124,7 @@ internal class Mutant
     /// <summary>Wraps the record store of the control plane.</summary>
     public virtual IVolumeRecordStore Wrap(IVolumeRecordStore record) => record;
 
+    public virtual VolumePlan Change(VolumePlan plan, VolumeRecord? record) => plan;
+
     public virtual ObservedAgent Change(ObservedAgent observed) => observed;
 }

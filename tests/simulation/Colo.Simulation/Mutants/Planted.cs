@@ -172,6 +172,16 @@ internal static class Planted
             new OnLink((link, parts) => new Moves.BoundPeerSkipped(link, parts)) { FirstSeed = Profile.FirstMoveSeed },
         ["swapped-early"] = () => new Moves.SwappedEarly { FirstSeed = Profile.FirstMoveSeed },
         ["detached-before-the-move"] = () => new Moves.DetachedFirst { FirstSeed = Profile.FirstMoveSeed },
+        ["term-not-raised"] = () => PlanBug.InTakeover((former, next) => next with { Term = former.Term }),
+        ["rollback-not-recorded"] = () => PlanBug.InTakeover((former, next) => next with { RollbackTerm = former.RollbackTerm }),
+        ["candidate-not-checked"] = () => PlanBug.Without(action => action is VolumeAction.CheckCandidate),
+        ["promoted-before-the-record"] = PlanBug.PromotesFirst,
+        ["operator-writes-in-sync"] = PlanBug.WritesInSync,
+        ["primary-created-again"] = () =>
+            PlanBug.InEach(action => action is VolumeAction.PreparePrimary prepare ? prepare with { MustExist = false } : action),
+        ["stale-not-written"] = () => new OnUpdates((expected, next, ask) =>
+            ask(next.SecondaryState == SecondaryState.Stale ? next with { SecondaryState = expected.SecondaryState } : next)),
+        ["generation-reused"] = () => new ReusesGeneration(),
         ["rejoin-not-recorded"] = () => new RejoinNotRecorded(),
         ["peers-life-ignored"] = () => new OnLink((link, parts) => new MisreadLineage(link, report =>
             report with { Record = report.Record with { Life = parts.Machine.Lineage!.Record.PeerLife } })),
@@ -343,6 +353,12 @@ internal static class Planted
     {
         public override GenerationId Draw(GenerationId drawn, AgentParts parts) =>
             parts.Machine.Lineage?.Record.Current is { IsNone: false } current ? current : drawn;
+    }
+
+    private sealed class ReusesGeneration : Mutant
+    {
+        public override GenerationId Draw(GenerationId drawn, AgentParts parts) =>
+            parts.Machine.Lineage?.Record.History is [var former, ..] ? former : drawn;
     }
 
     private sealed class OnLink(Func<IReplicationLink, AgentParts, IReplicationLink> plant) : Mutant

@@ -91,7 +91,7 @@ internal sealed class WrappedEpochs(IBufferStore inner, Func<EpochOverlays, Epoc
 
     public bool IgnoresFailedFlush { get; init; }
 
-    public Action<EpochRecord>? Committed { get; init; }
+    public Action<EpochRecord>? Changed { get; init; }
 
     public async Task<bool> TryFlushAsync(EpochOverlays pair) => await inner.TryFlushAsync(pair) || IgnoresFailedFlush;
 
@@ -107,8 +107,9 @@ internal sealed class WrappedEpochs(IBufferStore inner, Func<EpochOverlays, Epoc
 
     public async ValueTask CommitAsync(EpochRecord record)
     {
+        bool isNew = Changed is not null && inner.Read() != record;
         await inner.CommitAsync(record);
-        Committed?.Invoke(record);
+        (isNew ? Changed : null)?.Invoke(record);
     }
 
     public ValueTask DiscardAsync(EpochOverlays pair) => inner.DiscardAsync(pair);

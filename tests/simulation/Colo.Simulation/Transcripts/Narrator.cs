@@ -73,7 +73,7 @@ internal sealed class Narrator : Mutant
     public override IBufferStore Wrap(IBufferStore epochs, AgentParts parts) => new WrappedEpochs(
         epochs, pair => pair with { Hidden = new NarratedBuffer(pair.Hidden, this, parts.Node) })
     {
-        Committed = record => Say(parts.Node, StoredChanges.Of(record)),
+        Changed = record => Say(parts.Node, StoredChanges.Of(record)),
     };
 
     public override ILineageStore Wrap(ILineageStore lineage, AgentParts parts) => new NarratedLineage(lineage, this, parts.Machine);

@@ -123,6 +123,7 @@ internal sealed class Transcript
                 break;
             case ["kill", "the", "agent", "of", var node]:
                 power.Kill(world.Machine(node));
+                await UntilAsync(() => world.Arbiter.Record!.Primary != node);
                 break;
             case ["start", "the", "agent", "of", var node]:
                 power.StartAgent(world.Machine(node));
