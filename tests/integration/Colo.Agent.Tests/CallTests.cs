@@ -182,7 +182,6 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
         {
             Volume = Ref(uid, 2),
             RecoveryPoint = RecoveryPoint.LatestWrite,
-            Pool = "default",
             AcceptDataLoss = true,
         });
         await A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });

@@ -66,7 +66,7 @@ public class FailedFlushTests
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
         string uid = await pair.CreateAsync("probe");
-        CheckPromotionRequest candidate = new() { Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" };
+        CheckPromotionRequest candidate = new() { Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite };
         await pair.B.Client.CheckPromotionAsync(candidate);
         await pair.DiskOfB!.FailFileFlushesAsync();
         RpcException refused = await Should.ThrowAsync<RpcException>(async () => await pair.B.Client.CheckPromotionAsync(candidate));
@@ -149,7 +149,7 @@ public class FailedFlushTests
         await Eventually.TrueAsync(
             async () => await pair.A.StatusAsync(uid) is { State: ReplicaState.Faulted, InterruptedFlush: true }, "a waits for b");
         await pair.A.Client.CheckPromotionAsync(
-            new() { Volume = Ref(uid, 3), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" });
+            new() { Volume = Ref(uid, 3), RecoveryPoint = RecoveryPoint.LatestWrite });
     }
 
     [Fact, Trait("Run", "rare")]
@@ -166,7 +166,7 @@ public class FailedFlushTests
 
         refused.Status.Detail.ShouldContain("died in a flush");
         (await pair.B.StatusAsync(uid)).InterruptedFlush.ShouldBeTrue();
-        await pair.B.Client.CheckPromotionAsync(new() { Volume = promote.Volume, RecoveryPoint = promote.RecoveryPoint, Pool = "default" });
+        await pair.B.Client.CheckPromotionAsync(new() { Volume = promote.Volume, RecoveryPoint = promote.RecoveryPoint });
         await pair.B.Client.StopAsync(promote);
     }
 
@@ -384,7 +384,7 @@ public class FailedFlushTests
         string uid = await pair.CreateAsync("deleted");
         (await Tool.BashAsync($"{command} '{pair.B.DiskPath(uid)}'")).EnsureSuccess();
 
-        CheckPromotionRequest candidate = new() { Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" };
+        CheckPromotionRequest candidate = new() { Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite };
         await Should.ThrowAsync<RpcException>(async () => await pair.B.Client.CheckPromotionAsync(candidate));
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "4k");
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);

@@ -63,7 +63,7 @@ public sealed class FailingFilesTests : IDisposable
         refused.Status.Detail.ShouldContain(reason);
 
         static CheckPromotionRequest Candidate(string uid) =>
-            new() { Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" };
+            new() { Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite };
     }
 
     [Fact]

@@ -14,7 +14,7 @@ public class OlderCopyTests
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await OlderCopyOnBAsync(pair);
-        CheckPromotionRequest candidate = new() { Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" };
+        CheckPromotionRequest candidate = new() { Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite };
         RpcException refused = await Should.ThrowAsync<RpcException>(async () => await pair.B.Client.CheckPromotionAsync(candidate));
         refused.Status.Detail.ShouldContain("this is an older copy");
 
@@ -37,7 +37,7 @@ public class OlderCopyTests
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await OlderCopyOnBAsync(pair);
-        CheckPromotionRequest candidate = new() { Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" };
+        CheckPromotionRequest candidate = new() { Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite };
         StopRequest takeOver = new() { Volume = Ref(uid, pair.RecordTakeover(uid)), Failover = true };
         await (wasOnlyChecked
             ? Should.ThrowAsync<RpcException>(async () => await pair.B.Client.CheckPromotionAsync(candidate))
@@ -70,7 +70,6 @@ public class OlderCopyTests
         {
             Volume = Ref(uid, 2),
             RecoveryPoint = RecoveryPoint.LastCheckpoint,
-            Pool = "default",
             AcceptDataLoss = true,
         };
         (await Should.ThrowAsync<RpcException>(async () => await pair.B.Client.CheckPromotionAsync(check))).Status.Detail

@@ -424,7 +424,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         try
         {
             await pair!.A.Client.CheckPromotionAsync(
-                new CheckPromotionRequest { Volume = Ref(uid, term), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" });
+                new CheckPromotionRequest { Volume = Ref(uid, term), RecoveryPoint = RecoveryPoint.LatestWrite });
             return null;
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.FailedPrecondition)
