@@ -47,8 +47,10 @@ public sealed class SevenErrorsTests
     public async Task A_secondary_that_alone_holds_some_content_is_not_detached()
     {
         await using Pair pair = await RunningAsync();
-        pair.PrimaryDisk.Fault = (_, _) => BlockStatus.IoError;
-        await pair.Primary.WriteAsync(0, 4096, 0x22, BlockStatus.IoError);
+
+        // Any other error would make the whole extent suspect.
+        pair.PrimaryDisk.Fault = (_, _) => BlockStatus.NoSpace;
+        await pair.Primary.WriteAsync(0, 4096, 0x22, BlockStatus.NoSpace);
         ReplicationException refused =
             await Should.ThrowAsync<ReplicationException>(async () => await pair.Primary.DetachSecondaryAsync(One));
         refused.Message.ShouldContain("only the secondary has the content of 4096 bytes");
