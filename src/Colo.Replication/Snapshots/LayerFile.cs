@@ -412,17 +412,3 @@ internal sealed partial class LayerFile : IAsyncDisposable
 
     private void Require(BlockStatus status, string request) => status.Require($"a {request} of the layer {SnapshotIdentity.IdOf(number)}");
 }
-
-internal static class BlockStatusCheck
-{
-    /// <summary>For work that no guest waits for.</summary>
-    public static void Require(this BlockStatus status, string request)
-    {
-        if (status != BlockStatus.Ok)
-        {
-            throw status == BlockStatus.NoSpace
-                ? new VolumeFaultException(VolumeFaultKind.Exhausted, $"{request} failed, because the pool is full")
-                : new IOException($"{request} failed: {status}");
-        }
-    }
-}

@@ -17,7 +17,7 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
     public override async ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token)
     {
         parts.Machine.BeforeLineageRead?.Invoke();
-        report = await base.ReadLineageAsync(token);
+        report = parts.Profile.KeepsLineage ? await base.ReadLineageAsync(token) : null;
         if (report is null && parts.Profile.KeepsLineage)
         {
             parts.World.Violated(new("10 a lineage is never overlooked", $"{parts.Node} takes {PeerNode} for an agent without a lineage"));
@@ -87,7 +87,8 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
         }
 
         // The primary cannot know that the copy was replaced since its report. That is a violation only if the new copy accepts.
-        if (parts.Profile.HasMoves && (hasBegun || !(announcement.IsEqual || announcement.History.Contains(announcement.From))))
+        if (parts.Profile is { HasMoves: true } or { HasThirdNode: true }
+            && (hasBegun || !(announcement.IsEqual || announcement.History.Contains(announcement.From))))
         {
             await AnnounceInMoveAsync(announcement, token);
         }
