@@ -87,7 +87,7 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
         }
 
         // The primary cannot know that the copy was replaced since its report. That is a violation only if the new copy accepts.
-        if (parts.Profile.HasMoves && (hasBegun || !(announcement.IsEqual || announcement.History.Contains(announcement.From))))
+        if (parts.Profile.HasThirdNode && (hasBegun || !(announcement.IsEqual || announcement.History.Contains(announcement.From))))
         {
             await AnnounceInMoveAsync(announcement, token);
         }
