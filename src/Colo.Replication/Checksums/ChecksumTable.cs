@@ -261,36 +261,29 @@ internal sealed class ChecksumTable(ILocalDisk file, long diskBytes, ChecksumBud
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<BlockStatus> WriteBackAsync(Page page)
     {
-        await writing.WaitAsync(CancellationToken.None);
-        try
+        using Scope locked = await writing.LockAsync();
+        lock (gate)
         {
-            lock (gate)
+            if (!page.IsDirty)
             {
-                if (!page.IsDirty)
-                {
-                    return BlockStatus.Ok;
-                }
-
-                // The pin keeps the page until the file has it.
-                page.Pin(isUse: false);
-                page.IsDirty = false;
+                return BlockStatus.Ok;
             }
 
-            page.Bytes.CopyTo(image);
-            Seal(image, page.Number);
-            BlockStatus status = await file.WriteAsync(OffsetOf(page.Number), image);
-            if (status != BlockStatus.Ok)
-            {
-                page.IsDirty = true;
-            }
+            // The pin keeps the page until the file has it.
+            page.Pin(isUse: false);
+            page.IsDirty = false;
+        }
 
-            page.Unpin();
-            return status;
-        }
-        finally
+        page.Bytes.CopyTo(image);
+        Seal(image, page.Number);
+        BlockStatus status = await file.WriteAsync(OffsetOf(page.Number), image);
+        if (status != BlockStatus.Ok)
         {
-            writing.Release();
+            page.IsDirty = true;
         }
+
+        page.Unpin();
+        return status;
     }
 
     /// <summary>Pinned only under the table's lock.</summary>

@@ -108,17 +108,10 @@ public sealed class ActivityLog
     /// <summary>Removes the groups that were not written since the last call, so that an idle volume has an empty log.</summary>
     internal async ValueTask CoolAsync(IActivityOwner owner)
     {
-        await cooling.WaitAsync();
-        try
+        using Scope locked = await cooling.LockAsync();
+        if (BeginPass() is { Count: > 0 } idle && await owner.SettleAsync(idle) is { Count: > 0 } settled)
         {
-            if (BeginPass() is { Count: > 0 } idle && await owner.SettleAsync(idle) is { Count: > 0 } settled)
-            {
-                await RemoveUnwrittenAsync(settled);
-            }
-        }
-        finally
-        {
-            cooling.Release();
+            await RemoveUnwrittenAsync(settled);
         }
     }
 
@@ -245,20 +238,13 @@ public sealed class ActivityLog
     /// <summary>Memory changes first, so the change must not add an extent.</summary>
     private async ValueTask ChangeAndStoreAsync(Action? change)
     {
-        await storing.WaitAsync();
-        try
+        using Scope locked = await storing.LockAsync();
+        lock (gate)
         {
-            lock (gate)
-            {
-                change?.Invoke();
-            }
+            change?.Invoke();
+        }
 
-            await store.WriteActivityAsync(HotOrCooling());
-        }
-        finally
-        {
-            storing.Release();
-        }
+        await store.WriteActivityAsync(HotOrCooling());
     }
 }
 

@@ -572,28 +572,14 @@ public sealed partial class ReplicaLineage
 
     private async ValueTask ChangeAsync(Func<ValueTask> change)
     {
-        await mutex.WaitAsync();
-        try
-        {
-            await change();
-        }
-        finally
-        {
-            mutex.Release();
-        }
+        using Scope locked = await mutex.LockAsync();
+        await change();
     }
 
     private async ValueTask<T> ChangeAsync<T>(Func<ValueTask<T>> change)
     {
-        await mutex.WaitAsync();
-        try
-        {
-            return await change();
-        }
-        finally
-        {
-            mutex.Release();
-        }
+        using Scope locked = await mutex.LockAsync();
+        return await change();
     }
 }
 

@@ -102,14 +102,7 @@ public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) :
 
     private async Task<StoredReplica?> SerialAsync(Func<Task<StoredReplica?>> work)
     {
-        await gate.WaitAsync();
-        try
-        {
-            return await work();
-        }
-        finally
-        {
-            gate.Release();
-        }
+        using Scope locked = await gate.LockAsync();
+        return await work();
     }
 }

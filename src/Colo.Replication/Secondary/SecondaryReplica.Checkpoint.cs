@@ -76,34 +76,27 @@ public sealed partial class SecondaryReplica
         try
         {
             await terms.AcceptAsync(term);
-            await calls.WaitAsync(CancellationToken.None);
-            try
+            using Scope locked = await calls.LockAsync();
+            if (Follower != caller || caller is { State: not FollowerState.Following })
             {
-                if (Follower != caller || caller is { State: not FollowerState.Following })
-                {
-                    throw new ReplicationException(
-                        ReplicationFault.WrongState, caller is null ? FollowedRefusal : "the VM no longer follows");
-                }
-
-                ReplicationTransitions.Next(State, ReplicationEvent.Checkpoint);
-                if (IsOver)
-                {
-                    RefuseNewTerm(term);
-                    return LastCheckpoint ?? new(Epoch, TimeSpan.Zero, TimeSpan.Zero, time.GetUtcNow());
-                }
-
-                long closed = await SwapForCheckpointAsync();
-                gate.Release();
-                isHeld = false;
-                TimeSpan pause = time.GetElapsedTime(begun);
-                LastCheckpoint = new(closed, pause, pause, time.GetUtcNow());
-                observer.Checkpointed(LastCheckpoint);
-                return LastCheckpoint;
+                throw new ReplicationException(
+                    ReplicationFault.WrongState, caller is null ? FollowedRefusal : "the VM no longer follows");
             }
-            finally
+
+            ReplicationTransitions.Next(State, ReplicationEvent.Checkpoint);
+            if (IsOver)
             {
-                calls.Release();
+                RefuseNewTerm(term);
+                return LastCheckpoint ?? new(Epoch, TimeSpan.Zero, TimeSpan.Zero, time.GetUtcNow());
             }
+
+            long closed = await SwapForCheckpointAsync();
+            gate.Release();
+            isHeld = false;
+            TimeSpan pause = time.GetElapsedTime(begun);
+            LastCheckpoint = new(closed, pause, pause, time.GetUtcNow());
+            observer.Checkpointed(LastCheckpoint);
+            return LastCheckpoint;
         }
         finally
         {
@@ -150,47 +143,40 @@ public sealed partial class SecondaryReplica
     /// <remarks>A resync never fails for lack of buffers. It keeps no older content then, or ends without a checkpoint.</remarks>
     private async ValueTask SwapAsync(EpochPhase phase, bool endsResync = false)
     {
-        gate.Hold();
+        using Scope paused = gate.HoldScope();
+        await gate.DrainAsync();
+        AssertMayBegin(phase);
+        if (!HoldsCheckpoint)
+        {
+            // The buffers of a dropped checkpoint may take the space that the new ones need.
+            DropBuffers();
+        }
+
+        EpochRecord record = new(rotation.NextEpoch, phase);
+        CheckpointBuffers? fresh = null;
         try
         {
-            await gate.DrainAsync();
-            AssertMayBegin(phase);
-            if (!HoldsCheckpoint)
-            {
-                // The buffers of a dropped checkpoint may take the space that the new ones need.
-                DropBuffers();
-            }
-
-            EpochRecord record = new(rotation.NextEpoch, phase);
-            CheckpointBuffers? fresh = null;
-            try
-            {
-                fresh = record.HasBuffers ? await rotation.TakeAsync() : null;
-            }
-            catch (ReplicationException e) when (e.Fault == ReplicationFault.Failed && (endsResync || phase == EpochPhase.FillingOverOlder))
-            {
-                record = record with { Phase = endsResync ? EpochPhase.Viewless : EpochPhase.Filling };
-            }
-
-            Tasks.Assert(fresh is null || fresh.Pair.Epoch == record.Epoch, "an epoch has its own buffers");
-            Tasks.Assert(fresh is null or { Copied.CountSet: 0, Written.CountSet: 0 }, "an epoch begins with empty buffers");
-            try
-            {
-                await rotation.CommitAsync(record, fresh);
-            }
-            catch (ReplicationException) when (serving == Serving.Replicating)
-            {
-                // A restart must not find the checkpoint that is rejected here.
-                await TryConfirmRecordAsync();
-                throw;
-            }
-
-            BeginEpoch(record, fresh);
+            fresh = record.HasBuffers ? await rotation.TakeAsync() : null;
         }
-        finally
+        catch (ReplicationException e) when (e.Fault == ReplicationFault.Failed && (endsResync || phase == EpochPhase.FillingOverOlder))
         {
-            gate.Release();
+            record = record with { Phase = endsResync ? EpochPhase.Viewless : EpochPhase.Filling };
         }
+
+        Tasks.Assert(fresh is null || fresh.Pair.Epoch == record.Epoch, "an epoch has its own buffers");
+        Tasks.Assert(fresh is null or { Copied.CountSet: 0, Written.CountSet: 0 }, "an epoch begins with empty buffers");
+        try
+        {
+            await rotation.CommitAsync(record, fresh);
+        }
+        catch (ReplicationException) when (serving == Serving.Replicating)
+        {
+            // A restart must not find the checkpoint that is rejected here.
+            await TryConfirmRecordAsync();
+            throw;
+        }
+
+        BeginEpoch(record, fresh);
     }
 
     private void AssertMayBegin(EpochPhase phase)
@@ -240,15 +226,8 @@ public sealed partial class SecondaryReplica
     /// </summary>
     private async ValueTask<bool> TryConfirmRecordAsync()
     {
-        await recording.WaitAsync(CancellationToken.None);
-        try
-        {
-            return !rotation.IsRecordInDoubt || await rotation.TryCommitAsync(CurrentRecord(HoldsCheckpoint));
-        }
-        finally
-        {
-            recording.Release();
-        }
+        using Scope locked = await recording.LockAsync();
+        return !rotation.IsRecordInDoubt || await rotation.TryCommitAsync(CurrentRecord(HoldsCheckpoint));
     }
 
     /// <summary>
@@ -258,36 +237,29 @@ public sealed partial class SecondaryReplica
     /// <param name="isLost">The checkpoint is unusable, even if a failover expects it or the drop cannot be recorded.</param>
     private async ValueTask<bool> TryDropCheckpointAsync(bool isLost = false)
     {
-        await recording.WaitAsync(CancellationToken.None);
-        try
+        using Scope locked = await recording.LockAsync();
+        if (HoldsCheckpoint && (ExpectsFailover || Follower is { State: not FollowerState.Following }) && !isLost)
         {
-            if (HoldsCheckpoint && (ExpectsFailover || Follower is { State: not FollowerState.Following }) && !isLost)
-            {
-                return false;
-            }
-
-            bool isRecorded = (!HoldsCheckpoint && !rotation.IsRecordInDoubt)
-                || await rotation.TryCommitAsync(CurrentRecord(hasBuffers: false));
-            if (HoldsCheckpoint && (isRecorded || isLost))
-            {
-                HoldsCheckpoint = false;
-                follower?.End(isLost ? "its buffer failed" : "its buffer is full");
-                if (isResyncTarget)
-                {
-                    ranOutOfSpace = true;
-                }
-                else
-                {
-                    observer.CheckpointWanted(CheckpointReason.BufferFull);
-                }
-            }
-
-            return isRecorded;
+            return false;
         }
-        finally
+
+        bool isRecorded = (!HoldsCheckpoint && !rotation.IsRecordInDoubt)
+            || await rotation.TryCommitAsync(CurrentRecord(hasBuffers: false));
+        if (HoldsCheckpoint && (isRecorded || isLost))
         {
-            recording.Release();
+            HoldsCheckpoint = false;
+            follower?.End(isLost ? "its buffer failed" : "its buffer is full");
+            if (isResyncTarget)
+            {
+                ranOutOfSpace = true;
+            }
+            else
+            {
+                observer.CheckpointWanted(CheckpointReason.BufferFull);
+            }
         }
+
+        return isRecorded;
     }
 
     private EpochRecord CurrentRecord(bool hasBuffers) => new(

@@ -35,23 +35,9 @@ public sealed partial class SecondaryReplica
     {
         // From here on the old primary's forwards are rejected, even if the rest fails.
         await terms.AcceptAsync(term);
-        gate.Hold();
-        try
-        {
-            await calls.WaitAsync(CancellationToken.None);
-            try
-            {
-                await StopHeldAsync(term, failover, recoveryPoint);
-            }
-            finally
-            {
-                calls.Release();
-            }
-        }
-        finally
-        {
-            gate.Release();
-        }
+        using Scope paused = gate.HoldScope();
+        using Scope locked = await calls.LockAsync();
+        await StopHeldAsync(term, failover, recoveryPoint);
     }
 
     /// <summary>Limits the commit before a shutdown. The next process repeats it. Waiting flushes get Shutdown.</summary>
@@ -64,15 +50,8 @@ public sealed partial class SecondaryReplica
         await recording.WaitAsync(CancellationToken.None);
         (checkedEpoch, checkedAt) = (Epoch, time.GetTimestamp());
         recording.Release();
-        await gate.EnterAsync();
-        try
-        {
-            await DropCheckpointIfLostAsync();
-        }
-        finally
-        {
-            gate.Exit();
-        }
+        using Scope inside = await gate.EnterScopeAsync();
+        await DropCheckpointIfLostAsync();
     }
 
     /// <summary>Drops the checkpoint if its buffers are gone or fail a flush. No request or call waits for the flush.</summary>
@@ -87,17 +66,10 @@ public sealed partial class SecondaryReplica
 
     private async Task DropCheckpointOfAsync(EpochOverlays lost)
     {
-        await gate.EnterAsync();
-        try
+        using Scope inside = await gate.EnterScopeAsync();
+        if (serving == Serving.Replicating && HoldsCheckpoint && lost == buffers?.Pair)
         {
-            if (serving == Serving.Replicating && HoldsCheckpoint && lost == buffers?.Pair)
-            {
-                await DropLostCheckpointAsync();
-            }
-        }
-        finally
-        {
-            gate.Exit();
+            await DropLostCheckpointAsync();
         }
     }
 
@@ -105,19 +77,11 @@ public sealed partial class SecondaryReplica
     /// <exception cref="ReplicationException">It cannot be stored.</exception>
     public async Task RewriteEpochAsync()
     {
-        await gate.EnterAsync();
-        await recording.WaitAsync(CancellationToken.None);
-        try
+        using Scope inside = await gate.EnterScopeAsync();
+        using Scope locked = await recording.LockAsync();
+        if (serving == Serving.Replicating)
         {
-            if (serving == Serving.Replicating)
-            {
-                await rotation.CommitAsync(CurrentRecord(HoldsCheckpoint), taken: null);
-            }
-        }
-        finally
-        {
-            recording.Release();
-            gate.Exit();
+            await rotation.CommitAsync(CurrentRecord(HoldsCheckpoint), taken: null);
         }
     }
 
@@ -274,28 +238,20 @@ public sealed partial class SecondaryReplica
 
     private async Task<bool> EndCommitAsync(FailoverCommit commit, bool copied)
     {
-        await calls.WaitAsync(CancellationToken.None);
-        gate.Hold();
-        try
+        using Scope locked = await calls.LockAsync();
+        using Scope paused = gate.HoldScope();
+        await gate.DrainAsync();
+        Tasks.ThrowIfStopped();
+        if (copied && await commit.TryRecordAsync(rotation, Epoch) && await StoreCommittedAsync())
         {
-            await gate.DrainAsync();
-            Tasks.ThrowIfStopped();
-            if (copied && await commit.TryRecordAsync(rotation, Epoch) && await StoreCommittedAsync())
-            {
-                Promote(ReplicationTransitions.Next(State, ReplicationEvent.CommitDone));
-                commit.End(BlockStatus.Ok);
-                return true;
-            }
+            Promote(ReplicationTransitions.Next(State, ReplicationEvent.CommitDone));
+            commit.End(BlockStatus.Ok);
+            return true;
+        }
 
-            commit.End(commit.Failure);
-            Enter(ReplicationTransitions.Next(State, ReplicationEvent.CommitFailed));
-            return false;
-        }
-        finally
-        {
-            gate.Release();
-            calls.Release();
-        }
+        commit.End(commit.Failure);
+        Enter(ReplicationTransitions.Next(State, ReplicationEvent.CommitFailed));
+        return false;
     }
 
     /// <summary>Retries while the guest waits, because the epoch record may be in memory only. False if the replica closes.</summary>

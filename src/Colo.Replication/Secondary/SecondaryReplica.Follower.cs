@@ -35,33 +35,25 @@ public sealed partial class SecondaryReplica
     /// <exception cref="ReplicationException">The VM is refused, or the checkpoint failed.</exception>
     public async Task<Follower> FollowAsync(long token, Func<Task<string?>> triggerRefusal)
     {
-        await calls.WaitAsync(CancellationToken.None);
-        gate.Hold();
+        using Scope locked = await calls.LockAsync();
+        using Scope paused = gate.HoldScope();
+        await gate.DrainAsync();
+        if (FollowRefusal(token) is { } refusal)
+        {
+            throw new ReplicationException(ReplicationFault.WrongState, refusal);
+        }
+
+        follower?.End($"the VM with fencing token {token} follows now");
+        Follower added = follower = new(this, token, triggerRefusal);
         try
         {
-            await gate.DrainAsync();
-            if (FollowRefusal(token) is { } refusal)
-            {
-                throw new ReplicationException(ReplicationFault.WrongState, refusal);
-            }
-
-            follower?.End($"the VM with fencing token {token} follows now");
-            Follower added = follower = new(this, token, triggerRefusal);
-            try
-            {
-                await SwapForCheckpointAsync();
-                return added;
-            }
-            catch (ReplicationException e)
-            {
-                added.End(e.Message);
-                throw;
-            }
+            await SwapForCheckpointAsync();
+            return added;
         }
-        finally
+        catch (ReplicationException e)
         {
-            gate.Release();
-            calls.Release();
+            added.End(e.Message);
+            throw;
         }
     }
 

@@ -76,45 +76,38 @@ public sealed partial class SecondaryReplica
     public async ValueTask AnnounceAsync(LineageAnnouncement announcement)
     {
         terms.Refuse(announcement.Term);
-        await calls.WaitAsync(CancellationToken.None);
-        try
+        using Scope locked = await calls.LockAsync();
+        Tasks.ThrowIfStopped();
+        if (lineage is null || serving != Serving.Replicating || !terms.IsCurrent(announcement.Term))
         {
-            Tasks.ThrowIfStopped();
-            if (lineage is null || serving != Serving.Replicating || !terms.IsCurrent(announcement.Term))
-            {
-                throw new ReplicationException(ReplicationFault.WrongState, "the secondary is not started under the announced term");
-            }
-
-            follower?.End("a primary has connected again");
-            bool mayKeepOlder = IsConsistent;
-            await beforeOverwrite();
-            await (announcement.IsEqual ? ValueTask.CompletedTask : DropDoubtfulCacheAsync());
-            await lineage.AcceptAnnouncementAsync(announcement);
-            awaitsAnnouncement = false;
-            await ForgetOldCheckAsync();
-
-            // This attach makes the range of a failed write equal again.
-            ForgetForwardFailure();
-            if (isResyncTarget && (announcement.IsEqual || (ranOutOfSpace && !await MustKeepOlderAsync(isBufferFull: false))))
-            {
-                // An equal copy gets no resync, so that phase ends here, without a checkpoint until the next one. If space ran out, the
-                // resync runs without the older content.
-                await SwapAsync(announcement.IsEqual ? EpochPhase.Viewless : EpochPhase.Filling);
-            }
-            else if (!isResyncTarget && !announcement.IsEqual)
-            {
-                // This copy could not read from the record that it is out of date, so it was not reset.
-                await SwapAsync(mayKeepOlder ? EpochPhase.FillingOverOlder : EpochPhase.Filling);
-            }
-
-            Tasks.Assert(
-                announcement.IsEqual || rotation.Stored.Phase is not (EpochPhase.Replicating or EpochPhase.Viewless),
-                "a resync is stored in the epoch record before it writes");
+            throw new ReplicationException(ReplicationFault.WrongState, "the secondary is not started under the announced term");
         }
-        finally
+
+        follower?.End("a primary has connected again");
+        bool mayKeepOlder = IsConsistent;
+        await beforeOverwrite();
+        await (announcement.IsEqual ? ValueTask.CompletedTask : DropDoubtfulCacheAsync());
+        await lineage.AcceptAnnouncementAsync(announcement);
+        awaitsAnnouncement = false;
+        await ForgetOldCheckAsync();
+
+        // This attach makes the range of a failed write equal again.
+        ForgetForwardFailure();
+        if (isResyncTarget && (announcement.IsEqual || (ranOutOfSpace && !await MustKeepOlderAsync(isBufferFull: false))))
         {
-            calls.Release();
+            // An equal copy gets no resync, so that phase ends here, without a checkpoint until the next one. If space ran out, the
+            // resync runs without the older content.
+            await SwapAsync(announcement.IsEqual ? EpochPhase.Viewless : EpochPhase.Filling);
         }
+        else if (!isResyncTarget && !announcement.IsEqual)
+        {
+            // This copy could not read from the record that it is out of date, so it was not reset.
+            await SwapAsync(mayKeepOlder ? EpochPhase.FillingOverOlder : EpochPhase.Filling);
+        }
+
+        Tasks.Assert(
+            announcement.IsEqual || rotation.Stored.Phase is not (EpochPhase.Replicating or EpochPhase.Viewless),
+            "a resync is stored in the epoch record before it writes");
     }
 
     /// <summary>

@@ -14,17 +14,10 @@ public sealed partial class SecondaryReplica
     /// <summary>The primary has drained its writes. The gate also stops the repairs of a verify, which have their own connection.</summary>
     internal async ValueTask<BlockStatus> SwitchLayerAsync(ReplicationTarget target, long number)
     {
-        gate.Hold();
-        try
-        {
-            await gate.DrainAsync();
-            return !Accepts(target) ? BlockStatus.Shutdown
-                : !isResyncTarget && disk is LayeredDisk layers && layers.TrySwitch(SnapshotIdentity.IdOf(number)) ? BlockStatus.Ok
-                : BlockStatus.InvalidArgument;
-        }
-        finally
-        {
-            gate.Release();
-        }
+        using Scope paused = gate.HoldScope();
+        await gate.DrainAsync();
+        return !Accepts(target) ? BlockStatus.Shutdown
+            : !isResyncTarget && disk is LayeredDisk layers && layers.TrySwitch(SnapshotIdentity.IdOf(number)) ? BlockStatus.Ok
+            : BlockStatus.InvalidArgument;
     }
 }

@@ -114,40 +114,33 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
     public async ValueTask StartAsync(Term term, bool filling)
     {
         await terms.AcceptAsync(term);
-        await calls.WaitAsync(CancellationToken.None);
-        try
+        using Scope locked = await calls.LockAsync();
+        ReplicationState next = ReplicationTransitions.Next(State, filling ? ReplicationEvent.Rebuild : ReplicationEvent.Start);
+        if (IsOver)
         {
-            ReplicationState next = ReplicationTransitions.Next(State, filling ? ReplicationEvent.Rebuild : ReplicationEvent.Start);
-            if (IsOver)
-            {
-                RefuseNewTerm(term);
-                return;
-            }
-
-            follower?.End("the secondary was started again");
-            LatchedError? before = errors.First;
-            // A disk that a primary has written to is somewhere within an epoch, which is not a checkpoint.
-            EpochPhase phase = (IsConsistent, filling || IsPartlyResynced) switch
-            {
-                (true, true) => EpochPhase.FillingOverOlder,
-                (true, false) => EpochPhase.Viewless,
-                (false, true) => EpochPhase.Filling,
-                (false, false) => PhaseInSync,
-            };
-            if (phase == EpochPhase.Replicating)
-            {
-                await rotation.RequireEmptiableAsync(await rotation.TakeAsync());
-            }
-
-            await SwapAsync(phase);
-            ExpectAnnouncement();
-            errors.ClearIf(before);
-            Enter(next);
+            RefuseNewTerm(term);
+            return;
         }
-        finally
+
+        follower?.End("the secondary was started again");
+        LatchedError? before = errors.First;
+        // A disk that a primary has written to is somewhere within an epoch, which is not a checkpoint.
+        EpochPhase phase = (IsConsistent, filling || IsPartlyResynced) switch
         {
-            calls.Release();
+            (true, true) => EpochPhase.FillingOverOlder,
+            (true, false) => EpochPhase.Viewless,
+            (false, true) => EpochPhase.Filling,
+            (false, false) => PhaseInSync,
+        };
+        if (phase == EpochPhase.Replicating)
+        {
+            await rotation.RequireEmptiableAsync(await rotation.TakeAsync());
         }
+
+        await SwapAsync(phase);
+        ExpectAnnouncement();
+        errors.ClearIf(before);
+        Enter(next);
     }
 
     public LatchedError? GetError(Term term)

@@ -90,33 +90,26 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
     public async ValueTask<bool> TryAddAsync(long offsetBytes, ReadOnlyMemory<byte> data)
     {
         byte[] record = new byte[HeaderBytes + data.Length];
-        await turn.WaitAsync(CancellationToken.None);
-        try
+        using Scope locked = await turn.LockAsync();
+        bool isFull = writes.Length == MaxWrites || logBytes + record.Length > MaxLogBytes;
+        if ((isFull && await ApplyAsync() != BlockStatus.Ok) || !await TryAllocateAsync(offsetBytes, record.AsMemory(HeaderBytes)))
         {
-            bool isFull = writes.Length == MaxWrites || logBytes + record.Length > MaxLogBytes;
-            if ((isFull && await ApplyAsync() != BlockStatus.Ok) || !await TryAllocateAsync(offsetBytes, record.AsMemory(HeaderBytes)))
-            {
-                return false;
-            }
-
-            Compose(record, offsetBytes, data.Span);
-            if (!log.TryWrite(logBytes, record))
-            {
-                return false;
-            }
-
-            (writes, logBytes) = ([.. writes, new(offsetBytes, record.AsMemory(HeaderBytes))], logBytes + record.Length);
-            if (writes.Length % WritesPerBatch == 0 && Applying.IsCompleted)
-            {
-                Applying = WriteToDiskAsync(writes);
-            }
-
-            return true;
+            return false;
         }
-        finally
+
+        Compose(record, offsetBytes, data.Span);
+        if (!log.TryWrite(logBytes, record))
         {
-            turn.Release();
+            return false;
         }
+
+        (writes, logBytes) = ([.. writes, new(offsetBytes, record.AsMemory(HeaderBytes))], logBytes + record.Length);
+        if (writes.Length % WritesPerBatch == 0 && Applying.IsCompleted)
+        {
+            Applying = WriteToDiskAsync(writes);
+        }
+
+        return true;
     }
 
     /// <summary>Writes all of them to the disk. After a failure they stay deferred, so none is lost.</summary>
@@ -177,15 +170,8 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
 
     private async ValueTask<BlockStatus> DrainInTurnAsync()
     {
-        await turn.WaitAsync(CancellationToken.None);
-        try
-        {
-            return writes.Length == 0 ? BlockStatus.Ok : await ApplyAsync();
-        }
-        finally
-        {
-            turn.Release();
-        }
+        using Scope locked = await turn.LockAsync();
+        return writes.Length == 0 ? BlockStatus.Ok : await ApplyAsync();
     }
 
     /// <summary>The log is cleared before a newer write can bypass it. Otherwise the next open would undo that write.</summary>

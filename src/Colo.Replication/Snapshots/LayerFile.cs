@@ -167,15 +167,8 @@ internal sealed partial class LayerFile : IAsyncDisposable
     public async ValueTask<BlockStatus> FlushAsync()
     {
         uint wanted = batch;
-        await flushing.WaitAsync(CancellationToken.None);
-        try
-        {
-            return flushedBatch >= wanted || UnflushedGrains == 0 ? BlockStatus.Ok : await FlushBatchAsync();
-        }
-        finally
-        {
-            flushing.Release();
-        }
+        using Scope locked = await flushing.LockAsync();
+        return flushedBatch >= wanted || UnflushedGrains == 0 ? BlockStatus.Ok : await FlushBatchAsync();
     }
 
     /// <summary>Frees the slots of a layer that is being removed. Their entries stay. A failure only leaves a slot allocated.</summary>
@@ -217,36 +210,29 @@ internal sealed partial class LayerFile : IAsyncDisposable
     /// <summary>Null if too few slots are free.</summary>
     private async ValueTask<BlockStatus?> TrySaveAsync(long firstGrain, ReadOnlyMemory<byte> grains, ulong unreadable, bool replaces)
     {
-        await saving.EnterAsync();
-        try
+        using Scope inside = await saving.EnterScopeAsync();
+        LayerEntry[] entries = new LayerEntry[grains.Length / GrainBytes];
+        if (!TryPlace(entries, grains.Span, unreadable))
         {
-            LayerEntry[] entries = new LayerEntry[grains.Length / GrainBytes];
-            if (!TryPlace(entries, grains.Span, unreadable))
-            {
-                return null;
-            }
+            return null;
+        }
 
-            BlockStatus status = await WriteGrainsAsync(entries, grains);
-            status = status == BlockStatus.Ok && replaces ? await file.FlushAsync() : status;
-            if (status != BlockStatus.Ok)
-            {
-                Free(entries);
-                return status;
-            }
-
-            // If this write fails, some entries may exist all the same. So only a reclaim frees their slots.
-            status = await file.WriteAsync(EntryAt(firstGrain), TableOf(entries, firstGrain));
-            if (status == BlockStatus.Ok)
-            {
-                NoteSaved(entries, firstGrain);
-            }
-
+        BlockStatus status = await WriteGrainsAsync(entries, grains);
+        status = status == BlockStatus.Ok && replaces ? await file.FlushAsync() : status;
+        if (status != BlockStatus.Ok)
+        {
+            Free(entries);
             return status;
         }
-        finally
+
+        // If this write fails, some entries may exist all the same. So only a reclaim frees their slots.
+        status = await file.WriteAsync(EntryAt(firstGrain), TableOf(entries, firstGrain));
+        if (status == BlockStatus.Ok)
         {
-            saving.Exit();
+            NoteSaved(entries, firstGrain);
         }
+
+        return status;
     }
 
     /// <summary>

@@ -92,18 +92,11 @@ public sealed partial class LayeredDisk
 
     private async Task ChangeAsync(Func<Task> change)
     {
-        await changing.WaitAsync(CancellationToken.None);
-        try
-        {
-            // Another instance may own the files by now.
-            await (closing.IsCancellationRequested
-                ? throw new VolumeFaultException(VolumeFaultKind.Unavailable, "the replica is being closed")
-                : change());
-        }
-        finally
-        {
-            changing.Release();
-        }
+        using Scope locked = await changing.LockAsync();
+        // Another instance may own the files by now.
+        await (closing.IsCancellationRequested
+            ? throw new VolumeFaultException(VolumeFaultKind.Unavailable, "the replica is being closed")
+            : change());
     }
 
     private Task StoreAsync(IEnumerable<Layer> layers, Layer? changed = null, bool isComplete = false) =>
@@ -273,15 +266,8 @@ public sealed partial class LayeredDisk
         foreach (BlockRange run in batch)
         {
             token.ThrowIfCancellationRequested();
-            await users.EnterAsync();
-            try
-            {
-                (await PreserveAsync(layer, run, limit)).Require($"saving blocks in the layer {layer.Id}");
-            }
-            finally
-            {
-                users.Exit();
-            }
+            using Scope inside = await users.EnterScopeAsync();
+            (await PreserveAsync(layer, run, limit)).Require($"saving blocks in the layer {layer.Id}");
         }
 
         (await FlushAsync(layer.File!)).Require($"a flush of the layer {layer.Id}");
@@ -306,18 +292,11 @@ public sealed partial class LayeredDisk
 
     private async Task WithoutUsersAsync(Action change)
     {
-        users.Hold();
-        try
+        using Scope paused = users.HoldScope();
+        await users.DrainAsync();
+        lock (guard)
         {
-            await users.DrainAsync();
-            lock (guard)
-            {
-                change();
-            }
-        }
-        finally
-        {
-            users.Release();
+            change();
         }
     }
 }

@@ -18,25 +18,18 @@ public sealed partial class LayeredDisk
     {
         Layer? layer = Find(id);
         await (layer is null ? Task.CompletedTask : OpenLayersAsync(layer));
-        await users.EnterAsync();
-        try
+        using Scope inside = await users.EnterScopeAsync();
+        if (layer is not { Stage: SnapshotStage.Complete, File: { } file })
         {
-            if (layer is not { Stage: SnapshotStage.Complete, File: { } file })
-            {
-                return null;
-            }
+            return null;
+        }
 
-            // The cache would hide damage on the medium. Each grain has a checksum, so that damage cannot spread to the other copy.
-            await file.DropCacheAsync();
-            DirtyBitmap held = new(layer.LengthBytes, GrainBytes);
-            held.UnionWith(file.Durable);
-            AddWithin(held, file.Damaged.Select(grain => new BlockRange(grain * GrainBytes, 1)));
-            return new CheckDevice(this, layer, held, isAllowed);
-        }
-        finally
-        {
-            users.Exit();
-        }
+        // The cache would hide damage on the medium. Each grain has a checksum, so that damage cannot spread to the other copy.
+        await file.DropCacheAsync();
+        DirtyBitmap held = new(layer.LengthBytes, GrainBytes);
+        held.UnionWith(file.Durable);
+        AddWithin(held, file.Damaged.Select(grain => new BlockRange(grain * GrainBytes, 1)));
+        return new CheckDevice(this, layer, held, isAllowed);
     }
 
     private sealed class CheckDevice(LayeredDisk owner, Layer layer, DirtyBitmap held, Func<bool> isAllowed) : ComputedDevice

@@ -238,18 +238,11 @@ public sealed partial class LayeredDisk
     /// <remarks>The run's unreadable grains stay as they are.</remarks>
     private async ValueTask<BlockStatus> ReplaceAsync(Layer layer, Run run)
     {
-        await users.EnterAsync();
-        try
-        {
-            using RangeLock.Held held = await grains.AcquireAsync(run.Range);
-            BlockStatus status = layer.Stage == SnapshotStage.Complete && !closing.IsCancellationRequested
-                ? await SaveAsync(layer.File!, run, ~run.Unreadable, room, replaces: true)
-                : BlockStatus.Shutdown;
-            return status == BlockStatus.Ok ? await FlushAsync(layer.File!) : status;
-        }
-        finally
-        {
-            users.Exit();
-        }
+        using Scope inside = await users.EnterScopeAsync();
+        using RangeLock.Held held = await grains.AcquireAsync(run.Range);
+        BlockStatus status = layer.Stage == SnapshotStage.Complete && !closing.IsCancellationRequested
+            ? await SaveAsync(layer.File!, run, ~run.Unreadable, room, replaces: true)
+            : BlockStatus.Shutdown;
+        return status == BlockStatus.Ok ? await FlushAsync(layer.File!) : status;
     }
 }

@@ -63,24 +63,17 @@ public sealed partial class LayeredDisk
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<BlockStatus> SaveOldContentAsync(Change change, ILayerRoom? limit)
     {
-        await users.EnterAsync();
-        try
+        using Scope inside = await users.EnterScopeAsync();
+        if (target is not { } layer || Within(layer, change.Range) is not { IsEmpty: false } range)
         {
-            if (target is not { } layer || Within(layer, change.Range) is not { IsEmpty: false } range)
-            {
-                return BlockStatus.Ok;
-            }
+            return BlockStatus.Ok;
+        }
 
-            long first = range.Offset / GrainBytes;
-            bool isSequential = first >= 2 && layer.File!.Has(first - 1) && layer.File.Has(first - 2) && !layer.File.Has(first);
-            long end = isSequential ? range.ExpandTo(SaveAheadBytes, layer.LengthBytes).End : range.End;
-            BlockStatus status = await PreserveAsync(layer, BlockRange.FromTo(range.Offset, end), limit, change);
-            return status == BlockStatus.NoSpace && end > range.End ? await PreserveAsync(layer, range, limit, change) : status;
-        }
-        finally
-        {
-            users.Exit();
-        }
+        long first = range.Offset / GrainBytes;
+        bool isSequential = first >= 2 && layer.File!.Has(first - 1) && layer.File.Has(first - 2) && !layer.File.Has(first);
+        long end = isSequential ? range.ExpandTo(SaveAheadBytes, layer.LengthBytes).End : range.End;
+        BlockStatus status = await PreserveAsync(layer, BlockRange.FromTo(range.Offset, end), limit, change);
+        return status == BlockStatus.NoSpace && end > range.End ? await PreserveAsync(layer, range, limit, change) : status;
     }
 
     /// <summary>The caller is inside the gate. The grains are durable after the layer's next flush.</summary>

@@ -143,27 +143,20 @@ public sealed partial class LayeredDisk
     /// <param name="wanted">If it is given, a grain counts as readable if its part within this range is.</param>
     private async ValueTask<BlockStatus> ReadSnapshotAsync(Layer layer, Run run, BlockRange? wanted = null)
     {
-        await users.EnterAsync();
-        try
-        {
-            using RangeLock.Held held = await grains.AcquireAsync(run.Range);
-            BlockStatus status = layer.Stage == SnapshotStage.Complete ? await ReadRunAsync(layer, run) : BlockStatus.Shutdown;
-            ulong damaged = run.Unreadable;
-            await (damaged != 0 && wanted is { } part ? ReadPartsAsync(layer, run, part) : Task.CompletedTask);
+        using Scope inside = await users.EnterScopeAsync();
+        using RangeLock.Held held = await grains.AcquireAsync(run.Range);
+        BlockStatus status = layer.Stage == SnapshotStage.Complete ? await ReadRunAsync(layer, run) : BlockStatus.Shutdown;
+        ulong damaged = run.Unreadable;
+        await (damaged != 0 && wanted is { } part ? ReadPartsAsync(layer, run, part) : Task.CompletedTask);
 
-            // The next instance may have overwritten the disk during a slow read.
-            status = closing.IsCancellationRequested ? BlockStatus.Shutdown : status;
-            for (int i = 0; i < run.Count && status == BlockStatus.Ok; i++)
-            {
-                layer.File!.NoteRead(run.FirstGrain + i, isReadable: (damaged >> i & 1) == 0);
-            }
-
-            return status;
-        }
-        finally
+        // The next instance may have overwritten the disk during a slow read.
+        status = closing.IsCancellationRequested ? BlockStatus.Shutdown : status;
+        for (int i = 0; i < run.Count && status == BlockStatus.Ok; i++)
         {
-            users.Exit();
+            layer.File!.NoteRead(run.FirstGrain + i, isReadable: (damaged >> i & 1) == 0);
         }
+
+        return status;
     }
 
     /// <summary>The disk is damaged block by block. So two copies that are damaged in the same grain may still have all of it.</summary>

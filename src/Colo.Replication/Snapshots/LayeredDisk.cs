@@ -121,21 +121,14 @@ public sealed partial class LayeredDisk : ILocalDisk
     {
         await closing.CancelAsync();
         await Task.WhenAll(maintaining, fetching, deferred.Applying);
-        await changing.WaitAsync(CancellationToken.None);
-        try
+        using Scope locked = await changing.LockAsync();
+        foreach (Layer layer in chain)
         {
-            foreach (Layer layer in chain)
-            {
-                await (layer.File?.DisposeAsync() ?? ValueTask.CompletedTask);
-            }
+            await (layer.File?.DisposeAsync() ?? ValueTask.CompletedTask);
+        }
 
-            await disk.DisposeAsync();
-            deferred.Dispose();
-        }
-        finally
-        {
-            changing.Release();
-        }
+        await disk.DisposeAsync();
+        deferred.Dispose();
     }
 
     private async Task BeginAsync()
@@ -235,23 +228,16 @@ public sealed partial class LayeredDisk : ILocalDisk
 
     private async ValueTask<BlockStatus> FlushLayersAsync()
     {
-        await users.EnterAsync();
-        try
+        using Scope inside = await users.EnterScopeAsync();
+        foreach (Layer layer in chain)
         {
-            foreach (Layer layer in chain)
+            if (layer.File is { UnflushedGrains: > 0 } file && await FlushAsync(file) is not BlockStatus.Ok and var failure)
             {
-                if (layer.File is { UnflushedGrains: > 0 } file && await FlushAsync(file) is not BlockStatus.Ok and var failure)
-                {
-                    return failure;
-                }
+                return failure;
             }
+        }
 
-            return layerFailure;
-        }
-        finally
-        {
-            users.Exit();
-        }
+        return layerFailure;
     }
 
     /// <summary>Linux reports a lost page only once. So a failure counts as a failed flush of the disk, which must be reopened.</summary>
