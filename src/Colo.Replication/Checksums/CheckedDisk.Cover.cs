@@ -51,6 +51,10 @@ public sealed partial class CheckedDisk
         {
             // Disposed. The next open continues.
         }
+        catch (InvariantException bug)
+        {
+            Bugs.Set(bug);
+        }
 
         if (revisedBlocks > revisedBefore)
         {

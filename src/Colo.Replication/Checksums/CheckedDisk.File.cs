@@ -18,7 +18,7 @@ public sealed partial class CheckedDisk
         await closing.CancelAsync();
         await upkeep;
         await covering;
-        if (!Capabilities.IsReadOnly)
+        if (!Capabilities.IsReadOnly && !Bugs.IsSet)
         {
             // The first pass only marks the extents as idle.
             await CoolAsync();
@@ -126,6 +126,11 @@ public sealed partial class CheckedDisk
         {
             return await TurnOffAsync(e.Status);
         }
+        catch (InvariantException bug)
+        {
+            Bugs.Set(bug);
+            return BlockStatus.Shutdown;
+        }
     }
 
     /// <summary>A file that fails must not fail the disk. Returns Ok once the next open is sure to discard the file.</summary>
@@ -158,7 +163,7 @@ public sealed partial class CheckedDisk
         using PeriodicTimer timer = new(UpkeepInterval, options.Time);
         try
         {
-            while (await timer.WaitForNextTickAsync(token) && table is { } sums)
+            while (await timer.WaitForNextTickAsync(token) && !Bugs.IsSet && table is { } sums)
             {
                 await sums.TrimAsync();
                 if (!Capabilities.IsReadOnly && !isOff)
@@ -172,6 +177,10 @@ public sealed partial class CheckedDisk
         catch (OperationCanceledException)
         {
             // Disposed.
+        }
+        catch (InvariantException bug)
+        {
+            Bugs.Set(bug);
         }
     }
 
@@ -207,6 +216,10 @@ public sealed partial class CheckedDisk
         catch (IOException)
         {
             // The former header stays, which names more extents than necessary.
+        }
+        catch (InvariantException bug)
+        {
+            Bugs.Set(bug);
         }
     }
 

@@ -78,6 +78,8 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
     /// </summary>
     internal Func<BlockRange, bool>? MayLoseChecksum { get; set; }
 
+    internal BugLatch Bugs { get; } = new();
+
     /// <summary>False while a read may return old damage, because its block has no checksum yet.</summary>
     internal bool ChecksAllData => table is not null && !isOff && !hasGaps;
 

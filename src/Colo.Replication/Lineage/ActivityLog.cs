@@ -93,6 +93,7 @@ public sealed class ActivityLog
         try
         {
             await (TryTouch(range) ? ValueTask.CompletedTask : ActivateWantedAsync());
+            Invariant.Assert(TryTouch(range), "an extent is durable in the log before its first write");
         }
         finally
         {
@@ -111,6 +112,7 @@ public sealed class ActivityLog
         using Scope locked = await cooling.LockAsync();
         if (BeginPass() is { Count: > 0 } idle && await owner.SettleAsync(idle) is { Count: > 0 } settled)
         {
+            Invariant.Assert(!settled.Except(idle).Any(), "an extent leaves the log only if it was idle before the flush");
             await RemoveUnwrittenAsync(settled);
         }
     }
@@ -235,13 +237,14 @@ public sealed class ActivityLog
         }
     });
 
-    /// <summary>Memory changes first, so the change must not add an extent.</summary>
     private async ValueTask ChangeAndStoreAsync(Action? change)
     {
         using Scope locked = await storing.LockAsync();
         lock (gate)
         {
+            int hot = Count;
             change?.Invoke();
+            Invariant.Assert(Count <= hot, "an extent is stored before it counts as hot");
         }
 
         await store.WriteActivityAsync(HotOrCooling());

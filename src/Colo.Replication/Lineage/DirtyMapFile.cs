@@ -88,6 +88,7 @@ internal sealed class DirtyMapFile(ILineageStore store, long lengthBytes)
     {
         lock (gate)
         {
+            Invariant.Assert(ofAttachment <= attachment, "only an attachment that has begun clears dirty bits");
             if (ofAttachment != attachment)
             {
                 return;

@@ -32,6 +32,7 @@ internal sealed class RecentWrites(long lengthBytes, WriteJournal journal)
     /// <summary>A settlement takes effect one sync point later, when the primary has stored the one that brought it.</summary>
     public void BeginPeriod(bool settles)
     {
+        Invariant.Assert(settled is null || settled <= latestBegan, "a settlement covers only writes from before the last sync point");
         (former, latest) = (latest, NoExtents());
         journal.DropBefore(settled ?? latestBegan ?? 0);
         IsJournalComplete = settled is not null;

@@ -32,6 +32,8 @@ public sealed partial class ReplicaLineage
 
     public long DirtyBytes => map.Dirty.SetBytes;
 
+    internal BugLatch Bugs { get; } = new();
+
     internal DirtyBitmap Dirty => map.Dirty;
 
     internal ActivityLog Activity { get; }
@@ -67,7 +69,7 @@ public sealed partial class ReplicaLineage
         return lineage;
     }
 
-    /// <summary>Erases the current generation, because the disk changes without tracking (an older agent, a restored file).</summary>
+    /// <summary>Erases the current generation, because the disk changes without tracking (QEMU as primary, a restored file).</summary>
     /// <param name="isResyncing">The change is a resync, so the disk is inconsistent until <see cref="CompleteResyncAsync"/>.</param>
     public ValueTask ForgetAsync(bool isResyncing = false) => ChangeAsync(async () =>
     {
@@ -94,7 +96,7 @@ public sealed partial class ReplicaLineage
     /// <summary>Makes an inconsistent disk count as new, so that any primary may overwrite it.</summary>
     public ValueTask ResetAsync() => ChangeAsync(async () =>
     {
-        await WriteAsync(LineageRecord.Empty);
+        await WriteAsync(LineageRecord.Empty, check: static (_, _) => { });
         await EndTrackingAsync();
     });
 
@@ -250,6 +252,9 @@ public sealed partial class ReplicaLineage
         await map.SyncAsync();
         await WriteAsync(isForced ? next with { ForcedTerm = term.Value, IsRolledBack = false } : next);
         Recent.Clear();
+        Invariant.Assert(
+            leftover.Count == 0 || !record.Attached || IsTracking || record.Suspects.Count > 0,
+            "the extents of a crash stay in doubt when the log is cleared");
         await Activity.ClearAsync();
     });
 
@@ -367,6 +372,7 @@ public sealed partial class ReplicaLineage
         }
 
         await map.SyncAsync();
+        Invariant.Assert(plan != AttachPlan.Full || Dirty.CountSet == Dirty.GrainCount, "a full copy begins with every grain marked");
         await WriteAsync(next.GiveUpMissingWrites() with { Suspects = [], UnchangedSince = default });
         return Announcement(node, peer, from, plan == AttachPlan.Equal);
     });
@@ -431,7 +437,7 @@ public sealed partial class ReplicaLineage
                 ReplicationFault.WrongState, "this copy has changed since the primary read its lineage. The attach must be repeated");
         }
 
-        await WriteAsync(record.Begin(announcement.IsEqual ? announcement.To : announcement.From).WithHistoryOf(announcement) with
+        LineageRecord next = record.Begin(announcement.IsEqual ? announcement.To : announcement.From).WithHistoryOf(announcement) with
         {
             ForcedTerm = Math.Min(announcement.ForcedTerm, announcement.Term.Value),
             Term = announcement.Term.Value,
@@ -461,7 +467,8 @@ public sealed partial class ReplicaLineage
             HasPendingRepair = false,
             NeedsVerify = false,
             IsRolledBack = false,
-        });
+        };
+        await WriteAsync(next, LineageRules.CheckAnnounced);
         await EndTrackingAsync();
     });
 
@@ -508,7 +515,7 @@ public sealed partial class ReplicaLineage
             Reported = peer is null ? null : new(peer.Record.Life, peer.Record.Writes),
         };
 
-    /// <summary>A primary of an older version sends no sync points, so the list would only grow.</summary>
+    /// <summary>QEMU as primary sends no sync points, so the list would only grow.</summary>
     private IReadOnlyList<int> RecentExtents() => Record.SyncPoint > 0 ? Recent.Extents() : [];
 
     private void SetExtents(DirtyBitmap into, IEnumerable<int> extents)
@@ -538,19 +545,16 @@ public sealed partial class ReplicaLineage
         }
     }
 
-    private async ValueTask WriteAsync(LineageRecord next)
+    private ValueTask WriteAsync(LineageRecord next, Action<LineageRecord, LineageRecord>? check = null) =>
+        WriteUncountedAsync(next with { Writes = record.Writes + 1, Recorded = recorded }, check);
+
+    /// <summary>Keeps <see cref="LineageRecord.Writes"/>, so that this change does not invalidate a report.</summary>
+    private async ValueTask WriteUncountedAsync(LineageRecord next, Action<LineageRecord, LineageRecord>? check = null)
     {
-        next = next with { Writes = record.Writes + 1, Recorded = recorded };
+        (check ?? LineageRules.Check)(record, next);
         await store.WriteAsync(next);
         Volatile.Write(ref record, next);
         Volatile.Write(ref isTracking, !next.Base.IsNone);
-    }
-
-    /// <summary>Keeps <see cref="LineageRecord.Writes"/>, so that this change does not invalidate a report.</summary>
-    private async ValueTask WriteUncountedAsync(LineageRecord next)
-    {
-        await store.WriteAsync(next);
-        Volatile.Write(ref record, next);
     }
 
     private async ValueTask EndTrackingAsync()
@@ -563,6 +567,7 @@ public sealed partial class ReplicaLineage
 
     private async ValueTask EndMapAsync()
     {
+        Invariant.Assert(!IsTracking, "the end of a map is stored before its marks are erased");
         formerPrimary = null;
         if (map.Dirty.CountSet > 0)
         {
@@ -570,16 +575,24 @@ public sealed partial class ReplicaLineage
         }
     }
 
-    private async ValueTask ChangeAsync(Func<ValueTask> change)
+    private async ValueTask ChangeAsync(Func<ValueTask> change) => await ChangeAsync(async () =>
     {
-        using Scope locked = await mutex.LockAsync();
         await change();
-    }
+        return true;
+    });
 
     private async ValueTask<T> ChangeAsync<T>(Func<ValueTask<T>> change)
     {
         using Scope locked = await mutex.LockAsync();
-        return await change();
+        try
+        {
+            return await change();
+        }
+        catch (InvariantException bug)
+        {
+            Bugs.Set(bug);
+            throw;
+        }
     }
 }
 

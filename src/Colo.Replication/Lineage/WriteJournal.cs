@@ -55,6 +55,7 @@ internal sealed class WriteJournal(IJournalStore? store, long lengthBytes)
             return false;
         }
 
+        Invariant.Assert(dropped + ranges.Count == 0, "a stored journal is loaded before the first write");
         ranges.AddRange(stored);
         StoreFor(owner);
         return true;
@@ -109,6 +110,7 @@ internal sealed class WriteJournal(IJournalStore? store, long lengthBytes)
     {
         lock (gate)
         {
+            Invariant.Assert(mark <= dropped + ranges.Count, "the journal forgets only ranges from before a mark");
             if (mark > dropped)
             {
                 ranges.RemoveRange(0, (int)(mark - dropped));

@@ -10,6 +10,20 @@ public sealed partial class Replica
 
     private CopyFault? Crash => Tasks?.Crash;
 
+    /// <summary>An open replica is reopened from what it has stored. A closed one reports the bug as its fault.</summary>
+    private void Halt(Exception bug)
+    {
+        if (Tasks is not { } tasks)
+        {
+            SetFault(CopyFault.Of(bug));
+            log.TaskCrashed(bug, uid, Spec?.Term ?? 0);
+        }
+        else if (tasks.Crash is null)
+        {
+            tasks.Fail(bug);
+        }
+    }
+
     private void ReopenOnCrash(OwnedTasks tasks) => tasks.OnCrash(() => RunInBackground(async () =>
     {
         if (Tasks == tasks)
@@ -33,6 +47,7 @@ public sealed partial class Replica
             if (OwnedTasks.IsBug(e))
             {
                 log.TaskCrashed(e, uid, Spec?.Term ?? 0);
+                Tasks?.Stop(CopyFault.Of(e));
             }
         }
     }));

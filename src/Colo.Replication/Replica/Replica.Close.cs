@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Linux;
 
@@ -208,9 +209,9 @@ public sealed partial class Replica
         log.SetAside(uid, reason, kept);
     }
 
-    /// <summary>The replica must be closed.</summary>
     private void DeleteFiles()
     {
+        Invariant.Assert(!IsOpen, "a replica is closed before its files are deleted");
         replaced = null;
         files.Delete();
         metadata.Forget();

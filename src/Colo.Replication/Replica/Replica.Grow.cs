@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Contracts;
 
 namespace Colo.Replication;
@@ -15,11 +16,12 @@ public sealed partial class Replica
         GrowsFromBytes = s.GrowsFromBytes > 0 ? s.GrowsFromBytes : s.Spec.SizeBytes,
     });
 
-    /// <summary>Call this after the state was marked as unclean. A clean disk whose modification time changes is rejected.</summary>
     private async Task GrowFilesAsync()
     {
         if (metadata.Current is { GrowsFromBytes: > 0 } known)
         {
+            // A clean disk whose modification time changes is rejected.
+            Invariant.Assert(!known.Clean, "the state is unclean before the files grow");
             await files.GrowAsync(known.GrowsFromBytes, known.Spec.SizeBytes);
             await metadata.UpdateAsync(s => s with { GrowsFromBytes = 0 });
             log.Grown(uid, known.GrowsFromBytes, known.Spec.SizeBytes);

@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Contracts;
 
 namespace Colo.Replication;
@@ -9,6 +10,7 @@ public sealed partial class Replica
 
     private async Task OpenAsync(string how, int reopens = 0)
     {
+        Invariant.Assert(!IsOpen, "a replica has one role at a time");
         replaced = null;
         await CloseSnapshotsAsync();
         await CreateDiskIfNewAsync();
@@ -198,7 +200,10 @@ public sealed partial class Replica
         try
         {
             await FenceFormerGuestsAsync(from);
+            Invariant.Assert(metadata.Current.Spec.Role == Role.Primary, "a promotion is stored before the primary serves");
             PrimaryRole role = await PrimaryRole.OpenAsync(environment, metadata, files, storage, from, start, OnPrimaryEnded);
+            from.Bugs.OnBug(role.Replica.Tasks.Fail);
+            storage.File.Bugs.OnBug(role.Replica.Tasks.Fail);
             ReopenOnCrash(role.Replica.Tasks);
             return role;
         }

@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Contracts;
 using Microsoft.Extensions.Logging;
 
@@ -39,7 +40,7 @@ public sealed partial class Replica
     {
         (this.environment, this.uid, this.pool) = (environment, uid, pool);
         files = environment.FilesOf(pool, uid);
-        metadata = new ReplicaMetadata(files.OpenState(), environment.Time);
+        metadata = new ReplicaMetadata(files.OpenState(), environment.Time, Halt);
         log = environment.Logs.CreateLogger<Replica>();
     }
 
@@ -96,6 +97,11 @@ public sealed partial class Replica
         try
         {
             await work();
+        }
+        catch (InvariantException bug)
+        {
+            Halt(bug);
+            throw;
         }
         finally
         {

@@ -1,7 +1,12 @@
+using Colo.Blocks;
+using Colo.Contracts;
+
 namespace Colo.Replication;
 
 /// <summary>The state of one replica, and its term store. A change is durable when <see cref="UpdateAsync"/> returns.</summary>
-public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) : ITermStore, ILayerList, IChecksumState
+/// <param name="halt">Stops the replica after an illegal change, which is not stored.</param>
+public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time, Action<InvariantException>? halt = null)
+    : ITermStore, ILayerList, IChecksumState
 {
     /// <summary>The timeout of <see cref="TryUpdateAsync"/>. A healthy disk takes milliseconds.</summary>
     private static readonly TimeSpan UpdateTimeout = TimeSpan.FromSeconds(1);
@@ -33,6 +38,16 @@ public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) :
     public Task UpdateAsync(Func<StoredReplica, StoredReplica> change, bool always = false) => SerialAsync(async () =>
     {
         StoredReplica next = change(Current);
+        try
+        {
+            CheckChange(Current, next);
+        }
+        catch (InvariantException bug)
+        {
+            halt?.Invoke(bug);
+            throw;
+        }
+
         if (always || next != current)
         {
             await file.WriteAsync(next);
@@ -99,6 +114,23 @@ public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) :
     bool IChecksumState.HasChecksums => Current.HasChecksums;
 
     Task IChecksumState.StoreAsync(bool hasChecksums) => UpdateAsync(known => known with { HasChecksums = hasChecksums });
+
+    private static void CheckChange(StoredReplica former, StoredReplica next)
+    {
+        (ReplicaSpec from, ReplicaSpec to) = (former.Spec, next.Spec);
+        Invariant.Assert(next.HighestTerm >= former.HighestTerm, "the highest term never falls");
+        Invariant.Assert(to.Term == from.Term || to.Term >= former.HighestTerm, "a replica never enters an outdated term");
+        Invariant.Assert(to.Term == from.Term || next.HighestTerm >= to.Term, "a new term fences all older ones");
+        Invariant.Assert(to.Role == from.Role || to.Term > from.Term, "a replica has one role in a term");
+        Invariant.Assert(to.Role == from.Role || next.Promoting == (to.Role == Role.Primary), "only a promotion makes a primary");
+        Invariant.Assert(
+            to.Role == from.Role || !former.NeedsBuffers || next.IsMixture, "a disk whose commit is abandoned counts as inconsistent");
+        Invariant.Assert(to.Term == from.Term || next is { Started: false, Stopped: false }, "replication starts again in each term");
+        Invariant.Assert(to.SizeBytes >= from.SizeBytes, "a disk never shrinks");
+        Invariant.Assert(to.SizeBytes == from.SizeBytes || next.GrowsFromBytes > 0, "a growth is stored before the files grow");
+        Invariant.Assert(next.RecordRevision >= former.RecordRevision, "a replica never forgets a revision of the record");
+        Invariant.Assert(next.FillRound >= former.FillRound, "a replica never returns to an earlier fill");
+    }
 
     private async Task<StoredReplica?> SerialAsync(Func<Task<StoredReplica?>> work)
     {

@@ -11,7 +11,7 @@ internal sealed class BufferRotation(
     IEpochStore store,
     long lengthBytes,
     ErrorLatch errors,
-    OwnedTasks flushes,
+    OwnedTasks tasks,
     Func<EpochOverlays, Task> flushFailedAsync,
     TimeProvider time)
 {
@@ -94,6 +94,7 @@ internal sealed class BufferRotation(
     public async ValueTask CommitAsync(EpochRecord record, CheckpointBuffers? taken)
     {
         RequireOpen();
+        AssertFollows(record);
         try
         {
             await store.CommitAsync(record);
@@ -156,7 +157,7 @@ internal sealed class BufferRotation(
     public async ValueTask DisposeAsync(CheckpointBuffers? inUse)
     {
         isClosed = true;
-        await flushes.EndAsync();
+        await tasks.EndAsync();
         await dropping.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (prepared is not null)
         {
@@ -171,6 +172,16 @@ internal sealed class BufferRotation(
         {
             await CloseAsync(inUse.Pair);
         }
+    }
+
+    private void AssertFollows(EpochRecord next)
+    {
+        bool isSameEpoch = next.Epoch == Stored.Epoch;
+        tasks.Assert(next.Epoch >= Stored.Epoch, "the stored epoch never falls");
+        tasks.Assert(Stored.Phase != EpochPhase.Done || next == Stored, "replication does not continue after its end is stored");
+        tasks.Assert(!isSameEpoch || Stored.HasBuffers || !next.HasBuffers, "a dropped checkpoint never returns");
+        tasks.Assert(isSameEpoch || next.Phase is not (EpochPhase.Committing or EpochPhase.Done), "a failover begins no epoch");
+        tasks.Assert(!isSameEpoch || !Stored.IsResync || !next.IsInSync, "a resync ends only with a new epoch");
     }
 
     /// <summary>After the close, the files belong to the next replica that opens them.</summary>
@@ -206,7 +217,7 @@ internal sealed class BufferRotation(
     private CheckpointBuffers Fresh(EpochOverlays pair) => new(pair, PacerFor(pair));
 
     private WritePacer? PacerFor(EpochOverlays pair) => store.IsInPool
-        ? new(PrimaryReplicaOptions.DefaultWriteWindowBytes, PacedFlushTime, () => FlushAsync(pair), flushes, time)
+        ? new(PrimaryReplicaOptions.DefaultWriteWindowBytes, PacedFlushTime, () => FlushAsync(pair), tasks, time)
         : null;
 
     private async Task FlushAsync(EpochOverlays pair)
@@ -214,7 +225,7 @@ internal sealed class BufferRotation(
         if (!await store.TryFlushAsync(pair))
         {
             // Not awaited, because requests wait for this flush.
-            flushes.Own(flushFailedAsync(pair));
+            tasks.Own(flushFailedAsync(pair));
         }
     }
 

@@ -33,6 +33,10 @@ public sealed record EpochRecord(long Epoch, EpochPhase Phase)
     public static EpochRecord None { get; } = new(0, EpochPhase.None);
 
     public bool HasBuffers => Phase is EpochPhase.FillingOverOlder or EpochPhase.Replicating or EpochPhase.Committing;
+
+    internal bool IsResync => Phase is EpochPhase.Filling or EpochPhase.FillingOverOlder;
+
+    internal bool IsInSync => Phase is EpochPhase.Viewless or EpochPhase.Replicating;
 }
 
 /// <summary>The hidden and active disk of one epoch. Both start empty and have the secondary disk's length.</summary>

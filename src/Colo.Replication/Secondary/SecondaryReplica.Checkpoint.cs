@@ -135,6 +135,7 @@ public sealed partial class SecondaryReplica
                 ReplicationFault.CheckpointFailed, $"epoch {closed} cannot be closed: {e.Message}", e.Error, e);
         }
 
+        Tasks.Assert(!IsResyncing, "the secondary has the new generation before it confirms a checkpoint");
         errors.ClearIf(before);
         return closed;
     }
@@ -201,7 +202,7 @@ public sealed partial class SecondaryReplica
         Volatile.Write(ref firstWriteAt, NoWrite);
         DropBuffers();
         (buffers, Epoch, HoldsCheckpoint) = (fresh, record.Epoch, record.HasBuffers);
-        isResyncTarget = record.Phase is EpochPhase.Filling or EpochPhase.FillingOverOlder;
+        isResyncTarget = record.IsResync;
         ForgetForwardFailure();
         ranOutOfSpace = false;
         serving = Serving.Replicating;

@@ -148,6 +148,7 @@ public sealed partial class SecondaryReplica
         }
 
         Tasks.Assert(rotation.Stored.Epoch == Epoch, "replication ends in the stored epoch");
+        Tasks.Assert(commits || Follower is null, "a promotion for a follower serves its view");
         endedUnder = term;
         if (commits)
         {
@@ -182,7 +183,7 @@ public sealed partial class SecondaryReplica
 
     /// <summary>The commit changes these grains, and no other replica's map has them.</summary>
     private ValueTask RollBackLineageAsync(CheckpointBuffers kept) =>
-        lineage?.RollBackAsync(kept.Copied.SetRanges().Concat(kept.Written.SetRanges())) ?? default;
+        lineage.RollBackAsync(kept.Copied.SetRanges().Concat(kept.Written.SetRanges()));
 
     private async ValueTask BeginCommitAsync(CheckpointBuffers buffered)
     {
@@ -190,6 +191,7 @@ public sealed partial class SecondaryReplica
 
         // This makes a partly resynced disk count as consistent. That is safe only now that a restart would repeat the commit.
         await (IsPartlyResynced ? RollBackLineageAsync(buffered) : default);
+        Tasks.Assert(!IsPartlyResynced, "the lineage ends a resync before the commit undoes it");
         failoverCommit = new FailoverCommit(disk, buffered, view, errors, time);
         serving = Serving.Committing;
         Enter(ReplicationState.Failover);

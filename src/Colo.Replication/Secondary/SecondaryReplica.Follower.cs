@@ -24,9 +24,9 @@ public sealed partial class SecondaryReplica
             ? "this replica is not a running, complete secondary"
         : Follower is { } other && (other.Token >= token || other.State != FollowerState.Following)
             ? $"the VM with fencing token {other.Token} follows this volume"
-        : Math.Max(highestGuestToken, lineage?.Record.Guests.Token ?? 0) is var used && used >= token
+        : Math.Max(highestGuestToken, lineage.Record.Guests.Token) is var used && used >= token
             ? $"the fencing token {token} is outdated: a guest has used {used}"
-        : Math.Max(highestDroppedToken, lineage?.Record.Guests.DroppedFollower ?? 0) >= token
+        : Math.Max(highestDroppedToken, lineage.Record.Guests.DroppedFollower) >= token
             ? $"the primary VM continues without the VM with fencing token {token}"
         : null;
 
@@ -48,6 +48,7 @@ public sealed partial class SecondaryReplica
         try
         {
             await SwapForCheckpointAsync();
+            Tasks.Assert(HoldsCheckpoint || added.State == FollowerState.Ended, "a follower begins with a checkpoint");
             return added;
         }
         catch (ReplicationException e)

@@ -35,7 +35,7 @@ public sealed partial class SecondaryReplica
         }
 
         BlockRange range = new(offsetBytes, source.Length);
-        lineage?.Recent.Add(range);
+        lineage.Recent.Add(range);
         if (!gate.TryEnter())
         {
             return WriteSlowAsync(target, entered: false, zeroes: false, range, source, flags);
@@ -63,7 +63,7 @@ public sealed partial class SecondaryReplica
             return new(refused == BlockStatus.Ok ? BlockStatus.NotSupported : refused);
         }
 
-        lineage?.Recent.Add(range);
+        lineage.Recent.Add(range);
         return WriteSlowAsync(target, gate.TryEnter(), zeroes: true, range, default, flags & ~RequestFlags.FastOnly);
     }
 
@@ -89,7 +89,7 @@ public sealed partial class SecondaryReplica
             return refused;
         }
 
-        lineage?.Recent.Add(range);
+        lineage.Recent.Add(range);
         return Accepts(target) ? BlockStatus.Ok : BlockStatus.Shutdown;
     }
 
@@ -98,7 +98,7 @@ public sealed partial class SecondaryReplica
         try
         {
             return !Accepts(target) ? BlockStatus.Shutdown
-                : lineage is null || !await lineage.TryAcceptSyncPointAsync(number, settles) ? BlockStatus.InvalidArgument
+                : !await lineage.TryAcceptSyncPointAsync(number, settles) ? BlockStatus.InvalidArgument
                 : BlockStatus.Ok;
         }
         catch (IOException e)

@@ -4,14 +4,15 @@ namespace Colo.Replication;
 
 /// <summary>
 /// The secondary's side of an attach and a resync. It reports its lineage, and the primary announces the next generation. An unannounced
-/// write erases the generation, because a primary without a lineage (QEMU, an older agent) changes the disk without tracking it.
+/// write erases the generation, because a primary without a lineage (QEMU) changes the disk without tracking it.
 /// </summary>
 public sealed partial class SecondaryReplica
 {
     private readonly Func<Task> beforeOverwrite;
     private bool isResyncTarget;
 
-    private bool awaitsAnnouncement;
+    /// <summary>The next primary must announce a generation before it writes.</summary>
+    private bool awaitsAnnouncement = true;
 
     /// <summary>The disk or the buffers were full in this epoch, so the next resync may need the space of the buffers.</summary>
     private bool ranOutOfSpace;
@@ -23,7 +24,7 @@ public sealed partial class SecondaryReplica
     public bool HoldsOlder => isResyncTarget && HoldsCheckpoint;
 
     /// <summary>A resync is overwriting a complete copy, and that content is not kept.</summary>
-    public bool HasDroppedOlder => isResyncTarget && !HoldsCheckpoint && lineage?.Record is { HadContent: true, Target.IsNone: false };
+    public bool HasDroppedOlder => isResyncTarget && !HoldsCheckpoint && lineage.Record is { HadContent: true, Target.IsNone: false };
 
     /// <summary>
     /// Called when a primary has connected and no other connection is left. Clears a failed write of an earlier resync, which the new
@@ -38,12 +39,16 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    public LineageReport? ReportLineage() => lineage?.Report() is not { } report ? null : report with
+    public LineageReport ReportLineage()
     {
-        ChecksAllData = disk is LayeredDisk { Checksums.ChecksAllData: true },
-        CheckpointSequence = CheckpointSequence,
-        Record = HoldsOlder ? report.Record : report.Record with { BeforeResync = [], SyncPointBeforeResync = 0 },
-    };
+        LineageReport report = lineage.Report();
+        return report with
+        {
+            ChecksAllData = disk is LayeredDisk { Checksums.ChecksAllData: true },
+            CheckpointSequence = CheckpointSequence,
+            Record = HoldsOlder ? report.Record : report.Record with { BeforeResync = [], SyncPointBeforeResync = 0 },
+        };
+    }
 
     /// <summary>Stores what the primary knows about its guests. It is durable on return.</summary>
     public ValueTask AddGuestsAsync(GuestHistory guests)
@@ -62,13 +67,13 @@ public sealed partial class SecondaryReplica
             dropped.Leave("the primary VM continues without it");
         }
 
-        if (guests.RevokedBelow > (lineage?.Record.Guests.RevokedBelow ?? 0))
+        if (guests.RevokedBelow > lineage.Record.Guests.RevokedBelow)
         {
             // The pod may be gone again before the next check of the record.
             Follower?.End("a pod uses the volume");
         }
 
-        return lineage?.AddGuestsAsync(guests) ?? ValueTask.CompletedTask;
+        return lineage.AddGuestsAsync(guests);
     }
 
     /// <summary>Stores the announcement that a primary sends before its first write. It is durable on return.</summary>
@@ -78,7 +83,7 @@ public sealed partial class SecondaryReplica
         terms.Refuse(announcement.Term);
         using Scope locked = await calls.LockAsync();
         Tasks.ThrowIfStopped();
-        if (lineage is null || serving != Serving.Replicating || !terms.IsCurrent(announcement.Term))
+        if (serving != Serving.Replicating || !terms.IsCurrent(announcement.Term))
         {
             throw new ReplicationException(ReplicationFault.WrongState, "the secondary is not started under the announced term");
         }
@@ -105,9 +110,8 @@ public sealed partial class SecondaryReplica
             await SwapAsync(mayKeepOlder ? EpochPhase.FillingOverOlder : EpochPhase.Filling);
         }
 
-        Tasks.Assert(
-            announcement.IsEqual || rotation.Stored.Phase is not (EpochPhase.Replicating or EpochPhase.Viewless),
-            "a resync is stored in the epoch record before it writes");
+        Tasks.Assert(announcement.IsEqual || !rotation.Stored.IsInSync, "a resync is stored in the epoch record before it writes");
+        Tasks.Assert(!announcement.IsEqual || !isResyncTarget, "an equal copy gets no resync");
     }
 
     /// <summary>
@@ -116,7 +120,7 @@ public sealed partial class SecondaryReplica
     /// </summary>
     private async ValueTask DropDoubtfulCacheAsync()
     {
-        if (lineage is { Record.HasInterruptedFlush: true } && disk is ILocalDisk file
+        if (lineage.Record.HasInterruptedFlush && disk is ILocalDisk file
             && await file.DropCacheAsync(new(0, file.LengthBytes)) is not BlockStatus.Ok and var status)
         {
             throw new ReplicationException(ReplicationFault.Failed, $"the disk's page cache cannot be dropped: {status}");
@@ -132,12 +136,9 @@ public sealed partial class SecondaryReplica
         HoldsOlder && !(epochs.IsInPool ? await epochs.DiskFitsWithoutBuffersAsync() : isBufferFull);
 
     /// <summary>The disk holds one known generation, which is worth keeping during a resync.</summary>
-    private bool IsConsistent => lineage?.Record is { Current.IsNone: false, Target.IsNone: true };
+    private bool IsConsistent => lineage.Record is { Current.IsNone: false, Target.IsNone: true };
 
-    private bool IsPartlyResynced => lineage?.Record is { Target.IsNone: false };
-
-    /// <summary>The next primary must announce a generation before it writes.</summary>
-    private void ExpectAnnouncement() => awaitsAnnouncement = lineage is not null;
+    private bool IsPartlyResynced => !lineage.Record.Target.IsNone;
 
     /// <summary>Called at the first unannounced write. If it returns false, the write must not happen.</summary>
     private async ValueTask<bool> TryForgetLineageAsync()
@@ -145,7 +146,7 @@ public sealed partial class SecondaryReplica
         try
         {
             await beforeOverwrite();
-            await (lineage?.ForgetAsync(IsResyncing) ?? ValueTask.CompletedTask);
+            await lineage.ForgetAsync(IsResyncing);
             awaitsAnnouncement = false;
             return true;
         }
@@ -170,7 +171,7 @@ public sealed partial class SecondaryReplica
 
         try
         {
-            await lineage!.CompleteResyncAsync();
+            await lineage.CompleteResyncAsync();
 
             // If the checkpoint still fails, a primary without a lineage begins another resync. Its first write must store that again.
             awaitsAnnouncement |= lineage.Record.Current.IsNone;

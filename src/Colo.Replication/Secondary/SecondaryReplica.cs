@@ -10,7 +10,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
 {
     private readonly IBlockDevice disk;
     private readonly BufferPolicy policy;
-    private readonly ReplicaLineage? lineage;
+    private readonly ReplicaLineage lineage;
     private readonly IEpochStore epochs;
     private readonly BufferRotation rotation;
     private readonly TermGuard terms;
@@ -33,22 +33,18 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
     private int state;
 
     private SecondaryReplica(
-        SecondaryReplicaOptions options,
-        IBlockDevice disk,
-        IEpochStore epochs,
-        TermGuard terms,
-        ReplicaLineage? lineage,
-        TimeProvider time,
-        IReplicationObserver observer)
+        SecondaryReplicaOptions options, SecondaryStores stores, TermGuard terms, TimeProvider time, IReplicationObserver observer)
     {
-        (this.disk, this.terms, this.time, this.observer) = (disk, terms, time, observer);
+        (disk, epochs, _, lineage) = stores;
+        (this.terms, this.time, this.observer) = (terms, time, observer);
         closing = new CancellationTokenSource(Timeout.InfiniteTimeSpan, time);
         errors = new ErrorLatch(time, observer);
-        (this.lineage, this.epochs) = (lineage, epochs);
         policy = options.Buffer;
         (storeCommitted, beforeOverwrite) = (options.StoreCommittedAsync, options.BeforeOverwriteAsync);
         Tasks = new OwnedTasks(observer);
         Tasks.OnCrash(() => _ = closing.CancelAsync());
+        lineage.Bugs.OnBug(Tasks.Fail);
+        (disk as LayeredDisk)?.Bugs.OnBug(Tasks.Fail);
         copyBeforeWrite = new CopyBeforeWrite(disk, policy, errors, Tasks, observer);
         view = new ActiveDisk(disk, errors);
         rotation = new BufferRotation(epochs, disk.LengthBytes, errors, Tasks, DropCheckpointOfAsync, time);
@@ -77,24 +73,14 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
     internal OwnedTasks Tasks { get; }
 
     /// <summary>Opens the secondary with the buffers that a previous process left. An interrupted failover commit restarts.</summary>
-    /// <param name="secondaryDisk">The caller disposes it after the replica.</param>
-    /// <param name="epochs">The replica closes the overlays when it is disposed. Their files stay.</param>
-    /// <param name="lineage">Not owned. Without it, every resync is a full copy.</param>
     /// <exception cref="StaleTermException">This node has seen a higher term.</exception>
     /// <exception cref="ReplicationException">The buffers of an interrupted failover are gone.</exception>
     public static async ValueTask<SecondaryReplica> OpenAsync(
-        SecondaryReplicaOptions options,
-        IBlockDevice secondaryDisk,
-        IEpochStore epochs,
-        ITermStore terms,
-        Term term,
-        TimeProvider time,
-        IReplicationObserver? observer = null,
-        ReplicaLineage? lineage = null)
+        SecondaryReplicaOptions options, SecondaryStores stores, Term term, TimeProvider time, IReplicationObserver? observer = null)
     {
-        TermGuard guard = await TermGuard.OpenAsync(terms);
+        TermGuard guard = await TermGuard.OpenAsync(stores.Terms);
         await guard.AcceptAsync(term);
-        SecondaryReplica replica = new(options, secondaryDisk, epochs, guard, lineage, time, observer ?? NullObserver.Instance);
+        SecondaryReplica replica = new(options, stores, guard, time, observer ?? NullObserver.Instance);
         try
         {
             await replica.AdoptAsync();
@@ -138,7 +124,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         }
 
         await SwapAsync(phase);
-        ExpectAnnouncement();
+        awaitsAnnouncement = true;
         errors.ClearIf(before);
         Enter(next);
     }
@@ -173,7 +159,6 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
     {
         (EpochRecord record, CheckpointBuffers? adopted) = await rotation.OpenAsync();
         endedUnder = terms.Seen;
-        ExpectAnnouncement();
         switch (record.Phase)
         {
             case EpochPhase.Replicating or EpochPhase.FillingOverOlder when adopted is not null:

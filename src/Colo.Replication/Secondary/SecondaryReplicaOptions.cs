@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Contracts;
 
 namespace Colo.Replication;
@@ -14,6 +15,10 @@ public sealed record SecondaryReplicaOptions
     /// <summary>Called before a primary first changes the disk or its lineage. If it throws, nothing is changed.</summary>
     public Func<Task> BeforeOverwriteAsync { get; init; } = () => Task.CompletedTask;
 }
+
+/// <param name="Disk">The caller disposes it after the replica.</param>
+/// <param name="Epochs">The replica closes the overlays when it is disposed. Their files stay.</param>
+public sealed record SecondaryStores(IBlockDevice Disk, IEpochStore Epochs, ITermStore Terms, ReplicaLineage Lineage);
 
 public sealed record BufferPolicy
 {

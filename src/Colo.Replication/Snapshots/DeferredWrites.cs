@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
 using Colo.Blocks;
+using Colo.Contracts;
 using Colo.Linux;
 
 namespace Colo.Replication;
@@ -10,7 +11,7 @@ namespace Colo.Replication;
 /// would wait for a flush that the guest has not requested. They are as safe as in the page cache, because a log outlives the process.
 /// </summary>
 /// <param name="flushLayers">Must succeed before any of them is written to the disk.</param>
-internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueTask<BlockStatus>> flushLayers) : IDisposable
+internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueTask<BlockStatus>> flushLayers, BugLatch bugs) : IDisposable
 {
     /// <summary>A larger write costs about as much as a flush.</summary>
     public const int MaxWriteBytes = 64 << 10;
@@ -36,7 +37,8 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
     /// <summary>The batch in the background. A failure is ignored, because a drain repeats the batch.</summary>
     public Task Applying { get; private set; } = Task.CompletedTask;
 
-    internal readonly record struct Write(long OffsetBytes, ReadOnlyMemory<byte> Data)
+    /// <param name="Saver">The layer that has the old content of the whole range, if any.</param>
+    internal readonly record struct Write(long OffsetBytes, ReadOnlyMemory<byte> Data, Layer? Saver = null)
     {
         public BlockRange Range => new(OffsetBytes, Data.Length);
     }
@@ -87,7 +89,7 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
 
     /// <summary>False if the caller must write to the disk itself, after <see cref="DrainAsync"/>.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<bool> TryAddAsync(long offsetBytes, ReadOnlyMemory<byte> data)
+    public async ValueTask<bool> TryAddAsync(long offsetBytes, ReadOnlyMemory<byte> data, Layer? saver)
     {
         byte[] record = new byte[HeaderBytes + data.Length];
         using Scope locked = await turn.LockAsync();
@@ -103,7 +105,7 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
             return false;
         }
 
-        (writes, logBytes) = ([.. writes, new(offsetBytes, record.AsMemory(HeaderBytes))], logBytes + record.Length);
+        (writes, logBytes) = ([.. writes, new(offsetBytes, record.AsMemory(HeaderBytes), saver)], logBytes + record.Length);
         if (writes.Length % WritesPerBatch == 0 && Applying.IsCompleted)
         {
             Applying = WriteToDiskAsync(writes);
@@ -114,6 +116,11 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
 
     /// <summary>Writes all of them to the disk. After a failure they stay deferred, so none is lost.</summary>
     public ValueTask<BlockStatus> DrainAsync() => writes.Length == 0 ? new(BlockStatus.Ok) : DrainInTurnAsync();
+
+    /// <summary>Call this after the flush of the layers, also for a write that is not deferred.</summary>
+    public BlockStatus CheckOverwrite(BlockRange range, Layer? saver) => bugs.Check(
+        saver is null || saver.HasDurably(range) || saver.Stage == SnapshotStage.Removing,
+        "no grain is overwritten before its old content is durable") ? BlockStatus.Ok : BlockStatus.Shutdown;
 
     public void Dispose() => log.Dispose();
 
@@ -179,7 +186,8 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
     {
         await Applying;
         BlockStatus status = await WriteToDiskAsync(writes);
-        if (status != BlockStatus.Ok || !log.TryClear())
+        if (status != BlockStatus.Ok
+            || !bugs.Check(applied == writes.Length, "the log is cleared only when the disk has all its writes") || !log.TryClear())
         {
             return status == BlockStatus.Ok ? BlockStatus.IoError : status;
         }
@@ -193,7 +201,9 @@ internal sealed class DeferredWrites(ILocalDisk disk, IWriteLog log, Func<ValueT
         BlockStatus status = await flushLayers();
         while (status == BlockStatus.Ok && applied < list.Length)
         {
-            status = await disk.WriteAsync(list[applied].OffsetBytes, list[applied].Data, RequestFlags.IsAcknowledged);
+            Write next = list[applied];
+            status = CheckOverwrite(next.Range, next.Saver);
+            status = status == BlockStatus.Ok ? await disk.WriteAsync(next.OffsetBytes, next.Data, RequestFlags.IsAcknowledged) : status;
             applied += status == BlockStatus.Ok ? 1 : 0;
         }
 

@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Contracts;
 
 namespace Colo.Replication;
@@ -23,6 +24,11 @@ internal sealed class Layer(SnapshotIdentity snapshot, SnapshotStage stage)
 
     /// <summary>The grains that the last repair could not get, and the nodes that it has asked.</summary>
     public UnrepairedGrains? Unrepaired { get; set; }
+
+    /// <summary>Space that the disk gained after a snapshot is no part of it.</summary>
+    public BlockRange Within(BlockRange range) => BlockRange.FromTo(Math.Min(range.Offset, LengthBytes), Math.Min(range.End, LengthBytes));
+
+    public bool HasDurably(BlockRange range) => File!.Durable.IsAllSet(Within(range));
 
     public StoredLayer ToStored(bool isComplete) => new(Id, Snapshot.Owner, Snapshot.TimeUnixMilliseconds, LengthBytes, isComplete);
 }

@@ -51,7 +51,8 @@ public sealed partial class LayeredDisk
     {
         lock (guard)
         {
-            if (chain is not [.., { Stage: SnapshotStage.Cutting } prepared] || prepared.Id != id || target == prepared)
+            if (chain is not [.., { Stage: SnapshotStage.Cutting } prepared] || prepared.Id != id || target == prepared
+                || !Bugs.Check(prepared.File is { Durable.CountSet: 0, UnflushedGrains: 0 }, "a layer is empty at its cut"))
             {
                 return false;
             }
@@ -104,6 +105,8 @@ public sealed partial class LayeredDisk
 
     private async Task StoreStageAsync(Layer layer, SnapshotStage stage)
     {
+        Bugs.Assert(stage == SnapshotStage.Removing || layer == target, "only the layer that gets the writes is completed");
+        Bugs.Assert(stage == SnapshotStage.Removing || layer.Stage == SnapshotStage.Cutting, "a snapshot that was given up never returns");
         await StoreAsync(chain, layer, stage == SnapshotStage.Complete);
         lock (guard)
         {
@@ -116,6 +119,10 @@ public sealed partial class LayeredDisk
     {
         try
         {
+            Bugs.Assert(Find(layer.Id) is null, "a snapshot has one layer");
+            Bugs.Assert(next.Where(each => each != layer).SequenceEqual(chain), "the layers keep their order");
+            Bugs.Assert(isComplete != (next[^1] == layer), "a new layer is the newest, and a fetched one is not");
+            Bugs.Assert(layer.File!.UnflushedGrains == 0, "a layer is durable before the list names it");
             await StoreAsync(next, layer, isComplete);
             chain = next;
         }
@@ -271,12 +278,14 @@ public sealed partial class LayeredDisk
         }
 
         (await FlushAsync(layer.File!)).Require($"a flush of the layer {layer.Id}");
+        Bugs.Assert(batch.All(layer.HasDurably), "a layer has its grains durably before its newer neighbour changes");
     }
 
     /// <summary>No remaining layer may depend on these. The caller holds <see cref="changing"/>.</summary>
     private async Task DropAsync(Layer[] dropped)
     {
         Layer[] rest = [.. chain.Except(dropped)];
+        Bugs.Assert(!dropped.Contains(target) || dropped.Contains(chain[0]), "an older layer takes over the writes of a dropped one");
         await (IsReadOnly ? Task.CompletedTask : StoreAsync(rest));
         await WithoutUsersAsync(() =>
         {

@@ -64,7 +64,7 @@ public sealed partial class LayeredDisk
     private async ValueTask<BlockStatus> SaveOldContentAsync(Change change, ILayerRoom? limit)
     {
         using Scope inside = await users.EnterScopeAsync();
-        if (target is not { } layer || Within(layer, change.Range) is not { IsEmpty: false } range)
+        if (target is not { } layer || layer.Within(change.Range) is not { IsEmpty: false } range)
         {
             return BlockStatus.Ok;
         }
@@ -81,7 +81,7 @@ public sealed partial class LayeredDisk
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<BlockStatus> PreserveAsync(Layer layer, BlockRange range, ILayerRoom? limit, Change? change = null)
     {
-        foreach (BlockRange part in RunsOf(Within(layer, range).ExpandTo(GrainBytes, layer.LengthBytes)))
+        foreach (BlockRange part in RunsOf(layer.Within(range).ExpandTo(GrainBytes, layer.LengthBytes)))
         {
             using RangeLock.Held held = await grains.AcquireAsync(part);
             if (Lacking(layer.File!, part) is not { IsEmpty: false } lacking)
@@ -114,14 +114,18 @@ public sealed partial class LayeredDisk
         Layer[] layers = chain;
         for (int i = Array.IndexOf(layers, layer) - 1; i >= 0; i--)
         {
-            if (layers[i].File is { } file && file.HasUnflushed(run.FirstGrain, run.Count)
-                && await FlushAsync(file) is not BlockStatus.Ok and var failure)
+            if (layers[i].File is { } file && file.HasUnflushed(run.FirstGrain, run.Count))
             {
-                return failure;
+                if (await FlushAsync(file) is not BlockStatus.Ok and var failure)
+                {
+                    return failure;
+                }
+
+                Bugs.Check(!file.HasUnflushed(run.FirstGrain, run.Count), "older layers have a grain durably before a newer one saves it");
             }
         }
 
-        return BlockStatus.Ok;
+        return Bugs.IsSet ? BlockStatus.Shutdown : BlockStatus.Ok;
     }
 
     /// <summary>The range from the first to the last grain that the layer lacks.</summary>
@@ -197,6 +201,11 @@ public sealed partial class LayeredDisk
     {
         Layer[] layers = chain;
         int position = Array.IndexOf(layers, layer);
+        if (!Bugs.Check(position >= 0, "a snapshot is read only while its layer is in the chain"))
+        {
+            return BlockStatus.Shutdown;
+        }
+
         for (int first = 0, end; first < run.Count; first = end)
         {
             LayerFile? holder = HolderOf(layers, position, run.FirstGrain + first);

@@ -89,7 +89,7 @@ public sealed partial class LayeredDisk
         Damaged = damaged.Length > 0,
         DamagedRanges =
         {
-            BlockRange.Join(damaged.Select(grain => Within(layer, new(grain * GrainBytes, GrainBytes)))).Take(MaxReportedRanges)
+            BlockRange.Join(damaged.Select(grain => layer.Within(new(grain * GrainBytes, GrainBytes)))).Take(MaxReportedRanges)
                 .Select(range => new DiskRange { OffsetBytes = range.Offset, LengthBytes = range.Length }),
         },
         LackingNodes =

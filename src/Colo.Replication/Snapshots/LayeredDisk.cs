@@ -37,7 +37,9 @@ public sealed partial class LayeredDisk : ILocalDisk
     private LayeredDisk(ILocalDisk disk, ILayerFiles files, ILayerList list, TimeProvider time)
     {
         (this.disk, this.files, this.list, this.time, room) = (disk, files, list, time, files.Room);
-        deferred = new(disk, files.OpenLog(), FlushLayersAsync);
+        Bugs = Checksums?.Bugs ?? new();
+        Bugs.OnBug(bug => _ = closing.CancelAsync());
+        deferred = new(disk, files.OpenLog(), FlushLayersAsync, Bugs);
         chain = [.. list.Layers.Select(each =>
             new Layer(each.ToIdentity(), each.IsComplete ? SnapshotStage.Complete : SnapshotStage.Removing))];
     }
@@ -58,6 +60,9 @@ public sealed partial class LayeredDisk : ILocalDisk
     public CheckedDisk? Checksums => disk as CheckedDisk;
 
     public bool LacksRoom => room is { IsExhausted: true };
+
+    /// <summary>After a bug, the layers stay as they are, and no write that needs them reaches the disk.</summary>
+    internal BugLatch Bugs { get; }
 
     private Action<string>? Lost { get; init; }
 
@@ -164,12 +169,10 @@ public sealed partial class LayeredDisk : ILocalDisk
         Maintain();
     }
 
-    /// <summary>Space that the disk gained after a snapshot is no part of it.</summary>
-    internal bool MayOverwrite(BlockRange range) =>
-        (target is not { } layer || layer.File!.Durable.IsAllSet(Within(layer, range))) && !deferred.Overlaps(range);
+    internal bool MayOverwrite(BlockRange range) => (target is not { } layer || layer.HasDurably(range)) && !deferred.Overlaps(range);
 
-    private static BlockRange Within(Layer layer, BlockRange range) =>
-        BlockRange.FromTo(Math.Min(range.Offset, layer.LengthBytes), Math.Min(range.End, layer.LengthBytes));
+    /// <summary>Null unless the layer has all grains of the range. It lacks those that a write leaves as they are.</summary>
+    private Layer? SaverOf(BlockRange range) => target is { } layer && Lacking(layer.File!, layer.Within(range)).IsEmpty ? layer : null;
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<BlockStatus> WriteSlowAsync(Change change, RequestFlags flags)
@@ -178,7 +181,8 @@ public sealed partial class LayeredDisk : ILocalDisk
         BlockStatus status = await SaveOldContentAsync(change, room);
         bool mayDefer = (flags & (RequestFlags.ForceUnitAccess | RequestFlags.MarksDamage)) == 0
             && change.Range.Length <= DeferredWrites.MaxWriteBytes;
-        if (status != BlockStatus.Ok || (mayDefer && await deferred.TryAddAsync(change.Range.Offset, change.Data)))
+        if (status != BlockStatus.Ok
+            || (mayDefer && await deferred.TryAddAsync(change.Range.Offset, change.Data, SaverOf(change.Range))))
         {
             return status;
         }
@@ -215,7 +219,9 @@ public sealed partial class LayeredDisk : ILocalDisk
 
     private async ValueTask<BlockStatus> PrepareOverwriteAsync(BlockRange range)
     {
+        Layer? saver = SaverOf(range);
         BlockStatus status = await FlushLayersAsync();
+        status = status == BlockStatus.Ok ? deferred.CheckOverwrite(range, saver) : status;
         return status == BlockStatus.Ok && deferred.Overlaps(range) ? await deferred.DrainAsync() : status;
     }
 
@@ -237,7 +243,7 @@ public sealed partial class LayeredDisk : ILocalDisk
             }
         }
 
-        return layerFailure;
+        return Bugs.IsSet ? BlockStatus.Shutdown : layerFailure;
     }
 
     /// <summary>Linux reports a lost page only once. So a failure counts as a failed flush of the disk, which must be reopened.</summary>

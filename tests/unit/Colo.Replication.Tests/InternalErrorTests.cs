@@ -65,9 +65,6 @@ public sealed class InternalErrorTests
     public async Task A_resync_does_not_begin_unrecorded()
     {
         await using Pair pair = await OpenAsync();
-        long length = pair.SecondaryDisk.LengthBytes;
-        ReplicaLineage lineage = await ReplicaLineage.OpenAsync(new MemoryLineageStore(), length, "life", () => new(Guid.NewGuid()));
-        typeof(SecondaryReplica).GetField("lineage", Private)!.SetValue(pair.Secondary, lineage);
         pair.SecondaryDisk.Content.Fill(Old);
         await pair.Secondary.StartAsync(One, filling: false);
         typeof(SecondaryReplica).GetField("isResyncTarget", Private)!.SetValue(pair.Secondary, true);

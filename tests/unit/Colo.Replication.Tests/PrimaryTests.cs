@@ -342,9 +342,10 @@ public sealed class PrimaryTests
     public async Task A_forward_into_a_grain_that_was_copied_allocates_nothing()
     {
         InstantDisk disk = new(1 << 20);
+        ReplicaLineage own = await ReplicaLineage.OpenAsync(new MemoryLineageStore(), 1 << 20, "life");
         await using SecondaryReplica secondary = await SecondaryReplica.OpenAsync(
             new SecondaryReplicaOptions { Buffer = new(1 << 30, BufferFullPolicy.Detach) },
-            disk, new MemoryEpochStore(1 << 20), new MemoryTermStore(), One, TimeProvider.System);
+            new(disk, new MemoryEpochStore(1 << 20), new MemoryTermStore(), own), One, TimeProvider.System);
         await secondary.StartAsync(One, filling: false);
         ReplicationTarget target = secondary.OpenTarget(One);
         byte[] data = new byte[4096];

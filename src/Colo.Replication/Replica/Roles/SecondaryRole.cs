@@ -449,13 +449,10 @@ public sealed class SecondaryRole
                 StoreCommittedAsync = () => StorePromotedAsync(metadata),
                 BeforeOverwriteAsync = metadata.EndConsentAsync,
             },
-            disk,
-            files.Buffers(spec),
-            metadata,
+            new(disk, files.Buffers(spec), metadata, lineage),
             new(spec.Term),
             environment.Time,
-            environment.Observe(Role.Secondary, observer),
-            lineage);
+            environment.Observe(Role.Secondary, observer));
     }
 
     private void Serve() => exports = environment.Replication.Publish(new()

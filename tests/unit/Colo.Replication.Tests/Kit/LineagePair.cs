@@ -98,12 +98,9 @@ public sealed class LineagePair : IAsyncDisposable
         node.Lineage ??= await ReplicaLineage.OpenAsync(node.Store, LengthBytes, node.Life);
         node.Secondary = await SecondaryReplica.OpenAsync(
             new SecondaryReplicaOptions { Buffer = buffer ?? new BufferPolicy(1 << 30, BufferFullPolicy.Checkpoint) },
-            node.Device,
-            node.Epochs,
-            node.Terms,
+            new(node.Device, node.Epochs, node.Terms, node.Lineage),
             ArbiterTerm,
-            TimeOfSecondaries,
-            lineage: node.Lineage);
+            TimeOfSecondaries);
         owned.Add(node.Secondary);
         if (starts)
         {

@@ -14,6 +14,8 @@ public sealed class Pair : IAsyncDisposable
     public static readonly VolumeUid Uid = new("volume-1");
     public static readonly Term One = new(1);
 
+    private readonly MemoryLineageStore secondaryLineage = new();
+
     private Pair(long lengthBytes)
     {
         PrimaryDisk = new MemoryDisk(lengthBytes);
@@ -108,9 +110,7 @@ public sealed class Pair : IAsyncDisposable
                 Buffer = buffer ?? new BufferPolicy(1 << 30, BufferFullPolicy.Checkpoint),
                 StoreCommittedAsync = () => StoreCommittedAsync(),
             },
-            SecondaryDisk,
-            epochs,
-            SecondaryTerms,
+            new(SecondaryDisk, epochs, SecondaryTerms, await ReplicaLineage.OpenAsync(secondaryLineage, SecondaryDisk.LengthBytes, "life")),
             term ?? One,
             Time,
             SecondaryNews);
