@@ -6,10 +6,7 @@ using Google.Protobuf;
 
 namespace Colo.Replication;
 
-/// <summary>
-/// Names the snapshot whose file an unfinished fetch has written. Any other unlisted file may hold wrong grains. The note is named like a
-/// layer, so that an older agent deletes it together with that file.
-/// </summary>
+/// <summary>Names the snapshot whose file an unfinished fetch has written. Any other unlisted file may hold wrong grains.</summary>
 internal static class FetchNote
 {
     public const string Id = "fetch";

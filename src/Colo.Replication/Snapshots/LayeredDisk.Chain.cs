@@ -9,11 +9,6 @@ public sealed partial class LayeredDisk
     /// <summary>The largest spec.snapshots.maxCount, and room for temporary layers and those that are being removed.</summary>
     public const int MaxLayers = 80;
 
-    /// <summary>A guest's flush may wait for the flush of so many grains that a merge or a fetch has saved.</summary>
-    private const int GrainsPerFlush = 256;
-
-    private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(5);
-
     /// <summary>Serializes the changes of the stored list and of the chain.</summary>
     private readonly SemaphoreSlim changing = new(1);
 
@@ -29,7 +24,7 @@ public sealed partial class LayeredDisk
         await ((wanted.IsTemporary ? room?.RequireForFetchAsync() : room?.RequireForSnapshotAsync()) ?? Task.CompletedTask);
         await ChangeAsync(async () =>
         {
-            if (chain.Length >= MaxLayers || Find(wanted.Id) is not null || unfinishedFetch?.Layer.Id == wanted.Id || IsReadOnly)
+            if (chain.Length >= MaxLayers || Find(wanted.Id) is not null || unfinished.Layer?.Id == wanted.Id || IsReadOnly)
             {
                 throw new VolumeFaultException(
                     VolumeFaultKind.Precondition, $"this copy cannot add the layer {wanted.Id} to its {chain.Length} layers now");
@@ -38,9 +33,9 @@ public sealed partial class LayeredDisk
             Layer layer = new(new(wanted) { SizeBytes = LengthBytes }, SnapshotStage.Cutting);
             layer.File = await LayerFile.CreateAsync(files, layer.Snapshot);
             await AddAsync(layer, [.. chain, layer], isComplete: false);
-            foreach (Layer unfinished in chain[..^1].Where(each => each.Stage == SnapshotStage.Cutting))
+            foreach (Layer abandoned in chain[..^1].Where(each => each.Stage == SnapshotStage.Cutting))
             {
-                unfinished.Stage = SnapshotStage.Removing;
+                abandoned.Stage = SnapshotStage.Removing;
             }
         });
         Maintain();
@@ -79,21 +74,75 @@ public sealed partial class LayeredDisk
     /// <param name="onlyIfCutting">Keeps a snapshot that was completed meanwhile.</param>
     public async Task RemoveAsync(string id, bool onlyIfCutting = false)
     {
-        await (onlyIfCutting ? Task.CompletedTask : CancelFetchOfAsync(id));
+        await (onlyIfCutting ? Task.CompletedTask : fetcher.CancelAsync(id));
         await ChangeAsync(() => Find(id) is { } layer && (!onlyIfCutting || layer.Stage == SnapshotStage.Cutting)
             ? StoreStageAsync(layer, SnapshotStage.Removing)
             : Task.CompletedTask);
         Maintain();
     }
 
+    /// <summary>Fetches the snapshot in the background, or its bad grains if this copy has it. Does nothing while a fetch runs.</summary>
+    /// <param name="commonId">A snapshot that both copies have, or null.</param>
+    /// <param name="nodes">Those of the source. The snapshot's report names them if they cannot repair it.</param>
+    public void StartFetch(SnapshotIdentity snapshot, string? commonId, SnapshotSource source, IReadOnlyList<string> nodes)
+    {
+        if (!IsReadOnly)
+        {
+            fetcher.Start(snapshot, commonId, source, nodes);
+        }
+    }
+
+    internal Task Fetched => fetcher.Ended;
+
     /// <summary>Completes when the layers are open, and those that were given up are gone.</summary>
     internal Task Maintained => maintaining;
+
+    IReadOnlyList<Layer> IFetchOwner.Layers => chain;
+
+    Task IFetchOwner.ChangeAsync(Func<Task> change, bool rewritesList) => ChangeAsync(async () =>
+    {
+        await change();
+        await (rewritesList ? StoreAsync(chain) : Task.CompletedTask);
+    });
+
+    async Task IFetchOwner.InsertAsync(Layer layer, Layer newer, CancellationToken token)
+    {
+        await merging.WaitAsync(token);
+        try
+        {
+            await (OlderThan(newer) is { } unopened ? OpenLayersAsync(unopened) : Task.CompletedTask);
+            await RequireCompleteAsync(newer.Id);
+            if (OlderThan(newer) is { } older)
+            {
+                foreach (BlockRange[] batch in BatchesOf(layer.File!.Durable))
+                {
+                    await (room?.RequireForFetchAsync() ?? Task.CompletedTask);
+                    await TakeOverAsync(older, batch, room, token);
+                }
+            }
+
+            await ChangeAsync(async () =>
+            {
+                token.ThrowIfCancellationRequested();
+                int at = chain.Length < MaxLayers ? Array.IndexOf(chain, newer)
+                    : throw new IOException($"this copy has {MaxLayers} layers");
+                await unfinished.ForgetAsync();
+                await AddAsync(layer, [.. chain[..at], layer, .. chain[at..]], isComplete: true);
+                layer.Stage = SnapshotStage.Complete;
+            });
+        }
+        finally
+        {
+            merging.Release();
+        }
+    }
 
     private Layer? Find(string id) => Array.Find(chain, layer => layer.Id == id);
 
     private async Task ChangeAsync(Func<Task> change)
     {
         using Scope locked = await changing.LockAsync();
+
         // Another instance may own the files by now.
         await (closing.IsCancellationRequested
             ? throw new VolumeFaultException(VolumeFaultKind.Unavailable, "the replica is being closed")
@@ -177,7 +226,7 @@ public sealed partial class LayeredDisk
             {
                 // The snapshots stay as they are, and the disk keeps serving. The list of snapshots reports the failure.
                 layer.Failure = e.Message;
-                await Task.Delay(RetryPause, time, closing.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(Layer.RetryPause, time, closing.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
 
@@ -257,7 +306,7 @@ public sealed partial class LayeredDisk
         {
             batch.Add(run);
             bytes += run.Length;
-            if (bytes >= GrainsPerFlush * LayerLayout.GrainBytes)
+            if (bytes >= Layer.GrainsPerFlush * LayerLayout.GrainBytes)
             {
                 yield return [.. batch];
                 (batch, bytes) = ([], 0);

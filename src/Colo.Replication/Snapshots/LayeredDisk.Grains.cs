@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Runtime.CompilerServices;
 using Colo.Blocks;
 using static Colo.Replication.LayerLayout;
@@ -11,46 +10,6 @@ public sealed partial class LayeredDisk
 {
     /// <summary>A sequential writer, such as a database's log, then needs one flush of the layer for so many bytes.</summary>
     private const int SaveAheadBytes = 128 << 10;
-
-    /// <summary>Consecutive grains in a rented buffer, at most a run. A partial last grain is padded with zeroes.</summary>
-    private sealed class Run(BlockRange range) : IDisposable
-    {
-        private readonly byte[] buffer = ArrayPool<byte>.Shared.Rent((int)((range.Length + GrainBytes - 1) / GrainBytes * GrainBytes));
-
-        public BlockRange Range => range;
-
-        public long FirstGrain => range.Offset / GrainBytes;
-
-        public int Count => (int)((range.Length + GrainBytes - 1) / GrainBytes);
-
-        /// <summary>Has a bit for each grain that could not be read.</summary>
-        public ulong Unreadable { get; set; }
-
-        public bool IsReadable(int index) => (Unreadable >> index & 1) == 0;
-
-        public long OffsetOf(int index) => range.Offset + ((long)index * GrainBytes);
-
-        public Memory<byte> Padded(int first, int end) => buffer.AsMemory(first * GrainBytes, (end - first) * GrainBytes);
-
-        public Memory<byte> Exact(int first, int end) =>
-            Padded(first, end)[..(int)(Math.Min(OffsetOf(end), range.End) - OffsetOf(first))];
-
-        /// <summary>Zeroes and unreadable grains take no slot.</summary>
-        public long SlotBytesOf(ulong wanted)
-        {
-            long bytes = 0;
-            for (int i = 0; i < Count; i++)
-            {
-                bytes += (wanted >> i & 1) != 0 && IsReadable(i) && !Exact(i, i + 1).Span.IsAllZero() ? GrainBytes : 0;
-            }
-
-            return bytes;
-        }
-
-        public void Pad() => buffer.AsSpan((int)range.Length, (Count * GrainBytes) - (int)range.Length).Clear();
-
-        public void Dispose() => ArrayPool<byte>.Shared.Return(buffer);
-    }
 
     private static IEnumerable<BlockRange> RunsOf(BlockRange range)
     {
@@ -89,12 +48,12 @@ public sealed partial class LayeredDisk
                 continue;
             }
 
-            using Run run = new(lacking);
+            using GrainRun run = new(lacking);
             BlockStatus status = await ReadRunAsync(layer, run);
             ulong wanted = status == BlockStatus.Ok ? GrainsToSave(layer.File!, run, change) : 0;
             wanted &= run.Unreadable != 0 && change is { } write ? ~await FindUnalteredAsync(run, write) : wanted;
             status = wanted != 0 ? await FlushOlderCopiesAsync(layer, run) : status;
-            status = status == BlockStatus.Ok ? await SaveAsync(layer.File!, run, wanted, limit) : status;
+            status = status == BlockStatus.Ok ? await run.SaveInAsync(layer.File!, wanted, limit) : status;
             if (status != BlockStatus.Ok)
             {
                 return status;
@@ -109,7 +68,7 @@ public sealed partial class LayeredDisk
     /// the deferred writes from before the cut.
     /// </summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<BlockStatus> FlushOlderCopiesAsync(Layer layer, Run run)
+    private async ValueTask<BlockStatus> FlushOlderCopiesAsync(Layer layer, GrainRun run)
     {
         Layer[] layers = chain;
         for (int i = Array.IndexOf(layers, layer) - 1; i >= 0; i--)
@@ -143,7 +102,7 @@ public sealed partial class LayeredDisk
         return first == end ? default : BlockRange.FromTo(first * GrainBytes, Math.Min(end * GrainBytes, range.End));
     }
 
-    private static ulong GrainsToSave(LayerFile file, Run run, Change? change)
+    private static ulong GrainsToSave(LayerFile file, GrainRun run, Change? change)
     {
         ulong wanted = 0;
         for (int i = 0; i < run.Count; i++)
@@ -158,7 +117,7 @@ public sealed partial class LayeredDisk
     }
 
     /// <summary>The unreadable grains that the change leaves as they are. A repair of their bad blocks then heals the snapshot too.</summary>
-    private async Task<ulong> FindUnalteredAsync(Run run, Change change)
+    private async Task<ulong> FindUnalteredAsync(GrainRun run, Change change)
     {
         ulong unaltered = 0;
         for (int i = 0; i < run.Count; i++)
@@ -173,31 +132,8 @@ public sealed partial class LayeredDisk
         return unaltered;
     }
 
-    private static async ValueTask<BlockStatus> SaveAsync(LayerFile file, Run run, ulong wanted, ILayerRoom? limit, bool replaces = false)
-    {
-        BlockStatus status = BlockStatus.Ok;
-        run.Pad();
-        if (limit is not null && run.SlotBytesOf(wanted) is > 0 and var bytes && !await limit.TryTakeAsync(bytes))
-        {
-            return BlockStatus.NoSpace;
-        }
-
-        for (int first = 0, end; first < run.Count && status == BlockStatus.Ok; first = end + 1)
-        {
-            for (end = first; end < run.Count && (wanted >> end & 1) != 0;)
-            {
-                end++;
-            }
-
-            status = end > first ? await file.SaveAsync(run.FirstGrain + first, run.Padded(first, end), run.Unreadable >> first, replaces)
-                : status;
-        }
-
-        return status;
-    }
-
     /// <summary>Reads what a snapshot holds, and marks the grains that cannot be read. The caller has locked the range.</summary>
-    private async ValueTask<BlockStatus> ReadRunAsync(Layer layer, Run run)
+    private async ValueTask<BlockStatus> ReadRunAsync(Layer layer, GrainRun run)
     {
         Layer[] layers = chain;
         int position = Array.IndexOf(layers, layer);
@@ -231,7 +167,7 @@ public sealed partial class LayeredDisk
         return BlockStatus.Ok;
     }
 
-    private ValueTask<BlockStatus> ReadAsync(LayerFile? holder, Run run, int first, int end) => holder is null
+    private ValueTask<BlockStatus> ReadAsync(LayerFile? holder, GrainRun run, int first, int end) => holder is null
         ? deferred.ReadAsync(run.OffsetOf(first), run.Exact(first, end))
         : holder.ReadAsync(run.FirstGrain + first, run.Padded(first, end));
 

@@ -24,7 +24,7 @@ public sealed partial class LayeredDisk
             reports[i] = ReportOf(layers[i], damaged);
         }
 
-        IEnumerable<Layer> unlisted = new[] { fetched, unfinishedFetch?.Layer }.OfType<Layer>()
+        IEnumerable<Layer> unlisted = new[] { fetcher.Current, unfinished.Layer }.OfType<Layer>()
             .ExceptBy(layers.Select(layer => layer.Id), layer => layer.Id, StringComparer.Ordinal);
         return [.. reports, .. unlisted.Select(layer => ReportOf(layer, damaged: []))];
     }
@@ -34,7 +34,7 @@ public sealed partial class LayeredDisk
     {
         lock (guard)
         {
-            if (rechecking.IsCompleted && (recheckedAt is not { } last || time.GetElapsedTime(last) >= RetryPause)
+            if (rechecking.IsCompleted && (recheckedAt is not { } last || time.GetElapsedTime(last) >= Layer.RetryPause)
                 && Array.Exists(chain, layer => BorrowedDamageOf(layer).Length > 0))
             {
                 (rechecking, recheckedAt) = (Task.Run(RecheckAsync, CancellationToken.None), time.GetTimestamp());
@@ -67,19 +67,38 @@ public sealed partial class LayeredDisk
         foreach (Layer between in layers[Math.Min(one, two)..Math.Max(one, two)])
         {
             // A layer knows nothing about the space that the disk gained later.
-            AddWithin(changes, between.File!.Durable.SetRanges().Append(BlockRange.FromTo(between.LengthBytes, long.MaxValue)));
+            BlockRange gained = BlockRange.FromTo(between.LengthBytes, long.MaxValue);
+            foreach (BlockRange range in between.File!.Durable.SetRanges().Append(gained).Where(range => range.Offset < changes.LengthBytes))
+            {
+                changes.Set(BlockRange.FromTo(range.Offset, Math.Min(range.End, changes.LengthBytes)));
+            }
         }
 
         return changes;
     }
 
-    private static void AddWithin(DirtyBitmap bitmap, IEnumerable<BlockRange> ranges)
+    /// <summary>Returns a device with the <see cref="SnapshotCheckLayout"/>, or null if this copy lacks the snapshot.</summary>
+    /// <param name="isAllowed">Requests fail when it returns false.</param>
+    internal async Task<IBlockDevice?> OpenCheckAsync(string id, Func<bool> isAllowed)
     {
-        foreach (BlockRange range in ranges.Where(range => range.Offset < bitmap.LengthBytes))
+        Layer? layer = Find(id);
+        await (layer is null ? Task.CompletedTask : OpenLayersAsync(layer));
+        using Scope inside = await users.EnterScopeAsync();
+        if (layer is not { Stage: SnapshotStage.Complete, File: { } file })
         {
-            bitmap.Set(BlockRange.FromTo(range.Offset, Math.Min(range.End, bitmap.LengthBytes)));
+            return null;
         }
+
+        // The cache would hide damage on the medium. Each grain has a checksum, so that damage cannot spread to the other copy.
+        await file.DropCacheAsync();
+        DirtyBitmap held = layer.BitmapOf(file.Damaged);
+        held.UnionWith(file.Durable);
+        return new SnapshotCheckDevice(new SnapshotDevice(this, layer), held, isAllowed);
     }
+
+    async Task<IOpenSnapshot> IFetchOwner.OpenAsync(string id) => new SnapshotDevice(this, await RequireCompleteAsync(id));
+
+    Task IFetchOwner.RecheckAsync() => RecheckAsync();
 
     private static SnapshotReport ReportOf(Layer layer, long[] damaged) => new()
     {
@@ -103,10 +122,10 @@ public sealed partial class LayeredDisk
     {
         foreach (Layer layer in chain.Where(each => BorrowedDamageOf(each).Length > 0))
         {
-            DirtyBitmap damaged = BitmapOf(layer, BorrowedDamageOf(layer));
+            DirtyBitmap damaged = layer.BitmapOf(BorrowedDamageOf(layer));
             for (long at = 0; !closing.IsCancellationRequested && damaged.TryFindSet(at, out BlockRange range, RunBytes); at = range.End)
             {
-                using Run run = new(range);
+                using GrainRun run = new(range);
                 await ReadSnapshotAsync(layer, run);
             }
         }
@@ -116,19 +135,9 @@ public sealed partial class LayeredDisk
     private static long[] BorrowedDamageOf(Layer layer) =>
         layer is { Stage: SnapshotStage.Complete, File: { } file } ? Array.FindAll(file.Damaged, grain => !file.Has(grain)) : [];
 
-    private static DirtyBitmap BitmapOf(Layer layer, IEnumerable<long> grains)
-    {
-        DirtyBitmap bitmap = new(layer.LengthBytes, GrainBytes);
-        AddWithin(bitmap, grains.Select(grain => new BlockRange(grain * GrainBytes, 1)));
-        return bitmap;
-    }
-
     /// <summary>A snapshot inherits the bad grains of the next newer one, unless it has its own content for them.</summary>
     private static long[] DamageOf(Layer layer, long[] ofNewer) => layer.File is not { } file ? ofNewer
         : [.. ofNewer.Where(grain => grain * GrainBytes < layer.LengthBytes && !file.Has(grain)).Union(file.Damaged)];
-
-    private long[] DamageOf(Layer layer) =>
-        Enumerable.Reverse(chain.SkipWhile(each => each != layer)).Aggregate(Array.Empty<long>(), (newer, each) => DamageOf(each, newer));
 
     private async Task<Layer> RequireCompleteAsync(string id)
     {
@@ -141,7 +150,7 @@ public sealed partial class LayeredDisk
 
     /// <summary>Fails with Shutdown if the snapshot was given up, because its layer may then miss writes.</summary>
     /// <param name="wanted">If it is given, a grain counts as readable if its part within this range is.</param>
-    private async ValueTask<BlockStatus> ReadSnapshotAsync(Layer layer, Run run, BlockRange? wanted = null)
+    private async ValueTask<BlockStatus> ReadSnapshotAsync(Layer layer, GrainRun run, BlockRange? wanted = null)
     {
         using Scope inside = await users.EnterScopeAsync();
         using RangeLock.Held held = await grains.AcquireAsync(run.Range);
@@ -160,7 +169,7 @@ public sealed partial class LayeredDisk
     }
 
     /// <summary>The disk is damaged block by block. So two copies that are damaged in the same grain may still have all of it.</summary>
-    private async Task ReadPartsAsync(Layer layer, Run run, BlockRange wanted)
+    private async Task ReadPartsAsync(Layer layer, GrainRun run, BlockRange wanted)
     {
         Layer[] layers = chain;
         for (int i = 0; i < run.Count; i++)
@@ -175,9 +184,26 @@ public sealed partial class LayeredDisk
         }
     }
 
-    private sealed class SnapshotDevice(LayeredDisk owner, Layer layer) : ComputedDevice
+    private sealed class SnapshotDevice(LayeredDisk owner, Layer layer) : ComputedDevice, IOpenSnapshot
     {
         public override long LengthBytes => layer.LengthBytes;
+
+        public Layer Layer => layer;
+
+        public long[] Damage => Enumerable.Reverse(owner.chain.SkipWhile(each => each != layer))
+            .Aggregate(Array.Empty<long>(), (newer, each) => DamageOf(each, newer));
+
+        public ValueTask<BlockStatus> ReadAsync(GrainRun run) => owner.ReadSnapshotAsync(layer, run);
+
+        public async ValueTask<BlockStatus> ReplaceAsync(GrainRun run)
+        {
+            using Scope inside = await owner.users.EnterScopeAsync();
+            using RangeLock.Held held = await owner.grains.AcquireAsync(run.Range);
+            BlockStatus status = layer.Stage == SnapshotStage.Complete && !owner.closing.IsCancellationRequested
+                ? await run.SaveInAsync(layer.File!, ~run.Unreadable, owner.room, replaces: true)
+                : BlockStatus.Shutdown;
+            return status == BlockStatus.Ok ? await owner.FlushAsync(layer.File!) : status;
+        }
 
         public override async ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
         {
@@ -188,7 +214,7 @@ public sealed partial class LayeredDisk
 
             foreach (BlockRange part in RunsOf(new BlockRange(offsetBytes, destination.Length).ExpandTo(GrainBytes, LengthBytes)))
             {
-                using Run run = new(part);
+                using GrainRun run = new(part);
                 BlockStatus status = await owner.ReadSnapshotAsync(layer, run, new(offsetBytes, destination.Length));
                 if (status != BlockStatus.Ok || run.Unreadable != 0)
                 {

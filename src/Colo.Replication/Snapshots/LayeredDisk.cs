@@ -8,7 +8,7 @@ namespace Colo.Replication;
 /// A replica's disk with its snapshots. The disk stays complete and current. Each snapshot is a layer with the old content of the grains
 /// that changed before the next one. Every write passes through here, so no failover or resync can change a snapshot. See README.md.
 /// </summary>
-public sealed partial class LayeredDisk : ILocalDisk
+public sealed partial class LayeredDisk : ILocalDisk, IFetchOwner
 {
     private readonly ILocalDisk disk;
     private readonly ILayerFiles files;
@@ -16,6 +16,8 @@ public sealed partial class LayeredDisk : ILocalDisk
     private readonly ILayerList list;
     private readonly TimeProvider time;
     private readonly DeferredWrites deferred;
+    private readonly UnfinishedFetch unfinished;
+    private readonly SnapshotFetcher fetcher;
     private readonly CancellationTokenSource closing = new();
 
     /// <summary>Held while grains are saved or a snapshot is read. So a reader never sees a grain that is being overwritten.</summary>
@@ -40,6 +42,8 @@ public sealed partial class LayeredDisk : ILocalDisk
         Bugs = Checksums?.Bugs ?? new();
         Bugs.OnBug(bug => _ = closing.CancelAsync());
         deferred = new(disk, files.OpenLog(), FlushLayersAsync, Bugs);
+        unfinished = new(this, files);
+        fetcher = new(this, unfinished, room, time, closing.Token);
         chain = [.. list.Layers.Select(each =>
             new Layer(each.ToIdentity(), each.IsComplete ? SnapshotStage.Complete : SnapshotStage.Removing))];
     }
@@ -58,6 +62,9 @@ public sealed partial class LayeredDisk : ILocalDisk
         target is { File: { } file } layer ? (file.UsedBytes, layer.Snapshot.IsTemporary) : default;
 
     public CheckedDisk? Checksums => disk as CheckedDisk;
+
+    /// <summary>The open of a role loads them.</summary>
+    public SavedBlocks SavedBlocks => LazyInitializer.EnsureInitialized(ref field, () => new(files.SavedBlocks));
 
     public bool LacksRoom => room is { IsExhausted: true };
 
@@ -125,7 +132,7 @@ public sealed partial class LayeredDisk : ILocalDisk
     public async ValueTask DisposeAsync()
     {
         await closing.CancelAsync();
-        await Task.WhenAll(maintaining, fetching, deferred.Applying);
+        await Task.WhenAll(maintaining, fetcher.Ended, deferred.Applying);
         using Scope locked = await changing.LockAsync();
         foreach (Layer layer in chain)
         {
@@ -155,7 +162,7 @@ public sealed partial class LayeredDisk : ILocalDisk
         }
 
         target = chain.LastOrDefault();
-        await files.DeleteAllExceptAsync([.. chain.Select(layer => layer.Id), .. await FindUnfinishedFetchAsync()]);
+        await files.DeleteAllExceptAsync([.. chain.Select(layer => layer.Id), .. await unfinished.LoadAsync()]);
 
         // The pool may have lost its cache, and with it the old content that was saved for these writes. They are acknowledged, so
         // a lack of room must not reject them.
