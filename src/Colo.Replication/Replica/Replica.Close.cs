@@ -120,7 +120,7 @@ public sealed partial class Replica
         bool mayMissWrites = CopyCondition.Of(lineage?.Record, lostWrites || closed is { HasAllContent: false }).MayBeIncomplete;
         long? sequence = secondary?.Replica.CheckpointSequence;
         CheckpointAge? age = secondary?.CheckpointAge;
-        (primary, secondary, selfCheckFailure) = (null, null, null);
+        (primary, secondary) = (null, null);
         await CloseLineageAsync();
         if (clean is { } isClean && metadata.Known is { } known)
         {
@@ -186,7 +186,7 @@ public sealed partial class Replica
     }
 
     /// <summary>After a failure, the control plane repeats the deletion, or reopens the copy if it needs it again.</summary>
-    private async Task UndoResyncAsync(SecondaryRole role)
+    private static async Task UndoResyncAsync(SecondaryRole role)
     {
         try
         {
@@ -194,7 +194,7 @@ public sealed partial class Replica
         }
         catch (Exception) when (role.UndoFailure is { } failure)
         {
-            NoteSelfCheck(failure);
+            role.SelfCheck.Note(failure);
             throw;
         }
     }

@@ -11,8 +11,8 @@ public sealed partial class Replica
     /// <summary>The term of the last successful check in this process, or 0.</summary>
     private long checkedTerm;
 
-    /// <summary>The term of a running promotion, or 0. A lost record must not be rebuilt with the former primary meanwhile.</summary>
-    private long promotingTerm;
+    /// <summary>The running promotion, which outlives the secondary role. A lost record must not be rebuilt meanwhile.</summary>
+    private volatile Promotion? promotion;
 
     /// <summary>
     /// Throws unless this replica could serve as primary now. Stores whether the user accepts data loss for this term. Runs without the
@@ -27,7 +27,7 @@ public sealed partial class Replica
         }
 
         RequireTerm(term, mayRaise: true);
-        await CheckBuffersAsync(recovery.Point);
+        await (secondary?.CheckBuffersAsync(recovery.Point) ?? Task.CompletedTask);
         CopyFault? refusal = PromotionRefusal(recovery.Point, acceptDataLoss)
             ?? (acceptDataLoss ? EmptyCopyRefusal ?? await HalfFilledRefusalAsync(token) : await OlderCopyRefusalAsync(token));
         if (refusal is not null)
@@ -42,8 +42,12 @@ public sealed partial class Replica
 
         await files.RequireWritableAsync(token);
         await files.RequireInPlaceAsync(metadata.Current).WaitAsync(token);
-        await RequireFlushedAsync(token);
-        RequireRecentCheckpoint(recovery);
+
+        // A former primary was flushed when it was released.
+        ValueTask<BlockStatus> flush =
+            primary?.FlushDiskAsync() ?? secondary?.FlushDiskAsync() ?? new(lostWrites ? BlockStatus.IoError : BlockStatus.Ok);
+        await files.RequireFlushedAsync(flush, environment, () => LostFlush, token);
+        secondary?.RequireRecentCheckpoint(recovery);
 
         // The last check before the record changes wins, because an earlier forced failover may have been abandoned. The state
         // is always written, because the promotion will have to write it. If that fails, the record must not name this node, so that the
@@ -86,14 +90,15 @@ public sealed partial class Replica
             PlainExportName = "",
             RecoveryPoint = requested.Point == RecoveryPoint.Unspecified ? before.Spec.RecoveryPoint : requested.Point,
         };
-        EndFollowerIfLate();
+        secondary!.Followers.EndIfLate();
         VolumeRecord? record = await RecordCheck.RequireAsync(RecordsOf(spec), spec, environment.NodeName, CancellationToken.None);
         await GrowForPromotionAsync(record);
         spec = spec with { SizeBytes = SizeBytes };
+        SecondaryRole role = secondary!;
 
         // The node may have been reverted since it was checked. As in the check, a user may have accepted any loss.
         bool isForced = before.ForcedTerm == term;
-        if (((isForced ? null : OlderCopyRefusal(record!)) ?? secondary!.PromotionRefusal(spec.RecoveryPoint)) is { } refusal)
+        if (((isForced ? null : OlderCopyRefusal(record!)) ?? role.PromotionRefusal(spec.RecoveryPoint)) is { } refusal)
         {
             // The record names this copy, but it cannot serve. The fault lets the other copy take over again. This one stays open and can
             // still be resynced.
@@ -102,33 +107,34 @@ public sealed partial class Replica
         }
 
         // A former leader may have planned this call from an old report. The guests would not learn of that rollback.
-        if (requested.Point == RecoveryPoint.LastCheckpoint && !isForced && !secondary!.Replica.IsResyncing
+        if (requested.Point == RecoveryPoint.LastCheckpoint && !isForced && !role.Replica.IsResyncing
             && record!.SecondaryState == SecondaryState.InSync && record.RollbackTerm < term)
         {
             throw new VolumeFaultException(VolumeFaultKind.Precondition, $"the record says that term {term} discards no write");
         }
 
         // This sets no fault, because the former primary may be the worse copy. The control plane compares the two.
-        if (!isForced && record!.SecondaryState == SecondaryState.InSync && LossSinceCheck(term) is { } loss)
+        if (!isForced && record!.SecondaryState == SecondaryState.InSync && LossSinceCheck(role, term) is { } loss)
         {
             throw new VolumeFaultException(VolumeFaultKind.Precondition, $"{loss}. This copy can be promoted after the takeover timeout");
         }
 
-        if (!isForced && requested.ExpectsEveryWrite && lineage!.Record.MayBeIncomplete)
+        if (!isForced && requested.ExpectsEveryWrite && role.Lineage.Record.MayBeIncomplete)
         {
             throw new VolumeFaultException(VolumeFaultKind.Precondition, "this copy has lost its write cache since the call was planned");
         }
 
-        Follower? follower = await AwaitFollowerAsync(record!);
+        Follower? follower = await role.Followers.AwaitAsync(record!);
         if (follower?.TryBeginPromotion() == true)
         {
             // The VM's memory matches its view, whatever the caller asked for.
-            (promotedFollower, waitForSecondary, spec) = (follower, false, spec with { RecoveryPoint = RecoveryPoint.LastCheckpoint });
+            promotion = new(term, follower);
+            (waitForSecondary, spec) = (false, spec with { RecoveryPoint = RecoveryPoint.LastCheckpoint });
         }
         else
         {
             follower = null;
-            RequireRecentCheckpoint(requested);
+            role.RequireRecentCheckpoint(requested);
         }
 
         long start = environment.Time.GetTimestamp();
@@ -137,14 +143,11 @@ public sealed partial class Replica
             // A copy that missed writes resets itself, perhaps after the control plane saw it started. It has no checkpoint then.
             if (spec.RecoveryPoint != RecoveryPoint.LastCheckpoint)
             {
-                await secondary!.StartAsync(ResyncMode.None);
+                await role.StartAsync(ResyncMode.None);
             }
 
-            // The former primary may have forwarded writes since the check. They must be durable before this copy becomes the source.
-            await secondary!.DisconnectPrimaryAsync();
-            await RequireFlushedAsync(CancellationToken.None);
-            await CheckBuffersAsync(spec.RecoveryPoint);
-            if (secondary.PromotionRefusal(spec.RecoveryPoint) is { } lateRefusal)
+            await role.SecureAsync(spec.RecoveryPoint);
+            if (role.PromotionRefusal(spec.RecoveryPoint) is { } lateRefusal)
             {
                 throw new VolumeFaultException(VolumeFaultKind.Precondition, lateRefusal.Message);
             }
@@ -154,12 +157,12 @@ public sealed partial class Replica
                 Spec = spec, HighestTerm = term, Promoting = true, Started = false, Stopped = false, FollowerToken = follower?.Token ?? 0,
 
                 // A loss needs no report if a resync has repaired it.
-                HasUnreportedLoss = s.HasUnreportedLoss && lineage!.Record.MayMissWrites,
+                HasUnreportedLoss = s.HasUnreportedLoss && role.Lineage.Record.MayMissWrites,
             });
-            PrimaryStorage storage = await secondary!.PromoteAsync(new(term), spec.RecoveryPoint);
-            (secondary, selfCheckFailure) = (null, null);
+            PrimaryStorage storage = await role.PromoteAsync(new(term), spec.RecoveryPoint);
+            secondary = null;
             bool defersStale = requested.DefersStale && spec.RecoveryPoint != RecoveryPoint.LastCheckpoint;
-            primary = await OpenPrimaryAsync(storage, lineage!, new(MayHaveInFlight: true, waitForSecondary, DefersStale: defersStale));
+            primary = await OpenPrimaryAsync(storage, role.Lineage, new(MayHaveInFlight: true, waitForSecondary, DefersStale: defersStale));
         }
         catch (Exception e) when (FaultMapping.IsExpected(e))
         {
@@ -188,33 +191,17 @@ public sealed partial class Replica
             : new("the replica is closed"));
 
     /// <summary>Returns why this copy may have lost writes since its check, or null. The caller may not know of the restart yet.</summary>
-    private string? LossSinceCheck(long term) =>
+    private string? LossSinceCheck(SecondaryRole role, long term) =>
         MayMissWrites ? CopyFault.MissesWrites.Message
-        : lineage!.Record.HasInterruptedFlush && Volatile.Read(ref checkedTerm) != term && IsWithinTakeoverTimeout
+        : role.Lineage.Record.HasInterruptedFlush && Volatile.Read(ref checkedTerm) != term && role.IsWithinTakeoverTimeout
             ? "the agent died in a flush that may have failed"
         : null;
 
-    /// <summary>The call may have been delayed for any time, while the primary went on writing.</summary>
-    private void RequireRecentCheckpoint(RecoveryTarget target)
-    {
-        if (target is { Point: RecoveryPoint.LastCheckpoint, MaxUncheckpointedSeconds: > 0 and var limit }
-            && secondary?.CheckpointAge is { Seconds: var age } && age > limit)
-        {
-            throw new VolumeFaultException(
-                VolumeFaultKind.Precondition, $"the last checkpoint now lacks the writes of {age} s. This call allows {limit} s");
-        }
-    }
-
-    private Task CheckBuffersAsync(RecoveryPoint point) =>
-        point == RecoveryPoint.LastCheckpoint && secondary is { } role ? role.Replica.CheckBuffersAsync() : Task.CompletedTask;
-
     private bool MayMissWrites =>
-        CopyCondition.Of(lineage?.Record, HasDiskFailed).MayBeIncomplete && (secondary is null || IsWithinTakeoverTimeout);
+        CopyCondition.Of(lineage?.Record, HasDiskFailed).MayBeIncomplete && secondary is null or { IsWithinTakeoverTimeout: true };
 
     private bool HasDiskFailed =>
         IsOpen ? primary is { Replica.HasAllContent: false } : lostWrites || metadata.Known is { MayMissWrites: true };
-
-    private bool IsWithinTakeoverTimeout => environment.Time.GetElapsedTime(openedAt) < environment.Limits.TakeoverTimeout;
 
     /// <summary>A user accepts the loss of recent writes, not of the whole disk. A QEMU primary assigns no generation.</summary>
     private CopyFault? EmptyCopyRefusal =>
@@ -242,31 +229,6 @@ public sealed partial class Replica
             ? CopyFault.OlderCopy
             : null;
 
-    /// <summary>Flushes the disk. Linux may not have tried to write the cached data yet, so only a flush shows that it is safe.</summary>
-    /// <exception cref="VolumeFaultException">The flush failed or timed out.</exception>
-    private async Task RequireFlushedAsync(CancellationToken token)
-    {
-        TimeSpan limit = environment.Limits.DrainTimeout;
-        ValueTask<BlockStatus> flush = primary?.FlushDiskAsync() ?? secondary?.FlushDiskAsync()
-
-            // A former primary was flushed when it was released.
-            ?? new(lostWrites ? BlockStatus.IoError : BlockStatus.Ok);
-        BlockStatus status;
-        try
-        {
-            status = await flush.AsTask().WaitAsync(limit, environment.Time, token);
-        }
-        catch (TimeoutException e)
-        {
-            throw new VolumeFaultException(VolumeFaultKind.Unavailable, $"{files.Disk}: a flush timed out after {limit.TotalSeconds} s", e);
-        }
-
-        if (status != BlockStatus.Ok)
-        {
-            throw new VolumeFaultException(VolumeFaultKind.Precondition, LostFlush?.Message ?? $"{files.Disk}: a flush failed ({status})");
-        }
-    }
-
     /// <summary>Called on any thread when another node has become the primary, or this one must be reopened.</summary>
     private void OnPrimaryEnded(PrimaryRole which) => RunInBackground(async () =>
     {
@@ -284,4 +246,6 @@ public sealed partial class Replica
         await CloseLockedAsync("another node is primary", TimeSpan.Zero);
         lineage = last;
     }
+
+    private sealed record Promotion(long Term, Follower? Follower = null);
 }

@@ -73,7 +73,7 @@ public sealed partial class Replica
     {
         await GrowFilesAsync();
         ReplicaLineage opened = await OpenLineageAsync();
-        openedAt = environment.Time.GetTimestamp();
+        ReplicaParts parts = new(environment, metadata, files, opened, () => LostFlush);
         await (metadata.Current.HasRebooted ? opened.NoteRebootAsync() : ValueTask.CompletedTask);
         if (before.IsMixture)
         {
@@ -88,13 +88,13 @@ public sealed partial class Replica
         if (before.Spec.Role == Role.Secondary)
         {
             await opened.CheckLifeAsync();
-            secondary = await SecondaryRole.OpenAsync(environment, metadata, files, opened, OnStale, () => LostFlush is not null);
+            secondary = await SecondaryRole.OpenAsync(parts, OnStale);
             ReopenOnCrash(secondary.Replica.Tasks);
         }
         else
         {
             PrimaryStorage storage = before.Promoting
-                ? await SecondaryRole.ResumePromotionAsync(environment, metadata, files, opened)
+                ? await SecondaryRole.ResumePromotionAsync(parts)
                 : PrimaryStorage.Disk(await files.OpenLayeredAsync(metadata, environment));
             if (takesOver && !before.Promoting)
             {
@@ -140,7 +140,7 @@ public sealed partial class Replica
         }
     }
 
-    /// <summary>Resets the lineage if the state lacks LineageWrites, because an older agent wrote without updating it.</summary>
+    /// <summary>Erases the generation if the lineage may not describe this disk, for example after a user has accepted it.</summary>
     private async Task<ReplicaLineage> OpenLineageAsync()
     {
         await CloseLineageAsync();
@@ -179,7 +179,7 @@ public sealed partial class Replica
             // The former process may have died before it synced its last write. Count only what a power loss cannot undo.
             await (opened.Record.Writes > known.LineageWrites ? store.WriteAsync(opened.Record) : ValueTask.CompletedTask);
 
-            // An older agent kept the consent when a primary overwrote the accepted disk.
+            // The stored state of an early release may keep the consent after a primary has overwritten the accepted disk.
             bool isOverwritten = known.Spec.Role == Role.Secondary && !opened.Record.Current.IsNone;
             await metadata.UpdateAsync(s => s with
             {

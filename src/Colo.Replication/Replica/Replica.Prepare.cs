@@ -88,7 +88,7 @@ public sealed partial class Replica
 
         RequireSame(known.Spec, spec, policy);
         bool sameTerm = known.Spec.Term == spec.Term;
-        if (sameTerm && IsOpen && LostFlush is null && selfCheckFailure is null && spec.SizeBytes == known.Spec.SizeBytes)
+        if (sameTerm && IsOpen && LostFlush is null && !HasFailedSelfCheck && spec.SizeBytes == known.Spec.SizeBytes)
         {
             // A repeated call. The peer's address or a setting may have changed.
             // A single copy forgets its former peer, for which the rebuild of a lost record would wait.
@@ -254,7 +254,7 @@ public sealed partial class Replica
     {
         RequireOpenable();
         StoredReplica known = await metadata.GetOrLoadAsync() ?? throw NoReplica();
-        if (secondary is not null && selfCheckFailure is not null)
+        if (HasFailedSelfCheck)
         {
             await CloseLockedAsync("its self-check failed", Drain);
         }

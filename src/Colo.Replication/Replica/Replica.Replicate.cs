@@ -67,14 +67,14 @@ public sealed partial class Replica
             if (secondary is not null && failover)
             {
                 RequireTerm(term, mayRaise: true);
-                Volatile.Write(ref promotingTerm, term);
+                promotion = new(term);
                 try
                 {
                     await PromoteAsync(term, recovery, waitForSecondary);
                 }
                 finally
                 {
-                    Volatile.Write(ref promotingTerm, 0);
+                    promotion = null;
                 }
             }
             else if (secondary is { } target)

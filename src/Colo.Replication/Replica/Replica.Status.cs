@@ -18,7 +18,7 @@ public sealed partial class Replica
         VolumeStatus status = new()
         {
             Uid = uid, Node = environment.NodeName, Pool = pool, DiskPath = files.Disk, Fault = Fault ?? "", Endpoints = new(),
-            HighestTerm = Volatile.Read(ref promotingTerm),
+            HighestTerm = promotion?.Term ?? 0,
         };
         if (metadata.Known is { } known)
         {
@@ -92,7 +92,7 @@ public sealed partial class Replica
     private CopyFault? FaultFor(VolumeStatus status) =>
         fault ?? Crash
         ?? (primary is not null && status.Fault.Length == 0 ? LostFlush : null)
-        ?? SelfCheckFault
+        ?? secondary?.SelfCheck.Fault
         ?? (replaced is null ? primary?.FailoverReason : null);
 
     private void Describe(CopyFault found, VolumeStatus status)
@@ -129,7 +129,7 @@ public sealed partial class Replica
             return;
         }
 
-        // During a resync, the history already describes the future content. An older agent did not keep the former one.
+        // During a resync, the history already describes the future content. Stored lineages of early releases lack the former one.
         IReadOnlyList<GenerationId> generations =
             record.Target.IsNone ? [record.UnchangedSince.IsNone ? record.Current : record.UnchangedSince, .. record.History]
             : !status.HoldsOlder ? [GenerationId.None]

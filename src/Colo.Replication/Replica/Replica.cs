@@ -28,7 +28,6 @@ public sealed partial class Replica
     private volatile string? replaced;
     private volatile IReplicaLineageFiles? lineageFiles;
     private ReplicaLineage? lineage;
-    private long openedAt;
 
     /// <summary>A flush failed before the close. The next open starts a new life, so that the primary copies the unflushed data.</summary>
     private bool lostWrites;

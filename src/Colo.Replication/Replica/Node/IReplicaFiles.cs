@@ -101,7 +101,7 @@ public interface IReplicaFiles
     void Delete();
 }
 
-internal static class LayeredOpen
+internal static class ReplicaDisks
 {
     public static async Task<LayeredDisk> OpenLayeredAsync(
         this IReplicaFiles files, ReplicaMetadata metadata, IReplicaEnvironment environment)
@@ -118,6 +118,28 @@ internal static class LayeredOpen
         this IReplicaFiles files, ILocalDisk disk, ReplicaMetadata metadata, IReplicaEnvironment environment) =>
         files.Checksums is not { } file ? disk : await CheckedDisk.OpenAsync(
             disk, new(file, metadata, environment.Time, environment.Logs.CreateLogger<CheckedDisk>(), metadata.Current.Spec.Uid));
+
+    /// <summary>Linux may not have tried to write the cached data yet, so only a flush shows that it is safe.</summary>
+    /// <exception cref="VolumeFaultException">The flush failed or timed out.</exception>
+    public static async Task RequireFlushedAsync(
+        this IReplicaFiles files, ValueTask<BlockStatus> flush, IReplicaEnvironment node, Func<CopyFault?> lost, CancellationToken token)
+    {
+        TimeSpan limit = node.Limits.DrainTimeout;
+        BlockStatus status;
+        try
+        {
+            status = await flush.AsTask().WaitAsync(limit, node.Time, token);
+        }
+        catch (TimeoutException e)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.Unavailable, $"{files.Disk}: a flush timed out after {limit.TotalSeconds} s", e);
+        }
+
+        if (status != BlockStatus.Ok)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.Precondition, lost()?.Message ?? $"{files.Disk}: a flush failed ({status})");
+        }
+    }
 }
 
 /// <summary>Stores a replica's state. A hung disk does not block a thread of the thread pool.</summary>

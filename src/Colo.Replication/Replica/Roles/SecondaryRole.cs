@@ -7,13 +7,10 @@ using Microsoft.Extensions.Logging;
 namespace Colo.Replication;
 
 /// <summary>Owns the <see cref="SecondaryReplica"/>, its disk and its exports, until it is closed or promoted.</summary>
-public sealed class SecondaryRole
+public sealed partial class SecondaryRole
 {
     /// <summary>Twice the interval of the keepalive probes, and less than the default heartbeat timeout.</summary>
     private static readonly TimeSpan SilentAfter = TimeSpan.FromSeconds(2);
-
-    /// <summary>Shorter than the 5 seconds that the control plane allows for the deletion of a leftover.</summary>
-    private static readonly TimeSpan RestoreWait = TimeSpan.FromSeconds(3);
 
     /// <summary>Well below the peer timeout, so that a frozen client of the VM's view cannot make this copy Stale.</summary>
     private static readonly TimeSpan VmDiskDrain = TimeSpan.FromMilliseconds(500);
@@ -28,17 +25,14 @@ public sealed class SecondaryRole
 
     private readonly IReplicaEnvironment environment;
     private readonly ReplicaMetadata metadata;
-    private readonly IReplicaFiles files;
+    private readonly ReplicaParts parts;
     private readonly ReplicaObserver observer;
     private readonly ILogger log;
     private readonly LayeredDisk disk;
     private readonly SecondaryReplica replica;
-    private readonly ReplicaLineage lineage;
     private readonly IGuestExport secondaryVmDisk;
     private readonly Term term;
     private readonly string uid;
-    private readonly Action<SecondaryRole> becameStale;
-    private readonly Func<bool> hasLostFlush;
     private readonly StaleCheck staleCheck;
     private readonly CancellationTokenSource closing = new();
     private ISecondaryExports? exports;
@@ -47,25 +41,13 @@ public sealed class SecondaryRole
     private bool hasBegunUndo;
     private Task watching = Task.CompletedTask;
 
-    private SecondaryRole(
-        IReplicaEnvironment environment,
-        ReplicaMetadata metadata,
-        IReplicaFiles files,
-        ReplicaObserver observer,
-        LayeredDisk disk,
-        SecondaryReplica replica,
-        ReplicaLineage lineage,
-        IGuestExport secondaryVmDisk,
-        Action<SecondaryRole> becameStale,
-        Func<bool> hasLostFlush)
+    private SecondaryRole(ReplicaParts parts, ReplicaObserver observer, LayeredDisk disk, SecondaryReplica replica, IGuestExport vmDisk)
     {
-        (this.environment, this.metadata, this.files, this.observer) = (environment, metadata, files, observer);
-        (this.disk, this.replica, this.lineage, this.secondaryVmDisk) = (disk, replica, lineage, secondaryVmDisk);
-        (this.becameStale, this.hasLostFlush) = (becameStale, hasLostFlush);
+        (this.parts, this.observer, this.disk, this.replica, secondaryVmDisk) = (parts, observer, disk, replica, vmDisk);
+        (environment, metadata, uid, term) = (parts.Environment, parts.Metadata, parts.Spec.Uid, new(parts.Spec.Term));
         staleCheck = new(environment, metadata);
-        uid = metadata.Current.Spec.Uid;
-        term = new(metadata.Current.Spec.Term);
         log = environment.Logs.CreateLogger<SecondaryRole>();
+        (Followers, SelfCheck) = (new(this, parts), new(this, parts));
     }
 
     public ReplicaError? Error => ProtoMapping.ToProto(replica.FirstError);
@@ -95,9 +77,21 @@ public sealed class SecondaryRole
 
     internal Term Term => term;
 
+    internal string Uid => uid;
+
+    internal ReplicaLineage Lineage => parts.Lineage;
+
+    internal Followers Followers { get; }
+
+    internal SecondarySelfCheck SelfCheck { get; }
+
     /// <summary>The epoch is read first, so that a concurrent checkpoint cannot give the next epoch an old age.</summary>
     internal CheckpointAge? CheckpointAge =>
         new CheckpointAge(replica.Epoch, (int)replica.UncheckpointedFor.TotalSeconds) is { Seconds: > 0 } age ? age : null;
+
+    private Action<SecondaryRole> BecameStale { get; init; } = null!;
+
+    private bool HasLostFlush => parts.LostFlush() is not null;
 
     private bool IsPrimarySilent =>
         exports?.PrimarySilentFor >= (metadata.Current.Spec.FastTimeout is { } timeout ? FastFailover.SilentAfter(timeout) : SilentAfter);
@@ -115,15 +109,10 @@ public sealed class SecondaryRole
     /// <summary>Uses the existing buffers. If replication was running, accepts a primary at once. The caller owns the lineage.</summary>
     /// <param name="becameStale">Called once when the copy has lost its primary and missed writes. It must be reset before it accepts a
     /// primary again. The callback must not block or call this object.</param>
-    public static async Task<SecondaryRole> OpenAsync(
-        IReplicaEnvironment environment,
-        ReplicaMetadata metadata,
-        IReplicaFiles files,
-        ReplicaLineage lineage,
-        Action<SecondaryRole> becameStale,
-        Func<bool> hasLostFlush)
+    internal static async Task<SecondaryRole> OpenAsync(ReplicaParts parts, Action<SecondaryRole> becameStale)
     {
-        ReplicaSpec spec = metadata.Current.Spec;
+        (IReplicaEnvironment environment, ReplicaMetadata metadata, IReplicaFiles files, ReplicaLineage lineage, _) = parts;
+        ReplicaSpec spec = parts.Spec;
         LayeredDisk disk = await files.OpenLayeredAsync(metadata, environment);
         ReplicaObserver observer = new(environment.Logs.CreateLogger<SecondaryReplica>(), spec.Uid, spec.Term);
         SecondaryReplica? replica = null;
@@ -131,22 +120,21 @@ public sealed class SecondaryRole
         {
             try
             {
-                replica = await OpenReplicaAsync(environment, metadata, files, lineage, disk, observer);
+                replica = await OpenReplicaAsync(parts, disk, observer);
             }
             catch (Exception e) when (IsDamagedBuffer(e) && lineage.Record.IsCompleteSecondaryOf(spec))
             {
                 // This disk may be the only one with every write. It continues without a checkpoint, as after a reboot.
                 environment.Logs.CreateLogger<SecondaryRole>().BuffersDamaged(spec.Uid, e.Message);
                 files.Buffers(spec).Clear();
-                replica = await OpenReplicaAsync(environment, metadata, files, lineage, disk, observer);
+                replica = await OpenReplicaAsync(parts, disk, observer);
             }
 
             await ResumeAfterRebootAsync(replica, metadata.Current, lineage.Record);
             (replica.IsVmDiskReadOnly, replica.CheckpointSequence) = (spec.ReadOnlyVmDisk, metadata.Current.CheckpointSequence);
             replica.ResumeCheckpointAge(metadata.Current.CheckpointAge);
             IGuestExport secondaryVmDisk = await environment.ServeSecondaryAsync(metadata, files, replica.SecondaryVmDisk);
-            SecondaryRole role =
-                new(environment, metadata, files, observer, disk, replica, lineage, secondaryVmDisk, becameStale, hasLostFlush);
+            SecondaryRole role = new(parts, observer, disk, replica, secondaryVmDisk) { BecameStale = becameStale };
             if (replica.State == ReplicationState.Running)
             {
                 role.hadPrimary = true;
@@ -170,7 +158,7 @@ public sealed class SecondaryRole
 
     /// <summary>True if Start needs a reset first: replication has ended, a flush failed, or the copy is out of date.</summary>
     public async Task<bool> NeedsResetAsync(ResyncMode requested) =>
-        requested != ResyncMode.None && (replica.State is ReplicationState.Done || hasLostFlush() || await IsStaleAsync(closing.Token));
+        requested != ResyncMode.None && (replica.State is ReplicationState.Done || HasLostFlush || await IsStaleAsync(closing.Token));
 
     public void Apply(ReplicaSpec spec)
     {
@@ -212,87 +200,6 @@ public sealed class SecondaryRole
         await MapFaultsAsync(async () => await replica.StopAsync(term, failover: false, RecoveryPoint.LatestWrite));
     }
 
-    /// <summary>The first step of a promotion. Returns when the former primary's last request has ended.</summary>
-    public async Task DisconnectPrimaryAsync()
-    {
-        await closing.CancelAsync();
-        await watching;
-        await StopServingAsync();
-    }
-
-    /// <summary>Returns the disk for the new primary. This object must not be used afterwards.</summary>
-    public async Task<PrimaryStorage> PromoteAsync(Term newTerm, RecoveryPoint recoveryPoint)
-    {
-        await MapFaultsAsync(async () => await replica.StopAsync(newTerm, failover: true, recoveryPoint));
-        await CompletePromotionAsync(environment, metadata, replica);
-        return PrimaryStorage.Promoted(disk, replica, async () => await secondaryVmDisk.CloseAsync(TimeSpan.Zero));
-    }
-
-    /// <summary>Undoes an interrupted resync, if the buffers hold the content from before it. That ends replication.</summary>
-    /// <exception cref="VolumeFaultException">The content is still being written back. That continues, also after a restart.</exception>
-    internal async Task RestoreOlderContentAsync()
-    {
-        if (replica.HoldsOlder && !lineage.Record.Target.IsNone)
-        {
-            hasBegunUndo = true;
-            await DisconnectPrimaryAsync();
-            await MapFaultsAsync(
-                async () => await replica.StopAsync(new(metadata.Current.HighestTerm), failover: true, RecoveryPoint.LastCheckpoint));
-        }
-
-        Task restored = replica.CommitCompletion;
-        if (!restored.IsCompleted && await Task.WhenAny(restored, Task.Delay(RestoreWait, environment.Time)) != restored)
-        {
-            throw new VolumeFaultException(VolumeFaultKind.Unavailable, "its content from before the resync is being restored. Try again");
-        }
-
-        if (replica.Tasks.Crash is { } crash)
-        {
-            throw new VolumeFaultException(VolumeFaultKind.Unavailable, crash.Message);
-        }
-    }
-
-    /// <summary>Continues a promotion that a restart interrupted. Fails if the disk may be inconsistent.</summary>
-    public static async Task<PrimaryStorage> ResumePromotionAsync(
-        IReplicaEnvironment environment, ReplicaMetadata metadata, IReplicaFiles files, ReplicaLineage lineage)
-    {
-        ReplicaSpec spec = metadata.Current.Spec;
-        IBufferStore epochs = files.Buffers(spec);
-        EpochPhase phase = epochs.Read().Phase;
-        bool latest = spec.RecoveryPoint == RecoveryPoint.LatestWrite;
-        LayeredDisk disk = await files.OpenLayeredAsync(metadata, environment);
-        try
-        {
-            switch (phase)
-            {
-                case EpochPhase.Done:
-                case EpochPhase.None or EpochPhase.Replicating when latest:
-
-                // The copy was started for a resync that never began.
-                case EpochPhase.Filling or EpochPhase.FillingOverOlder
-                    when latest && lineage.Record is { Current.IsNone: false, Target.IsNone: true }:
-                    await StorePromotedAsync(metadata);
-                    epochs.Clear();
-                    await environment.PromotedAsync(spec, disk);
-                    return PrimaryStorage.Disk(disk);
-                case EpochPhase.Filling:
-                    throw new VolumeFaultException(VolumeFaultKind.Damaged, "promoted during a resync: the disk is inconsistent");
-                case EpochPhase.None:
-                    throw new VolumeFaultException(
-                        VolumeFaultKind.Damaged,
-                        "the buffer of an unfinished failover was lost in a reboot: the disk is inconsistent. "
-                        + "To serve it anyway, write the volume's UID into the file accept-disk");
-                default:
-                    return await ResumeAsync(environment, metadata, files, lineage, disk);
-            }
-        }
-        catch
-        {
-            await disk.DisposeAsync();
-            throw;
-        }
-    }
-
     public void Fill(VolumeStatus status)
     {
         status.State = replica.State switch
@@ -305,8 +212,8 @@ public sealed class SecondaryRole
         };
         status.Connected = IsConnected;
         status.PrimarySilent = IsPrimarySilent;
-        status.MayMissWrites = lineage.Record.MayBeIncomplete;
-        status.InterruptedFlush = lineage.Record.HasInterruptedFlush;
+        status.MayMissWrites = Lineage.Record.MayBeIncomplete;
+        status.InterruptedFlush = Lineage.Record.HasInterruptedFlush;
         status.HoldsOlder = replica.HoldsOlder;
         status.DroppedOlder = replica.HasDroppedOlder;
         status.WithoutCheckpoints = !replica.KeepsCheckpoint;
@@ -320,7 +227,7 @@ public sealed class SecondaryRole
         status.BufferedBytes = replica.BufferedBytes;
         status.CheckpointWanted = observer.IsCheckpointWanted;
         status.Error = Error;
-        status.Endpoints.VmView = $"nbd+unix:///{uid}?socket={files.VmViewSocket}";
+        status.Endpoints.VmView = $"nbd+unix:///{uid}?socket={parts.Files.VmViewSocket}";
         status.Endpoints.Replication = environment.ReplicationAddress;
         status.Endpoints.ReplicationExport = exports?.Name ?? "";
         status.Io = secondaryVmDisk.Counters();
@@ -386,73 +293,22 @@ public sealed class SecondaryRole
         }
     }
 
-    private static async Task<PrimaryStorage> ResumeAsync(
-        IReplicaEnvironment environment, ReplicaMetadata metadata, IReplicaFiles files, ReplicaLineage lineage, LayeredDisk disk)
+    private static ValueTask<SecondaryReplica> OpenReplicaAsync(ReplicaParts parts, LayeredDisk disk, ReplicaObserver observer)
     {
-        ReplicaSpec spec = metadata.Current.Spec;
-        ReplicaObserver observer = new(environment.Logs.CreateLogger<SecondaryReplica>(), spec.Uid, spec.Term);
-        SecondaryReplica replica = await OpenReplicaAsync(environment, metadata, files, lineage, disk, observer);
-        try
-        {
-            if (replica.State == ReplicationState.None)
-            {
-                throw new VolumeFaultException(
-                    VolumeFaultKind.Damaged, "promoted during a resync, and the older content is lost: the disk is inconsistent");
-            }
-
-            if (replica.State == ReplicationState.Running)
-            {
-                await replica.StopAsync(new(spec.Term), failover: true, spec.RecoveryPoint);
-            }
-
-            await CompletePromotionAsync(environment, metadata, replica);
-            return PrimaryStorage.Promoted(disk, replica, () => ValueTask.CompletedTask);
-        }
-        catch
-        {
-            await replica.DisposeAsync();
-            throw;
-        }
-    }
-
-    /// <summary>A commit that is still running stores its own end.</summary>
-    private static async Task CompletePromotionAsync(IReplicaEnvironment environment, ReplicaMetadata metadata, SecondaryReplica replica)
-    {
-        await environment.PromotedAsync(metadata.Current.Spec, replica.PromotedDisk);
-        if (replica.State == ReplicationState.Done)
-        {
-            await StorePromotedAsync(metadata);
-        }
-    }
-
-    /// <summary>From here on a restart needs only the disk.</summary>
-    private static Task StorePromotedAsync(ReplicaMetadata metadata) => metadata.UpdateAsync(known => known with { Promoting = false });
-
-    private static ValueTask<SecondaryReplica> OpenReplicaAsync(
-        IReplicaEnvironment environment,
-        ReplicaMetadata metadata,
-        IReplicaFiles files,
-        ReplicaLineage lineage,
-        LayeredDisk disk,
-        ReplicaObserver observer)
-    {
-        ReplicaSpec spec = metadata.Current.Spec;
+        ReplicaSpec spec = parts.Spec;
         return SecondaryReplica.OpenAsync(
             new()
             {
                 // The wait is shorter than the primary's timeout. Otherwise every full buffer would degrade the volume.
-                Buffer = new(
-                    spec.Buffer.LimitBytes,
-                    spec.Buffer.OnFull,
-                    fullTimeout: environment.Limits.PeerTimeout * 0.6),
+                Buffer = new(spec.Buffer.LimitBytes, spec.Buffer.OnFull, fullTimeout: parts.Environment.Limits.PeerTimeout * 0.6),
                 KeepsCheckpoint = !spec.WithoutCheckpoints,
-                StoreCommittedAsync = () => StorePromotedAsync(metadata),
-                BeforeOverwriteAsync = metadata.EndConsentAsync,
+                StoreCommittedAsync = () => StorePromotedAsync(parts.Metadata),
+                BeforeOverwriteAsync = parts.Metadata.EndConsentAsync,
             },
-            new(disk, files.Buffers(spec), metadata, lineage),
+            new(disk, parts.Files.Buffers(spec), parts.Metadata, parts.Lineage),
             new(spec.Term),
-            environment.Time,
-            environment.Observe(Role.Secondary, observer));
+            parts.Environment.Time,
+            parts.Environment.Observe(Role.Secondary, observer));
     }
 
     private void Serve() => exports = environment.Replication.Publish(new()
@@ -489,7 +345,7 @@ public sealed class SecondaryRole
     {
         if (await staleCheck.WaitAsync(IsStaleAsync, () => IsConnected, closing.Token))
         {
-            becameStale(this);
+            BecameStale(this);
         }
     }
 
@@ -501,7 +357,7 @@ public sealed class SecondaryRole
 
     private async ValueTask<bool> MissesWritesAsync(CancellationToken token) =>
         replica.State == ReplicationState.Running && hadPrimary
-            && (replica.IsResyncing ? hasLostFlush() : await staleCheck.IsStaleAsync(token));
+            && (replica.IsResyncing ? HasLostFlush : await staleCheck.IsStaleAsync(token));
 
     /// <summary>
     /// Returns why a primary cannot connect now, or null. A primary that reconnects has abandoned its former connection, even if it still
@@ -540,4 +396,16 @@ public sealed class SecondaryRole
             throw ProtoMapping.ToFault(e);
         }
     }
+}
+
+/// <summary>What an open role has of its replica, which owns all of it.</summary>
+/// <param name="LostFlush">Describes a failed flush of the disk or the lineage, or null.</param>
+internal sealed record ReplicaParts(
+    IReplicaEnvironment Environment, ReplicaMetadata Metadata, IReplicaFiles Files, ReplicaLineage Lineage, Func<CopyFault?> LostFlush)
+{
+    public long OpenedAt { get; } = Environment.Time.GetTimestamp();
+
+    public ReplicaSpec Spec => Metadata.Current.Spec;
+
+    public GuardedRecordStore Records => new(Environment.RecordsOf(Spec), Metadata, Environment.NodeName);
 }
