@@ -60,9 +60,9 @@ public sealed class PrepareParser(AgentOptions options, ClusterAccess cluster)
             settings.Resync.MaxBytesPerSecond,
             request.PlainExportName,
             request.GuestTcp,
+            settings,
             kubernetes,
             request.WithoutCheckpoints,
-            settings,
             request.ReadOnlyVmDisk);
     }
 

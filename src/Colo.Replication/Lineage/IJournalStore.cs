@@ -20,7 +20,6 @@ public interface IJournalStore
 }
 
 /// <summary>
-/// A journal is complete only for this state of a copy. A lost cache changes the life. Any agent, also one that keeps no journal, begins a
-/// generation before it writes.
+/// A journal is complete only for this state of a copy. A lost cache changes the life. A primary begins a generation before it writes.
 /// </summary>
 public readonly record struct JournalOwner(string Life, GenerationId Generation);

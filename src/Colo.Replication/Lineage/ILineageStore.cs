@@ -11,7 +11,7 @@ public interface ILineageStore : IActivityStore
     /// <summary>Null if the journal ends with the process.</summary>
     IJournalStore? Journal => null;
 
-    /// <summary>Returns <see cref="LineageRecord.Empty"/> for a new replica, or one that an older version created.</summary>
+    /// <summary>Returns <see cref="LineageRecord.Empty"/> for a new replica.</summary>
     ValueTask<LineageRecord> ReadAsync();
 
     /// <summary>The write is atomic, and durable on return.</summary>

@@ -130,7 +130,7 @@ public sealed partial class Replica
             files.Create();
             await metadata.BeginAsync(new()
             {
-                Version = StoredReplica.VersionWithoutLayers,
+                Version = StoredReplica.CurrentVersion,
                 Spec = spec,
                 HighestTerm = spec.Term,
                 Generation = environment.NewLife(),

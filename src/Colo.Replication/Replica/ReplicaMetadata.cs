@@ -109,7 +109,7 @@ public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time, A
 
     IReadOnlyList<StoredLayer> ILayerList.Layers => Current.Layers;
 
-    Task ILayerList.StoreAsync(IReadOnlyList<StoredLayer> layers) => UpdateAsync(known => known.WithLayers(layers), always: true);
+    Task ILayerList.StoreAsync(IReadOnlyList<StoredLayer> layers) => UpdateAsync(known => known with { Layers = layers }, always: true);
 
     bool IChecksumState.HasChecksums => Current.HasChecksums;
 

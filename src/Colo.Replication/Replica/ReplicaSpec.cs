@@ -20,29 +20,18 @@ public sealed record ReplicaSpec(
     long ResyncBytesPerSecond,
     string PlainExportName,
     bool GuestTcp,
+    [property: JsonPropertyName("receivedSettings")] ReplicaSettings Settings,
     bool ArbiterKubernetes = false,
     bool WithoutCheckpoints = false,
-    ReplicaSettings? ReceivedSettings = null,
     bool ReadOnlyVmDisk = false)
 {
-    /// <summary>
-    /// The sections of the volume's spec. Older operators send, and older agents store, only <see cref="Buffer"/> and
-    /// <see cref="ResyncBytesPerSecond"/>. All other fields then have their defaults.
-    /// </summary>
-    [JsonIgnore]
-    public ReplicaSettings Settings => ReceivedSettings ?? new()
-    {
-        Buffer = new() { Medium = Buffer.Medium, SizeLimit = new(Buffer.LimitBytes), OnFull = Buffer.OnFull },
-        Resync = new() { MaxBytesPerSecond = ResyncBytesPerSecond },
-    };
-
     /// <summary>
     /// An automatic failover returns to the last checkpoint. After a promotion, <see cref="RecoveryPoint"/> is that of the call, so the
     /// settings come first.
     /// </summary>
     [JsonIgnore]
-    public bool RecoversCheckpoint => ReceivedSettings is { Mode: { } mode } settings
-        ? mode != VolumeMode.HighAvailability || settings.Failover.RecoveryPoint == RecoveryPoint.LastCheckpoint
+    public bool RecoversCheckpoint => Settings.Mode is { } mode
+        ? mode != VolumeMode.HighAvailability || Settings.Failover.RecoveryPoint == RecoveryPoint.LastCheckpoint
         : RecoveryPoint == RecoveryPoint.LastCheckpoint;
 
     /// <summary>The settings for the next buffer. <see cref="Buffer"/> describes the one in use.</summary>

@@ -3,14 +3,11 @@ using Colo.Contracts;
 
 namespace Colo.Replication;
 
-/// <summary>The content of replica.state, which survives a restart. The property names are part of the file format.</summary>
+/// <summary>The content of replica.state. The property names are part of the file format. The agent converts former ones.</summary>
 public sealed record StoredReplica
 {
-    /// <summary>Raise this if an older agent could misread the file. An agent rejects a version above its own.</summary>
+    /// <summary>Raise this if the previous release could misread the file. An agent rejects a version above its own.</summary>
     public const int CurrentVersion = 2;
-
-    /// <summary>Written while there are no layers. An older agent would damage snapshots, so it must reject version 2.</summary>
-    public const int VersionWithoutLayers = 1;
 
     public required int Version { get; init; }
 
@@ -29,8 +26,7 @@ public sealed record StoredReplica
     public long CheckpointFailoverTerm { get; init; }
 
     /// <summary>ID of the record that this replica belongs to. Empty until the replica has seen a record with an ID.</summary>
-    /// <remarks>The file of an older agent lacks it. The JSON reader then sets null, not the initial value.</remarks>
-    public string RecordId { get; init => field = value ?? ""; } = "";
+    public string RecordId { get; init; } = "";
 
     /// <summary>The highest revision of the record that this replica has seen. It never falls.</summary>
     public long RecordRevision { get; init; }
@@ -55,7 +51,7 @@ public sealed record StoredReplica
     public IReadOnlyList<StoredLayer> Layers { get; init => field = value is { Count: > 0 } ? value : Array.Empty<StoredLayer>(); } =
         Array.Empty<StoredLayer>();
 
-    /// <summary>The file of the checksums describes the disk. An older agent drops this field, so its writes void that file.</summary>
+    /// <summary>The file of the checksums describes the disk.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool HasChecksums { get; init; }
 
@@ -95,9 +91,6 @@ public sealed record StoredReplica
     /// <summary>The former size while the files may be smaller than the spec says, otherwise 0. The next open grows them.</summary>
     public long GrowsFromBytes { get; init; }
 
-    /// <summary>Unused. Part of the file format.</summary>
-    public long Epoch { get; init; } = 1;
-
     /// <summary>
     /// The life ID of this copy. It changes whenever acknowledged writes may have been lost, for example in a power failure. It is not a
     /// <see cref="GenerationId"/>, which identifies content.
@@ -133,7 +126,7 @@ public sealed record StoredReplica
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool HasRebooted { get; init; }
 
-    /// <summary>The disk's <see cref="Linux.FileIdentity"/>. Empty in the state of an older agent.</summary>
+    /// <summary>The disk's <see cref="Linux.FileIdentity"/>. Empty until the disk is created.</summary>
     public string DiskIdentity { get; init; } = "";
 
     /// <summary>
@@ -150,14 +143,11 @@ public sealed record StoredReplica
     /// <summary>The disk's modification time at the clean close, in microseconds. 0 if unknown.</summary>
     public long DiskChanged { get; init; }
 
-    public StoredReplica WithLayers(IReadOnlyList<StoredLayer> layers) =>
-        this with { Layers = layers, Version = layers.Count > 0 ? CurrentVersion : VersionWithoutLayers };
-
     /// <summary>Returns the state after a user has accepted the disk. The next open resets its lineage and deletes its layers.</summary>
-    public StoredReplica Accepted(string life) => WithLayers([]) with
+    public StoredReplica Accepted(string life) => this with
     {
         Clean = false, Generation = life, PeerGeneration = "", IsAcceptedByUser = true, AcceptedContent = null, LineageWrites = null,
-        HasChecksums = false,
+        HasChecksums = false, Layers = [],
     };
 
     /// <summary>The user's consent does not cover content that was recorded later. A snapshot may bring an old consent back.</summary>

@@ -24,7 +24,8 @@ public sealed partial class LayeredDisk
         await ((wanted.IsTemporary ? room?.RequireForFetchAsync() : room?.RequireForSnapshotAsync()) ?? Task.CompletedTask);
         await ChangeAsync(async () =>
         {
-            if (chain.Length >= MaxLayers || Find(wanted.Id) is not null || unfinished.Layer?.Id == wanted.Id || IsReadOnly)
+            bool isFetched = unfinished.Layer?.Id == wanted.Id || fetcher.Current?.Id == wanted.Id;
+            if (chain.Length >= MaxLayers || Find(wanted.Id) is not null || isFetched || IsReadOnly)
             {
                 throw new VolumeFaultException(
                     VolumeFaultKind.Precondition, $"this copy cannot add the layer {wanted.Id} to its {chain.Length} layers now");

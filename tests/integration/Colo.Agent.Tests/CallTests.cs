@@ -245,8 +245,8 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
     public async Task Delete_leaves_no_file()
     {
         string uid = await Pair.CreateAsync("delete");
-        await A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1) });
-        await Pair.B.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1) });
+        await A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1), VolumeDeleted = true });
+        await Pair.B.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1), VolumeDeleted = true });
         foreach (AgentUnderTest agent in new[] { A, Pair.B })
         {
             Directory.Exists(Path.Combine(agent.PoolDirectory, uid)).ShouldBeFalse();
@@ -263,12 +263,8 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
             "qemu-io", ["-f", "raw", "-c", "write -P 7 0 64k", "-c", "sleep 600000", A.GuestUri(uid)]);
         await Eventually.TrueAsync(async () => (await A.StatusAsync(uid)).Io.Write.Requests > 0, "the guest is connected");
 
-        // The requests of an older control plane, and of the current one for a replica that the record does not name.
-        Status older = await RefusedAsync(A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1) }));
         Status leftover = await RefusedAsync(A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1), RecordRevision = 100 }));
 
-        older.ShouldSatisfyAllConditions(
-            s => s.StatusCode.ShouldBe(StatusCode.FailedPrecondition), s => s.Detail.ShouldContain("serves a guest"));
         leftover.StatusCode.ShouldBe(StatusCode.FailedPrecondition);
         File.Exists(A.DiskPath(uid)).ShouldBeTrue();
         DeleteRequest withVolume = new() { Volume = Ref(uid, 1), VolumeDeleted = true };

@@ -58,11 +58,11 @@ public sealed class StoredStateTests : IDisposable
         string path = Path.Combine(Directory.CreateDirectory(directory.File("v")).FullName, ReplicaFiles.StateFileName);
         ReplicaBuffer buffer = new(Contracts.BufferMedium.Disk, 5 << 20, Contracts.BufferFullPolicy.Detach);
         new StoredReplicaFile(path).Write(
-            State() with { Version = 1, Spec = State().Spec with { Buffer = buffer, ResyncBytesPerSecond = 7, ReceivedSettings = null } });
+            State() with { Version = 1, Spec = State().Spec with { Buffer = buffer, ResyncBytesPerSecond = 7, Settings = null! } });
 
         StoredReplica read = new StoredReplicaFile(path).Read().ShouldNotBeNull();
 
-        read.Spec.ReceivedSettings.ShouldNotBeNull().Resync.MaxBytesPerSecond.ShouldBe(7);
+        read.Spec.Settings.Resync.MaxBytesPerSecond.ShouldBe(7);
         (read.Version, read.Spec.WantedBuffer).ShouldBe((StoredReplica.CurrentVersion, buffer));
     }
 
@@ -169,6 +169,6 @@ public sealed class StoredStateTests : IDisposable
             "v", 3, Contracts.Role.Primary, "disk", "vms", 1 << 20, "default",
             new(Contracts.BufferMedium.Memory, 1 << 20, Contracts.BufferFullPolicy.Checkpoint), Contracts.RecoveryPoint.LatestWrite, null,
             "/run/records", 0, "",
-            GuestTcp: false, ReceivedSettings: Contracts.ReplicaSettings.Parse("{}")),
+            GuestTcp: false, Settings: Contracts.ReplicaSettings.Parse("{}")),
     };
 }

@@ -79,7 +79,7 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
             text.ShouldContain(expected);
         }
 
-        await A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1) });
+        await A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1), VolumeDeleted = true });
         await Eventually.TrueAsync(
             async () => !(await ScrapeAsync()).Contains(labels, StringComparison.Ordinal), "the metrics go with the volume");
     }
@@ -101,7 +101,7 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
         (await NextStatusAsync(watch)).State.ShouldBe(ReplicaState.Running);
         await A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
         await UntilAsync(watch, change => change.Status?.State == ReplicaState.Degraded);
-        await A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1) });
+        await A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1), VolumeDeleted = true });
         await UntilAsync(watch, change => change.RemovedUid == uid);
     }
 
@@ -124,7 +124,7 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
 
         string uid = await Pair.CreateAsync("beating");
         await UntilAsync(watch, e => e.Node?.Pools[0] is { Healthy: true } pool && pool.ProvisionedBytes >= SizeBytes);
-        await A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1) });
+        await A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1), VolumeDeleted = true });
     }
 
     [Fact]
@@ -155,7 +155,7 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
         string uid = await Pair.CreateAsync("watch-loss");
         using AsyncServerStreamingCall<WatchEvent> watch = A.Client.Watch(new WatchRequest { Uid = uid });
         (await NextStatusAsync(watch)).Connected.ShouldBeTrue();
-        await Pair.B.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1) });
+        await Pair.B.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1), VolumeDeleted = true });
         await UntilAsync(watch, change => change.Status is { State: ReplicaState.Degraded, SecondaryState: SecondaryState.Stale });
     }
 

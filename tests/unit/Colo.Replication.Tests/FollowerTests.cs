@@ -228,6 +228,9 @@ public sealed class FollowerTests
     {
         Pair pair = await RunningAsync(lengthBytes: 4 * MiB, fill: 0x01, buffer: new(MiB, BufferFullPolicy.Checkpoint));
         (pair.Secondary.KeepsCheckpoint, pair.Secondary.IsVmDiskReadOnly) = (false, true);
+
+        // No VM can follow before the primary's announcement or first write.
+        await pair.Primary.WriteAsync(0, Block, 0x01);
         await pair.Primary.CheckpointAsync(One);
         return pair;
     }

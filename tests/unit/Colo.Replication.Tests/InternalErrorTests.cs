@@ -109,6 +109,7 @@ public sealed class InternalErrorTests
     {
         await using Pair pair = await RunningAsync(fill: Old);
         pair.Secondary.KeepsCheckpoint = false;
+        await pair.Primary.WriteAsync(0, Block, Old);
         Follower follower = await pair.Secondary.FollowAsync(2, () => Task.FromResult<string?>(null));
         Plant(pair, nameof(SecondaryReplica.Epoch), 7L);
 

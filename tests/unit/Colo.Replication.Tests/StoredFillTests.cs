@@ -6,8 +6,8 @@ namespace Colo.Replication.Tests;
 /// <summary>The state that the secondary on node "b" of term 2 stores when it reads the record.</summary>
 public sealed class StoredFillTests
 {
-    private static readonly ReplicaSpec Spec = new(
-        "uid", 2, Role.Secondary, "disk", "test", 4096, "default", new(default, 0, default), default, null, "", 0, "", false);
+    internal static readonly ReplicaSpec Spec = new(
+        "uid", 2, Role.Secondary, "disk", "test", 4096, "default", new(default, 0, default), default, null, "", 0, "", false, new());
 
     [Theory]
     [InlineData(FillState.Pending, FillState.Complete, "b", SecondaryState.InSync, FillState.Complete)]
@@ -46,7 +46,7 @@ public sealed class StoredFillTests
         metadata.Current.IsAcceptedFor(first with { Content = "later" }).ShouldBeFalse();
     }
 
-    private sealed class NoFile : IReplicaStateFile
+    internal sealed class NoFile : IReplicaStateFile
     {
         public Task<StoredReplica?> ReadAsync() => Task.FromResult<StoredReplica?>(null);
 

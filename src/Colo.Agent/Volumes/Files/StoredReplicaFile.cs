@@ -61,7 +61,7 @@ public sealed class StoredReplicaFile(string path, IReadOnlyList<string>? guardP
     /// <summary>The JSON reader enforces neither non-null properties nor defined enum values.</summary>
     private static bool IsComplete(StoredReplica state) =>
         state is { RecordRevision: >= 0, Generation: not null, PeerGeneration: not null }
-        && state is { BootId: not null, DiskIdentity: not null, Epoch: >= 0 }
+        && state is { BootId: not null, DiskIdentity: not null }
         && state.Spec is
         {
             Uid: not null, Name: not null, Namespace: not null, Pool: not null, ArbiterDirectory: not null, PlainExportName: not null,

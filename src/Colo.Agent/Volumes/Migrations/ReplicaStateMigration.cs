@@ -15,8 +15,8 @@ internal static class ReplicaStateMigration
         Version = stored.Version == 1 ? StoredReplica.CurrentVersion : stored.Version,
         Layers = stored.Layers ?? [],
         RecordId = stored.RecordId ?? "",
-        Spec = stored.Spec is { ReceivedSettings: null, Buffer: not null } spec
-            ? spec with { ReceivedSettings = SettingsOf(spec) }
+        Spec = stored.Spec is { Settings: null, Buffer: not null } spec
+            ? spec with { Settings = SettingsOf(spec)! }
             : stored.Spec,
     };
 

@@ -5,7 +5,7 @@ namespace Colo.Replication;
 /// <summary>The replica's own check before it deletes data. It rejects, for example, a paused leader with an old record.</summary>
 internal static class DeletionCheck
 {
-    /// <returns>The record, or null if the volume is being deleted, or the control plane is of an older version.</returns>
+    /// <returns>The record, or null if the volume is being deleted.</returns>
     /// <exception cref="VolumeFaultException">The replica must not be deleted.</exception>
     public static async Task<VolumeRecord?> RequireAsync(
         DeleteRequest request,
@@ -26,12 +26,6 @@ internal static class DeletionCheck
         {
             // The caller may be a second control plane, which was restored from a backup of this one.
             Require(!await OrKeepAsync(records.IsVolumeWantedAsync(token)), $"{records.Location} is not being deleted");
-            return null;
-        }
-
-        if (request.RecordRevision == 0)
-        {
-            // An older control plane does not say why it deletes. The volume itself may be deleted, so only a connected guest is protected.
             return null;
         }
 

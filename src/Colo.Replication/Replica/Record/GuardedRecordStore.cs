@@ -85,7 +85,7 @@ public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetada
         bool isInSync = record.SecondaryState == SecondaryState.InSync;
         if (record.AwaitsFill)
         {
-            // An older agent stored nothing. An outdated secondary is about to be overwritten with a disk that is not filled.
+            // The state of an early release has no fill. An outdated secondary is about to be overwritten with a disk that is not filled.
             return known.Fill == FillState.Unspecified || (isSecondary && !isInSync) ? FillState.Pending : known.Fill;
         }
 
@@ -93,7 +93,7 @@ public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetada
         return record.Fill is not null && (isPrimary || (isSecondary && isInSync)) ? FillState.Complete : known.Fill;
     }
 
-    /// <summary>An older version writes a record file without the ID.</summary>
+    /// <summary>The record of an early release has no ID until the control plane adds one.</summary>
     private static string IdOf(StoredReplica known, VolumeRecord record) => record.RecordId.Length > 0 ? record.RecordId : known.RecordId;
 
     private async Task<VolumeRecord> CheckedAsync(VolumeRecord record)

@@ -38,9 +38,9 @@ internal static class AgentSeeds
         ReplicaSpec spec = new(
             Uid, 3, Contracts.Role.Primary, "disk", "vms", 1 << 20, "default",
             new(Contracts.BufferMedium.Memory, 1 << 20, Contracts.BufferFullPolicy.Checkpoint), Contracts.RecoveryPoint.LatestWrite,
-            new("b", "127.0.0.1:9541", "", ""), "/run/records", 0, "", GuestTcp: false);
+            new("b", "127.0.0.1:9541", "", ""), "/run/records", 0, "", GuestTcp: false, Contracts.ReplicaSettings.Parse("{}"));
         StoredReplica known =
-            new() { Version = StoredReplica.VersionWithoutLayers, Spec = spec, HighestTerm = 3, Generation = "g", DiskCreated = true };
+            new() { Version = StoredReplica.CurrentVersion, Spec = spec, HighestTerm = 3, Generation = "g", DiskCreated = true };
         string path = Path.Combine(replica, ReplicaFiles.StateFileName);
         foreach ((string name, StoredReplica state) in new[]
         {

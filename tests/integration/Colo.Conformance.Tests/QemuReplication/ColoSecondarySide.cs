@@ -4,6 +4,7 @@ using Colo.Linux;
 using Colo.Nbd.Server;
 using Colo.Replication;
 using Colo.Testing;
+using MemoryLineageStore = Colo.Replication.Tests.Kit.MemoryLineageStore;
 
 namespace Colo.Conformance.Tests.QemuReplication;
 
@@ -41,11 +42,10 @@ internal sealed class ColoSecondarySide : ISecondarySide
     {
         string path = directory.File("colo-secondary.raw");
         RawFile disk = RawFile.Create(path, lengthBytes);
+        EpochStore epochs = new(directory.File("colo-buffer"), path, lengthBytes);
         SecondaryReplica replica = await SecondaryReplica.OpenAsync(
             new SecondaryReplicaOptions { Buffer = new BufferPolicy(4 * lengthBytes, BufferFullPolicy.Detach) },
-            disk,
-            new EpochStore(directory.File("colo-buffer"), path, lengthBytes),
-            new MemoryTermStore(),
+            new(disk, epochs, new MemoryTermStore(), await new MemoryLineageStore().OpenAsync(disk)),
             Term,
             TimeProvider.System);
         ColoSecondarySide side = new(disk, replica, path, directory.File("colo-secondary.nbd"));

@@ -85,7 +85,7 @@ public sealed class AgentWatcherTests
         (await watcher.LookAsync(Uid, ["node-a"], CancellationToken.None)).Single().Volume!.Role.ShouldBe(Role.Primary);
 
         changes.Clear();
-        await agent.Client.DeleteAsync(new DeleteRequest { Volume = new VolumeRef { Uid = Uid, Term = 1 } });
+        await agent.Client.DeleteAsync(new DeleteRequest { Volume = new VolumeRef { Uid = Uid, Term = 1 }, VolumeDeleted = true });
         await Eventually.TrueAsync(() => watcher.NodesOf(Uid).Count == 0 && changes.Contains(new AgentChange("node-a", Uid)), "gone");
     }
 

@@ -1,3 +1,5 @@
+using Colo.Blocks;
+
 namespace Colo.Replication.Tests.Kit;
 
 /// <summary>A lineage in memory that keeps apart what was written and what is durable: <see cref="AfterProcessDeath"/> and
@@ -48,7 +50,12 @@ public sealed class MemoryLineageStore : ILineageStore
 
     public bool Fails { get; set; }
 
+    /// <summary>Runs before each write or sync of any file.</summary>
+    public Action? OnChange { get; set; }
+
     public Action<LineageRecord>? OnRecord { get; set; }
+
+    public ValueTask<ReplicaLineage> OpenAsync(IBlockDevice disk) => ReplicaLineage.OpenAsync(this, disk.LengthBytes, "life");
 
     public MemoryLineageStore AfterProcessDeath() => Copy(map, (Journal as MemoryJournal)?.Copy());
 
@@ -129,6 +136,7 @@ public sealed class MemoryLineageStore : ILineageStore
 
     private void ThrowIfFailing()
     {
+        OnChange?.Invoke();
         if (Fails)
         {
             throw new IOException("the lineage cannot be stored");

@@ -110,7 +110,7 @@ public sealed class Pair : IAsyncDisposable
                 Buffer = buffer ?? new BufferPolicy(1 << 30, BufferFullPolicy.Checkpoint),
                 StoreCommittedAsync = () => StoreCommittedAsync(),
             },
-            new(SecondaryDisk, epochs, SecondaryTerms, await ReplicaLineage.OpenAsync(secondaryLineage, SecondaryDisk.LengthBytes, "life")),
+            new(SecondaryDisk, epochs, SecondaryTerms, await secondaryLineage.OpenAsync(SecondaryDisk)),
             term ?? One,
             Time,
             SecondaryNews);
