@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Microsoft.Extensions.Logging;
 
 namespace Colo.Replication;
 
