@@ -128,13 +128,4 @@ internal static partial class ReplicaLog
         LogLevel.Error,
         "volume {Volume}: the file of snapshot {Snapshot} is missing or damaged. This copy has lost it and the older snapshots")]
     public static partial void SnapshotsLost(this ILogger log, string volume, string snapshot);
-
-    [LoggerMessage(1441, LogLevel.Warning, "volume {Volume}: {Blocks} blocks in {Range} of this copy do not match their checksums")]
-    public static partial void BlocksDamaged(this ILogger log, string volume, int blocks, Blocks.BlockRange range);
-
-    [LoggerMessage(1442, LogLevel.Warning, "volume {Volume}: this copy has no checksums until it is opened again: {Reason}")]
-    public static partial void ChecksumsOff(this ILogger log, string volume, string reason);
-
-    [LoggerMessage(1443, LogLevel.Information, "volume {Volume}: {Blocks} blocks got new checksums, which a crash may have outdated")]
-    public static partial void ChecksumsRevised(this ILogger log, string volume, long blocks);
 }

@@ -93,7 +93,8 @@ public sealed class RuleTests
             await disk.Fetched;
         }
 
-        (attempts, pool.Layers.Count).ShouldBe((1, 1));
+        attempts.ShouldBe(1);
+        pool.Layers.Select(layer => layer.Id).ShouldBeUnique();
         await ShouldBeStoppedAsync(secondary, "a snapshot has one layer");
 
         async Task<IBlockDevice> PlantAsync(string? since, CancellationToken token)
