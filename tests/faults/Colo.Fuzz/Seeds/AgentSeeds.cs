@@ -46,7 +46,7 @@ internal static class AgentSeeds
         {
             ("primary", known),
             ("secondary", known with { Spec = spec with { Role = Contracts.Role.Secondary, Peer = null, PlainExportName = "plain" },
-                Started = true, Epoch = 7 }),
+                Started = true }),
         })
         {
             new StoredReplicaFile(path).Write(state);

@@ -125,7 +125,7 @@ internal sealed partial class DamageChecks(SimWorld world)
 
     public void Look(Machine machine)
     {
-        if (EverDamaged.Count == 0 && world.Coverage.Counts.ContainsKey($"event:{nameof(ReplicaLog.BlocksDamaged)}"))
+        if (EverDamaged.Count == 0 && world.Coverage.Counts.ContainsKey($"event:{nameof(ChecksumLog.BlocksDamaged)}"))
         {
             world.Violated(new(NoFalseAlarm, "an agent has logged damage"));
         }
