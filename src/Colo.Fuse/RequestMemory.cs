@@ -13,9 +13,6 @@ internal sealed class RequestMemory : IDisposable
     /// <summary>The longest read or write. The kernel splits longer ones.</summary>
     public const int MaxTransferBytes = 128 << 10;
 
-    /// <summary>One reader keeps the requests in order and in batches. A device of an older version has two channels.</summary>
-    public const int Channels = 1;
-
     /// <summary>A usual queue depth of a virtual disk. It takes 4 MiB for each volume. Further requests wait in the kernel.</summary>
     public const int MaxRequests = 32;
 
@@ -54,7 +51,7 @@ internal sealed class RequestMemory : IDisposable
     {
         const int lengthBytes = PageBytes + (MaxRequests * (PageBytes + MaxTransferBytes));
         RequestMemory created = new(SharedMemory.Create("colo-requests", lengthBytes));
-        created.Layout = new Header { Format = Format, SlotsPerChannel = MaxRequests / Channels, MaxTransferBytes = MaxTransferBytes };
+        created.Layout = new Header { Format = Format, SlotsPerChannel = MaxRequests, MaxTransferBytes = MaxTransferBytes };
         return created;
     }
 

@@ -36,16 +36,17 @@ internal sealed class ServedDevice : IDisposable
     /// <param name="announce">Called before the file is attached to the loop device.</param>
     public static ServedDevice Create(string name, IBlockDevice disk, long maxDirtyBytes, Action<LoopDevice> announce, ILogger log)
     {
-        FuseChannel first = FuseChannel.Open();
-        FuseMount mount = FuseMount.Create(first, "colo", RequestMemory.MaxTransferBytes);
-        FuseChannel[] channels = [first, .. Enumerable.Range(1, RequestMemory.Channels - 1).Select(_ => first.Clone())];
-        ServedDevice device = new(name, disk, RequestMemory.Create(), channels, isNew: true, log);
+        FuseChannel channel = FuseChannel.Open();
+        FuseMount mount = FuseMount.Create(channel, "colo", RequestMemory.MaxTransferBytes);
+
+        // One reader keeps the requests in order and in batches.
+        ServedDevice device = new(name, disk, RequestMemory.Create(), [channel], isNew: true, log);
         device.Server.Start();
         try
         {
             using (mount)
             {
-                FuseClientThread.Run(channels, () =>
+                FuseClientThread.Run(channel, () =>
                 {
                     // From then on the loop device keeps the file system alive.
                     using SafeFileHandle file = mount.OpenFile(name);
@@ -66,6 +67,7 @@ internal sealed class ServedDevice : IDisposable
     }
 
     /// <summary>Takes over the device of a former process. The caller starts its server.</summary>
+    /// <remarks>A device that an early release has created has two channels.</remarks>
     /// <exception cref="InvalidDataException">A newer version served it.</exception>
     public static ServedDevice Open(NamedDescriptors former, IBlockDevice disk, ILogger log) =>
         new(former.Name, disk, new RequestMemory(former.Descriptors[0]), [.. former.Descriptors.Skip(1).Select(d => new FuseChannel(d))],

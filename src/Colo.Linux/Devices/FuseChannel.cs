@@ -19,22 +19,6 @@ public sealed unsafe class FuseChannel(SafeFileHandle descriptor) : IDisposable
         return fd >= 0 ? new(new SafeFileHandle(fd, ownsHandle: true)) : throw Errno.LastError(Path);
     }
 
-    /// <summary>A second channel of the same file system. An answer must go to the channel from which the request came.</summary>
-    /// <exception cref="IOException">The file system is not mounted yet.</exception>
-    public FuseChannel Clone()
-    {
-        FuseChannel clone = Open();
-        uint original = (uint)descriptor.DangerousGetHandle();
-        if (Libc.Ioctl(clone.Descriptor, Constants.FUSE_DEV_IOC_CLONE, &original) < 0)
-        {
-            IOException error = Errno.LastError("a channel of /dev/fuse cannot be cloned");
-            clone.Dispose();
-            throw error;
-        }
-
-        return clone;
-    }
-
     /// <summary>Sets whether <see cref="Receive"/> waits for a request. The setting outlives this process.</summary>
     public void SetBlocking(bool isBlocking)
     {

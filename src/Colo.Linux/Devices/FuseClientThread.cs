@@ -14,10 +14,10 @@ public static class FuseClientThread
     /// <summary>One thread at a time: each has copies of the descriptors of all other file systems.</summary>
     private static readonly Lock Turn = new();
 
-    /// <param name="channels">All channels of the file system that the call uses.</param>
+    /// <param name="channel">The only channel of the file system that the call uses.</param>
     /// <param name="call">It must close each descriptor that it opens. Other threads cannot use it, and do not see when it closes one of
     /// theirs.</param>
-    public static void Run(IEnumerable<FuseChannel> channels, Action call)
+    public static void Run(FuseChannel channel, Action call)
     {
         ExceptionDispatchInfo? failure = null;
         lock (Turn)
@@ -26,7 +26,7 @@ public static class FuseClientThread
             {
                 try
                 {
-                    UnshareDescriptors(channels);
+                    UnshareDescriptors(channel);
                     call();
                 }
                 catch (Exception e)
@@ -40,16 +40,13 @@ public static class FuseClientThread
         failure?.Throw();
     }
 
-    private static void UnshareDescriptors(IEnumerable<FuseChannel> channels)
+    private static void UnshareDescriptors(FuseChannel channel)
     {
         if (Libc.Unshare(Constants.CLONE_FILES) < 0)
         {
             throw Errno.LastError("unshare(CLONE_FILES) failed");
         }
 
-        foreach (FuseChannel channel in channels)
-        {
-            _ = Libc.Close((int)channel.Descriptor.DangerousGetHandle());
-        }
+        _ = Libc.Close((int)channel.Descriptor.DangerousGetHandle());
     }
 }

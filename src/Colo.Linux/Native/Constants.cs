@@ -83,7 +83,6 @@ internal static class Constants
     public const int MOUNT_ATTR_NOSUID = 2;
     public const int MOUNT_ATTR_NODEV = 4;
 
-    public const nuint FUSE_DEV_IOC_CLONE = 0x8004e500;
 
     public const nuint FIONBIO = 0x5421;
     public const nuint LOOP_CLR_FD = 0x4c01;

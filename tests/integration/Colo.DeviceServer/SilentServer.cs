@@ -14,7 +14,7 @@ internal static class SilentServer
         FuseChannel channel = FuseChannel.Open();
         using FuseMount mount = FuseMount.Create(channel, "colo-test", MaxReadBytes);
         new Thread(() => Receive(channel)) { IsBackground = true }.Start();
-        FuseClientThread.Run([channel], () => mount.OpenFile("file").Dispose());
+        FuseClientThread.Run(channel, () => mount.OpenFile("file").Dispose());
     }
 
     private static void Receive(FuseChannel channel)

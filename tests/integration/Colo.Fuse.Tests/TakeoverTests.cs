@@ -186,7 +186,7 @@ public sealed class TakeoverTests : IDisposable
         using NamedDescriptors descriptors = keeper.Receive().ShouldNotBeNull();
         using RequestMemory memory = new(descriptors.Descriptors[0]);
         int filled = 0;
-        foreach (Memory<byte> slot in Enumerable.Range(0, RequestMemory.Channels).SelectMany(memory.SlotsOf))
+        foreach (Memory<byte> slot in memory.SlotsOf(channel: 0))
         {
             ref InHeader header = ref MemoryMarshal.AsRef<InHeader>(slot.Span);
             if (header.Opcode == Opcode.Write)

@@ -45,7 +45,6 @@ internal static class DiskIdentityCheck
         }
 
         paths.Rejection.Set(false);
-        await StoreMissingIdentityAsync(metadata, found);
     }
 
     /// <summary>Throws unless a user has accepted the disk despite the contradiction.</summary>
@@ -168,14 +167,6 @@ internal static class DiskIdentityCheck
             $"{of}was changed (content, name, owner or mode) at {Time(what.TouchedMicroseconds)}, "
             + $"after the boot at {Time(began)} and before an agent opened it. "
             + "The replica was open when the node went down, so an old copy may have been restored";
-    }
-
-    private static async Task StoreMissingIdentityAsync(ReplicaMetadata metadata, FileIdentity found)
-    {
-        if (metadata.Current.DiskIdentity.Length == 0)
-        {
-            await metadata.UpdateAsync(s => s with { DiskIdentity = found.Name });
-        }
     }
 
     private static long Microseconds(DateTimeOffset time) => (long)(time - DateTimeOffset.UnixEpoch).TotalMicroseconds;
