@@ -38,9 +38,15 @@ public sealed class FillablePrimaries(RecordStores records, PeerNames peers, Tim
 
     internal FillablePrimary? Find(string uid) => primaries.GetValueOrDefault(uid);
 
-    internal INbdExportProvider Beside(INbdExportProvider others) => new Exports(this, others);
+    internal INbdExportProvider Beside(INbdExportProvider others) => new PrefixedExports(FindExport, others);
 
     private void Remove(FillablePrimary primary) => primaries.TryRemove(KeyValuePair.Create(primary.Served.Spec.Uid, primary));
+
+    private ValueTask<NbdExportAnswer>? FindExport(string name, NbdPeer peer, CancellationToken token) =>
+        name.Split('/') is [Prefix, var fromSpace, var fromName, var fromUid, { Length: > 0 } node, var space, var volume, var uid]
+        && VolumeRules.IsName(space) && VolumeRules.IsName(volume) && VolumeRules.IsName(uid)
+            ? FindAsync(new(fromSpace, fromName, fromUid), node, new(space, volume, uid), peer, token)
+            : null;
 
     private async ValueTask<NbdExportAnswer> FindAsync(VolumeId named, string node, VolumeId wanting, NbdPeer peer, CancellationToken token)
     {
@@ -75,17 +81,5 @@ public sealed class FillablePrimaries(RecordStores records, PeerNames peers, Tim
         {
             turn.Release();
         }
-    }
-
-    private sealed class Exports(FillablePrimaries primaries, INbdExportProvider others) : INbdExportProvider
-    {
-        public ValueTask<IReadOnlyList<NbdExport>> ListAsync(NbdPeer peer, CancellationToken cancellationToken) =>
-            others.ListAsync(peer, cancellationToken);
-
-        public ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken) =>
-            name.Split('/') is [Prefix, var fromSpace, var fromName, var fromUid, { Length: > 0 } node, var space, var volume, var uid]
-            && VolumeRules.IsName(space) && VolumeRules.IsName(volume) && VolumeRules.IsName(uid)
-                ? primaries.FindAsync(new(fromSpace, fromName, fromUid), node, new(space, volume, uid), peer, cancellationToken)
-                : others.FindAsync(name, peer, cancellationToken);
     }
 }

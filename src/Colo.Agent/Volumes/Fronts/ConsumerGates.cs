@@ -25,8 +25,7 @@ public sealed class ConsumerGates(AgentOptions options, PeerNames peers)
 
     internal long? ServedTermOf(string uid) => gates.GetValueOrDefault(uid)?.ServedTerm;
 
-    /// <summary>Returns a provider for the fronts' exports and those of <paramref name="others"/>. It lists only the latter.</summary>
-    internal INbdExportProvider Beside(INbdExportProvider others) => new Exports(this, others);
+    internal INbdExportProvider Beside(INbdExportProvider others) => new PrefixedExports(Find, others);
 
     private FrontTarget? Parse(string name) =>
         name.Split('/') is [Prefix, var uid, var termText, { Length: > 0 } node, var tokenText]
@@ -54,14 +53,5 @@ public sealed class ConsumerGates(AgentOptions options, PeerNames peers)
         {
             return NbdExportAnswer.RefusedByPolicy(e.Message);
         }
-    }
-
-    private sealed class Exports(ConsumerGates gates, INbdExportProvider others) : INbdExportProvider
-    {
-        public ValueTask<IReadOnlyList<NbdExport>> ListAsync(NbdPeer peer, CancellationToken cancellationToken) =>
-            others.ListAsync(peer, cancellationToken);
-
-        public ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken) =>
-            gates.Find(name, peer, cancellationToken) ?? others.FindAsync(name, peer, cancellationToken);
     }
 }

@@ -25,34 +25,25 @@ public sealed class SnapshotExports
 
     /// <param name="refusalOfReader">Returns why a peer is not the reader that its ticket names, or null.</param>
     internal INbdExportProvider Beside(
-        INbdExportProvider others, Func<string, Replica?> findReplica, Func<NbdPeer, string, string?> refusalOfReader) =>
-        new Exports(this, others, findReplica, refusalOfReader);
-
-    private sealed class Exports(
-        SnapshotExports tickets,
-        INbdExportProvider others,
-        Func<string, Replica?> findReplica,
-        Func<NbdPeer, string, string?> refusalOfReader) : INbdExportProvider
+        INbdExportProvider others, Func<string, Replica?> findReplica, Func<NbdPeer, string, string?> refusalOfReader)
     {
-        public ValueTask<IReadOnlyList<NbdExport>> ListAsync(NbdPeer peer, CancellationToken cancellationToken) =>
-            others.ListAsync(peer, cancellationToken);
+        return new PrefixedExports(Find, others);
 
-        public ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken) =>
-            name.Split('/') switch
-            {
-                [Prefix, var uid, var id, var ticket] => OpenAsync(uid, id, ticket, otherId: null, peer, cancellationToken),
-                [Prefix, var uid, var id, var ticket, "changes", var other] when SnapshotIdentity.IsId(other) =>
-                    OpenAsync(uid, id, ticket, other, peer, cancellationToken),
+        ValueTask<NbdExportAnswer>? Find(string name, NbdPeer peer, CancellationToken token) => name.Split('/') switch
+        {
+            [Prefix, var uid, var id, var ticket] => OpenAsync(uid, id, ticket, otherId: null, peer, token),
+            [Prefix, var uid, var id, var ticket, "changes", var other] when SnapshotIdentity.IsId(other) =>
+                OpenAsync(uid, id, ticket, other, peer, token),
 
-                // The other providers log the names that they do not know.
-                [Prefix, _, _, _, ..] => new(NbdExportAnswer.Unknown("the snapshot has no such export")),
-                _ => others.FindAsync(name, peer, cancellationToken),
-            };
+            // The other providers log the names that they do not know.
+            [Prefix, _, _, _, ..] => ValueTask.FromResult(NbdExportAnswer.Unknown("the snapshot has no such export")),
+            _ => null,
+        };
 
-        private async ValueTask<NbdExportAnswer> OpenAsync(
+        async ValueTask<NbdExportAnswer> OpenAsync(
             string uid, string id, string ticket, string? otherId, NbdPeer peer, CancellationToken token)
         {
-            if (!ExportTicket.Opens($"{Prefix}/{uid}/{id}/{ticket}", tickets.NameOf(uid, id), out string reader))
+            if (!ExportTicket.Opens($"{Prefix}/{uid}/{id}/{ticket}", NameOf(uid, id), out string reader))
             {
                 return NbdExportAnswer.RefusedByPolicy("the snapshot's ticket is not valid. It changes when the agent restarts");
             }
