@@ -17,15 +17,7 @@ public sealed class NodeMetrics
     private readonly CertificateFiles certificates;
     private readonly PeerNames peers;
     private readonly CollectorRegistry registry;
-    private readonly Gauge poolHealthy;
-    private readonly Gauge poolFree;
-    private readonly Gauge poolTotal;
-    private readonly Gauge poolMinFree;
-    private readonly Gauge poolCapacity;
-    private readonly Gauge poolReserved;
-    private readonly Gauge snapshots;
-    private readonly Gauge snapshotRoom;
-    private readonly Gauge snapshotHeadroom;
+    private readonly GaugeTable<PoolHealth> gauges;
     private readonly Gauge leaseHeld;
     private readonly Gauge certificateEnd;
     private readonly Counter repaired;
@@ -38,16 +30,24 @@ public sealed class NodeMetrics
         this.registry = registry;
         MetricFactory make = Prometheus.Metrics.WithCustomRegistry(registry);
         string[] pool = [.. Node, "pool"];
-        poolHealthy = make.CreateGauge("colo_pool_healthy", "1 if the last small write and fdatasync succeeded in time", pool);
-        poolFree = make.CreateGauge("colo_pool_free_bytes", "free bytes of the pool's file system", pool);
-        poolTotal = make.CreateGauge("colo_pool_total_bytes", "size of the pool's file system", pool);
-        poolMinFree = make.CreateGauge("colo_pool_min_free_bytes", "free space below which the pool gets no new copy", pool);
-        poolCapacity = make.CreateGauge("colo_pool_capacity_bytes", "size of the pool times its ratio of overcommitment", pool);
-        poolReserved = make.CreateGauge("colo_pool_reserved_bytes", "space of the pool's copies, their checksums and their buffers", pool);
-        snapshots = make.CreateGauge("colo_pool_snapshot_bytes", "space that snapshots take in the pool", pool);
-        snapshotRoom = make.CreateGauge(
-            "colo_pool_snapshot_room_bytes", "space by which snapshots can still grow, or 0 if the pool has none. Can be negative", pool);
-        snapshotHeadroom = make.CreateGauge("colo_pool_snapshot_headroom_bytes", "room below which new snapshots are refused", pool);
+        gauges = new(make);
+        gauges.CreateGauge(
+            "colo_pool_healthy", "1 if the last small write and fdatasync succeeded in time", pool, p => p.IsHealthy ? 1 : 0);
+        gauges.CreateGauge("colo_pool_free_bytes", "free bytes of the pool's file system", pool, p => p.FreeBytes);
+        gauges.CreateGauge("colo_pool_total_bytes", "size of the pool's file system", pool, p => p.TotalBytes);
+        gauges.CreateGauge("colo_pool_min_free_bytes", "free space below which the pool gets no new copy", pool, p => p.MinFreeBytes);
+        gauges.CreateGauge(
+            "colo_pool_capacity_bytes", "size of the pool times its ratio of overcommitment", pool,
+            p => Math.Max(p.TotalBytes, options.LimitsOf(p.Name).CapacityOf(p.TotalBytes)));
+        gauges.CreateGauge(
+            "colo_pool_reserved_bytes", "space of the pool's copies, their checksums and their buffers", pool,
+            p => pools.Spaces[p.Name].Reservations().Sum(copy => copy.ReservedBytes));
+        gauges.CreateGauge("colo_pool_snapshot_bytes", "space that snapshots take in the pool", pool, p => p.Snapshots.UsedBytes);
+        gauges.CreateGauge(
+            "colo_pool_snapshot_room_bytes", "space by which snapshots can still grow, or 0 if the pool has none. Can be negative", pool,
+            p => p.Snapshots.RoomBytes);
+        gauges.CreateGauge(
+            "colo_pool_snapshot_headroom_bytes", "room below which new snapshots are refused", pool, p => p.Snapshots.HeadroomBytes);
         repaired = make.CreateCounter(
             "colo_pool_repaired_blocks_total", "damaged blocks that were repaired on the pool's disk. Only a new disk resets it", pool);
         leaseHeld = make.CreateGauge("colo_agent_lease_held", "1 if the node's Lease was renewed at the last attempt", Node);
@@ -63,24 +63,14 @@ public sealed class NodeMetrics
         IReadOnlyCollection<PoolHealth> needed = pools.All;
         foreach (string name in options.Pools.Keys.Except(needed.Select(pool => pool.Name), StringComparer.Ordinal))
         {
-            Gauge[] gauges = [poolHealthy, poolFree, poolTotal, poolMinFree, poolCapacity, poolReserved, snapshots, snapshotRoom];
-            Array.ForEach([.. gauges, snapshotHeadroom], gauge => gauge.RemoveLabelled(options.NodeName, name));
+            gauges.Forget(options.NodeName, name);
             repaired.RemoveLabelled(options.NodeName, name);
         }
 
         foreach (PoolHealth pool in needed)
         {
-            PoolLimits limits = options.LimitsOf(pool.Name);
             string[] labels = [options.NodeName, pool.Name];
-            poolHealthy.WithLabels(labels).Set(pool.IsHealthy ? 1 : 0);
-            poolFree.WithLabels(labels).Set(pool.FreeBytes);
-            poolTotal.WithLabels(labels).Set(pool.TotalBytes);
-            poolMinFree.WithLabels(labels).Set(pool.MinFreeBytes);
-            poolCapacity.WithLabels(labels).Set(Math.Max(pool.TotalBytes, limits.CapacityOf(pool.TotalBytes)));
-            poolReserved.WithLabels(labels).Set(pools.Spaces[pool.Name].Reservations().Sum(copy => copy.ReservedBytes));
-            snapshots.WithLabels(labels).Set(pool.Snapshots.UsedBytes);
-            snapshotRoom.WithLabels(labels).Set(pool.Snapshots.RoomBytes);
-            snapshotHeadroom.WithLabels(labels).Set(pool.Snapshots.HeadroomBytes);
+            gauges.Copy(pool, labels);
             if (pool.RepairedBlocks is { } count)
             {
                 if (count < repaired.WithLabels(labels).Value)
