@@ -166,7 +166,7 @@ expect_checksums() {
   expect expected
 }
 
-# A rollback: the release writes after this version was stopped or killed. The checksums must stay right.
+# A rollback: the release writes without updating the checksums, after this version was stopped or killed.
 alternate_with_release() {
   local end pattern=0x41
   for end in stopped killed; do
