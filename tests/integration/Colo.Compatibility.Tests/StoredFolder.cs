@@ -1,8 +1,8 @@
 using System.Buffers.Binary;
 using System.Text;
 using System.Text.Json.Nodes;
-using Colo.Cli.Commands;
-using Colo.Cli.Local;
+using Colo.Cli;
+using Colo.Cli.Installation.Local;
 using Colo.Linux;
 using Colo.Testing;
 using Colo.Testing.Local;
