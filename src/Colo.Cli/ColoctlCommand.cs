@@ -14,6 +14,7 @@ using Colo.Cli.Snapshots;
 using Colo.Cli.Ui;
 using Colo.Cli.VmAccess;
 using Colo.Cli.Vms;
+using Colo.Cli.VmSnapshots;
 using Colo.Cli.Volumes;
 using Colo.Contracts;
 
@@ -123,8 +124,8 @@ internal static class ColoctlCommand
         RequestCommands.Verify(mode),
         WaitCommand.Create(mode),
         EventsCommand.Create(mode),
-        mode.IsLocal ? LocalSnapshotCommands.Create() : ClusterSnapshotCommands.Create(),
-        mode.IsLocal ? LocalBackupCommands.Create() : ClusterBackupCommands.Create(),
+        SnapshotCommands.Create(mode),
+        BackupCommands.Create(mode),
         Vm(mode),
     ];
 
@@ -132,9 +133,8 @@ internal static class ColoctlCommand
     {
         Command vm = new("vm", "Show and control ProtectedVirtualMachines");
         Add(vm, [.. VmCommands.Create(mode), .. AccessCommands.Create(mode)]);
-        Add(vm, mode.IsLocal
-            ? [LocalVmSnapshotCommands.Take(mode.Name("vm", "The VM's name")), LocalVmSnapshotCommands.Revert(), LocalVmRestoreCommands.Create(isClone: false), LocalVmRestoreCommands.Create(isClone: true)]
-            : [VmSnapshotCommand.Create(mode.Name("vm", "The VM's name")!), VmRevertCommand.Create(), VmRestoreCommands.Create(isClone: false), VmRestoreCommands.Create(isClone: true)]);
+        Add(vm, [VmSnapshotCommand.Create(mode), VmRevertCommand.Create(mode)]);
+        Add(vm, [VmRestoreCommands.Create(mode, isClone: false), VmRestoreCommands.Create(mode, isClone: true)]);
         Add(vm, mode.IsLocal ? [UpCommand.Create(), AgentCommands.KillNode(), VmCommands.Stop(mode, new("down", "The same as stop"))] : []);
         return vm;
     }

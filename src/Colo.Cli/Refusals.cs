@@ -24,6 +24,7 @@ internal static class Refusals
         ("backup restore", "on a cluster, use `backup import` and `snapshot restore`"),
         ("backup export", "on a cluster, use `backup import` and `snapshot export`"),
         ("local backup import", "`backup restore` and `backup export` read a local backup without an import"),
+        ("local backup purge", "a directory keeps no deleted backups. `restic forget` deletes one"),
         ("local nodes", "both nodes are this machine. `agents` shows their processes"),
         ("local evacuate", "there is no third node for the copies. `switchover` moves a primary"),
         ("local site", "use `vm stop` and `down` before you switch this machine off, and `up` afterwards"),

@@ -1,6 +1,5 @@
 using System.Globalization;
 using Colo.Cli.Output;
-using Colo.Cli.Snapshots;
 using Colo.Contracts;
 using Spectre.Console.Rendering;
 

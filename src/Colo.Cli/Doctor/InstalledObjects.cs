@@ -1,7 +1,6 @@
 using System.Text.Json.Nodes;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Nodes;
-using Colo.Cli.Snapshots;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using k8s.Models;

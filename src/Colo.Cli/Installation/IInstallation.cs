@@ -19,6 +19,10 @@ internal interface IInstallation : IDisposable
 
     IVms Vms { get; }
 
+    ISnapshots Snapshots { get; }
+
+    IManifests Manifests { get; }
+
     /// <summary>The name of an object in messages.</summary>
     string NameOf(string @namespace, string name);
 

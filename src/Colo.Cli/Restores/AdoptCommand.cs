@@ -3,7 +3,6 @@ using System.Text.Json.Nodes;
 using Colo.Cli.Installation;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Output;
-using Colo.Cli.Snapshots;
 using Colo.Contracts;
 using Colo.Kubernetes;
 
@@ -12,8 +11,6 @@ namespace Colo.Cli.Restores;
 /// <summary>Completes a restore that the operator cannot complete alone. Every step can be repeated.</summary>
 internal static class AdoptCommand
 {
-    private static readonly TimeSpan StatusPoll = TimeSpan.FromMilliseconds(250);
-
     private static readonly Argument<string> Name = new("name") { Description = "Name of the volume. That of a claim is pvc-UID" };
     private static readonly Option<bool> Empty = new("--empty") { Description = "Start with an empty disk. The former copies stay" };
 
@@ -132,24 +129,15 @@ internal static class AdoptCommand
 
     private static async Task WaitUntilReadyAsync(VolumeClient volumes, ObjectKey key, TimeSpan timeout, CancellationToken token)
     {
-        long start = TimeProvider.System.GetTimestamp();
-        while (true)
+        ReplicatedVolumeStatus? last = null;
+        if (await volumes.Cluster.UntilAsync(LookAsync, timeout, token) is null)
         {
-            ListedVolume volume = await volumes.FindAsync(key.Namespace, key.Name, token)
-                ?? throw new CommandException(ExitCode.Failed, $"{key} was deleted");
-            if (volume.Status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" }))
-            {
-                return;
-            }
-
-            if (TimeProvider.System.GetElapsedTime(start) > timeout)
-            {
-                string reason = volume.Status.Message is { Length: > 0 } message ? message : "no operator has answered";
-                throw new CommandException(ExitCode.TimedOut, $"{key} is not ready after {new Duration(timeout)}: {reason}");
-            }
-
-            await Task.Delay(StatusPoll, token);
+            string reason = last?.Message is [_, ..] message ? message : "no operator has answered";
+            throw new CommandException(ExitCode.TimedOut, $"{key} is not ready after {new Duration(timeout)}: {reason}");
         }
+
+        async Task<VolumeCondition?> LookAsync() => (last = await volumes.StatusOfAsync(key, token))!.Conditions
+            .FirstOrDefault(c => c is { Type: ConditionType.Ready, Status: "True" });
     }
 
     private static void Require(bool condition, string otherwise)

@@ -2,7 +2,6 @@ using System.CommandLine;
 using System.Diagnostics;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Output;
-using Colo.Cli.Snapshots;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using k8s.Models;

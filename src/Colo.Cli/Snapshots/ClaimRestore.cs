@@ -13,10 +13,9 @@ internal sealed class ClaimRestore(ClusterConnection cluster, SnapshotRow row, s
     private const string VolumePrefix = "pvc-restored-";
 
     /// <summary>The provisioner creates a claim's volume within seconds, unless its Events name an obstacle.</summary>
-    private static readonly TimeSpan ProvisionTimeout = TimeSpan.FromSeconds(60), Poll = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan ProvisionTimeout = TimeSpan.FromSeconds(60);
 
     private readonly ClusterObjects claims = ClusterObjects.Claims(cluster);
-    private readonly VolumeClient volumes = new(cluster);
     private readonly ObjectKey key = new(row.Claim!.Namespace, name);
 
     /// <param name="origin">The spec of the snapshot's volume, if that still exists.</param>
@@ -57,18 +56,12 @@ internal sealed class ClaimRestore(ClusterConnection cluster, SnapshotRow row, s
         }
 
         ObjectKey volume = new(row.Key.Namespace, $"pvc-{claim.Uid}");
-        for (long start = TimeProvider.System.GetTimestamp(); await volumes.FindAsync(volume.Namespace, volume.Name, token) is null;)
-        {
-            await Task.Delay(Poll, token);
-            if (TimeProvider.System.GetElapsedTime(start) > ProvisionTimeout)
-            {
-                throw new CommandException(
-                    ExitCode.TimedOut,
-                    $"the claim is created, but has no volume yet. See `kubectl describe pvc -n {key.Namespace} {name}`");
-            }
-        }
-
-        return volume;
+        ListedVolume? found =
+            await cluster.UntilAsync(() => cluster.Volumes.FindAsync(volume.Namespace, volume.Name, token), ProvisionTimeout, token);
+        return found is null
+            ? throw new CommandException(
+                ExitCode.TimedOut, $"the claim is created, but has no volume yet. See `kubectl describe pvc -n {key.Namespace} {name}`")
+            : volume;
     }
 
     /// <summary>
@@ -81,7 +74,7 @@ internal sealed class ClaimRestore(ClusterConnection cluster, SnapshotRow row, s
         spec["volumeName"] = $"{VolumePrefix}{Guid.NewGuid()}";
         Resource<JsonObject> claim = await EnsureClaimAsync(spec, token);
         string volume = IsUnfinished(claim) ? (string)claim.Value["spec"]!["volumeName"]! : throw NameIsUsed();
-        if (await volumes.FindAsync(row.Key.Namespace, volume, token) is not { } created)
+        if (await cluster.Volumes.FindAsync(row.Key.Namespace, volume, token) is not { } created)
         {
             ObjectMetadata metadata = new()
             {
@@ -90,7 +83,7 @@ internal sealed class ClaimRestore(ClusterConnection cluster, SnapshotRow row, s
                 Labels = new Dictionary<string, string>(StringComparer.Ordinal) { [ProvisionedVolumes.Label] = Claims.Driver },
                 Annotations = SnapshotClient.OriginAnnotations(new(key.Namespace, name), origin: null),
             };
-            await volumes.CreateAsync(new() { Metadata = metadata, Spec = volumeSpec }, token);
+            await cluster.Manifests.CreateAsync([new() { Metadata = metadata, Spec = volumeSpec }], token);
         }
         else if (created.Volume?.Spec.Source.Snapshot != row.Key.Name
             || created.Annotation(SnapshotClient.ClaimAnnotation) != key.ToString())

@@ -1,15 +1,15 @@
 using System.Diagnostics;
+using Colo.Cli.Installation;
 using Colo.Cli.Output;
 using Colo.Contracts;
+using Colo.Kubernetes;
 
 namespace Colo.Cli.Snapshots;
 
 /// <summary>Waits for a restore or a revert. The volume shows both as a fill.</summary>
 /// <param name="read">Returns the volume's status, or null if there is none yet.</param>
-internal sealed class FillWatch(string volume, Func<CancellationToken, Task<ReplicatedVolumeStatus?>> read)
+internal sealed class FillWatch(IInstallation installation, string volume, Func<CancellationToken, Task<ReplicatedVolumeStatus?>> read)
 {
-    private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(200);
-
     /// <summary>A failed attempt is repeated, for example after a failover. Only a failure that lasts ends the wait.</summary>
     private static readonly TimeSpan FailureTolerance = TimeSpan.FromSeconds(20);
 
@@ -21,15 +21,24 @@ internal sealed class FillWatch(string volume, Func<CancellationToken, Task<Repl
     /// <summary>Says what follows if the command ends before the fill.</summary>
     public string Afterwards { get; init; } = "It continues in the background";
 
+    public TimeSpan DefaultTimeout { get; init; } = StatusWaits.CopyTimeout;
+
+    public static FillWatch Of(IInstallation installation, ObjectKey volume, string? shown = null) =>
+        new(installation, shown ?? volume.Name, token => installation.Volumes.StatusOfAsync(volume, token));
+
     /// <summary>The volumes of a group wait for each other, so the failure of any ends the wait.</summary>
-    public static Task UntilAllReadyAsync(IReadOnlyList<FillWatch> watches, TimeSpan timeout, CancellationToken token) =>
+    public static Task UntilAllReadyAsync(IReadOnlyList<FillWatch> watches, TimeSpan? timeout, CancellationToken token) =>
         Parallel.ForEachAsync(
             watches, new ParallelOptions { MaxDegreeOfParallelism = watches.Count, CancellationToken = token },
             async (watch, cancel) => await watch.UntilReadyAsync(timeout, cancel));
 
-    public async Task<ReplicatedVolumeStatus> UntilReadyAsync(TimeSpan timeout, CancellationToken token)
+    public async Task<ReplicatedVolumeStatus> UntilReadyAsync(TimeSpan? timeout, CancellationToken token)
     {
-        for (long start = Stopwatch.GetTimestamp(); ; await Task.Delay(Poll, token))
+        (TimeSpan limit, string text) = (timeout ?? DefaultTimeout, "");
+        return await installation.UntilAsync(LookAsync, limit, token) ?? throw new CommandException(
+            ExitCode.TimedOut, $"{volume} is not ready after {new Duration(limit)}. {text}{Environment.NewLine}{Afterwards}");
+
+        async Task<ReplicatedVolumeStatus?> LookAsync()
         {
             ReplicatedVolumeStatus? status = await read(token);
             if (status is { Fill: null } && status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" }))
@@ -37,13 +46,8 @@ internal sealed class FillWatch(string volume, Func<CancellationToken, Task<Repl
                 return status;
             }
 
-            string text = status?.Fill is { } fill ? Follow(fill) : status?.Message ?? "";
-            lines.Print(text);
-            if (Stopwatch.GetElapsedTime(start) > timeout)
-            {
-                throw new CommandException(
-                    ExitCode.TimedOut, $"{volume} is not ready after {new Duration(timeout)}. {text}{Environment.NewLine}{Afterwards}");
-            }
+            lines.Print(text = status?.Fill is { } fill ? Follow(fill) : status?.Message ?? "");
+            return null;
         }
     }
 

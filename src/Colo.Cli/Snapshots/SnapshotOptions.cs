@@ -1,16 +1,11 @@
 using System.CommandLine;
+using Colo.Cli.Installation;
 
 namespace Colo.Cli.Snapshots;
 
-/// <summary>The options that the commands on a cluster and on one machine share.</summary>
+/// <summary>The options that several commands share.</summary>
 internal static class SnapshotOptions
 {
-    /// <summary>The limit of spec.groupSize.</summary>
-    private const int MaxGroupSize = 32;
-
-    /// <summary>A copy takes as long as its size requires.</summary>
-    public static readonly TimeSpan CopyTimeout = TimeSpan.FromDays(1);
-
     public static readonly Argument<string> Snapshot = new("snapshot") { Description = "Name of a snapshot, or of a group" };
 
     public static readonly Option<string?> Vm =
@@ -22,15 +17,20 @@ internal static class SnapshotOptions
         HelpName = "NAME",
     };
 
-    public static void RequireGroup(IReadOnlyList<string> volumes)
+    public static readonly Option<string?> Target =
+        new("--backup-target") { Description = "Also upload it to this backup target of the chart", HelpName = "NAME" };
+
+    public static Option<bool> Full { get; } = new("--full")
     {
-        string? fault = volumes.Count > MaxGroupSize ? $"a group has at most {MaxGroupSize} volumes"
-            : volumes.CountBy(name => name, StringComparer.Ordinal).FirstOrDefault(count => count.Value > 1).Key is { } twice
-                ? $"the volume {twice} is named twice"
-            : null;
-        if (fault is not null)
-        {
-            throw new CommandException(ExitCode.Usage, fault);
-        }
-    }
+        Description = "Read the whole snapshot, and reuse only stored data that has just been read back",
+    };
+
+    public static Option<bool> SkipDamaged { get; } = new("--skip-damaged")
+    {
+        Description = "Restore zeroes for the blocks that the backup has lost, and list them",
+    };
+
+    public static Option TargetIn(Mode mode) => mode.ForCluster(Target, "a local backup goes into a directory. Use `backup create`");
+
+    public static string? GivenName(this ParseResult parsed) => parsed.GetValue(Name) is { } given ? SnapshotNames.Require(given) : null;
 }

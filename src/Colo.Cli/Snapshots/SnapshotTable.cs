@@ -1,9 +1,10 @@
 using System.Globalization;
+using Colo.Cli.Installation;
 using Colo.Cli.Output;
 using Colo.Contracts;
 using Spectre.Console;
 using Spectre.Console.Rendering;
-using Column = Colo.Cli.Output.TextColumn<Colo.Cli.Snapshots.SnapshotRow>;
+using Column = Colo.Cli.Output.TextColumn<Colo.Cli.Installation.SnapshotRow>;
 
 namespace Colo.Cli.Snapshots;
 

@@ -1,7 +1,6 @@
 using Colo.Cli.Installation;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Nodes;
-using Colo.Cli.Snapshots;
 using Colo.Contracts;
 using Colo.Kubernetes;
 

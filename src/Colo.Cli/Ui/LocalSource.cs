@@ -27,11 +27,10 @@ internal sealed class LocalSource(LocalInstallation local, string[] sameDirector
     {
         string name = volume.Name;
         IReadOnlyList<RecordedEvent> events = await local.Volumes.EventsAsync(volume.Namespace, name, token);
-        SnapshotReply list =
-            await new SnapshotRequest(SnapshotVerb.List) { Volumes = [name] }.SendAsync(local.Layout, Timeout.InfiniteTimeSpan, token);
+        IReadOnlyList<SnapshotRow> snapshots = await local.Snapshots.ListAsync(volume.Namespace, token);
         return new(
             [.. events.Select(e => new EventView(e.Time, e.IsWarning, e.Reason, e.Message))],
-            [.. list.Listed.Select(one => SnapshotView.Of(new(one)))]);
+            [.. snapshots.Where(row => row.IsOf(name)).Select(SnapshotView.Of)]);
     }
 
     public async Task<LossSummary> WithoutAsync(string node, CancellationToken token)

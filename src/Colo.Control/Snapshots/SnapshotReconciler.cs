@@ -124,8 +124,6 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
         }
     }
 
-    public async Task<bool> IsRevertingAsync(CancellationToken token) => await records.ReadAsync(token) is { AwaitsRevert: true };
-
     /// <summary>Without a record, only an object that never got a snapshot can go.</summary>
     private static VolumeSnapshots Unknown(IReadOnlyList<WantedSnapshot> objects, SnapshotException failure) => new()
     {

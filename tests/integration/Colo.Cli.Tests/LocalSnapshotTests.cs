@@ -28,7 +28,7 @@ public sealed class LocalSnapshotTests
         await local.ShouldReadAsync(2, "1M", "2M");
 
         await local.WaitAsync("--for", "Protected");
-        string safety = (await SnapshotAsync(local, "revert", "good")).Split(' ')[2];
+        string safety = (await SnapshotAsync(local, "revert", "good")).Split('\n')[0].Split(' ')[^1];
         await local.ShouldReadAsync(1, "0", "2M");
         await local.ShouldReadAsync(0, "2M", "62M");
         await LocalInstallation.ShouldReadFromAsync(await ExportAsync(local, safety, "node-a"), 2, "1M", "2M");
@@ -42,6 +42,8 @@ public sealed class LocalSnapshotTests
         await ShouldRefuseAsync(local, 2, "no snapshot 'bad'", "revert", "bad");
         await ShouldRefuseAsync(local, 2, "a volume 'disk' exists already", "restore", "good", "disk");
 
+        await ShouldRefuseAsync(local, 2, "Use `backup create`", "create", "disk", "--backup-target", "s3");
+        await ShouldRefuseAsync(local, 2, "Use `backup restore`", "restore", "good", "rest", "--skip-damaged");
         await SnapshotAsync(local, "delete", "good");
         await Eventually.TrueAsync(async () => await NamesAsync(local) is [var only] && only == safety, "the deleted snapshot is gone");
     }
@@ -64,7 +66,7 @@ public sealed class LocalSnapshotTests
         (await local.LocalAsync("snapshot", "revert", "damaged", "--timeout", "5s")).ExitCode.ShouldNotBe(0);
         string former = (await NamesAsync(local)).Single(name => name != "damaged");
 
-        (await SnapshotAsync(local, "revert", former)).ShouldStartWith("this replaces the revert");
+        (await SnapshotAsync(local, "revert", former)).ShouldContain("in place of the revert that had not ended");
         await local.ShouldReadAsync(2, "0", "2M");
     }
 
@@ -161,6 +163,9 @@ public sealed class LocalSnapshotTests
         await local.ShouldReadAsync(1, "63M", "1M", "copy");
 
         (await local.LocalAsync("down", "--keep-data")).EnsureSuccess();
+        await SnapshotAsync(local, "restore", "first", "starts-the-agents");
+        await local.ShouldReadAsync(1, "63M", "1M", "starts-the-agents");
+        (await local.LocalAsync("down", "--keep-data")).EnsureSuccess();
         await File.WriteAllTextAsync(new LocalLayout(local.State).Snapshots, "{");
         (await local.LocalAsync("up")).Error.ShouldContain("If you remove this file");
         File.Delete(new LocalLayout(local.State).Snapshots);
@@ -195,10 +200,10 @@ public sealed class LocalSnapshotTests
     private static async Task<string> ExportAsync(LocalInstallation local, string snapshot, string node)
     {
         SnapshotLocation? location = null;
-        SnapshotRequest locate = new(SnapshotVerb.Locate, snapshot);
+        ControlRequest locate = new(ControlVerb.Snapshots) { Snapshots = new(SnapshotVerb.Locate, snapshot) };
         await Eventually.TrueAsync(
-            async () => (location = (await locate.SendAsync(new(local.State), Eventually.Bound, CancellationToken.None))
-                .Locations.FirstOrDefault(found => found.Node == node)) is not null,
+            async () => (location = (await new ControlClient(new(local.State)).SendAsync(locate, CancellationToken.None))
+                .Snapshots!.Locations.FirstOrDefault(found => found.Node == node)) is not null,
             $"{node} holds {snapshot}");
         return $"nbd+unix:///{location!.For(node).Export}?socket={location.Address["unix:".Length..]}";
     }

@@ -1,4 +1,4 @@
-using Colo.Cli.Snapshots;
+using Colo.Cli.Backups;
 using Colo.Contracts;
 
 namespace Colo.Cli.Tests;

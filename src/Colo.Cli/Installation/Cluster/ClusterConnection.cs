@@ -37,6 +37,10 @@ internal sealed class ClusterConnection : IInstallation
 
     public IVms Vms => new VmClient(this);
 
+    public ISnapshots Snapshots => new SnapshotClient(this);
+
+    public IManifests Manifests => new ClusterManifests(this);
+
     public string NameOf(string @namespace, string name) => $"{@namespace}/{name}";
 
     public async Task<IController> LookAtControllerAsync(CancellationToken token) => await OperatorLease.LookAsync(this, token);

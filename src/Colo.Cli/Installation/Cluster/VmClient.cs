@@ -1,6 +1,5 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using Colo.Cli.Snapshots;
 using Colo.Contracts;
 using Colo.Kubernetes;
 

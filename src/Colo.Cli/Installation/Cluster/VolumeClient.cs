@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using Colo.Cli.Snapshots;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Microsoft.Extensions.Logging.Abstractions;

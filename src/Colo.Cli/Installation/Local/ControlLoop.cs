@@ -118,7 +118,7 @@ public sealed class ControlLoop : IDisposable
         ControlVerb.ListVms => new() { Vms = [.. vmLoops.Values.Select(loop => loop.Latest)] },
         ControlVerb.GetVm => new() { Vms = [Find(vmLoops, "VM", request.Name).Latest] },
         ControlVerb.PatchVm => Patch(Find(vmLoops, "VM", request.Name), request.Patch ?? []),
-        _ => await snapshots.AnswerAsync(request.Snapshots!, token),
+        _ => new() { Snapshots = await snapshots.AnswerAsync(request.Snapshots!, token) },
     };
 
     private ControlReply Report(IEnumerable<VolumeLoop> selected) => new()

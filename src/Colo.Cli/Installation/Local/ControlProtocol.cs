@@ -42,7 +42,8 @@ public sealed record ControlRequest(ControlVerb Verb, string? Name = null)
     public DateTimeOffset? SentAt { get; init; }
 
     [JsonIgnore]
-    public bool OnlyReads => Verb is ControlVerb.ListVolumes or ControlVerb.GetVolume or ControlVerb.ListVms or ControlVerb.GetVm;
+    public bool OnlyReads => Verb is ControlVerb.ListVolumes or ControlVerb.GetVolume or ControlVerb.ListVms or ControlVerb.GetVm
+        || Snapshots?.Verb is SnapshotVerb.List or SnapshotVerb.Locate;
 }
 
 /// <param name="Code">The command's exit code.</param>

@@ -16,6 +16,10 @@ internal sealed class LocalInstallation(LocalLayout layout, TimeSpan callTimeout
 
     public IVms Vms => new LocalVms(this);
 
+    public ISnapshots Snapshots => new LocalSnapshotClient(this);
+
+    public IManifests Manifests => new LocalManifests(layout);
+
     public static CommandException Missing(string kind, string? name, IEnumerable<string> known) => new(
         ExitCode.Usage,
         $"{(name is null ? $"which {kind}?" : $"no {kind} '{name}'.")} There are: {string.Join(", ", known.DefaultIfEmpty("none"))}");

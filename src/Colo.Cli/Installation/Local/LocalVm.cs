@@ -1,6 +1,5 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using Colo.Cli.Snapshots;
 using Colo.Contracts;
 
 namespace Colo.Cli.Installation.Local;
@@ -32,7 +31,7 @@ public sealed record LocalVm(string Uid, ProtectedVirtualMachine Manifest)
     public ProtectedVirtualMachine Replace(ProtectedVirtualMachine next)
     {
         Dictionary<string, string> all = new(next.Metadata.Annotations?.AsEnumerable() ?? [], StringComparer.Ordinal);
-        foreach (string key in VmRevertCommand.Guard(null, ran: false).Keys.Append(ProtectedVirtualMachine.MacSeedAnnotation))
+        foreach (string key in RestoredVms.Guard(null, ran: false).Keys.Append(ProtectedVirtualMachine.MacSeedAnnotation))
         {
             _ = Manifest.Metadata.Annotations?.GetValueOrDefault(key) is { } kept && all.TryAdd(key, kept);
         }

@@ -14,7 +14,7 @@ internal sealed partial class LocalSnapshots
             [
                 .. from member in store.All
                    where (member.Group, member.Time) == (own.Group, own.Time) && member.RevertRound is not null
-                   select new RevertMember(LoopOf(member).Volume.Name, member.RevertRound!.Value, FillOf(member)),
+                   select new RevertMember(LoopOf(member).Volume.Name, member.RevertRound!.Value, RecordOf(member)?.Fill),
             ])
             : null;
 
@@ -31,58 +31,57 @@ internal sealed partial class LocalSnapshots
         }
     }
 
-    /// <summary>Checks and saves all volumes first. If one refuses after that, the others return to their saved content.</summary>
+    /// <summary>Takes all steps of the <see cref="RevertRules"/> in one call.</summary>
     private async Task<SnapshotReply> RevertInTurnAsync(IReadOnlyList<LocalSnapshot> snapshots, CancellationToken token)
     {
-        SnapshotLoop[] volumes = [.. snapshots.Select(LoopOf)];
-        await BeginAsync(checksOnly: true);
-        bool[] isReverting = await Task.WhenAll(volumes.Select(loop => loop.Reconciler.IsRevertingAsync(token)));
-        SnapshotLoop[] intact = [.. volumes.Where((_, i) => !isReverting[i])];
-        IReadOnlyList<LocalSnapshot> safety = intact.Length == 0 ? [] : await TakeAsync(
-            Reserve(intact, name: null, "before-revert", backupDirectory: null), ofVm: null,
-            "the present content cannot be saved first", token);
-        Dictionary<string, long> rounds =
-            snapshots.ToDictionary(s => s.VolumeUid, s => (FillOf(s)?.Round ?? 0) + 1, StringComparer.Ordinal);
+        await MarkAsync(snapshots, checksOnly: true, token);
+        RevertedVolume[] volumes = [.. snapshots.Select(s => new RevertedVolume(LoopOf(s).AsObject(s), RecordOf(s)))];
+        SnapshotLoop[] toSave = [.. volumes.Where(volume => volume.NeedsSafety).Select(volume => LoopOf(volume.Name))];
+        IReadOnlyList<LocalSnapshot> saved = toSave.Length == 0 ? [] : await TakeAsync(
+            Reserve(toSave, name: null, RevertRules.SafetyName, backupDirectory: null), ofVm: null, RevertRules.NotSaved, token);
+        ReplicatedVolumeSnapshot[] safety = [.. saved.Select(s => LoopOf(s).AsObject(s))];
+        volumes = [.. volumes.Select(volume => volume with { Safety = Array.Find(safety, s => s.Spec.Volume == volume.Name) })];
         Plan(isActive: true);
         try
         {
-            await BeginAsync(checksOnly: false);
+            await MarkAsync(snapshots, checksOnly: false, token);
+            return new() { Message = RevertRules.Describe(volumes) };
         }
-        catch (CommandException) when (snapshots.Count > 1)
+        catch (CommandException e) when (snapshots.Count > 1)
         {
-            foreach (LocalSnapshot former in safety)
+            volumes = [.. volumes.Zip(snapshots, (volume, snapshot) => volume with { Record = RecordOf(snapshot) })];
+            foreach (RevertedVolume volume in volumes.Where(volume => volume.UndoneBy is not null))
             {
                 await RetryAsync(
-                    () => LoopOf(former).Reconciler.UndoRevertAsync(rounds[former.VolumeUid], former.Id!, token),
-                    $"the revert of the group has failed, and {LoopOf(former).Volume.Name} waits until you repeat it", token);
+                    () => LoopOf(volume.Name).Reconciler.UndoRevertAsync(volume.Round, volume.UndoneBy!, token),
+                    $"the revert of the group has failed, and {volume.Name} waits until you repeat it", token);
             }
 
-            // A volume whose content was not saved stays held.
-            Plan(isActive: intact.Length < volumes.Length);
-            throw;
+            string? held = RevertRules.NotUndone(volumes);
+            Plan(isActive: held is not null);
+            throw new CommandException(e.Code, e.Message + held);
         }
 
-        return new(ExitCode.Ok) { Taken = [.. safety, .. snapshots] };
+        void Plan(bool isActive) => store.Change(all => all.Select(known =>
+            volumes.Length > 1 && Array.Find(volumes, volume => volume.Target.Metadata.Uid == known.Uid) is { } member
+                ? known with { RevertRound = isActive ? member.Round : null }
+                : known));
+    }
 
-        void Plan(bool isActive) => store.Change(all => all.Select(known => snapshots.Count > 1 && snapshots.Any(s => s.Uid == known.Uid)
-            ? known with { RevertRound = isActive ? rounds[known.VolumeUid] : null }
-            : known));
-
-        async Task BeginAsync(bool checksOnly)
+    private async Task MarkAsync(IReadOnlyList<LocalSnapshot> snapshots, bool checksOnly, CancellationToken token)
+    {
+        foreach (LocalSnapshot snapshot in snapshots)
         {
-            foreach ((SnapshotLoop loop, LocalSnapshot snapshot) in volumes.Zip(snapshots))
+            SnapshotLoop loop = LoopOf(snapshot);
+            (string failure, VolumeUse use) = ($"{loop.Volume.Name} was not reverted", UseOf(loop));
+            if (use.AgainstRevert is { } reason)
             {
-                string failure = $"{loop.Volume.Name} was not reverted";
-                VolumeUse use = UseOf(loop);
-                if (use.AgainstRevert is { } reason)
-                {
-                    throw new CommandException(
-                        ExitCode.Failed,
-                        use.VmRuns ? $"the VM {use.Vm} uses the volume. Run `coloctl local vm stop` first" : $"{failure}: {reason}");
-                }
-
-                await RetryAsync(() => loop.Reconciler.BeginRevertAsync(snapshot.Id!, checksOnly, token), failure, token);
+                throw new CommandException(
+                    ExitCode.Failed,
+                    use.VmRuns ? $"the VM {use.Vm} uses the volume. Run `coloctl local vm stop` first" : $"{failure}: {reason}");
             }
+
+            await RetryAsync(() => loop.Reconciler.BeginRevertAsync(snapshot.Id!, checksOnly, token), failure, token);
         }
     }
 
@@ -94,5 +93,5 @@ internal sealed partial class LocalSnapshots
         return new() { Vm = vm, VmRuns = vm is not null, CloneName = clone?.Volume.Name };
     }
 
-    private VolumeFill? FillOf(LocalSnapshot snapshot) => SnapshotLoop.RecordOf(layout, snapshot.VolumeUid).Read()?.Fill;
+    private VolumeRecord? RecordOf(LocalSnapshot snapshot) => SnapshotLoop.RecordOf(layout, snapshot.VolumeUid).Read();
 }

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using Colo.Cli.Snapshots;
+using Colo.Cli.Backups;
 using Colo.Contracts;
 using Colo.Control;
 
@@ -33,26 +33,15 @@ internal sealed partial class LocalSnapshots(
             ? new(own.Length, own.MaxBy(snapshot => snapshot.Time)!)
             : null;
 
-    public async Task<ControlReply> AnswerAsync(SnapshotRequest request, CancellationToken token)
+    public async Task<SnapshotReply> AnswerAsync(SnapshotRequest request, CancellationToken token) => request.Verb switch
     {
-        try
-        {
-            SnapshotReply reply = request.Verb switch
-            {
-                SnapshotVerb.List => await ListAsync(request, token),
-                SnapshotVerb.Create => await CreateAsync(request, token),
-                SnapshotVerb.Delete => Delete(SnapshotStore.Named(store.All, request.Name ?? "")),
-                SnapshotVerb.Revert => await RevertAsync(SnapshotStore.Named(store.All, request.Name ?? ""), token),
-                SnapshotVerb.Locate => await LocateAsync(SnapshotStore.Named(store.All, request.Name ?? "")[0], token),
-                _ => Offer(request),
-            };
-            return new() { Snapshots = reply };
-        }
-        catch (Exception e) when (e is CommandException or IOException)
-        {
-            return new(Message: e.Message) { Snapshots = new((e as CommandException)?.Code ?? ExitCode.Failed) };
-        }
-    }
+        SnapshotVerb.List => await ListAsync(request, token),
+        SnapshotVerb.Create => await CreateAsync(request, token),
+        SnapshotVerb.Delete => Delete(SnapshotStore.Named(store.All, request.Name ?? "")),
+        SnapshotVerb.Revert => await RevertAsync(SnapshotStore.Named(store.All, request.Name ?? ""), token),
+        SnapshotVerb.Locate => await LocateAsync(SnapshotStore.Named(store.All, request.Name ?? "")[0], token),
+        _ => Offer(request),
+    };
 
     /// <summary>Looks up spec.source.snapshot.</summary>
     public async Task<SourceSnapshot> FindSourceAsync(ReplicatedVolume volume, CancellationToken token)
@@ -68,36 +57,29 @@ internal sealed partial class LocalSnapshots(
 
         LocalSnapshot? snapshot = store.All.FirstOrDefault(
             s => s.IsUsable && s.Name == name && LoopOf(s).Volume.Latest.Metadata.Namespace == volume.Metadata.Namespace);
-        return snapshot is null ? new(null, $"The snapshot {name} does not exist. Name another source.")
-            : snapshot.SizeBytes > volume.Spec.Size.Bytes
-                ? new(null, $"The snapshot {name} needs a size of {new ByteQuantity(snapshot.SizeBytes)}. Raise spec.size.")
-            : (await LocateAsync(snapshot, token)).Locations is [var best, ..] all ? new(best.Among(all))
-            : new(null, $"No node that answers holds the snapshot {name}.");
+        ReplicatedVolumeSnapshot? stored = snapshot is null ? null : LoopOf(snapshot).AsObject(snapshot);
+        return SourceRules.Refusal(name, stored, volume)
+            ?? (SourceRules.OnNodes(stored!, (await LoopOf(snapshot!).ObserveAsync(token)).Find(snapshot!.Id)) is { } location
+                ? new(location)
+                : SourceRules.Unreadable(name, status: null));
     }
 
     private async Task<SnapshotReply> ListAsync(SnapshotRequest request, CancellationToken token)
     {
         IEnumerable<SnapshotLoop> listed = request.Volumes.Count == 0 ? loops : request.Volumes.Select(LoopOf);
-        return new(ExitCode.Ok) { Listed = [.. (await Task.WhenAll(listed.Select(loop => loop.ListAsync(token)))).SelectMany(own => own)] };
+        return new() { Listed = [.. (await Task.WhenAll(listed.Select(loop => loop.ListAsync(token)))).SelectMany(own => own)] };
     }
 
     private async Task<SnapshotReply> CreateAsync(SnapshotRequest request, CancellationToken token)
     {
-        IReadOnlyList<string> volumes = request switch
-        {
-            { Vm: not null, Volumes.Count: > 0 } => throw new CommandException(ExitCode.Usage, "a volume and --vm exclude each other"),
-            { Vm: { } name } => vms().FirstOrDefault(vm => vm.Metadata.Name == name)?.VolumeNames().ToArray() is [_, ..] disks
-                ? disks
-                : throw new CommandException(ExitCode.Usage, $"no VM '{name}' with disks"),
-            { Volumes.Count: > 0 } => request.Volumes,
-            _ => loops is [var only] ? [only.Volume.Name] : throw new CommandException(ExitCode.Usage, $"which volume? {TheseExist()}"),
-        };
-        SnapshotOptions.RequireGroup(volumes);
-        string subject = request.Vm ?? (volumes is [var one] ? one : "group");
-        IReadOnlyList<LocalSnapshot> reserved = Reserve([.. volumes.Select(LoopOf)], request.Name, subject, request.BackupDirectory);
+        SnapshotLoop[] volumes = request.Volumes.Count > 0
+            ? [.. request.Volumes.Select(LoopOf)]
+            : throw new CommandException(ExitCode.Usage, $"the VM {request.Vm} has no disks");
+        IReadOnlyList<LocalSnapshot> reserved =
+            Reserve(volumes, request.Name, SnapshotNames.SubjectOf(request.Vm, request.Volumes), request.BackupDirectory);
         Func<Func<Task>, Task<SnapshotOfVm>>? ofVm =
             request.Vm is { } whole ? cut => CutVmAsync(whole, request.Freeze ?? FreezePolicy.Never, cut, token) : null;
-        return new(ExitCode.Ok) { Taken = await TakeAsync(reserved, ofVm, "no snapshot was taken", token) };
+        return new() { Taken = await TakeAsync(reserved, ofVm, "no snapshot was taken", token) };
     }
 
     private async Task<SnapshotOfVm> CutVmAsync(string name, FreezePolicy policy, Func<Task> cut, CancellationToken token)
@@ -126,16 +108,16 @@ internal sealed partial class LocalSnapshots(
 
         store.MarkDeleted(snapshots);
         snapshots.Select(LoopOf).ToList().ForEach(loop => loop.Wake());
-        return new(ExitCode.Ok);
+        return new();
     }
 
     private async Task<SnapshotReply> LocateAsync(LocalSnapshot snapshot, CancellationToken token) =>
-        new(ExitCode.Ok) { Locations = (await LoopOf(snapshot).ObserveAsync(token)).Find(snapshot.Id)?.Locations ?? [] };
+        new() { Locations = (await LoopOf(snapshot).ObserveAsync(token)).Find(snapshot.Id)?.Locations ?? [] };
 
     private SnapshotReply Offer(SnapshotRequest request)
     {
         offers[request.Name!] = (request.Location!, Stopwatch.GetTimestamp());
-        return new(ExitCode.Ok);
+        return new();
     }
 
     /// <summary>Stores the entries before their layers exist, so that the next loop removes what a killed one has left.</summary>
@@ -214,9 +196,7 @@ internal sealed partial class LocalSnapshots(
     private SnapshotLoop LoopOf(LocalSnapshot snapshot) => loops.Single(loop => loop.Uid == snapshot.VolumeUid);
 
     private SnapshotLoop LoopOf(string volume) => loops.Find(loop => loop.Volume.Name == volume)
-        ?? throw new CommandException(ExitCode.Usage, $"no volume '{volume}'. {TheseExist()}");
-
-    private string TheseExist() => $"There are: {string.Join(", ", loops.Select(loop => loop.Volume.Name))}";
+        ?? throw LocalInstallation.Missing("volume", volume, loops.Select(loop => loop.Volume.Name));
 }
 
 /// <summary>Describes a volume's snapshots for `status`.</summary>

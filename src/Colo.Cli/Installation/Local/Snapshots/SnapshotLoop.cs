@@ -58,8 +58,15 @@ internal sealed class SnapshotLoop(LocalLayout layout, VolumeLoop volume, Snapsh
     {
         IReadOnlyList<LocalSnapshot> own = Own;
         VolumeSnapshots seen = own.Count == 0 ? new() : await ObserveAsync(token);
-        return [.. own.Select(snapshot => Describe(snapshot, seen.Find(snapshot.Id)))];
+        return
+        [
+            .. from snapshot in own
+               let facts = new SnapshotFacts(AsObject(snapshot), volume.Latest, seen) { IsDeleted = snapshot.IsDeleted }
+               select facts.Snapshot with { Status = facts.ToStatus() },
+        ];
     }
+
+    public ReplicatedVolumeSnapshot AsObject(LocalSnapshot snapshot) => snapshot.AsObject(volume.Latest.Metadata, store.All);
 
     /// <summary>Names the layers that snapshots.json has lost, so that the user can restore or delete them.</summary>
     private IEnumerable<LocalSnapshot> Found(VolumeSnapshots seen, IReadOnlyList<LocalSnapshot> known) =>
@@ -67,41 +74,4 @@ internal sealed class SnapshotLoop(LocalLayout layout, VolumeLoop volume, Snapsh
         where orphan.Nodes.Contains(volume.Latest.Status!.CurrentPrimary, StringComparer.Ordinal)
         where !known.Any(snapshot => snapshot.Uid == orphan.Identity.Owner)
         select new LocalSnapshot($"found-{orphan.Id}", orphan.Identity.Owner, Uid).TakenAs(orphan.Identity);
-
-    private ReplicatedVolumeSnapshot Describe(LocalSnapshot snapshot, ObservedSnapshot? seen)
-    {
-        (SnapshotPhase phase, string message) = snapshot switch
-        {
-            { IsDeleted: true } => (SnapshotPhase.Deleting, "it is listed until every copy has removed it"),
-            { Id: null } => (SnapshotPhase.Pending, "it is being taken"),
-            _ when seen is null => (SnapshotPhase.Unavailable, "no node that answers holds it"),
-            _ when seen.Loss is { } loss => (SnapshotPhase.Unavailable, loss),
-            _ => (SnapshotPhase.Ready, seen.Unprotected ?? ""),
-        };
-        return new()
-        {
-            Metadata = new() { Name = snapshot.Name, Namespace = volume.Latest.Metadata.Namespace, Uid = snapshot.Uid },
-            Spec = new()
-            {
-                Volume = volume.Name,
-                Vm = snapshot.Vm?.Name,
-                Group = snapshot.Group,
-                GroupSize = snapshot.Group is null ? 1 : store.All.Count(s => (s.Group, s.Time) == (snapshot.Group, snapshot.Time)),
-            },
-            Status = new()
-            {
-                Phase = phase,
-                Message = message,
-                Id = snapshot.Id,
-                Consistency = snapshot.Vm?.Consistency,
-                Time = snapshot.Time,
-                Size = snapshot.Id is null ? null : new ByteQuantity(snapshot.SizeBytes),
-                Nodes = seen?.Nodes ?? [],
-                UsedBytes = seen?.UsedBytes ?? 0,
-                Conditions = seen?.Loss is null
-                    ? []
-                    : [new() { Type = ConditionType.Ready, Status = "False", Reason = UnreadableBlocks.Reason, Message = seen.Loss }],
-            },
-        };
-    }
 }

@@ -19,7 +19,7 @@ public enum SnapshotVerb
 /// <param name="Name">Of a snapshot or a group. Without one, a new snapshot is named after the time.</param>
 public sealed record SnapshotRequest(SnapshotVerb Verb, string? Name = null)
 {
-    /// <summary>Empty means all for a list, and otherwise the only one.</summary>
+    /// <summary>Empty means all for a list.</summary>
     public IReadOnlyList<string> Volumes { get; init; } = [];
 
     public string? Vm { get; init; }
@@ -31,35 +31,16 @@ public sealed record SnapshotRequest(SnapshotVerb Verb, string? Name = null)
     public string? BackupDirectory { get; init; }
 
     public SnapshotLocation? Location { get; init; }
-
-    public async Task<SnapshotReply> SendAsync(LocalLayout layout, TimeSpan timeout, CancellationToken token)
-    {
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
-        limit.CancelAfter(timeout);
-        try
-        {
-            ControlReply reply = await new ControlClient(layout).SendAsync(new(ControlVerb.Snapshots) { Snapshots = this }, limit.Token);
-            return reply.Snapshots! switch
-            {
-                { Code: ExitCode.Ok } done => done,
-                var refused => throw new CommandException(refused.Code, reply.Message),
-            };
-        }
-        catch (OperationCanceledException) when (!token.IsCancellationRequested)
-        {
-            throw new CommandException(
-                ExitCode.TimedOut, $"no outcome within {new Duration(timeout)}. It continues. See `coloctl local snapshot list`");
-        }
-    }
 }
 
-/// <param name="Code">The command's exit code.</param>
-public sealed record SnapshotReply(int Code)
+public sealed record SnapshotReply
 {
     public IReadOnlyList<ReplicatedVolumeSnapshot> Listed { get; init; } = [];
 
-    /// <summary>The new snapshots. After a revert, they hold the former content.</summary>
     public IReadOnlyList<LocalSnapshot> Taken { get; init; } = [];
+
+    /// <summary>Describes a revert that has begun.</summary>
+    public string Message { get; init; } = "";
 
     public IReadOnlyList<SnapshotLocation> Locations { get; init; } = [];
 }

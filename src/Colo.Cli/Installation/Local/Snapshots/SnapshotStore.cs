@@ -35,6 +35,27 @@ public sealed record LocalSnapshot(string Name, string Uid, string VolumeUid)
 
     public WantedSnapshot AsWanted() => new(Uid, Id, IsDeleted);
 
+    /// <summary>Its status has only what is stored, and assumes that the nodes still hold it.</summary>
+    public ReplicatedVolumeSnapshot AsObject(ObjectMetadata volume, IEnumerable<LocalSnapshot> all) => new()
+    {
+        Metadata = new() { Name = Name, Namespace = volume.Namespace, Uid = Uid },
+        Spec = new()
+        {
+            Volume = volume.Name,
+            Vm = Vm?.Name,
+            Group = Group,
+            GroupSize = Group is null ? 1 : all.Count(other => (other.Group, other.Time) == (Group, Time)),
+        },
+        Status = new()
+        {
+            Phase = SnapshotPhase.Ready,
+            Id = Id,
+            Time = Time,
+            Size = Id is null ? null : new ByteQuantity(SizeBytes),
+            Consistency = Vm?.Consistency,
+        },
+    };
+
     public LocalSnapshot TakenAs(SnapshotIdentity taken) => this with
     {
         Id = taken.Id,
@@ -47,10 +68,7 @@ public sealed record LocalSnapshot(string Name, string Uid, string VolumeUid)
 /// <param name="Fault">Why the guest was not frozen although it should have been.</param>
 public sealed record SnapshotOfVm(string Name, int Disks, string Definition, SnapshotConsistency Consistency, string? Fault = null);
 
-/// <summary>
-/// The content of snapshots.json, which only the control loop writes. It is no part of state.json, because an older coloctl rewrites that
-/// file without the fields that it does not know.
-/// </summary>
+/// <summary>The content of snapshots.json, which only the control loop writes.</summary>
 public sealed class SnapshotStore
 {
     private readonly LocalLayout layout;
@@ -65,7 +83,7 @@ public sealed class SnapshotStore
 
     public IReadOnlyList<LocalSnapshot> All { get; private set; }
 
-    /// <summary>Omits the entries of unknown volumes. The `down` of an older coloctl leaves them behind.</summary>
+    /// <summary>Omits the entries of unknown volumes. The `down` of a former release may have left them behind.</summary>
     public static IReadOnlyList<LocalSnapshot> Load(LocalLayout layout, LocalState state)
     {
         try

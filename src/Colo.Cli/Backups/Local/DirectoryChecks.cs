@@ -1,0 +1,116 @@
+using Colo.Cli.Installation.Local;
+using Colo.Cli.Output;
+using Colo.Cli.Snapshots;
+using Colo.Contracts;
+
+namespace Colo.Cli.Backups;
+
+/// <summary>Checks and repairs the backups in a directory.</summary>
+internal sealed class DirectoryChecks(DirectoryBackups backups) : IBackupChecks
+{
+    private readonly BackupProcess process = backups.Process;
+
+    public async Task<IReadOnlyList<CheckedBackup>> CheckAsync(string? volume, string request, CancellationToken token)
+    {
+        List<CheckedBackup> results = [];
+        foreach (Repository repository in await SelectAsync(volume, token))
+        {
+            results.AddRange(await CheckAsync(repository, request, token));
+        }
+
+        return results;
+    }
+
+    public async Task<IReadOnlyList<CheckedBackup>> RepairAsync(string? volume, CancellationToken token)
+    {
+        List<CheckedBackup> results = [];
+        foreach (Repository repository in await SelectAsync(volume, token))
+        {
+            List<CheckedBackup> found = await CheckAsync(repository, CheckRequests.New(BackupCheck.RepairPrefix), token);
+            if (found.TrueForAll(one => one.Failure is null) && (repository.HasBadFile || found.Exists(one => one.Damage is not null)))
+            {
+                await TryHealAsync(repository, token);
+
+                // An upload replaces a backup whose gaps it fills.
+                HashSet<string> listed = [.. (await process.ListAsync(token)).Select(backup => backup.Reference)];
+                StoredBackup[] left = Array.FindAll(repository.Backups, one => one.Unreadable is null || listed.Contains(one.Reference));
+                found = await CheckAsync(repository with { Backups = left }, CheckRequests.New(BackupCheck.QuickPrefix), token);
+            }
+
+            results.AddRange(found);
+        }
+
+        return results;
+    }
+
+    /// <summary>Uploads the snapshots that the installation still has, and then a new one.</summary>
+    private async Task TryHealAsync(Repository repository, CancellationToken token)
+    {
+        try
+        {
+            (LocalLayout layout, DirectoryUploads uploads) = (backups.Local.Layout, new(backups));
+            LocalState state = LocalState.LoadRequired(layout);
+            LocalVolume volume = state.Volumes.FirstOrDefault(known => DirectoryUploads.RepositoryOf(known) == repository.Path)
+                ?? throw new CommandException(ExitCode.Failed, "this installation does not have the volume");
+            foreach (LocalSnapshot kept in SnapshotStore.Load(layout, state).Where(one => one.IsUsable && one.VolumeUid == volume.Uid))
+            {
+                if (kept.BackupDirectory == backups.Place || repository.Backups.Any(backup => backup.Snapshot.Id == kept.Id))
+                {
+                    await uploads.UploadAsync(volume, kept, isFull: false, token);
+                }
+            }
+
+            await uploads.TakeAsync(new(SnapshotVerb.Create) { Volumes = [volume.Name] }, isFull: false, token);
+        }
+        catch (CommandException e)
+        {
+            await Console.Error.WriteLineAsync(Printable.Of($"{repository.Volume} has no new backup: {e.Message}"));
+        }
+    }
+
+    private async Task<List<CheckedBackup>> CheckAsync(Repository repository, string request, CancellationToken token)
+    {
+        List<CheckedBackup> results = [];
+        ProgressLines lines = new(repository.Volume);
+        foreach (CatalogEntry? backup in repository.Backups.Select(DirectoryBackups.EntryOf).DefaultIfEmpty())
+        {
+            CheckBackupRequest call = BackupCheck.Call(repository.Path, backup?.Id() ?? "", request);
+            CheckBackupReply reply;
+            while ((reply = await process.CallAsync((client, options) => client.CheckAsync(call, options), token))
+                is { IsRunning: true, Failure: null or { Reason: "DamagedRepository" } })
+            {
+                lines.Print(ProgressLines.Describe(100.0 * reply.DoneBytes / Math.Max(1, reply.TotalBytes), 0, null));
+                await Task.Delay(DirectoryBackups.Poll, token);
+            }
+
+            results.Add(new(
+                repository.Volume,
+                backup?.ShortId(),
+                reply.Damage is null ? null : BackupLoss.Of(reply.Damage),
+                reply.Failure is null ? null : BackupProcess.Failed(reply.Failure).Message));
+        }
+
+        return results;
+    }
+
+    /// <summary>A repository without a readable backup is always included, because its volume is unknown.</summary>
+    private async Task<Repository[]> SelectAsync(string? volume, CancellationToken token)
+    {
+        ListBackupsReply all = await process.ListAllAsync(token);
+        ILookup<string, StoredBackup> byPath =
+            all.Backups.ToLookup(one => StoredBackup.RepositoryIn(one.Reference), StringComparer.Ordinal);
+        Repository[] chosen =
+        [
+            .. byPath.Select(group => group.Key).Union(all.Skipped.Keys, StringComparer.Ordinal)
+                .Select(path => new Repository(path, [.. byPath[path]], all.Skipped.ContainsKey(path)))
+                .Where(repository => volume is null || repository.Volume == volume || repository.Backups.Length == 0),
+        ];
+        return chosen.Length > 0 ? chosen : throw new CommandException(
+            ExitCode.Usage, $"no backups{(volume is null ? "" : $" of '{volume}'")} in {backups.Place}");
+    }
+
+    private sealed record Repository(string Path, StoredBackup[] Backups, bool HasBadFile)
+    {
+        public string Volume => Backups is [.., { Tags.Volume: [_, ..] name }] ? name : Path;
+    }
+}
