@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Colo.Cli.Installation;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Output;
+using Colo.Cli.Snapshots;
 using Colo.Contracts;
 using Colo.Kubernetes;
 
@@ -123,21 +124,25 @@ internal static class AdoptCommand
 
     private static Task<ListedVolume> RequestAsync(VolumeClient volumes, ListedVolume volume, string uid, CancellationToken token)
     {
-        JsonObject metadata = new() { ["uid"] = volume.Uid, ["annotations"] = new JsonObject { [VolumeIdentity.Annotation] = uid } };
+        JsonObject metadata = new() { ["annotations"] = new JsonObject { [VolumeIdentity.Annotation] = uid } };
         return volumes.PatchAsync(volume, new() { ["metadata"] = metadata }, token);
     }
 
     private static async Task WaitUntilReadyAsync(VolumeClient volumes, ObjectKey key, TimeSpan timeout, CancellationToken token)
     {
-        ReplicatedVolumeStatus? last = null;
-        if (await volumes.Cluster.UntilAsync(LookAsync, timeout, token) is null)
+        ReplicatedVolumeStatus status = new();
+        if (await volumes.Cluster.UntilAsync(ReadyAsync, timeout, token) is null)
         {
-            string reason = last?.Message is [_, ..] message ? message : "no operator has answered";
+            string reason = status.Message is { Length: > 0 } message ? message : "no operator has answered";
             throw new CommandException(ExitCode.TimedOut, $"{key} is not ready after {new Duration(timeout)}: {reason}");
         }
 
-        async Task<VolumeCondition?> LookAsync() => (last = await volumes.StatusOfAsync(key, token))!.Conditions
-            .FirstOrDefault(c => c is { Type: ConditionType.Ready, Status: "True" });
+        async Task<VolumeCondition?> ReadyAsync()
+        {
+            status = (await volumes.FindAsync(key.Namespace, key.Name, token))?.Status
+                ?? throw new CommandException(ExitCode.Failed, $"{key} was deleted");
+            return status.Conditions.FirstOrDefault(c => c is { Type: ConditionType.Ready, Status: "True" });
+        }
     }
 
     private static void Require(bool condition, string otherwise)
