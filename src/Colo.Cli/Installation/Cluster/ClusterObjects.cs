@@ -6,8 +6,7 @@ namespace Colo.Cli.Installation.Cluster;
 /// <summary>The objects of one type, as raw JSON.</summary>
 internal sealed class ClusterObjects(ClusterConnection cluster, string group, string plural, string kind, string version = "v1")
 {
-    private readonly ResourceClient<JsonObject> client =
-        new(cluster.Client, new(group, version, plural)) { RequestTimeout = cluster.Timeout };
+    private readonly ResourceClient<JsonObject> client = cluster.Of<JsonObject>(new(group, version, plural));
 
     public static ClusterObjects Claims(ClusterConnection cluster) => new(cluster, "", "persistentvolumeclaims", "PersistentVolumeClaim");
 
@@ -64,6 +63,9 @@ internal sealed class ClusterObjects(ClusterConnection cluster, string group, st
                 throw new CommandException(ExitCode.Failed, $"the {kind} {key} cannot be created: {e.Message}");
             }
         });
+
+    public Task PatchAsync(ObjectKey key, JsonArray patch, CancellationToken token) =>
+        ClusterFault.ExplainedAsync(cluster, () => client.JsonPatchAsync(key, patch, subresource: null, token));
 
     public Task DeleteAsync(Resource<JsonObject> found, CancellationToken token) =>
         ClusterFault.ExplainedAsync(cluster, () => client.DeleteAsync(found.Key, found.Uid, token));

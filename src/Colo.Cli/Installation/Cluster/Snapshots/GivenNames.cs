@@ -3,6 +3,13 @@ using Colo.Kubernetes;
 
 namespace Colo.Cli.Installation.Cluster;
 
+/// <summary>A VolumeSnapshot or VolumeGroupSnapshot.</summary>
+internal sealed record StandardOwner(ResourceType<JsonObject> Type, ObjectKey Key, string Uid)
+{
+    public Task DeleteAsync(ClusterConnection cluster, CancellationToken token) =>
+        ClusterFault.ExplainedAsync(cluster, () => cluster.Of(Type).DeleteAsync(Key, Uid, token));
+}
+
 /// <summary>
 /// Maps snapshots to the VolumeSnapshots and VolumeGroupSnapshots that exist now. It trusts only UIDs and contents, which a tenant cannot
 /// write. A name ends with its object, so that a repeated command never reaches a retained predecessor.

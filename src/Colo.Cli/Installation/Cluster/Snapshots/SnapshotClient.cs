@@ -14,7 +14,7 @@ internal sealed class SnapshotClient(ClusterConnection cluster) : ISnapshots
 {
     public const string ClaimAnnotation = "colo.dev/claim";
 
-    private readonly ResourceClient<ReplicatedVolumeSnapshot> objects = new(cluster.Client, Type) { RequestTimeout = cluster.Timeout };
+    private readonly ResourceClient<ReplicatedVolumeSnapshot> objects = cluster.Of(Type);
 
     public ClusterConnection Cluster => cluster;
 
@@ -191,25 +191,12 @@ internal sealed class SnapshotClient(ClusterConnection cluster) : ISnapshots
     private static VolumeClaim? ClaimOf(ReplicatedVolumeSnapshot snapshot) =>
         ParseClaim(snapshot.Metadata.Annotations?.GetValueOrDefault(ClaimAnnotation));
 
-    private Task<T> ExplainedAsync<T>(Func<Task<T>> call) => ClusterFault.ExplainedAsync(cluster, async () =>
+    private Task<T> ExplainedAsync<T>(Func<Task<T>> call) => ClusterFault.ExplainedAsync(cluster, call, e => e.Kind switch
     {
-        try
-        {
-            return await call();
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
-        {
-            throw new CommandException(
-                ExitCode.NotRunning,
-                $"{e.Message}. If the CRD of {ReplicatedVolumeSnapshot.KindName} is missing, apply this release's CRDs");
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.AlreadyExists)
-        {
-            throw new CommandException(ExitCode.Usage, "a snapshot of that name already exists. See `kubectl colo snapshot list`");
-        }
-        catch (ApiException e) when (e.Kind is ApiErrorKind.Invalid or ApiErrorKind.Conflict)
-        {
-            throw new CommandException(ExitCode.Usage, e.Message);
-        }
+        ApiErrorKind.NotFound => new(
+            ExitCode.NotRunning, $"{e.Message}. If the CRD of {ReplicatedVolumeSnapshot.KindName} is missing, apply this release's CRDs"),
+        ApiErrorKind.AlreadyExists => new(ExitCode.Usage, "a snapshot of that name already exists. See `kubectl colo snapshot list`"),
+        ApiErrorKind.Invalid or ApiErrorKind.Conflict => new(ExitCode.Usage, e.Message),
+        _ => null,
     });
 }
