@@ -61,7 +61,8 @@ public sealed class LocalAccessTests
         }
 
         await using RunningTool console = vm.Start("vm", "console");
+        await Eventually.TrueAsync(() => console.Output.Contains("..", StringComparison.Ordinal), "the guest's output is shown");
         await console.Process.StandardInput.WriteAsync('\x1d');
-        (await console.WaitAsync()).EnsureSuccess().ShouldContain("..");
+        (await console.WaitAsync()).EnsureSuccess();
     }
 }
