@@ -1,10 +1,9 @@
 using System.Text.Json.Nodes;
-using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using k8s.Models;
 
-namespace Colo.Cli.Snapshots;
+namespace Colo.Cli.Installation.Cluster;
 
 /// <summary>Shows the snapshot of a claim as a pre-provisioned VolumeSnapshot, which any claim of that namespace can restore.</summary>
 internal sealed class StandardSnapshots

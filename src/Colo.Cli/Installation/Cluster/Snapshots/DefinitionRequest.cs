@@ -1,9 +1,8 @@
-using System.CommandLine;
 using System.Diagnostics;
 using Colo.Cli.Output;
 using Colo.Contracts;
 
-namespace Colo.Cli.Snapshots;
+namespace Colo.Cli.Installation.Cluster;
 
 /// <summary>
 /// Reads a VM's definition through the snapshot's object, so a restore needs no connection from the API server to the operator.
@@ -13,27 +12,25 @@ internal static class DefinitionRequest
 {
     private const string Annotation = SealedDefinition.RequestAnnotation;
 
-    private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(100);
-
     /// <summary>The definition in a backup is known after its index has been read.</summary>
     private static readonly TimeSpan OpenTimeout = TimeSpan.FromMinutes(10);
 
     /// <summary>How long another command has to read its answer. After that, its request counts as abandoned.</summary>
     private static readonly TimeSpan Turn = TimeSpan.FromSeconds(3);
 
-    /// <summary>Returns the encoded <see cref="VmDefinition"/>.</summary>
-    /// <exception cref="InvalidDataException">The operator cannot read it.</exception>
-    public static async Task<string> ReadAsync(SnapshotClient client, SnapshotRow row, ParseResult parsed, CancellationToken token)
+    public static async Task<string> ReadAsync(SnapshotClient client, SnapshotRow row, TimeSpan? given, CancellationToken token)
     {
-        TimeSpan timeout = row.Status.Nodes.Count > 0 ? parsed.TimeoutOfRequest()
-            : parsed.GetValue(WaitOptions.Timeout)?.Value ?? OpenTimeout;
+        TimeSpan timeout = given ?? (row.Status.Nodes.Count > 0 ? WaitOptions.RequestTimeout : OpenTimeout);
         using DefinitionKey key = new();
         string own = key.Public;
         (string? Request, long Since) answered = default;
-        for (long start = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(start) < timeout; await Task.Delay(Poll, token))
+        return await client.Cluster.UntilAsync(LookAsync, timeout, token) ?? throw new CommandException(
+            ExitCode.TimedOut,
+            $"the operator has not read the VM's definition in {row.Name} within {new Duration(timeout)}. Check that it runs");
+
+        async Task<string?> LookAsync()
         {
-            SnapshotRow now = new(await client.FindAsync(row.Key, token)
-                ?? throw new CommandException(ExitCode.Failed, $"the snapshot {row.Name} was deleted meanwhile"));
+            SnapshotRow now = new(await client.FindAsync(row.Key, token) ?? throw StatusWaits.Deleted(row));
             (string? request, SealedDefinition? answer) = (now.Annotation(Annotation), now.Status.SealedDefinition);
             if (answer?.Request == own)
             {
@@ -47,11 +44,8 @@ internal static class DefinitionRequest
             {
                 await client.AnnotateAsync(row, [new(Annotation, own)], token);
             }
-        }
 
-        throw new CommandException(
-            ExitCode.TimedOut,
-            $"the operator has not read the VM's definition in {row.Name} within {new Duration(timeout)}. "
-            + "Check that it runs, and that it and its CRDs are not older than this command");
+            return null;
+        }
     }
 }
