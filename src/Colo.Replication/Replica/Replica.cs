@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Contracts;
 using Microsoft.Extensions.Logging;
 
@@ -27,7 +28,6 @@ public sealed partial class Replica
     private volatile string? replaced;
     private volatile IReplicaLineageFiles? lineageFiles;
     private ReplicaLineage? lineage;
-    private long openedAt;
 
     /// <summary>A flush failed before the close. The next open starts a new life, so that the primary copies the unflushed data.</summary>
     private bool lostWrites;
@@ -39,7 +39,7 @@ public sealed partial class Replica
     {
         (this.environment, this.uid, this.pool) = (environment, uid, pool);
         files = environment.FilesOf(pool, uid);
-        metadata = new ReplicaMetadata(files.OpenState(), environment.Time);
+        metadata = new ReplicaMetadata(files.OpenState(), environment.Time, Halt);
         log = environment.Logs.CreateLogger<Replica>();
     }
 
@@ -96,6 +96,11 @@ public sealed partial class Replica
         try
         {
             await work();
+        }
+        catch (InvariantException bug)
+        {
+            Halt(bug);
+            throw;
         }
         finally
         {

@@ -8,7 +8,7 @@ namespace Colo.Replication;
 /// A replica's disk with its snapshots. The disk stays complete and current. Each snapshot is a layer with the old content of the grains
 /// that changed before the next one. Every write passes through here, so no failover or resync can change a snapshot. See README.md.
 /// </summary>
-public sealed partial class LayeredDisk : ILocalDisk
+public sealed partial class LayeredDisk : ILocalDisk, IFetchOwner
 {
     private readonly ILocalDisk disk;
     private readonly ILayerFiles files;
@@ -16,6 +16,8 @@ public sealed partial class LayeredDisk : ILocalDisk
     private readonly ILayerList list;
     private readonly TimeProvider time;
     private readonly DeferredWrites deferred;
+    private readonly UnfinishedFetch unfinished;
+    private readonly SnapshotFetcher fetcher;
     private readonly CancellationTokenSource closing = new();
 
     /// <summary>Held while grains are saved or a snapshot is read. So a reader never sees a grain that is being overwritten.</summary>
@@ -37,7 +39,11 @@ public sealed partial class LayeredDisk : ILocalDisk
     private LayeredDisk(ILocalDisk disk, ILayerFiles files, ILayerList list, TimeProvider time)
     {
         (this.disk, this.files, this.list, this.time, room) = (disk, files, list, time, files.Room);
-        deferred = new(disk, files.OpenLog(), FlushLayersAsync);
+        Bugs = Checksums?.Bugs ?? new();
+        Bugs.OnBug(bug => _ = closing.CancelAsync());
+        deferred = new(disk, files.OpenLog(), FlushLayersAsync, Bugs);
+        unfinished = new(this, files);
+        fetcher = new(this, unfinished, room, time, closing.Token);
         chain = [.. list.Layers.Select(each =>
             new Layer(each.ToIdentity(), each.IsComplete ? SnapshotStage.Complete : SnapshotStage.Removing))];
     }
@@ -57,7 +63,13 @@ public sealed partial class LayeredDisk : ILocalDisk
 
     public CheckedDisk? Checksums => disk as CheckedDisk;
 
+    /// <summary>The open of a role loads them.</summary>
+    public SavedBlocks SavedBlocks => LazyInitializer.EnsureInitialized(ref field, () => new(files.SavedBlocks));
+
     public bool LacksRoom => room is { IsExhausted: true };
+
+    /// <summary>After a bug, the layers stay as they are, and no write that needs them reaches the disk.</summary>
+    internal BugLatch Bugs { get; }
 
     private Action<string>? Lost { get; init; }
 
@@ -120,22 +132,15 @@ public sealed partial class LayeredDisk : ILocalDisk
     public async ValueTask DisposeAsync()
     {
         await closing.CancelAsync();
-        await Task.WhenAll(maintaining, fetching, deferred.Applying);
-        await changing.WaitAsync(CancellationToken.None);
-        try
+        await Task.WhenAll(maintaining, fetcher.Ended, deferred.Applying);
+        using Scope locked = await changing.LockAsync();
+        foreach (Layer layer in chain)
         {
-            foreach (Layer layer in chain)
-            {
-                await (layer.File?.DisposeAsync() ?? ValueTask.CompletedTask);
-            }
+            await (layer.File?.DisposeAsync() ?? ValueTask.CompletedTask);
+        }
 
-            await disk.DisposeAsync();
-            deferred.Dispose();
-        }
-        finally
-        {
-            changing.Release();
-        }
+        await disk.DisposeAsync();
+        deferred.Dispose();
     }
 
     private async Task BeginAsync()
@@ -157,7 +162,7 @@ public sealed partial class LayeredDisk : ILocalDisk
         }
 
         target = chain.LastOrDefault();
-        await files.DeleteAllExceptAsync([.. chain.Select(layer => layer.Id), .. await FindUnfinishedFetchAsync()]);
+        await files.DeleteAllExceptAsync([.. chain.Select(layer => layer.Id), .. await unfinished.LoadAsync()]);
 
         // The pool may have lost its cache, and with it the old content that was saved for these writes. They are acknowledged, so
         // a lack of room must not reject them.
@@ -171,12 +176,10 @@ public sealed partial class LayeredDisk : ILocalDisk
         Maintain();
     }
 
-    /// <summary>Space that the disk gained after a snapshot is no part of it.</summary>
-    internal bool MayOverwrite(BlockRange range) =>
-        (target is not { } layer || layer.File!.Durable.IsAllSet(Within(layer, range))) && !deferred.Overlaps(range);
+    internal bool MayOverwrite(BlockRange range) => (target is not { } layer || layer.HasDurably(range)) && !deferred.Overlaps(range);
 
-    private static BlockRange Within(Layer layer, BlockRange range) =>
-        BlockRange.FromTo(Math.Min(range.Offset, layer.LengthBytes), Math.Min(range.End, layer.LengthBytes));
+    /// <summary>Null unless the layer has all grains of the range. It lacks those that a write leaves as they are.</summary>
+    private Layer? SaverOf(BlockRange range) => target is { } layer && Lacking(layer.File!, layer.Within(range)).IsEmpty ? layer : null;
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<BlockStatus> WriteSlowAsync(Change change, RequestFlags flags)
@@ -185,7 +188,8 @@ public sealed partial class LayeredDisk : ILocalDisk
         BlockStatus status = await SaveOldContentAsync(change, room);
         bool mayDefer = (flags & (RequestFlags.ForceUnitAccess | RequestFlags.MarksDamage)) == 0
             && change.Range.Length <= DeferredWrites.MaxWriteBytes;
-        if (status != BlockStatus.Ok || (mayDefer && await deferred.TryAddAsync(change.Range.Offset, change.Data)))
+        if (status != BlockStatus.Ok
+            || (mayDefer && await deferred.TryAddAsync(change.Range.Offset, change.Data, SaverOf(change.Range))))
         {
             return status;
         }
@@ -222,7 +226,9 @@ public sealed partial class LayeredDisk : ILocalDisk
 
     private async ValueTask<BlockStatus> PrepareOverwriteAsync(BlockRange range)
     {
+        Layer? saver = SaverOf(range);
         BlockStatus status = await FlushLayersAsync();
+        status = status == BlockStatus.Ok ? deferred.CheckOverwrite(range, saver) : status;
         return status == BlockStatus.Ok && deferred.Overlaps(range) ? await deferred.DrainAsync() : status;
     }
 
@@ -235,23 +241,16 @@ public sealed partial class LayeredDisk : ILocalDisk
 
     private async ValueTask<BlockStatus> FlushLayersAsync()
     {
-        await users.EnterAsync();
-        try
+        using Scope inside = await users.EnterScopeAsync();
+        foreach (Layer layer in chain)
         {
-            foreach (Layer layer in chain)
+            if (layer.File is { UnflushedGrains: > 0 } file && await FlushAsync(file) is not BlockStatus.Ok and var failure)
             {
-                if (layer.File is { UnflushedGrains: > 0 } file && await FlushAsync(file) is not BlockStatus.Ok and var failure)
-                {
-                    return failure;
-                }
+                return failure;
             }
+        }
 
-            return layerFailure;
-        }
-        finally
-        {
-            users.Exit();
-        }
+        return Bugs.IsSet ? BlockStatus.Shutdown : layerFailure;
     }
 
     /// <summary>Linux reports a lost page only once. So a failure counts as a failed flush of the disk, which must be reopened.</summary>
