@@ -73,10 +73,7 @@ internal sealed class ClientHandshake
     private void StartTls()
     {
         NbdTlsClientOptions tls = options.Tls
-            ?? (options.Endpoint.TlsCertificateDirectory is { } directory
-                ? NbdTlsClientOptions.FromDirectory(directory)
-                : throw new NbdClientException(
-                    NbdClientErrorKind.Tls, $"{options.Endpoint}: TLS needs {nameof(NbdClientOptions.Tls)} or tls-certificates=DIRECTORY"));
+            ?? throw new NbdClientException(NbdClientErrorKind.Tls, $"{options.Endpoint}: TLS needs {nameof(NbdClientOptions.Tls)}");
         NbdOptionReply reply = fixedNewstyle ? exchange.Send(NbdOption.StartTls, [], onReply: null) : NbdOptionReply.ErrorUnsupported;
         if (reply != NbdOptionReply.Ack)
         {

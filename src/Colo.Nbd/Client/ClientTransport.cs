@@ -164,7 +164,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
             Monitor.PulseAll(abortGate);
         }
 
-        Shutdown();
+        NbdSocket.ShutDown(socket, SocketShutdown.Both);
         dialled?.Dispose();
     }
 
@@ -238,7 +238,9 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
     {
         try
         {
-            Open(family, protocol).Connect(address);
+            socket = new(family, SocketType.Stream, protocol);
+            NbdSocket.Configure(socket, options.PeerSilence);
+            socket.Connect(address);
             return true;
         }
         catch (SocketException e) when (e.SocketErrorCode is SocketError.WouldBlock or SocketError.InProgress)
@@ -260,40 +262,6 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
 
         socket!.Dispose();
         return TryBegin(address, AddressFamily.Unix, protocol);
-    }
-
-    private Socket Open(AddressFamily family, ProtocolType protocol)
-    {
-        Socket fresh = new(family, SocketType.Stream, protocol) { Blocking = false };
-        socket = fresh;
-        if (protocol == ProtocolType.Tcp)
-        {
-            fresh.NoDelay = true;
-            fresh.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, optionValue: true);
-            if (options.PeerSilence is { } silence)
-            {
-                TcpKeepAlive.Limit(fresh, silence);
-            }
-        }
-        else
-        {
-            // Large enough for a whole batch. TCP sizes its buffers itself.
-            fresh.SendBufferSize = 1 << 20;
-        }
-
-        return fresh;
-    }
-
-    private void Shutdown()
-    {
-        try
-        {
-            socket?.Shutdown(SocketShutdown.Both);
-        }
-        catch (Exception e) when (e is SocketException or ObjectDisposedException)
-        {
-            // Already closed.
-        }
     }
 
     /// <summary>Bypasses TLS, for <see cref="TlsInnerStream"/>.</summary>
@@ -361,27 +329,13 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
 }
 
 /// <summary>The stream below SslStream. It buffers writes after the handshake, because SslStream cannot handle a partial send.</summary>
-internal sealed class TlsInnerStream(ClientTransport transport) : Stream
+internal sealed class TlsInnerStream(ClientTransport transport) : DuplexStream
 {
     private readonly Lock gate = new();
     private byte[] buffer = [];
     private int start;
     private int end;
     private bool gathers;
-
-    public override bool CanRead => true;
-
-    public override bool CanSeek => false;
-
-    public override bool CanWrite => true;
-
-    public override long Length => throw new NotSupportedException();
-
-    public override long Position
-    {
-        get => throw new NotSupportedException();
-        set => throw new NotSupportedException();
-    }
 
     public void Gather() => gathers = true;
 
@@ -408,8 +362,6 @@ internal sealed class TlsInnerStream(ClientTransport transport) : Stream
     /// <summary>SslStream begins with an empty read, which would cost a system call.</summary>
     public override int Read(Span<byte> destination) => destination.IsEmpty ? 0 : transport.ReceiveRaw(destination);
 
-    public override int Read(byte[] destination, int offset, int count) => Read(destination.AsSpan(offset, count));
-
     public override void Write(ReadOnlySpan<byte> source)
     {
         lock (gate)
@@ -428,15 +380,4 @@ internal sealed class TlsInnerStream(ClientTransport transport) : Stream
             transport.WaitUntilWritable();
         }
     }
-
-    public override void Write(byte[] source, int offset, int count) => Write(source.AsSpan(offset, count));
-
-    public override void Flush()
-    {
-        // TrySendGathered sends the buffer.
-    }
-
-    public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
-
-    public override void SetLength(long value) => throw new NotSupportedException();
 }

@@ -269,35 +269,11 @@ public sealed class NbdClientDevice : IBlockDevice
 
     // Slow paths for oversized requests. The pieces are submitted together to preserve the call order. The first error is returned.
 
-    private async ValueTask<BlockStatus> ReadInPiecesAsync(long offsetBytes, Memory<byte> destination)
-    {
-        PieceList pieces = new(destination.Length, maxPayloadBytes);
-        using (IoBatch.Begin())
-        {
-            for (int done = 0; done < destination.Length; done += maxPayloadBytes)
-            {
-                int length = Math.Min(maxPayloadBytes, destination.Length - done);
-                pieces.Add(ReadAsync(offsetBytes + done, destination.Slice(done, length)));
-            }
-        }
+    private ValueTask<BlockStatus> ReadInPiecesAsync(long offsetBytes, Memory<byte> destination) => InPiecesAsync(
+        destination.Length, maxPayloadBytes, (at, length) => ReadAsync(offsetBytes + at, destination.Slice((int)at, (int)length)));
 
-        return await pieces.WhenAllAsync();
-    }
-
-    private async ValueTask<BlockStatus> WriteInPiecesAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
-    {
-        PieceList pieces = new(source.Length, maxPayloadBytes);
-        using (IoBatch.Begin())
-        {
-            for (int done = 0; done < source.Length; done += maxPayloadBytes)
-            {
-                int length = Math.Min(maxPayloadBytes, source.Length - done);
-                pieces.Add(WriteAsync(offsetBytes + done, source.Slice(done, length), flags));
-            }
-        }
-
-        return await pieces.WhenAllAsync();
-    }
+    private ValueTask<BlockStatus> WriteInPiecesAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags) => InPiecesAsync(
+        source.Length, maxPayloadBytes, (at, length) => WriteAsync(offsetBytes + at, source.Slice((int)at, (int)length), flags));
 
     private async ValueTask<BlockStatus> SubmitRangeInPiecesAsync(NbdCommand command, NbdCommandFlags flags, BlockRange range)
     {
@@ -305,18 +281,10 @@ public sealed class NbdClientDevice : IBlockDevice
         long windowBytes = maxRangeBytes * MaxPiecesAtOnce;
         for (long window = 0; window < range.Length; window += windowBytes)
         {
-            long windowLength = Math.Min(windowBytes, range.Length - window);
-            PieceList pieces = new(windowLength, maxRangeBytes);
-            using (IoBatch.Begin())
-            {
-                for (long done = 0; done < windowLength; done += maxRangeBytes)
-                {
-                    long length = Math.Min(maxRangeBytes, windowLength - done);
-                    pieces.Add(pipeline.Submit(pipeline.Rent(command, flags, range.Offset + window + done, length)));
-                }
-            }
-
-            BlockStatus status = await pieces.WhenAllAsync();
+            long start = range.Offset + window;
+            BlockStatus status = await InPiecesAsync(
+                Math.Min(windowBytes, range.Length - window), maxRangeBytes,
+                (at, length) => pipeline.Submit(pipeline.Rent(command, flags, start + at, length)));
             if (status != BlockStatus.Ok)
             {
                 return status;
@@ -349,23 +317,25 @@ public sealed class NbdClientDevice : IBlockDevice
         return status == BlockStatus.Ok ? await FlushAsync() : status;
     }
 
-    private sealed class PieceList(long length, long pieceLength)
+    private static async ValueTask<BlockStatus> InPiecesAsync(
+        long length, long pieceLength, Func<long, long, ValueTask<BlockStatus>> submit)
     {
-        private readonly ValueTask<BlockStatus>[] pieces = new ValueTask<BlockStatus>[((length - 1) / pieceLength) + 1];
-        private int count;
-
-        public void Add(ValueTask<BlockStatus> piece) => pieces[count++] = piece;
-
-        public async ValueTask<BlockStatus> WhenAllAsync()
+        List<ValueTask<BlockStatus>> pieces = [];
+        using (IoBatch.Begin())
         {
-            BlockStatus first = BlockStatus.Ok;
-            for (int i = 0; i < count; i++)
+            for (long done = 0; done < length; done += pieceLength)
             {
-                BlockStatus status = await pieces[i];
-                first = first == BlockStatus.Ok ? status : first;
+                pieces.Add(submit(done, Math.Min(pieceLength, length - done)));
             }
-
-            return first;
         }
+
+        BlockStatus first = BlockStatus.Ok;
+        foreach (ValueTask<BlockStatus> piece in pieces)
+        {
+            BlockStatus status = await piece;
+            first = first == BlockStatus.Ok ? status : first;
+        }
+
+        return first;
     }
 }

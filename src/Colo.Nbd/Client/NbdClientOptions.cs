@@ -9,7 +9,7 @@ public sealed record NbdClientOptions
 {
     public required NbdEndpoint Endpoint { get; init; }
 
-    /// <summary>Required for a TLS endpoint, unless its URI names a certificate directory.</summary>
+    /// <summary>Required for a TLS endpoint.</summary>
     public NbdTlsClientOptions? Tls { get; init; }
 
     /// <summary>Maximum number of requests in flight, 1 to 4096. Further requests are queued.</summary>
@@ -105,19 +105,4 @@ public sealed record NbdTlsClientOptions
 
     /// <summary>Replaces the name check after the chain is validated. Returns the reason for a rejection, or null.</summary>
     public Func<X509Certificate2, string?>? ServerRefusal { get; init; }
-
-    /// <summary>Reads ca-cert.pem and, if present, client-cert.pem with client-key.pem: the names QEMU and libnbd use.</summary>
-    public static NbdTlsClientOptions FromDirectory(string directory)
-    {
-        X509Certificate2Collection authorities = [];
-        authorities.ImportFromPemFile(Path.Combine(directory, "ca-cert.pem"));
-        string certificate = Path.Combine(directory, "client-cert.pem");
-        return new NbdTlsClientOptions
-        {
-            TrustedAuthorities = authorities,
-            ClientCertificate = File.Exists(certificate)
-                ? X509Certificate2.CreateFromPemFile(certificate, Path.Combine(directory, "client-key.pem"))
-                : null,
-        };
-    }
 }

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Web;
 
 namespace Colo.Nbd.Client;
 
@@ -29,9 +30,6 @@ public sealed record NbdEndpoint
 
     public bool UseTls { get; init; }
 
-    /// <summary>The URI's tls-certificates parameter: a directory with ca-cert.pem, client-cert.pem and client-key.pem.</summary>
-    public string? TlsCertificateDirectory { get; init; }
-
     public static NbdEndpoint Tcp(string host, int port = DefaultPort, string exportName = "", bool useTls = false)
     {
         ArgumentException.ThrowIfNullOrEmpty(host);
@@ -49,45 +47,20 @@ public sealed record NbdEndpoint
     /// <summary>nbd://host[:port]/export, nbds://..., nbd+unix:///export?socket=path, nbds+unix://...</summary>
     public static NbdEndpoint Parse(string uri)
     {
-        ArgumentNullException.ThrowIfNull(uri);
-        int colon = uri.IndexOf(':', StringComparison.Ordinal);
-        string scheme = colon < 0 ? "" : uri[..colon];
-        (bool useTls, bool isUnix) = scheme switch
+        // The name of an export is no path, so its dots and backslashes must stay.
+        Uri parsed = new(uri, new UriCreationOptions { DangerousDisablePathAndQueryCanonicalization = true });
+        string export = Uri.UnescapeDataString(parsed.AbsolutePath is ['/', .. string name] ? name : "");
+
+        // Only in a form does a plus stand for a space.
+        string? socket = HttpUtility.ParseQueryString(parsed.Query.Replace("+", "%2B", StringComparison.Ordinal))["socket"];
+        return parsed switch
         {
-            "nbd" => (false, false),
-            "nbds" => (true, false),
-            "nbd+unix" => (false, true),
-            "nbds+unix" => (true, true),
-            _ => throw new FormatException($"NBD URI '{uri}': the scheme is not nbd, nbds, nbd+unix or nbds+unix"),
+            { Scheme: "nbd" or "nbds", Host: not "", Port: not 0 } =>
+                Tcp(parsed.IdnHost, parsed.Port < 0 ? DefaultPort : parsed.Port, export, useTls: parsed.Scheme == "nbds"),
+            { Scheme: "nbd+unix" or "nbds+unix", Host: "" } when socket is [_, ..] =>
+                Unix(socket, export, useTls: parsed.Scheme == "nbds+unix"),
+            _ => throw new FormatException($"NBD URI '{uri}': expected nbd[s]://HOST[:PORT]/EXPORT or nbd[s]+unix:///EXPORT?socket=PATH"),
         };
-
-        string rest = uri[(colon + 1)..];
-        if (!rest.StartsWith("//", StringComparison.Ordinal))
-        {
-            throw new FormatException($"NBD URI '{uri}': '//' is missing after the scheme");
-        }
-
-        rest = rest[2..];
-        int question = rest.IndexOf('?', StringComparison.Ordinal);
-        Dictionary<string, string> query = ParseQuery(question < 0 ? "" : rest[(question + 1)..]);
-        string authorityAndPath = question < 0 ? rest : rest[..question];
-        int slash = authorityAndPath.IndexOf('/', StringComparison.Ordinal);
-        string authority = slash < 0 ? authorityAndPath : authorityAndPath[..slash];
-        string exportName = slash < 0 ? "" : Uri.UnescapeDataString(authorityAndPath[(slash + 1)..]);
-        query.TryGetValue("tls-certificates", out string? certificates);
-
-        if (isUnix)
-        {
-            if (authority.Length > 0 || !query.TryGetValue("socket", out string? path) || path.Length == 0)
-            {
-                throw new FormatException($"NBD URI '{uri}': a unix URI has an empty host and a ?socket=path");
-            }
-
-            return Unix(path, exportName, useTls) with { TlsCertificateDirectory = certificates };
-        }
-
-        (string host, int port) = ParseAuthority(uri, authority);
-        return Tcp(host, port, exportName, useTls) with { TlsCertificateDirectory = certificates };
     }
 
     public override string ToString()
@@ -107,39 +80,4 @@ public sealed record NbdEndpoint
     internal string Redact(string text) => !HasSecretName || ExportName.Length == 0 ? text : text
         .Replace(ExportName, Hidden, StringComparison.Ordinal)
         .Replace(Uri.EscapeDataString(ExportName), Hidden, StringComparison.OrdinalIgnoreCase);
-
-    private static (string Host, int Port) ParseAuthority(string uri, string authority)
-    {
-        int portColon = authority.LastIndexOf(':');
-        if (portColon >= 0 && portColon < authority.LastIndexOf(']'))
-        {
-            portColon = -1;
-        }
-
-        int port = DefaultPort;
-        if (portColon >= 0
-            && (!int.TryParse(authority.AsSpan(portColon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out port)
-                || port is 0 or > ushort.MaxValue))
-        {
-            throw new FormatException($"NBD URI '{uri}': the port is not a number from 1 to 65535");
-        }
-
-        string host = (portColon < 0 ? authority : authority[..portColon]).Trim('[', ']');
-        int user = host.IndexOf('@', StringComparison.Ordinal);
-        host = user < 0 ? host : host[(user + 1)..];
-        return host.Length > 0 ? (host, port) : throw new FormatException($"NBD URI '{uri}': the host is missing");
-    }
-
-    private static Dictionary<string, string> ParseQuery(string query)
-    {
-        Dictionary<string, string> values = new(StringComparer.Ordinal);
-        foreach (string pair in query.Split('&', StringSplitOptions.RemoveEmptyEntries))
-        {
-            int equals = pair.IndexOf('=', StringComparison.Ordinal);
-            string key = equals < 0 ? pair : pair[..equals];
-            values[key] = equals < 0 ? "" : Uri.UnescapeDataString(pair[(equals + 1)..]);
-        }
-
-        return values;
-    }
 }

@@ -8,10 +8,8 @@ namespace Colo.Nbd.Server;
 /// A synchronous socket stream that uses <see cref="AdaptivePoll"/>. Allows one reader and one writer at a time. Owns the socket.
 /// </summary>
 /// <remarks>Async socket calls would add a hop through the runtime's epoll thread to every operation.</remarks>
-internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
+internal sealed class PollingSocketStream : DuplexStream, INonBlockingSend, IAbortable
 {
-    private const int UnixSendBufferBytes = 1 << 20;
-
     private readonly Socket socket;
     private readonly TimeSpan sendStall;
     private readonly FullPeerWatch? fullPeer;
@@ -42,41 +40,13 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
     {
         (this.socket, this.sendStall) = (socket, sendStall);
         poll = new(busyPoll);
-        socket.Blocking = false;
-        if (socket.ProtocolType == ProtocolType.Tcp)
-        {
-            socket.NoDelay = true;
-            socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
-            if (peerSilence is { } silence)
-            {
-                TcpKeepAlive.Limit(socket, silence);
-                fullPeer = new(socket, silence);
-            }
-        }
-        else
-        {
-            // A large buffer needs fewer sends for a large read. TCP sizes its buffers itself.
-            socket.SendBufferSize = UnixSendBufferBytes;
-        }
+        NbdSocket.Configure(socket, peerSilence);
+        fullPeer = socket.ProtocolType == ProtocolType.Tcp && peerSilence is { } silence ? new(socket, silence) : null;
     }
-
-    public override bool CanRead => true;
-
-    public override bool CanWrite => true;
-
-    public override bool CanSeek => false;
 
     public override bool CanTimeout => true;
 
     public override int ReadTimeout { get; set; } = Timeout.Infinite;
-
-    public override long Length => throw new NotSupportedException();
-
-    public override long Position
-    {
-        get => throw new NotSupportedException();
-        set => throw new NotSupportedException();
-    }
 
     public override int Read(Span<byte> buffer)
     {
@@ -118,19 +88,6 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
             _ => throw new IOException($"send: {error}", new SocketException((int)error)),
         };
     }
-
-    public override int Read(byte[] buffer, int offset, int count) => Read(buffer.AsSpan(offset, count));
-
-    public override void Write(byte[] buffer, int offset, int count) => Write(buffer.AsSpan(offset, count));
-
-    public override void Flush()
-    {
-        // This stream does not buffer.
-    }
-
-    public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
-
-    public override void SetLength(long value) => throw new NotSupportedException();
 
     public bool IsPeerGone => HasEnded(socket);
 
@@ -226,9 +183,9 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
         }
     }
 
-    public void Abort() => Shutdown(SocketShutdown.Both);
+    public void Abort() => NbdSocket.ShutDown(socket, SocketShutdown.Both);
 
-    public void EndReceiving() => Shutdown(SocketShutdown.Receive);
+    public void EndReceiving() => NbdSocket.ShutDown(socket, SocketShutdown.Receive);
 
     protected override void Dispose(bool disposing)
     {
@@ -239,18 +196,6 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
         }
 
         base.Dispose(disposing);
-    }
-
-    private void Shutdown(SocketShutdown how)
-    {
-        try
-        {
-            socket.Shutdown(how);
-        }
-        catch (Exception e) when (e is SocketException or ObjectDisposedException)
-        {
-            // Already closed.
-        }
     }
 
     private bool TryReceive(Span<byte> buffer, out int received)

@@ -43,7 +43,6 @@ internal sealed class RequestValidator
     private readonly bool isReadOnly;
     private readonly bool canDiscard;
     private readonly ReplyFormat format;
-    private readonly bool baseAllocation;
     private readonly bool anyContext;
     private readonly bool checkpoint;
     private readonly bool syncPoint;
@@ -58,12 +57,11 @@ internal sealed class RequestValidator
         isReadOnly = session.Export.IsReadOnly || capabilities.IsReadOnly;
         canDiscard = capabilities.CanDiscard;
         format = session.Format;
-        baseAllocation = session.BaseAllocation;
         checkpoint = session.Checkpoint;
         syncPoint = session.Export.SyncPoint is not null;
         snapshot = session.Export.Snapshot is not null;
         intent = session.Export.Intent is not null;
-        anyContext = baseAllocation || checkpoint;
+        anyContext = session.BaseAllocation || checkpoint;
     }
 
     public BlockStatus Check(in RequestHeader request, out ReadOnlySpan<byte> reason)
@@ -82,16 +80,19 @@ internal sealed class RequestValidator
                     ?? CheckFlags(request, NbdCommandFlags.Fua | NbdCommandFlags.NoHole | NbdCommandFlags.FastZero, ref reason)
                     ?? CheckRange(request, BlockStatus.NoSpace, ref reason);
             case NbdCommand.Trim:
-                return CheckWritable(ref reason) ?? CheckTrimOffered(ref reason) ?? CheckFlags(request, NbdCommandFlags.Fua, ref reason)
-                    ?? CheckRange(request, BlockStatus.InvalidArgument, ref reason);
+                return CheckWritable(ref reason) ?? Require(canDiscard, "trim was not offered"u8, ref reason)
+                    ?? CheckFlags(request, NbdCommandFlags.Fua, ref reason) ?? CheckRange(request, BlockStatus.InvalidArgument, ref reason);
             case NbdCommand.Cache:
                 return CheckFlags(request, NbdCommandFlags.Fua, ref reason)
                     ?? CheckRange(request, BlockStatus.InvalidArgument, ref reason);
             case NbdCommand.Flush:
-                return CheckFlags(request, NbdCommandFlags.Fua, ref reason) ?? CheckFlush(request, ref reason);
+                return CheckFlags(request, NbdCommandFlags.Fua, ref reason)
+                    ?? Require(request is { Offset: 0, Length: 0 }, "flush takes no range"u8, ref reason) ?? BlockStatus.Ok;
             case NbdCommand.BlockStatus:
-                return CheckContexts(ref reason) ?? CheckFlags(request, NbdCommandFlags.Fua | NbdCommandFlags.ReqOne, ref reason)
-                    ?? CheckNotEmpty(request, ref reason) ?? CheckRange(request, BlockStatus.InvalidArgument, ref reason);
+                return Require(anyContext, "no meta context was selected"u8, ref reason)
+                    ?? CheckFlags(request, NbdCommandFlags.Fua | NbdCommandFlags.ReqOne, ref reason)
+                    ?? Require(request.Length > 0, "block status of an empty range"u8, ref reason)
+                    ?? CheckRange(request, BlockStatus.InvalidArgument, ref reason);
             case NbdCommand.ColoIntent when intent:
                 return CheckFlags(request, NbdCommandFlags.None, ref reason) ?? CheckRange(request, BlockStatus.NoSpace, ref reason);
             case NbdCommand.ColoSyncPoint when syncPoint:
@@ -109,108 +110,35 @@ internal sealed class RequestValidator
 
     private NbdCommandFlags PayloadFlag => format == ReplyFormat.Extended ? NbdCommandFlags.PayloadLength : 0;
 
-    private static BlockStatus? CheckFlags(in RequestHeader request, NbdCommandFlags allowed, ref ReadOnlySpan<byte> reason)
+    private static BlockStatus? CheckFlags(in RequestHeader request, NbdCommandFlags allowed, ref ReadOnlySpan<byte> reason) =>
+        Require((request.Flags & ~allowed) == 0, "invalid flag for this command"u8, ref reason);
+
+    private static BlockStatus? CheckLength(in RequestHeader request, ref ReadOnlySpan<byte> reason) =>
+        Require(request.Length <= NbdLimits.MaxPayloadBytes, "longer than the maximum payload"u8, ref reason);
+
+    private static BlockStatus CheckEpoch(in RequestHeader request, ref ReadOnlySpan<byte> reason) =>
+        Require(request is { Length: 0, Offset: <= long.MaxValue }, "invalid epoch or length"u8, ref reason) ?? BlockStatus.Ok;
+
+    private BlockStatus? CheckWritable(ref ReadOnlySpan<byte> reason) =>
+        Require(!isReadOnly, "the export is read-only"u8, ref reason, BlockStatus.NotPermitted);
+
+    private BlockStatus CheckRange(in RequestHeader request, BlockStatus pastEnd, ref ReadOnlySpan<byte> reason) =>
+        Require(
+            request.Offset <= lengthBytes && request.Length <= lengthBytes - request.Offset,
+            "past the end of the export"u8, ref reason, pastEnd)
+        ?? Require(((request.Offset | request.Length) & alignmentMask) == 0, "not aligned to the minimum block size"u8, ref reason)
+        ?? BlockStatus.Ok;
+
+    /// <returns>Null if the rule holds.</returns>
+    private static BlockStatus? Require(
+        bool holds, ReadOnlySpan<byte> otherwise, ref ReadOnlySpan<byte> reason, BlockStatus status = BlockStatus.InvalidArgument)
     {
-        if ((request.Flags & ~allowed) == 0)
+        if (holds)
         {
             return null;
         }
 
-        reason = "invalid flag for this command"u8;
-        return BlockStatus.InvalidArgument;
-    }
-
-    private static BlockStatus? CheckLength(in RequestHeader request, ref ReadOnlySpan<byte> reason)
-    {
-        if (request.Length <= NbdLimits.MaxPayloadBytes)
-        {
-            return null;
-        }
-
-        reason = "longer than the maximum payload"u8;
-        return BlockStatus.InvalidArgument;
-    }
-
-    private static BlockStatus? CheckNotEmpty(in RequestHeader request, ref ReadOnlySpan<byte> reason)
-    {
-        if (request.Length > 0)
-        {
-            return null;
-        }
-
-        reason = "block status of an empty range"u8;
-        return BlockStatus.InvalidArgument;
-    }
-
-    private static BlockStatus CheckFlush(in RequestHeader request, ref ReadOnlySpan<byte> reason)
-    {
-        if (request is { Offset: 0, Length: 0 })
-        {
-            return BlockStatus.Ok;
-        }
-
-        reason = "flush takes no range"u8;
-        return BlockStatus.InvalidArgument;
-    }
-
-    private static BlockStatus CheckEpoch(in RequestHeader request, ref ReadOnlySpan<byte> reason)
-    {
-        if (request is { Length: 0, Offset: <= long.MaxValue })
-        {
-            return BlockStatus.Ok;
-        }
-
-        reason = "invalid epoch or length"u8;
-        return BlockStatus.InvalidArgument;
-    }
-
-    private BlockStatus? CheckWritable(ref ReadOnlySpan<byte> reason)
-    {
-        if (!isReadOnly)
-        {
-            return null;
-        }
-
-        reason = "the export is read-only"u8;
-        return BlockStatus.NotPermitted;
-    }
-
-    private BlockStatus? CheckTrimOffered(ref ReadOnlySpan<byte> reason)
-    {
-        if (canDiscard)
-        {
-            return null;
-        }
-
-        reason = "trim was not offered"u8;
-        return BlockStatus.InvalidArgument;
-    }
-
-    private BlockStatus? CheckContexts(ref ReadOnlySpan<byte> reason)
-    {
-        if (anyContext)
-        {
-            return null;
-        }
-
-        reason = "no meta context was selected"u8;
-        return BlockStatus.InvalidArgument;
-    }
-
-    private BlockStatus CheckRange(in RequestHeader request, BlockStatus pastEnd, ref ReadOnlySpan<byte> reason)
-    {
-        if (request.Offset > lengthBytes || request.Length > lengthBytes - request.Offset)
-        {
-            reason = "past the end of the export"u8;
-            return pastEnd;
-        }
-
-        if (((request.Offset | request.Length) & alignmentMask) != 0)
-        {
-            reason = "not aligned to the minimum block size"u8;
-            return BlockStatus.InvalidArgument;
-        }
-
-        return BlockStatus.Ok;
+        reason = otherwise;
+        return status;
     }
 }

@@ -1,3 +1,4 @@
+using System.Security.Cryptography.X509Certificates;
 using Colo.Blocks;
 using Colo.Nbd.Client;
 using Colo.Nbd.Wire;
@@ -15,8 +16,7 @@ public class TlsTests
     {
         using TestPki pki = new();
         await using RealServer server = await NbdkitAsync(pki);
-        string uri = $"nbds+unix:///?socket={server.Endpoint.UnixPath}&tls-certificates={pki.Directory}";
-        await using NbdClientDevice client = await NbdClient.ConnectAsync(uri);
+        await using NbdClientDevice client = await NbdClient.ConnectAsync(Options(server, pki));
         RandomWork work = new(seed: Environment.TickCount, Size);
 
         await work.RunAsync(client, rounds: 60);
@@ -39,7 +39,7 @@ public class TlsTests
         NbdClientOptions options = new()
         {
             Endpoint = server.Endpoint with { UseTls = true, ExportName = "disk" },
-            Tls = NbdTlsClientOptions.FromDirectory(pki.Directory),
+            Tls = TlsOf(pki),
         };
         await using NbdClientDevice client = await NbdClient.ConnectAsync(options);
         RandomWork work = new(seed: Environment.TickCount, Size);
@@ -80,7 +80,7 @@ public class TlsTests
     {
         using TestPki pki = new();
         await using RealServer server = await NbdkitAsync(pki);
-        NbdTlsClientOptions tls = NbdTlsClientOptions.FromDirectory(pki.Directory) with { ServerName = "elsewhere" };
+        NbdTlsClientOptions tls = TlsOf(pki) with { ServerName = "elsewhere" };
 
         await ShouldFailAsync(Options(server, pki) with { Tls = tls });
 
@@ -94,7 +94,7 @@ public class TlsTests
     {
         using TestPki pki = new();
         await using RealServer server = await NbdkitAsync(pki);
-        NbdTlsClientOptions tls = NbdTlsClientOptions.FromDirectory(pki.Directory) with { ClientCertificate = null };
+        NbdTlsClientOptions tls = TlsOf(pki) with { ClientCertificate = null };
 
         await Should.ThrowAsync<NbdClientException>(() => NbdClient.ConnectAsync(Options(server, pki) with { Tls = tls }));
     }
@@ -141,8 +141,20 @@ public class TlsTests
     private static NbdClientOptions Options(RealServer server, TestPki pki) => new()
     {
         Endpoint = server.Endpoint with { UseTls = true },
-        Tls = NbdTlsClientOptions.FromDirectory(pki.Directory),
+        Tls = TlsOf(pki),
     };
+
+    private static NbdTlsClientOptions TlsOf(TestPki pki)
+    {
+        X509Certificate2Collection authorities = [];
+        authorities.ImportFromPemFile(Path.Combine(pki.Directory, "ca-cert.pem"));
+        return new()
+        {
+            TrustedAuthorities = authorities,
+            ClientCertificate = X509Certificate2.CreateFromPemFile(
+                Path.Combine(pki.Directory, "client-cert.pem"), Path.Combine(pki.Directory, "client-key.pem")),
+        };
+    }
 
     private static async Task ShouldFailAsync(NbdClientOptions options) =>
         (await Should.ThrowAsync<NbdClientException>(() => NbdClient.ConnectAsync(options))).Kind.ShouldBe(NbdClientErrorKind.Tls);
