@@ -1,32 +1,16 @@
-import type { Copy, Node, Pool, Workload } from "./model";
+import type { Copy, Node, Severity, Workload } from "./model";
 
 export type Tone = "bad" | "warn" | "good" | "idle";
 
-const TONES: Record<string, Tone> = {
-    Protected: "good",
-    Ready: "good",
-    Faulted: "bad",
-    Damaged: "bad",
-    Offline: "bad",
-    Unavailable: "bad",
-    SingleCopy: "idle",
-    Stopped: "idle",
-    Deleting: "idle",
-    NoStorage: "idle",
-};
+/** The worst first. */
+const TONES: Record<Severity, Tone> = { Bad: "bad", Warn: "warn", New: "warn", Idle: "idle", SingleCopy: "idle", Good: "good" };
 
-/** These have no data to lose yet. */
-const NEW = ["Pending", "Provisioning"];
-
-const ORDER: Tone[] = ["bad", "warn", "idle", "good"];
-
-/** An unknown phase counts as a warning. */
-export const toneOf = (phase: string): Tone => TONES[phase] ?? "warn";
+export const toneOf = ({ severity }: { severity: Severity }): Tone => TONES[severity];
 
 /** The phase does not show that reads fail. */
 export const stateOf = ({ phase, damage }: Workload): string => (damage && !["Faulted", "Deleting"].includes(phase) ? "Damaged" : phase);
 
-export const needsAttention = (workload: Workload): boolean => ["bad", "warn"].includes(toneOf(stateOf(workload)));
+export const needsAttention = (workload: Workload): boolean => ["bad", "warn"].includes(toneOf(workload));
 
 export const isDamaged = (copy: Copy): boolean => Boolean(copy.checksums?.damagedBytes);
 
@@ -34,15 +18,12 @@ export const toneOfCopy = (copy: Copy): Tone =>
     !copy.online || copy.state === "Faulted" ? "bad" : copy.inSync && !isDamaged(copy) ? "good" : "warn";
 
 export function worstFirst<T extends Workload>(workloads: T[]): T[] {
-    const rank = (workload: T): number => 2 * ORDER.indexOf(toneOf(stateOf(workload))) + Number(NEW.includes(workload.phase));
+    const rank = (workload: T): number => Object.keys(TONES).indexOf(workload.severity);
     return workloads.toSorted((a, b) => rank(a) - rank(b) || a.namespace.localeCompare(b.namespace) || a.name.localeCompare(b.name));
 }
 
-export const faultOfPool = (pool: Pool): string | undefined =>
-    pool.fault ?? (pool.freeBytes < (pool.minFreeBytes ?? 0) ? "it is below its minimum of free space" : undefined);
-
 export function faultOfNode(node: Node): string | undefined {
-    const pool = node.pools.find(faultOfPool);
+    const pool = node.pools.find((one) => one.fault);
     if (!node.online) return "its agent does not answer";
-    return pool ? `the pool ${pool.name} has a problem: ${faultOfPool(pool)}` : node.warning;
+    return pool ? `the pool ${pool.name} has a problem: ${pool.fault}` : node.warning;
 }

@@ -1,5 +1,7 @@
 // The JSON of src/Colo.Cli/Ui/Views.cs.
 
+export type Severity = "Bad" | "Warn" | "New" | "Idle" | "SingleCopy" | "Good";
+
 export interface Overview {
     title: string;
     namespace?: string;
@@ -17,6 +19,7 @@ export interface Workload {
     namespace: string;
     name: string;
     phase: string;
+    severity: Severity;
     message: string;
     warnings: string[];
     /** Why reads of a volume fail. */
@@ -59,6 +62,7 @@ export interface Node {
     name: string;
     online: boolean;
     state: string;
+    severity: Severity;
     pools: Pool[];
     warning?: string;
     next: string;
@@ -69,7 +73,6 @@ export interface Pool {
     totalBytes: number;
     freeBytes: number;
     roomBytes: number;
-    minFreeBytes?: number;
     repairedBlocks?: number;
     fault?: string;
 }
@@ -83,6 +86,7 @@ export interface Snapshot {
     name: string;
     time?: string;
     phase: string;
+    severity: Severity;
     usedBytes: number;
     backup?: string;
     isBackedUp: boolean;

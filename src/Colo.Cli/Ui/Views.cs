@@ -1,5 +1,6 @@
 using System.Text.Json.Serialization;
 using Colo.Cli.Installation;
+using Colo.Cli.Output;
 using Colo.Cli.Snapshots;
 using Colo.Contracts;
 
@@ -34,6 +35,8 @@ internal sealed record VolumeView(
 
     /// <summary>The message of the condition DataDamaged, if reads fail.</summary>
     public string? Damage { get; init; }
+
+    public Severity Severity => Damage is null || Phase == VolumePhase.Deleting ? Severities.Of(Phase) : Severity.Bad;
 }
 
 internal sealed record CopyView(string Node, Role Role, string State, bool Online, bool InSync, ChecksumStatus? Checksums);
@@ -42,12 +45,28 @@ internal sealed record ResyncView(double Percent, long RemainingBytes, DateTimeO
 
 internal sealed record VmView(
     string Id, string Namespace, string Name, VmPhase Phase, string Message, IReadOnlyList<string> Warnings, string Mode, string? Node,
-    IReadOnlyList<string> Addresses, IReadOnlyList<string> Volumes, bool HasScreen, string Next, IReadOnlyList<ActionView> Actions);
+    IReadOnlyList<string> Addresses, IReadOnlyList<string> Volumes, bool HasScreen, string Next, IReadOnlyList<ActionView> Actions)
+{
+    public Severity Severity => Severities.Of(Phase);
+}
 
 /// <param name="Next">The command for a node that does not answer.</param>
 internal sealed record NodeView(string Name, bool Online, string State, IReadOnlyList<NodePool> Pools, string Next)
 {
+    private const string LowSpace = "it is below its minimum of free space";
+
+    public IReadOnlyList<NodePool> Pools { get; } =
+        [.. Pools.Select(pool => pool.IsBelowMinimum() ? pool with { Fault = pool.Fault ?? LowSpace } : pool)];
+
     public string? Warning { get; init; }
+
+    public Severity Severity => State switch
+    {
+        "Offline" => Severity.Bad,
+        "NoStorage" => Severity.Idle,
+        "Ready" => Severity.Good,
+        _ => Severity.Warn,
+    };
 }
 
 /// <param name="Events">Null if the user may not read them.</param>
@@ -59,6 +78,8 @@ internal sealed record EventView(DateTimeOffset Time, bool IsWarning, string Rea
 /// <param name="Backup">Its state in words. Null if none is wanted.</param>
 internal sealed record SnapshotView(string Name, DateTimeOffset? Time, SnapshotPhase Phase, long UsedBytes, string? Backup, bool IsBackedUp)
 {
+    public Severity Severity => Severities.Of(Phase);
+
     public static SnapshotView Of(SnapshotRow row) => new(
         row.Name, row.Status.Time, row.Phase, row.Status.UsedBytes, SnapshotTable.Backup(row) is [_, ..] backup ? backup : null,
         row.Status.Backup is { Reference: not null, Damage: null });

@@ -326,11 +326,11 @@ public static class StatusView
     };
 
     public static Style PhaseStyle(VolumePhase phase) => new(
-        phase switch
+        Severities.Of(phase) switch
         {
-            VolumePhase.Protected or VolumePhase.SingleCopy => Color.Green,
-            VolumePhase.Faulted => Color.Red,
-            VolumePhase.Pending or VolumePhase.Provisioning or VolumePhase.Deleting => Color.Grey,
+            Severity.Good or Severity.SingleCopy => Color.Green,
+            Severity.Bad => Color.Red,
+            Severity.New or Severity.Idle => Color.Grey,
             _ => Color.Yellow,
         },
         decoration: Decoration.Bold);

@@ -1,7 +1,7 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { call } from "../api";
-import { needsAttention, stateOf } from "../health";
+import { needsAttention, stateOf, toneOf } from "../health";
 import type { Action, Workload } from "../model";
 import { Badge, Command, Message } from "./basics";
 
@@ -27,7 +27,7 @@ export function Heading({ workload, kind }: { workload: Workload; kind: string }
                     {kind} in {workload.namespace}
                 </p>
                 <h1>
-                    {workload.name} <Badge text={stateOf(workload)} />
+                    {workload.name} <Badge text={stateOf(workload)} tone={toneOf(workload)} />
                 </h1>
             </div>
             <div class="buttons">

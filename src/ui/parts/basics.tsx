@@ -1,13 +1,13 @@
 import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
 import { sentence } from "../format";
-import { type Tone, toneOf } from "../health";
+import type { Tone } from "../health";
 
 const PAGE_ROWS = 100;
 
 export const linkTo = (kind: "volumes" | "vms" | "nodes", id: string): string => `#/${kind}/${id}`;
 
-export function Badge({ text, tone = toneOf(text) }: { text: string; tone?: Tone }): JSX.Element {
+export function Badge({ text, tone = "warn" }: { text: string; tone?: Tone }): JSX.Element {
     return <span class={`badge ${tone}`}>{text}</span>;
 }
 

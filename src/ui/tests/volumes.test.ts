@@ -85,6 +85,7 @@ test("one faulted volume among 2,000 is on the first screen and first in the lis
             id: `default/v${n}`,
             name: `v${n}`,
             phase: n === 1777 ? "Faulted" : "Protected",
+            severity: n === 1777 ? "Bad" : "Good",
         }));
     });
     const page = await site.open("/", multiply);
@@ -103,9 +104,9 @@ test("markup in a name or message stays text, and the page asks no other host", 
     const origins = new Set<string>();
     const page = await site.open("/", (page) => {
         page.on("request", (request) => origins.add(new URL(request.url()).origin));
-        return changing(({ volumes }) => Object.assign(volumes[0] ?? {}, { name: markup, phase: "Faulted", message: `\`${markup}\`` }))(
-            page,
-        );
+        return changing(({ volumes }) =>
+            Object.assign(volumes[0] ?? {}, { name: markup, phase: "Faulted", severity: "Bad", message: `\`${markup}\`` }),
+        )(page);
     });
 
     await page.getByRole("link", { name: `default/${markup}` }).click();
@@ -120,7 +121,7 @@ test("a Protected volume whose reads fail is not called safe", async () => {
     const damage = "reads of damaged blocks fail";
     const page = await site.open(
         "/",
-        changing((overview) => Object.assign(overview.volumes[0] ?? {}, { damage })),
+        changing((overview) => Object.assign(overview.volumes[0] ?? {}, { damage, severity: "Bad" })),
     );
 
     await headline(page, "1 volume is damaged");

@@ -38,8 +38,8 @@ export function Home({ overview, isOutdated }: { overview: Overview; isOutdated:
                 <h1 aria-live="polite">{headline}</h1>
                 {detail && <p class="muted">{detail}</p>}
                 <div class="tallies">
-                    <Tally link="#/volumes" title="Protected volumes" all={overview.volumes.map((one) => toneOf(stateOf(one)))} />
-                    <Tally link="#/vms" title="Protected VMs" all={overview.vms.map((one) => toneOf(one.phase))} />
+                    <Tally link="#/volumes" title="Protected volumes" all={overview.volumes.map(toneOf)} />
+                    <Tally link="#/vms" title="Protected VMs" all={overview.vms.map(toneOf)} />
                     <Tally
                         link="#/nodes"
                         title="Working nodes"
@@ -66,7 +66,7 @@ export function Home({ overview, isOutdated }: { overview: Overview; isOutdated:
 }
 
 function verdictOf(overview: Overview, volumes: Workload[], vms: Workload[], otherProblems: number): Verdict {
-    const down = volumes.filter((volume) => toneOf(volume.phase) === "bad").length;
+    const down = volumes.filter((volume) => volume.severity === "Bad" && stateOf(volume) !== "Damaged").length;
     const others = namesOf(volumes.length - down, vms.length);
     if (down > 0) return ["bad", `${namesOf(down, 0)} down`, others && `Besides, ${others} not Protected.`];
     const damaged = volumes.filter((volume) => stateOf(volume) === "Damaged").length;
@@ -91,7 +91,7 @@ function problemOf(kind: "volumes" | "vms", workload: Workload): Problem {
     const { id, namespace, name, next } = workload;
     const badge = stateOf(workload);
     const message = (badge === "Damaged" && workload.damage) || workload.message;
-    return { link: linkTo(kind, id), name: `${namespace}/${name}`, badge, tone: toneOf(badge), message, next };
+    return { link: linkTo(kind, id), name: `${namespace}/${name}`, badge, tone: toneOf(workload), message, next };
 }
 
 /** The risks of what is not Protected mostly follow from that, and its own page has them. */

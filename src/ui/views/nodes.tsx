@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { count, size } from "../format";
-import { faultOfPool, toneOfCopy } from "../health";
+import { toneOf, toneOfCopy } from "../health";
 import type { Node, Pool, Volume } from "../model";
 import { Badge, linkTo, Message } from "../parts/basics";
 
@@ -25,7 +25,7 @@ export function NodeCards({ nodes, volumes }: { nodes: Node[]; volumes: Volume[]
                 {nodes.map((node) => (
                     <div class="card node" key={node.name}>
                         <h2>
-                            {node.name} <Badge text={node.state} />
+                            {node.name} <Badge text={node.state} tone={toneOf(node)} />
                         </h2>
                         {node.pools.map((pool) => (
                             <PoolBar key={pool.name} pool={pool} />
@@ -45,7 +45,7 @@ export function NodeCards({ nodes, volumes }: { nodes: Node[]; volumes: Volume[]
 
 /** The space that is neither used nor room is promised to sparse copies. A thin pool has more room than free space. */
 function PoolBar({ pool }: { pool: Pool }): JSX.Element {
-    const [used, fault] = [pool.totalBytes - pool.freeBytes, faultOfPool(pool)];
+    const [used, fault] = [pool.totalBytes - pool.freeBytes, pool.fault];
     const width = (bytes: number): string => `${(100 * Math.max(0, bytes)) / Math.max(1, pool.totalBytes)}%`;
     return (
         <div class="pool">

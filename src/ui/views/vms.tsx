@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { count } from "../format";
-import { worstFirst } from "../health";
+import { toneOf, worstFirst } from "../health";
 import type { Vm, Volume } from "../model";
 import { Heading } from "../parts/actions";
 import { Badge, Empty, linkTo, Section, Table } from "../parts/basics";
@@ -11,7 +11,7 @@ export function Vms({ vms }: { vms: Vm[] }): JSX.Element {
     const columns: Record<string, (vm: Vm) => JSX.Element | string> = {
         Name: (vm) => <a href={linkTo("vms", vm.id)}>{vm.name}</a>,
         Namespace: (vm) => vm.namespace,
-        Phase: (vm) => <Badge text={vm.phase} />,
+        Phase: (vm) => <Badge text={vm.phase} tone={toneOf(vm)} />,
         Mode: (vm) => vm.mode,
         Node: (vm) => vm.node ?? "–",
         Addresses: (vm) => vm.addresses.join(", ") || "–",

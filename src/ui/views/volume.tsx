@@ -1,7 +1,7 @@
 import type { JSX } from "preact";
 import { usePolled } from "../api";
 import { ago, count, size, span } from "../format";
-import { isDamaged, toneOfCopy } from "../health";
+import { isDamaged, toneOf, toneOfCopy } from "../health";
 import type { Copy, History, Snapshot, Volume } from "../model";
 import { Heading } from "../parts/actions";
 import { Badge, Empty, Message, Section, Table } from "../parts/basics";
@@ -91,7 +91,7 @@ function Snapshots({ snapshots }: { snapshots: Snapshot[] }): JSX.Element {
                 columns={{
                     Name: (one) => one.name,
                     Taken: (one) => (one.time ? <Time time={one.time} /> : "–"),
-                    Phase: (one) => <Badge text={one.phase} />,
+                    Phase: (one) => <Badge text={one.phase} tone={toneOf(one)} />,
                     Uses: (one) => size(one.usedBytes),
                     Backup: (one) => one.backup ?? "–",
                 }}

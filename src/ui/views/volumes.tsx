@@ -1,7 +1,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { count, size } from "../format";
-import { isDamaged, stateOf, toneOfCopy, worstFirst } from "../health";
+import { isDamaged, stateOf, toneOf, toneOfCopy, worstFirst } from "../health";
 import type { Volume } from "../model";
 import { Badge, Empty, linkTo, Table } from "../parts/basics";
 
@@ -44,7 +44,7 @@ export function VolumeTable({ volumes }: { volumes: Volume[] }): JSX.Element {
                 VM: ({ vm, namespace }) => (vm ? <a href={linkTo("vms", `${namespace}/${vm}`)}>{vm}</a> : "–"),
                 Phase: (volume) => (
                     <>
-                        <Badge text={stateOf(volume)} /> {volume.resync && `${Math.floor(volume.resync.percent)} %`}
+                        <Badge text={stateOf(volume)} tone={toneOf(volume)} /> {volume.resync && `${Math.floor(volume.resync.percent)} %`}
                     </>
                 ),
                 Primary: (volume) => nodeOf(volume, "Primary"),

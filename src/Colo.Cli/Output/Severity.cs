@@ -1,0 +1,47 @@
+using Colo.Contracts;
+
+namespace Colo.Cli.Output;
+
+/// <summary>How much attention a phase needs, the worst first. The terminal and the web page choose their colours by it.</summary>
+internal enum Severity
+{
+    Bad,
+    Warn,
+
+    /// <summary>It has no data to lose yet.</summary>
+    New,
+    Idle,
+
+    /// <summary>It is as specified, but survives no loss of a node.</summary>
+    SingleCopy,
+    Good,
+}
+
+internal static class Severities
+{
+    public static Severity Of(VolumePhase phase) => phase switch
+    {
+        VolumePhase.Faulted => Severity.Bad,
+        VolumePhase.Pending or VolumePhase.Provisioning => Severity.New,
+        VolumePhase.Deleting => Severity.Idle,
+        VolumePhase.SingleCopy => Severity.SingleCopy,
+        VolumePhase.Protected => Severity.Good,
+        _ => Severity.Warn,
+    };
+
+    public static Severity Of(VmPhase phase) => phase switch
+    {
+        VmPhase.Pending => Severity.New,
+        VmPhase.Stopped => Severity.Idle,
+        VmPhase.Protected => Severity.Good,
+        _ => Severity.Warn,
+    };
+
+    public static Severity Of(SnapshotPhase phase) => phase switch
+    {
+        SnapshotPhase.Unavailable => Severity.Bad,
+        SnapshotPhase.Deleting => Severity.Idle,
+        SnapshotPhase.Ready => Severity.Good,
+        _ => Severity.Warn,
+    };
+}
