@@ -2,7 +2,6 @@ using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
-using Colo.Contracts.Yaml;
 using YamlDotNet.RepresentationModel;
 
 namespace Colo.Contracts;
@@ -45,24 +44,10 @@ public static class VolumeDocument
         _ => Scalar(node.AsValue()),
     };
 
-    private static YamlScalarNode Scalar(JsonValue value)
-    {
-        YamlScalarNode scalar = new(value.ToString());
-        if (value.GetValueKind() == JsonValueKind.String)
-        {
-            // A string that reads as another type must keep its quotes.
-            string text = value.GetValue<string>();
-            if (PlainScalar.IsNull(text) || PlainScalar.AsBoolean(text) is not null
-                || text[0] is (>= '0' and <= '9') or '-' or '.' or '+')
-            {
-                scalar.Style = YamlDotNet.Core.ScalarStyle.DoubleQuoted;
-            }
-        }
-        else
-        {
-            scalar = new(value.ToJsonString());
-        }
-
-        return scalar;
-    }
+    /// <summary>A string that YAML 1.1 would read as a number, as null or as a boolean keeps its quotes.</summary>
+    private static YamlScalarNode Scalar(JsonValue value) => value.GetValueKind() != JsonValueKind.String ? new(value.ToJsonString())
+        : value.ToString() is var text && (text is [] or [(>= '0' and <= '9') or '-' or '.' or '+', ..]
+            || text.ToLowerInvariant() is "~" or "null" or "true" or "false" or "yes" or "no" or "y" or "n" or "on" or "off")
+            ? new(text) { Style = YamlDotNet.Core.ScalarStyle.DoubleQuoted }
+        : new(text);
 }

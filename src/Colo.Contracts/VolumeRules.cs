@@ -25,7 +25,7 @@ public static partial class VolumeRules
     /// <summary>A DNS label, which is also a valid file name and NBD export name.</summary>
     public const string NamePattern = "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$";
 
-    internal const string NameAllowed = "1 to 63 lower-case letters, digits or '-'";
+    public const string NameAllowed = "1 to 63 lower-case letters, digits or '-'";
 
     /// <summary>The largest disk that a qcow2 buffer can map with 128 KiB clusters and an L1 table of at most 32 MiB.</summary>
     internal const string MaxSize = "64Ti";
@@ -136,7 +136,7 @@ public static partial class VolumeRules
     public static bool IsName(string name) => Label().IsMatch(name);
 
     /// <summary>Rounds a size up to whole grains, as for a claim. A size above the maximum could overflow, and is rejected later.</summary>
-    internal static ByteQuantity RoundUp(ByteQuantity size) =>
+    public static ByteQuantity RoundUp(ByteQuantity size) =>
         size.Bytes > MaxSizeBytes ? size : new((size.Bytes + GrainBytes - 1) / GrainBytes * GrainBytes);
 
     private static VolumeRule RuleOf(SpecField field, FieldLimit limit) =>

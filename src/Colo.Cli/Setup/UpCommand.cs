@@ -1,11 +1,11 @@
 using System.CommandLine;
 using Colo.Cli.Installation;
 using Colo.Cli.Installation.Local;
+using Colo.Cli.Manifests;
 using Colo.Cli.Output;
 using Colo.Cli.Vms;
 using Colo.Cli.Volumes;
 using Colo.Contracts;
-using Colo.Contracts.Yaml;
 using Colo.Control;
 
 namespace Colo.Cli.Setup;
@@ -37,7 +37,7 @@ internal static class UpCommand
     private static async Task<int> RunAsync(
         LocalLayout layout, string[] files, bool foreground, bool restart, TimeSpan timeout, CancellationToken token)
     {
-        Manifests manifests = ManifestFiles.Read(files);
+        ManifestSet manifests = ManifestFiles.Read(files);
         foreach (ManifestError warning in manifests.Warnings)
         {
             await Console.Error.WriteLineAsync($"{CalledAs.Command}: warning: {warning}");

@@ -2,8 +2,8 @@ using System.CommandLine;
 using System.Net.NetworkInformation;
 using Colo.Cli.Backups;
 using Colo.Cli.Installation.Local;
+using Colo.Cli.Manifests;
 using Colo.Contracts;
-using Colo.Contracts.Yaml;
 
 namespace Colo.Cli.Snapshots;
 

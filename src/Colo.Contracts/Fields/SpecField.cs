@@ -7,7 +7,7 @@ using System.Text.Json;
 namespace Colo.Contracts;
 
 /// <summary>
-/// A property of a spec such as <see cref="ReplicatedVolumeSpec"/>, or of one of its sections. The YAML reader, the validation,
+/// A property of a spec such as <see cref="ReplicatedVolumeSpec"/>, or of one of its sections. The manifests, the validation,
 /// the CRDs, docs/api.md and <see cref="ReplicaSettings"/> all walk this tree, so none of them names a field.
 /// </summary>
 public sealed class SpecField

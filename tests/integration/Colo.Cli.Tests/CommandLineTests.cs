@@ -48,7 +48,7 @@ public sealed class CommandLineTests
 
         result.ExitCode.ShouldBe(2);
         result.Error.ShouldContain($"{manifest}:5:9: spec.size: '64MB' is not a quantity");
-        result.Error.ShouldContain($"{manifest}:6:3: spec.modus: unknown field (did you mean mode?)");
+        result.Error.ShouldContain($"{manifest}:6:3: spec.modus: unknown field (allowed here: size, ");
         Directory.Exists(directory.File("s")).ShouldBeFalse();
     }
 

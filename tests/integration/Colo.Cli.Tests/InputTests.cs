@@ -1,8 +1,9 @@
 using System.Text;
 using Colo.Cli.Installation.Local;
+using Colo.Cli.Manifests;
 using Colo.Cli.Shell;
 using Colo.Contracts;
-using Colo.Contracts.Yaml;
+using Colo.Kubernetes;
 using Colo.Testing;
 using Colo.Testing.Kube;
 
@@ -27,8 +28,9 @@ public sealed class InputTests : IDisposable
     [InlineData("""{"apiVersion": "v1", "kind": "List", "items": []}""" + Json)]
     [InlineData("apiVersion: v1\nkind: List\nmetadata: {resourceVersion: ''}\nitems:\n- " + Json)]
     [InlineData("apiVersion: colo.dev/v1alpha1\nkind: ReplicatedVolumeList\nitems: [{metadata: {name: a}, spec: {size: 4Ki}}]")]
-    [InlineData("null\n---\n\uFEFF" + Head + "spec: {size: 4Ki, mode: NULL}\n---\n")]
-    public void Lists_and_JSON_are_read(string text) => VolumeManifest.Parse(text).ShouldHaveSingleItem().Spec.Size.Bytes.ShouldBe(4096);
+    [InlineData("null\n---\n" + Head + "spec: {size: 4Ki, mode: NULL}\n---\n")]
+    public void Lists_and_JSON_are_read(string text) =>
+        VolumeManifest.Parse(text).Volumes.ShouldHaveSingleItem().Spec.Size.Bytes.ShouldBe(4096);
 
     [Theory]
     [InlineData(Head + "spec: {<<: [{size: 8Ki}, {size: 4Ki, mode: Colo}]}")]
@@ -45,7 +47,7 @@ public sealed class InputTests : IDisposable
 
         static string SpecOf(string manifest)
         {
-            Manifests read = VolumeManifest.ParseWithVms(manifest);
+            ManifestSet read = VolumeManifest.Parse(manifest);
             return read.Vms.Count > 0 ? VolumeDocument.ToJson(read.Vms[0].Spec) : VolumeDocument.ToJson(read.Volumes[0].Spec);
         }
     }
@@ -55,7 +57,7 @@ public sealed class InputTests : IDisposable
     [InlineData("1", 4096)]
     [InlineData("64Ti", 64L << 40)]
     public void A_size_is_rounded_up(string size, long bytes) =>
-        VolumeManifest.Parse(Head + "spec:\n  size: " + size)[0].Spec.Size.Bytes.ShouldBe(bytes);
+        VolumeManifest.Parse(Head + "spec:\n  size: " + size).Volumes[0].Spec.Size.Bytes.ShouldBe(bytes);
 
     [Fact]
     public void A_directory_may_mix_formats_encodings_and_other_files()
@@ -65,7 +67,7 @@ public sealed class InputTests : IDisposable
         Write("c.yaml", "# disabled");
         Write("package.json", "{}");
 
-        Manifests read = ManifestFiles.Read([directory.Path]);
+        ManifestSet read = ManifestFiles.Read([directory.Path]);
 
         (read.Volumes.Count, read.Vms.Count, read.Warnings.ShouldHaveSingleItem().Path).ShouldBe((1, 1, "memory"));
     }
@@ -76,10 +78,10 @@ public sealed class InputTests : IDisposable
     [InlineData("spec: {size: [1\nb: 2", "not YAML")]
     [InlineData("spec: \"\\UFFFFFFFF\"", "not YAML")]
     [InlineData("spec: {{ .Values.spec }}", "template")]
-    [InlineData("spec: &a {<<: *a}", "alias *a")]
+    [InlineData("spec: *a", "anchor 'a'")]
     [InlineData("spec: {<<: 1}", "needs a mapping")]
     [InlineData("spec:\n\tsize: 1Gi", "tab")]
-    [InlineData("spec: \0", "not a text file")]
+    [InlineData("spec: \0", "not YAML")]
     [InlineData("metadata: {name: ''}", "metadata.name: is required")]
     public void An_error_names_its_line(string text, string cause)
     {
@@ -96,10 +98,12 @@ public sealed class InputTests : IDisposable
         [
             (new('[', 100_000), "64 levels"),
             ("- &a x\n" + Repeat(70, _ => "- &a [*a]\n"), "64 levels"),
+            ("spec: &a {<<: *a}", "64 levels"),
+            ("[&a x" + Repeat(300_000, _ => ", *a") + "]", "250000 keys and values"),
             ("- &a x\n" + Repeat(40, _ => "- &a [*a, *a]\n"), "250000 keys and values"),
             ("- &a {k: v}\n" + Repeat(25, _ => "- &a {<<: [*a, *a]}\n"), "250000 keys and values"),
             ($"- &a {new string('x', 20_000)}\n" + Repeat(1000, _ => "- *a\n"), "16 MiB of text"),
-            (new(' ', SourceText.MaxBytes + 1), "larger than 16 MiB"),
+            (new(' ', YamlFile.MaxBytes + 1), "larger than 16 MiB"),
         ];
         foreach ((string text, string cause) in cases)
         {

@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using System.Text.Json.Nodes;
 using Colo.Cli.Installation.Local;
+using Colo.Cli.Manifests;
 using Colo.Contracts;
-using Colo.Contracts.Yaml;
 using Colo.Testing;
 
 namespace Colo.Cli.Tests;
@@ -300,7 +300,7 @@ public sealed class LocalTests
                 """);
 
             string yaml = (await local.LocalAsync("status", "-o", "yaml")).EnsureSuccess();
-            IReadOnlyList<ReplicatedVolume> volumes = VolumeManifest.Parse(yaml);
+            IReadOnlyList<ReplicatedVolume> volumes = VolumeManifest.Parse(yaml).Volumes;
 
             volumes.Select(v => v.Metadata.Name).ShouldBe(["disk", "logs"], ignoreOrder: true);
             ToolResult unnamed = await local.LocalAsync("checkpoint");

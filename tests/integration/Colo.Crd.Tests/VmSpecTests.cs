@@ -1,6 +1,6 @@
 using System.Text.Json.Nodes;
+using Colo.Cli.Manifests;
 using Colo.Contracts;
-using Colo.Contracts.Yaml;
 using Colo.Testing.Kube;
 using Colo.Testing.Local;
 
@@ -133,7 +133,7 @@ public sealed class VmSpecTests(CrdFixture crd) : IAsyncLifetime
     public async Task The_sample_is_accepted()
     {
         string sample = Path.Combine(Built.Repository, "config", "samples", "vm.yaml");
-        VmSpec spec = VolumeManifest.ParseWithVms(await File.ReadAllTextAsync(sample)).Vms.ShouldHaveSingleItem().Spec;
+        VmSpec spec = VolumeManifest.Parse(await File.ReadAllTextAsync(sample)).Vms.ShouldHaveSingleItem().Spec;
         (await CreateAsync(VolumeDocument.ToJson(spec))).IsSuccess.ShouldBeTrue();
     }
 

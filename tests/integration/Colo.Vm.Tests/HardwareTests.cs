@@ -1,6 +1,6 @@
 using System.Text.Json;
+using Colo.Cli.Manifests;
 using Colo.Contracts;
-using Colo.Contracts.Yaml;
 using Colo.Control;
 using Colo.VmKeeper;
 
@@ -78,7 +78,7 @@ public sealed class HardwareTests
 
     private static string[] ArgumentsOf(string manifest)
     {
-        VmSpec spec = VolumeManifest.ParseWithVms(manifest).Vms[0].Spec;
+        VmSpec spec = VolumeManifest.Parse(manifest).Vms[0].Spec;
         ObservedDisk[] disks = [.. spec.Disks.Select(disk => new ObservedDisk(disk.Name) { Uid = disk.Name, Primary = "a" })];
         VmMachine machine = VmPlanner.Plan(new("uid", spec, new(), disks, DateTimeOffset.UnixEpoch)).Next!.Machine!;
         return [.. QemuArguments.Of(machine, new(), token: 1, new(machine, new(), _ => throw new NotSupportedException()))];

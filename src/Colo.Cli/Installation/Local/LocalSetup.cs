@@ -1,5 +1,5 @@
+using Colo.Cli.Manifests;
 using Colo.Contracts;
-using Colo.Contracts.Yaml;
 using Colo.Control;
 
 namespace Colo.Cli.Installation.Local;
@@ -9,7 +9,7 @@ internal static class LocalSetup
 {
     /// <summary>Saves the manifests, and starts the agents and the control loop. Does not wait for the volumes.</summary>
     public static async Task<LocalState> ApplyAsync(
-        LocalLayout layout, Manifests manifests, bool foreground, bool restart, CancellationToken token)
+        LocalLayout layout, ManifestSet manifests, bool foreground, bool restart, CancellationToken token)
     {
         string binary = ProgramPath.Agent();
         _ = manifests.Vms.Count > 0 ? ProgramPath.VmKeeper() : null;
@@ -40,7 +40,8 @@ internal static class LocalSetup
     }
 
     /// <summary>Throws if the manifests would be rejected.</summary>
-    public static void Check(LocalLayout layout, Manifests manifests) => Merge(layout, LocalState.Load(layout), manifests, restart: false);
+    public static void Check(LocalLayout layout, ManifestSet manifests) =>
+        Merge(layout, LocalState.Load(layout), manifests, restart: false);
 
     public static void StartLoop(BackgroundProcess loop, LocalLayout layout) =>
         loop.Start(ProgramPath.Self(), ["local", "control", "--dir", layout.Root]);
@@ -85,7 +86,7 @@ internal static class LocalSetup
         return failures.Count == 0 ? state : throw new CommandException(ExitCode.Failed, string.Join(Environment.NewLine, failures));
     }
 
-    private static LocalState Merge(LocalLayout layout, LocalState? known, Manifests manifests, bool restart)
+    private static LocalState Merge(LocalLayout layout, LocalState? known, ManifestSet manifests, bool restart)
     {
         if (known is null && manifests is { Volumes: [], Vms: [] })
         {

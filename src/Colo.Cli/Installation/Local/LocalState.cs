@@ -1,7 +1,7 @@
 using System.Text;
 using System.Text.Json;
+using Colo.Cli.Manifests;
 using Colo.Contracts;
-using Colo.Contracts.Yaml;
 using Colo.Control;
 using Colo.Linux;
 using Microsoft.Win32.SafeHandles;

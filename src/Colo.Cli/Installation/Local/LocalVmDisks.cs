@@ -1,5 +1,5 @@
+using Colo.Cli.Manifests;
 using Colo.Contracts;
-using Colo.Contracts.Yaml;
 
 namespace Colo.Cli.Installation.Local;
 
@@ -7,7 +7,7 @@ namespace Colo.Cli.Installation.Local;
 internal static class LocalVmDisks
 {
     /// <summary>The volumes of the manifests, and those of their VMs.</summary>
-    public static IReadOnlyList<ReplicatedVolume> VolumesOf(Manifests manifests, LocalState? known)
+    public static IReadOnlyList<ReplicatedVolume> VolumesOf(ManifestSet manifests, LocalState? known)
     {
         List<ReplicatedVolume> volumes = [.. manifests.Volumes];
         foreach ((ProtectedVirtualMachine vm, VmDiskSpec disk) in manifests.Vms.SelectMany(vm => vm.Spec.Disks, (vm, disk) => (vm, disk)))

@@ -1,5 +1,6 @@
+using Colo.Cli.Manifests;
 using Colo.Contracts;
-using Colo.Contracts.Yaml;
+using Colo.Kubernetes;
 
 namespace Colo.Fuzz.Targets;
 
@@ -21,8 +22,8 @@ internal sealed class ManifestTarget : IFuzzTarget
         try
         {
             using MemoryStream stream = new(input);
-            Manifests read = VolumeManifest.ParseWithVms(SourceText.Read(stream, Name));
-            _ = VolumeDocument.FromJson<Manifests>(VolumeDocument.ToJson(read));
+            ManifestSet read = VolumeManifest.Parse(YamlFile.ReadText(stream));
+            _ = VolumeDocument.FromJson<ManifestSet>(VolumeDocument.ToJson(read));
             accepted++;
         }
         catch (ManifestException e) when (e.Message.AsSpan().Count('\n') > ManifestError.MaxPerFile)

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Text.Json.Nodes;
+using Colo.Cli.Manifests;
 using Colo.Contracts;
-using Colo.Contracts.Yaml;
 using Colo.Operator.Tests.Kit;
 using Colo.Testing;
 using Colo.Testing.Kube;
@@ -253,7 +253,7 @@ public sealed class VmDiskTests(KubeApiServerFixture kube) : ClusterTest(kube)
         {
             JsonNode invalid = Manifest($"[{{'name': 'root', {fields}}}]");
             $"{(await Cluster.Server.SendAsync(HttpMethod.Post, Vms, invalid)).Body["message"]}".ShouldContain(reason);
-            Should.Throw<ManifestException>(() => VolumeManifest.ParseWithVms(invalid.ToJsonString())).Message.ShouldContain(reason);
+            Should.Throw<ManifestException>(() => VolumeManifest.Parse(invalid.ToJsonString())).Message.ShouldContain(reason);
         }
 
         await CreateAsync("[{'name': 'root', 'size': '1Gi'}]");

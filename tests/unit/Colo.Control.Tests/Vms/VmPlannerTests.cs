@@ -1,24 +1,18 @@
 using Colo.Contracts;
-using Colo.Contracts.Yaml;
 
 namespace Colo.Control.Tests;
 
 public sealed partial class VmPlannerTests
 {
-    private const string Manifest =
-        """
-        apiVersion: colo.dev/v1alpha1
-        kind: ProtectedVirtualMachine
-        metadata: {name: erp}
-        spec:
-          memory: 1Gi
-          disks: [{name: root, volume: root}, {name: data, volume: data}]
-          networks: [{name: lan, bridge: br0}]
-          protection: {mode: Lockstep}
-        """;
-
     private static readonly DateTimeOffset Now = new(2026, 1, 1, 0, 0, 0, TimeSpan.Zero);
-    private static readonly VmSpec Spec = VolumeManifest.ParseWithVms(Manifest).Vms[0].Spec;
+    private static readonly VmSpec Spec = new()
+    {
+        Memory = ByteQuantity.FromGibibytes(1),
+        Disks = [new() { Name = "root", Volume = "root" }, new() { Name = "data", Volume = "data" }],
+        Networks = [new() { Name = "lan", Bridge = "br0" }],
+        Protection = new() { Mode = ProtectionMode.Lockstep },
+    };
+
     private static readonly VmInstance OnA = new() { Node = "a", Token = 1, Stage = InstanceStage.Started };
     private static readonly VmInstance OnB = new() { Node = "b", Token = 2, Stage = InstanceStage.InSync };
     private static readonly VmInput New = new("uid", Spec, new(), [Disk("root", "a", "b"), Disk("data", "a", "b")], Now);
@@ -406,15 +400,6 @@ public sealed partial class VmPlannerTests
         static RequestOutcome OutcomeOf(VmInput input, DateTimeOffset time) =>
             Settle(input with { Request = new(VmRequest.TestFailover, time) }).Record.LastRequest!.Outcome;
     }
-
-    [Theory]
-    [InlineData("memory: 1Gi", "memory: 1Gi\n  cpu: {cores: 9}", "spec.cpu.cores: must be at most 8 in mode Lockstep")]
-    [InlineData("volume: data", "volume: root", "spec.disks: must have different names and different volumes")]
-    [InlineData("bridge: br0", "bridge: 'br0,script=x'", "spec.networks[0].bridge: must be the name of a network interface")]
-    [InlineData("bridge: br0", "brige: br0", "did you mean bridge?")]
-    public void An_invalid_manifest_is_rejected_with_the_reason(string valid, string invalid, string reason) =>
-        Should.Throw<ManifestException>(() => VolumeManifest.ParseWithVms(Manifest.Replace(valid, invalid, StringComparison.Ordinal)))
-            .Message.ShouldContain(reason);
 
     /// <summary>Applies the changes of the record until there are no more. The reports stay with their instances.</summary>
     private static VmInput Settle(VmInput input)

@@ -1,14 +1,15 @@
 using Colo.Contracts;
-using Colo.Contracts.Yaml;
+using Colo.Kubernetes;
+using YamlDotNet.Core;
 
-namespace Colo.Cli.Installation.Local;
+namespace Colo.Cli.Manifests;
 
 /// <summary>Reads what --file names: files, directories, and "-" for standard input.</summary>
 internal static class ManifestFiles
 {
-    public static Manifests Read(string[] paths)
+    public static ManifestSet Read(string[] paths)
     {
-        List<Manifests> all = [];
+        List<ManifestSet> all = [];
         foreach (string path in paths)
         {
             try
@@ -16,9 +17,9 @@ internal static class ManifestFiles
                 all.AddRange(path switch
                 {
                     "" => throw new CommandException(ExitCode.Usage, "--file: the name is empty"),
-                    "-" => [VolumeManifest.ParseWithVms(SourceText.Read(Console.OpenStandardInput(), "stdin"), "stdin")],
+                    "-" => [VolumeManifest.Parse(ReadText(Console.OpenStandardInput(), "stdin"), "stdin")],
                     _ when Directory.Exists(path) => ReadDirectory(path),
-                    _ => [VolumeManifest.ParseWithVms(SourceText.Read(path), path)],
+                    _ => [VolumeManifest.Parse(ReadText(File.OpenRead(path), path), path)],
                 });
             }
             catch (ManifestException e)
@@ -38,12 +39,24 @@ internal static class ManifestFiles
         };
     }
 
+    private static string ReadText(Stream stream, string file)
+    {
+        try
+        {
+            return YamlFile.ReadText(stream);
+        }
+        catch (YamlException e)
+        {
+            throw new ManifestException(file, e);
+        }
+    }
+
     /// <summary>Skips JSON files that are no manifests, such as the state of an installation in the same directory.</summary>
-    private static IEnumerable<Manifests> ReadDirectory(string path) =>
+    private static IEnumerable<ManifestSet> ReadDirectory(string path) =>
         from file in Directory.EnumerateFiles(path).Order(StringComparer.Ordinal)
         let extension = Path.GetExtension(file)
         where extension is ".yaml" or ".yml" or ".json" && Path.GetFileName(file) != "state.json"
-        let text = SourceText.Read(file)
+        let text = ReadText(File.OpenRead(file), file)
         where extension != ".json" || text.Contains(ReplicatedVolume.Group, StringComparison.Ordinal)
-        select VolumeManifest.ParseWithVms(text, file, mayBeEmpty: true);
+        select VolumeManifest.Parse(text, file, mayBeEmpty: true);
 }
