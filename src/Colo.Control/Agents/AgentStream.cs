@@ -113,8 +113,7 @@ internal sealed class AgentStream : IAsyncDisposable
             wait = state.MessageCount != heardBefore
                 ? options.FirstReconnect
                 : new Backoff(options.FirstReconnect, options.LongestReconnect).After(wait);
-            await Task.Delay(wait, time, token)
-                .ContinueWith(_ => { }, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+            await Task.Delay(wait, time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -128,9 +127,7 @@ internal sealed class AgentStream : IAsyncDisposable
             }
 
             changed(new AgentChange(node, null));
-            return state.ApiLevel >= AgentApiLevel.Current
-                ? await StreamOrPollAsync(token)
-                : await PollRepeatedlyAsync(int.MaxValue, token);
+            return await StreamOrPollAsync(token);
         }
         catch (Exception e)
         {
@@ -148,7 +145,7 @@ internal sealed class AgentStream : IAsyncDisposable
         catch (RpcException e) when (e.StatusCode == StatusCode.ResourceExhausted)
         {
             // The agent has no free stream. Poll it for a while, then retry.
-            return await PollRepeatedlyAsync(PollsWithoutStream, token);
+            return await PollRepeatedlyAsync(token);
         }
     }
 
@@ -164,7 +161,7 @@ internal sealed class AgentStream : IAsyncDisposable
             if (!await ArrivesAsync(next, token))
             {
                 await end.CancelAsync();
-                await AbandonAsync(next);
+                await ((Task)next).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 return $"it has sent nothing for {options.IdleTimeout.TotalSeconds:0.0} s";
             }
 
@@ -187,10 +184,10 @@ internal sealed class AgentStream : IAsyncDisposable
     }
 
     /// <summary>Poll replies count as heartbeats.</summary>
-    private async Task<string> PollRepeatedlyAsync(int times, CancellationToken token)
+    private async Task<string> PollRepeatedlyAsync(CancellationToken token)
     {
         log.AgentIsPolled(node, Connection.Address);
-        for (int polls = 0; polls < times; polls++)
+        for (int polls = 0; polls < PollsWithoutStream; polls++)
         {
             await Task.Delay(options.PollInterval, time, token);
             if (await PollAsync("", isInOrder: true, token) is { } fault)
@@ -243,17 +240,5 @@ internal sealed class AgentStream : IAsyncDisposable
         bool done = await Task.WhenAny(work, Task.Delay(bound, time, timer.Token)) == work;
         await timer.CancelAsync();
         return done;
-    }
-
-    private static async Task AbandonAsync(Task work)
-    {
-        try
-        {
-            await work;
-        }
-        catch (Exception e) when (e is RpcException or OperationCanceledException)
-        {
-            // The call is being abandoned, so cancellation and failure are both expected.
-        }
     }
 }
