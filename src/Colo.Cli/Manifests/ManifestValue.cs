@@ -52,9 +52,10 @@ internal sealed class ManifestValue(ManifestReport report, string path, Mark at,
         where T : struct
     {
         // The library differs from kubectl in three forms of numbers: 1:30 is none, whereas 0o17 and 1e+06 are.
-        string? text = Unquoted(node) is ['0', 'o', .. string octal] ? "0" + octal : Unquoted(node);
+        string? text = Unquoted(node)?.Replace("_", "", StringComparison.Ordinal).ToLowerInvariant();
+        text = text is ['0', 'o', .. string octal] ? "0" + octal : text;
         bool isWord = text is [.., char last] && char.IsAsciiLetterOrDigit(last)
-            && text.All(c => char.IsAsciiLetterOrDigit(c) || c is '_' or '+' or '-');
+            && text.All(c => char.IsAsciiLetterOrDigit(c) || c is '+' or '-');
         try
         {
             return isWord ? $"{Typed.Deserialize<T>(text!)}" : AsDecimal();

@@ -31,7 +31,7 @@ public sealed class VolumeManifest
     {
         try
         {
-            return new VolumeManifest(file).Read(YamlFile.Load(JoinJsonObjects(text)), mayBeEmpty);
+            return new VolumeManifest(file).Read(YamlFile.Load(AsYaml(text)), mayBeEmpty);
         }
         catch (YamlException e)
         {
@@ -39,10 +39,13 @@ public sealed class VolumeManifest
         }
     }
 
-    /// <summary>kubectl and jq print several JSON objects without a separator, which is not YAML. They become an array.</summary>
-    private static string JoinJsonObjects(string text)
+    /// <summary>
+    /// JSON is YAML, with two exceptions. kubectl and jq print several values without a separator, so these become an array. And YAML
+    /// takes three more characters for line breaks, so these are escaped.
+    /// </summary>
+    private static string AsYaml(string text)
     {
-        byte[] json = text.AsSpan().TrimStart() is ['{', ..] ? Encoding.UTF8.GetBytes(text) : [];
+        byte[] json = text.AsSpan().TrimStart() is ['{' or '[', ..] ? Encoding.UTF8.GetBytes(text) : [];
         Utf8JsonReader reader = new(json, new JsonReaderOptions { AllowMultipleValues = true });
         List<string> values = [];
         try
@@ -55,11 +58,13 @@ public sealed class VolumeManifest
         }
         catch (JsonException)
         {
-            // YAML may begin with a brace too.
+            // YAML may begin with a bracket too.
             return text;
         }
 
-        return values.Count > 1 ? $"[{string.Join(',', values)}]" : text;
+        return values.Count == 0 ? text : "\u0085\u2028\u2029".Aggregate(
+            values.Count == 1 ? text : $"[{string.Join(',', values)}]",
+            (yaml, c) => yaml.Replace($"{c}", $"\\u{(int)c:x4}", StringComparison.Ordinal));
     }
 
     private ManifestSet Read(List<object> documents, bool mayBeEmpty)
@@ -70,8 +75,7 @@ public sealed class VolumeManifest
             report.AddError(Mark.Empty, "", $"the file is empty, but must contain a {Kinds}");
         }
 
-        // `coloctl local status -o json` prints several volumes as an array.
-        foreach (ManifestValue document in values.SelectMany(one => one.IsList ? one.Items.Select(item => item.AsDocument()) : [one]))
+        foreach (ManifestValue document in values.SelectMany(Unpack))
         {
             Add(document, document["apiVersion"].RequiredText(), document["kind"].RequiredText());
         }
@@ -80,6 +84,10 @@ public sealed class VolumeManifest
             ? throw new ManifestException([.. report.Errors])
             : new(volumes, vms) { Secrets = secrets, Warnings = [.. report.Warnings.Take(ManifestError.MaxPerFile)] };
     }
+
+    /// <summary>`coloctl local status -o json` prints several volumes as an array.</summary>
+    private static IEnumerable<ManifestValue> Unpack(ManifestValue value) =>
+        value.IsList ? value.Items.SelectMany(Unpack) : [value.AsDocument()];
 
     private void Add(ManifestValue document, string apiVersion, string kind)
     {

@@ -36,7 +36,10 @@ public static class YamlFile
     /// <returns>The documents. A value is a <see cref="Scalar"/>, or a list or dictionary of values.</returns>
     public static List<object> Load(string text)
     {
-        LimitedParser parser = new(new(new StringReader(text)));
+        // The library would take the zeroes at the end of a damaged file for white space.
+        LimitedParser parser = text.Contains('\0', StringComparison.Ordinal)
+            ? throw Error(Mark.Empty, "not a text file: it must be UTF-8, or UTF-16 with a byte order mark")
+            : new(new(new StringReader(text)));
         List<object> documents = [];
         parser.Consume<StreamStart>();
         while (parser.Accept<DocumentStart>(out _))

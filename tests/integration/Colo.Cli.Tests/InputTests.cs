@@ -36,6 +36,7 @@ public sealed class InputTests : IDisposable
     [InlineData(Head + "spec: {<<: [{size: 8Ki}, {size: 4Ki, mode: Colo}]}")]
     [InlineData(Head + "status: &s {size: 4Ki, mode: Colo}\nspec: {mode: MicroCheckpoint, <<: *s, size: 0x2000}")]
     [InlineData(Head + "spec: {size: 4Ki, size: 8_192, storagePool: !!str null, resync: {maxBytesPerSecond: 1.5e+08}}")]
+    [InlineData(Head + "spec: {size: 0o20000, resync: {maxBytesPerSecond: 0X100_0000}, storagePool: '010'}")]
     [InlineData(Vm + "spec: {running: Off, cpu: {cores: 010}, memory: 1e9, disks: [{name: !!binary YQ==, volume: 'no'}]}")]
     public async Task YAML_means_what_it_means_to_kubectl(string text)
     {
@@ -50,6 +51,15 @@ public sealed class InputTests : IDisposable
             ManifestSet read = VolumeManifest.Parse(manifest);
             return read.Vms.Count > 0 ? VolumeDocument.ToJson(read.Vms[0].Spec) : VolumeDocument.ToJson(read.Volumes[0].Spec);
         }
+    }
+
+    [Fact]
+    public void A_string_of_JSON_keeps_what_YAML_takes_for_a_line_break()
+    {
+        const string Note = "a \u0085 b \u2028 c";
+        string json = Json.Replace("\"generateName\": \"a\"", $"\"annotations\": {{\"note\": \"{Note}\"}}", StringComparison.Ordinal);
+
+        VolumeManifest.Parse(json).Volumes.ShouldHaveSingleItem().Metadata.Annotations!["note"].ShouldBe(Note);
     }
 
     [Theory]
@@ -78,10 +88,9 @@ public sealed class InputTests : IDisposable
     [InlineData("spec: {size: [1\nb: 2", "not YAML")]
     [InlineData("spec: \"\\UFFFFFFFF\"", "not YAML")]
     [InlineData("spec: {{ .Values.spec }}", "template")]
-    [InlineData("spec: *a", "anchor 'a'")]
+    [InlineData("spec: *a", "Alias $a")]
     [InlineData("spec: {<<: 1}", "needs a mapping")]
     [InlineData("spec:\n\tsize: 1Gi", "tab")]
-    [InlineData("spec: \0", "not YAML")]
     [InlineData("metadata: {name: ''}", "metadata.name: is required")]
     public void An_error_names_its_line(string text, string cause)
     {
@@ -96,6 +105,7 @@ public sealed class InputTests : IDisposable
     {
         (string Text, string Cause)[] cases =
         [
+            ("spec: {size: 1\0\0", "not a text file"),
             (new('[', 100_000), "64 levels"),
             ("- &a x\n" + Repeat(70, _ => "- &a [*a]\n"), "64 levels"),
             ("spec: &a {<<: *a}", "64 levels"),
