@@ -1,24 +1,20 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using Colo.Cli.Installation;
-using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Output;
 using Colo.Contracts;
 using Colo.Kubernetes;
 
-namespace Colo.Cli.Snapshots;
+namespace Colo.Cli.Installation.Cluster;
 
 /// <summary>
 /// Reads and writes ReplicatedVolumeSnapshots. That of a claim is in the operator's namespace, and its name begins with the claim's
 /// namespace. Its user sees it in the claim's namespace, without that prefix.
 /// </summary>
-internal sealed class SnapshotClient(ClusterConnection cluster)
+internal sealed class SnapshotClient(ClusterConnection cluster) : ISnapshots
 {
     public const string ClaimAnnotation = "colo.dev/claim";
 
-    private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(250);
-
-    private readonly ResourceClient<ReplicatedVolumeSnapshot> objects = new(cluster.Client, Type) { RequestTimeout = cluster.Timeout };
+    private readonly ResourceClient<ReplicatedVolumeSnapshot> objects = cluster.Of(Type);
 
     public ClusterConnection Cluster => cluster;
 
@@ -50,14 +46,12 @@ internal sealed class SnapshotClient(ClusterConnection cluster)
         return annotations;
     }
 
-    /// <param name="scope">Null: all namespaces.</param>
     public async Task<IReadOnlyList<SnapshotRow>> ListAsync(string? scope, CancellationToken token)
     {
         (SnapshotRow[] rows, _) = await ReadAsync(scope, token);
         return rows.Any(row => row.Claim is not null) ? (await GivenNames.ReadAsync(cluster, scope, token)).Apply(rows) : rows;
     }
 
-    /// <summary>The snapshot of this name in the current namespace, or else the members of this group.</summary>
     public async Task<IReadOnlyList<SnapshotRow>> NamedAsync(string name, CancellationToken token)
     {
         (SnapshotRow[] all, ReplicatedVolumeSnapshot[] ofOperators) = await ReadAsync(cluster.Namespace, token);
@@ -70,6 +64,55 @@ internal sealed class SnapshotClient(ClusterConnection cluster)
         bool WasNamedSo(SnapshotRow row) =>
             row.Snapshot.Spec.Backup is not null && row.Annotation(SnapshotOrigin.GivenNameAnnotation) == name;
     }
+
+    public async Task<SnapshotStatus?> StatusAsync(SnapshotRow row, CancellationToken token) =>
+        await FindAsync(row.Key, token) is { } now && now.Metadata.Uid == row.Snapshot.Metadata.Uid ? now.Status ?? new() : null;
+
+    public async Task<IReadOnlyList<SnapshotRow>> CreateAsync(
+        string? name, IReadOnlyList<string> volumes, SnapshotSpec spec, TimeSpan? timeout, CancellationToken token)
+    {
+        List<ListedVolume> found = [];
+        foreach (string volume in volumes)
+        {
+            found.Add(await cluster.Volumes.GetAsync(volume, allNamespaces: false, token));
+        }
+
+        name ??= SnapshotNames.Dated(SnapshotNames.SubjectOf(spec.Vm, volumes), DateTimeOffset.UtcNow);
+        return await SnapshotGroups.CreateAsync(this, found, name, spec, token);
+    }
+
+    public Task<IReadOnlyList<SnapshotRow>> CreateAsync(
+        string? name, ProtectedVirtualMachine vm, SnapshotSpec spec, TimeSpan? timeout, CancellationToken token)
+    {
+        name ??= SnapshotNames.Dated(vm.Metadata.Name, DateTimeOffset.UtcNow);
+        return SnapshotGroups.EnsureAsync(this, vm, spec with { Group = name, GroupSize = vm.Spec.Disks.Count }, token);
+    }
+
+    public async Task DeleteAsync(IReadOnlyList<SnapshotRow> rows, CancellationToken token)
+    {
+        SnapshotRow[] ofClaims = [.. rows.Where(row => row.Claim is not null)];
+        if (ofClaims.Length > 0 && await StandardSnapshots.FindAsync(cluster, token) is { } standard)
+        {
+            await Task.WhenAll(ofClaims.Select(row => standard.RequireDeletableAsync(row, token)));
+            await Task.WhenAll(ofClaims.Select(row => standard.WithdrawAsync(row, token)));
+        }
+
+        await Task.WhenAll(rows.Select(row => DeleteAsync(row, token)));
+    }
+
+    public Task<BegunRevert> RevertAsync(
+        IReadOnlyList<SnapshotRow> rows, Action<bool> mayHaveBegun, TimeSpan? timeout, CancellationToken token) =>
+        RevertRequest.SubmitAsync(this, rows, mayHaveBegun, timeout ?? WaitOptions.RequestTimeout, token);
+
+    public Task<Stream> ConnectAsync(SnapshotRow row, CancellationToken token) =>
+        ConnectAsync(ReplicatedVolumeSnapshot.Plural, row.Key, token);
+
+    public Task<Stream> ConnectAsync(string plural, ObjectKey key, CancellationToken token) =>
+        ClusterSessions.OpenAsync(
+            cluster, VmAccessApi.PathOf(key.Namespace, plural, Uri.EscapeDataString(key.Name), VmAccessApi.Export), token);
+
+    public Task<string> ReadDefinitionAsync(SnapshotRow row, TimeSpan? timeout, CancellationToken token) =>
+        DefinitionRequest.ReadAsync(this, row, timeout, token);
 
     public Task<ReplicatedVolumeSnapshot?> FindAsync(ObjectKey key, CancellationToken token) =>
         ExplainedAsync(async () => (await objects.FindAsync(key, token))?.Value);
@@ -89,46 +132,6 @@ internal sealed class SnapshotClient(ClusterConnection cluster)
         JsonObject added = new(annotations.Select(pair => KeyValuePair.Create<string, JsonNode?>(pair.Key, pair.Value)));
         JsonObject metadata = new() { ["uid"] = row.Snapshot.Metadata.Uid, ["annotations"] = added };
         return ExplainedAsync(() => objects.MergePatchAsync(row.Key, new JsonObject { ["metadata"] = metadata }, subresource: null, token));
-    }
-
-    /// <summary>Polls a snapshot and prints its progress.</summary>
-    /// <param name="isDone">Gets null once the snapshot is gone.</param>
-    /// <param name="afterwards">Says what follows after a timeout.</param>
-    public async Task<SnapshotStatus?> UntilAsync(
-        SnapshotRow row, Func<SnapshotStatus?, bool> isDone, TimeSpan timeout, string afterwards, CancellationToken token)
-    {
-        ProgressLines lines = new(row.Name);
-        OperatorLease lease = await OperatorLease.LookAsync(cluster, token);
-        string text = "";
-        for (long start = TimeProvider.System.GetTimestamp(); ; await Task.Delay(Poll, token))
-        {
-            try
-            {
-                ReplicatedVolumeSnapshot? now = await FindAsync(row.Key, token);
-                SnapshotStatus? status = now is not null && now.Metadata.Uid == row.Snapshot.Metadata.Uid ? now.Status ?? new() : null;
-                if (isDone(status))
-                {
-                    return status;
-                }
-
-                text = Describe(status ?? throw new CommandException(ExitCode.Failed, $"the snapshot {row.Name} was deleted meanwhile"));
-                lines.Print(text);
-            }
-            catch (CommandException e) when (e.Code == ExitCode.NotRunning)
-            {
-                // The server may recover before the timeout.
-                lines.Print(text = e.Message);
-            }
-
-            if (TimeProvider.System.GetElapsedTime(start) > timeout)
-            {
-                (bool? runs, string sentence) = await lease.EvaluateAsync(token);
-                throw new CommandException(
-                    runs == false ? ExitCode.NotRunning : ExitCode.TimedOut,
-                    $"{row.Name}: no outcome within {new Duration(timeout)}: {(runs == false || text.Length == 0 ? sentence : text)}"
-                    + $"{Environment.NewLine}{afterwards}");
-            }
-        }
     }
 
     private async Task<(SnapshotRow[] InScope, ReplicatedVolumeSnapshot[] OfOperators)> ReadAsync(string? scope, CancellationToken token)
@@ -188,35 +191,12 @@ internal sealed class SnapshotClient(ClusterConnection cluster)
     private static VolumeClaim? ClaimOf(ReplicatedVolumeSnapshot snapshot) =>
         ParseClaim(snapshot.Metadata.Annotations?.GetValueOrDefault(ClaimAnnotation));
 
-    private static string Describe(SnapshotStatus status) => status switch
+    private Task<T> ExplainedAsync<T>(Func<Task<T>> call) => ClusterFault.ExplainedAsync(cluster, call, e => e.Kind switch
     {
-        { Phase: SnapshotPhase.Uploading, Backup: { Reason: { } reason } failed } => $"{reason}: {failed.Message}",
-        { Phase: SnapshotPhase.Uploading, Backup: { } upload } =>
-            "uploading, " + ProgressLines.Describe(upload.Percent, upload.BytesPerSecond, upload.Remaining?.Value),
-        { Backup.Check: { Percent: { } percent } check } =>
-            $"checking, {ProgressLines.Describe(percent, 0, null)} {check.Reason}".TrimEnd(),
-        _ => status.Message,
-    };
-
-    private Task<T> ExplainedAsync<T>(Func<Task<T>> call) => ClusterFault.ExplainedAsync(cluster, async () =>
-    {
-        try
-        {
-            return await call();
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
-        {
-            throw new CommandException(
-                ExitCode.NotRunning,
-                $"{e.Message}. If the CRD of {ReplicatedVolumeSnapshot.KindName} is missing, apply this release's CRDs");
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.AlreadyExists)
-        {
-            throw new CommandException(ExitCode.Usage, "a snapshot of that name already exists. See `kubectl colo snapshot list`");
-        }
-        catch (ApiException e) when (e.Kind is ApiErrorKind.Invalid or ApiErrorKind.Conflict)
-        {
-            throw new CommandException(ExitCode.Usage, e.Message);
-        }
+        ApiErrorKind.NotFound => new(
+            ExitCode.NotRunning, $"{e.Message}. If the CRD of {ReplicatedVolumeSnapshot.KindName} is missing, apply this release's CRDs"),
+        ApiErrorKind.AlreadyExists => new(ExitCode.Usage, "a snapshot of that name already exists. See `kubectl colo snapshot list`"),
+        ApiErrorKind.Invalid or ApiErrorKind.Conflict => new(ExitCode.Usage, e.Message),
+        _ => null,
     });
 }

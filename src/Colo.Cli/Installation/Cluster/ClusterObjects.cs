@@ -1,14 +1,12 @@
 using System.Text.Json.Nodes;
-using Colo.Cli.Installation.Cluster;
 using Colo.Kubernetes;
 
-namespace Colo.Cli.Snapshots;
+namespace Colo.Cli.Installation.Cluster;
 
 /// <summary>The objects of one type, as raw JSON.</summary>
 internal sealed class ClusterObjects(ClusterConnection cluster, string group, string plural, string kind, string version = "v1")
 {
-    private readonly ResourceClient<JsonObject> client =
-        new(cluster.Client, new(group, version, plural)) { RequestTimeout = cluster.Timeout };
+    private readonly ResourceClient<JsonObject> client = cluster.Of<JsonObject>(new(group, version, plural));
 
     public static ClusterObjects Claims(ClusterConnection cluster) => new(cluster, "", "persistentvolumeclaims", "PersistentVolumeClaim");
 
@@ -17,7 +15,7 @@ internal sealed class ClusterObjects(ClusterConnection cluster, string group, st
     /// <summary>The spec of the PersistentVolume of each volume that has one.</summary>
     public static async Task<Dictionary<string, JsonNode>> PersistentSpecsAsync(ClusterConnection cluster, CancellationToken token) =>
         (await PersistentVolumes(cluster).ListAsync(token) ?? []).Select(persistent => persistent.Value["spec"]!)
-            .Where(spec => (string?)spec["csi"]?["driver"] == Installation.Cluster.Claims.Driver)
+            .Where(spec => (string?)spec["csi"]?["driver"] == Cluster.Claims.Driver)
             .DistinctBy(spec => (string)spec["csi"]!["volumeHandle"]!, StringComparer.Ordinal)
             .ToDictionary(spec => (string)spec["csi"]!["volumeHandle"]!, StringComparer.Ordinal);
 
@@ -66,23 +64,8 @@ internal sealed class ClusterObjects(ClusterConnection cluster, string group, st
             }
         });
 
-    /// <summary>Deletes a volume right after its VM. The admission policy refuses that until its cache shows the VM's deletion.</summary>
-    public async Task DeleteDiskAsync(Resource<JsonObject> found, CancellationToken token)
-    {
-        const int Attempts = 10;
-        for (int attempt = 1; ; attempt++)
-        {
-            try
-            {
-                await DeleteAsync(found, token);
-                return;
-            }
-            catch (CommandException e) when (e.InnerException is ApiException { Kind: ApiErrorKind.Forbidden } && attempt < Attempts)
-            {
-                await Task.Delay(TimeSpan.FromMilliseconds(250), token);
-            }
-        }
-    }
+    public Task PatchAsync(ObjectKey key, JsonArray patch, CancellationToken token) =>
+        ClusterFault.ExplainedAsync(cluster, () => client.JsonPatchAsync(key, patch, subresource: null, token));
 
     public Task DeleteAsync(Resource<JsonObject> found, CancellationToken token) =>
         ClusterFault.ExplainedAsync(cluster, () => client.DeleteAsync(found.Key, found.Uid, token));

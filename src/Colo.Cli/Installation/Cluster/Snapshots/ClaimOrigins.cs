@@ -1,10 +1,8 @@
 using System.Text.Json.Nodes;
-using Colo.Cli.Installation;
-using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
 using Colo.Kubernetes;
 
-namespace Colo.Cli.Snapshots;
+namespace Colo.Cli.Installation.Cluster;
 
 /// <summary>Reads what a snapshot remembers of a claim.</summary>
 internal static class ClaimOrigins

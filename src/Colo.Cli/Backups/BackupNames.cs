@@ -1,11 +1,13 @@
-using Colo.Cli.Backups;
+using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
 
-namespace Colo.Cli.Snapshots;
+namespace Colo.Cli.Backups;
 
 /// <summary>The names under which a user knows the snapshot of a backup.</summary>
 internal static class BackupNames
 {
+    public static string UserNamespace(this CatalogEntry backup) => (backup.Claim ?? backup.Reference).Split('/')[0];
+
     public static string? SnapshotName(this CatalogEntry backup)
     {
         string prefix = SnapshotClient.ObjectName("", SnapshotClient.ParseClaim(backup.Claim));

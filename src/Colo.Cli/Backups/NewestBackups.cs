@@ -1,7 +1,6 @@
-using Colo.Cli.Backups;
 using Colo.Contracts;
 
-namespace Colo.Cli.Snapshots;
+namespace Colo.Cli.Backups;
 
 /// <summary>Chooses what an import takes by default.</summary>
 internal static class NewestBackups

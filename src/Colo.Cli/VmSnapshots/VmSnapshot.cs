@@ -1,11 +1,8 @@
-using System.CommandLine;
 using Colo.Cli.Backups;
 using Colo.Cli.Installation;
-using Colo.Cli.Installation.Cluster;
-using Colo.Cli.Output;
 using Colo.Contracts;
 
-namespace Colo.Cli.Snapshots;
+namespace Colo.Cli.VmSnapshots;
 
 /// <summary>A complete snapshot of a VM.</summary>
 /// <param name="Disks">One for each disk of the definition, in its order.</param>
@@ -15,45 +12,45 @@ internal sealed record VmSnapshot(string Name, VmDefinition Definition, IReadOnl
     public string MarkOf(bool isClone) => string.Join(
         ' ', [isClone ? "clone" : "restore", Name, .. Disks.Take(1).Select(disk => disk.Row.Snapshot.Spec.Backup ?? disk.Row.Status.Id)]);
 
-    public static async Task<VmSnapshot> FindAsync(ParseResult parsed, SnapshotClient client, string name, CancellationToken token)
+    public static async Task<VmSnapshot> FindAsync(IInstallation installation, string name, TimeSpan? timeout, CancellationToken token)
     {
-        IReadOnlyList<SnapshotRow> rows = await client.NamedAsync(name, token);
+        IReadOnlyList<SnapshotRow> rows = await installation.Snapshots.NamedAsync(name, token);
 
         // The list shows the members, so a user may name one of them.
-        rows = rows is [{ Snapshot.Spec.Group: { } group }] && group != name ? await client.NamedAsync(group, token) : rows;
+        rows = rows is [{ Snapshot.Spec.Group: { } group }] && group != name
+            ? await installation.Snapshots.NamedAsync(group, token)
+            : rows;
         return rows[0].Snapshot.Spec switch
         {
             { Vm: null } => throw new CommandException(
-                ExitCode.Usage, $"{name} is no snapshot of a VM. `{CalledAs.Command} snapshot restore` restores its disks"),
+                ExitCode.Usage, $"{name} is no snapshot of a VM. `{installation.Mode.Command} snapshot restore` restores its disks"),
             { Backup: not null } imported => throw new CommandException(
                 ExitCode.Usage, $"{name} is the backup of one disk. Run `vm restore {imported.Vm} --target {imported.BackupTarget}`"),
             var spec => await OfAsync(
-                spec.Group ?? name, [.. rows.Select(row => (row.Snapshot.Spec.Volume!, row))],
-                () => DefinitionRequest.ReadAsync(client, rows[0], parsed, token)),
+                spec.Group ?? rows[0].Name, [.. rows.Select(row => (row.Snapshot.Spec.Volume!, row))],
+                () => installation.Snapshots.ReadDefinitionAsync(rows[0], timeout, token)),
         };
     }
 
     /// <summary>Imports the newest complete backup of the VM with this name, or else the backup of that snapshot.</summary>
-    public static async Task<VmSnapshot> ImportAsync(
-        ParseResult parsed, SnapshotClient client, string target, string name, CancellationToken token)
+    public static async Task<VmSnapshot> ImportAsync(IInstallation installation, IBackups backups, string name, CancellationToken token)
     {
-        (CatalogEntry[] backups, string home) = await ClusterBackupCommands.ReadOwnAsync(parsed, client.Cluster, target, token);
-        CatalogEntry[] chosen = Newest(backups, name, warning => Console.Error.WriteLine(Printable.Of(warning)))
+        Mode mode = installation.Mode;
+        IEnumerable<CatalogEntry> own =
+            (await backups.ListAsync(token)).Where(backup => mode.IsLocal || backup.UserNamespace() == installation.Namespace);
+        CatalogEntry[] chosen = Newest(own, name, warning => Console.Error.WriteLine(Printable.Of(warning)))
             ?? throw new CommandException(
                 ExitCode.Usage,
-                $"the target {target} has no complete backup of a VM or snapshot '{name}' in namespace '{client.Cluster.Namespace}'. "
-                + $"`{CalledAs.Command} backup import --target {target}` imports the backups of single disks");
+                $"{backups.Place} has no complete backup of a VM or snapshot '{installation.NameOf(installation.Namespace, name)}'. "
+                + $"`{mode.Command} backup {(mode.IsLocal ? "restore" : "import")}` reads the backups of single disks");
         List<(string, SnapshotRow)> members = [];
         foreach (CatalogEntry backup in chosen)
         {
-            SnapshotRow row = await ClusterBackupCommands.EnsureAsync(client, backup, target, home, token);
-            SnapshotStatus? status =
-                await client.UntilAsync(row, seen => seen?.Time is not null, parsed.TimeoutOfRequest(), "Repeat this command", token);
-            members.Add((backup.Volume ?? "", new(row.Snapshot with { Status = status })));
+            members.Add((backup.Volume ?? "", await backups.ImportAsync(backup, token)));
         }
 
         Console.WriteLine(Printable.Of($"the backup {chosen[0].Group} of {chosen[0].Vm} is from {chosen[0].Time:u}"));
-        return await OfAsync(chosen[0].Group ?? name, members, () => DefinitionRequest.ReadAsync(client, members[0].Item2, parsed, token));
+        return await OfAsync(chosen[0].Group ?? name, members, () => backups.ReadDefinitionAsync(members[0].Item2, token));
     }
 
     /// <param name="backups">Oldest first.</param>
@@ -77,41 +74,18 @@ internal sealed record VmSnapshot(string Name, VmDefinition Definition, IReadOnl
     }
 
     /// <summary>Fails if the VM could not boot, or would disturb another one.</summary>
-    public static async Task RequireSurroundingsAsync(ClusterConnection cluster, ProtectedVirtualMachine vm, CancellationToken token)
+    public static async Task RequireSurroundingsAsync(IInstallation installation, ProtectedVirtualMachine vm, CancellationToken token)
     {
-        if (vm.Spec.CloudInit?.SecretName is { } secret
-            && await new ClusterObjects(cluster, "", "secrets", "Secret").FindAsync(new(cluster.Namespace, secret), token) is null)
+        if (await installation.Manifests.ObstacleAsync(vm, token) is { } obstacle)
         {
-            throw new CommandException(
-                ExitCode.Failed, $"the VM needs the Secret {secret}, which a snapshot does not hold. Create it first");
-        }
-
-        RequireUnusedMacs(vm, vm.Spec.Networks.All(n => n.IsPodNetwork) ? [] : await new VmClient(cluster).ListVisibleAsync(token));
-    }
-
-    /// <summary>A clone has no seed, because its addresses follow from its future UID.</summary>
-    public static void RequireUnusedMacs(ProtectedVirtualMachine vm, IEnumerable<ProtectedVirtualMachine> all)
-    {
-        string? seed = vm.Metadata.Annotations?.GetValueOrDefault(ProtectedVirtualMachine.MacSeedAnnotation);
-        string[] macs = [.. vm.Spec.Networks.Where(network => !network.IsPodNetwork && seed is not null).Select(n => n.MacWith(seed!))];
-        foreach (ProtectedVirtualMachine other in all)
-        {
-            if (other.Spec.Running && (other.Metadata.Namespace, other.Metadata.Name) != (vm.Metadata.Namespace, vm.Metadata.Name)
-                && other.Spec.Networks.Select(n => n.MacWith(other.MacSeed)).Intersect(macs, StringComparer.Ordinal).FirstOrDefault()
-                    is { } mac)
-            {
-                throw new CommandException(
-                    ExitCode.Failed,
-                    $"the VM {other.Metadata.Namespace}/{other.Metadata.Name} runs with the MAC address {mac}. Stop it, or use `vm clone`");
-            }
+            throw new CommandException(ExitCode.Failed, obstacle);
         }
     }
 
     /// <param name="read">Returns the encoded definition.</param>
-    public static async Task<VmSnapshot> OfAsync(string name, List<(string Volume, SnapshotRow Row)> members, Func<Task<string>> read)
+    private static async Task<VmSnapshot> OfAsync(string name, List<(string Volume, SnapshotRow Row)> members, Func<Task<string>> read)
     {
-        if (members.Select(member => member.Row).FirstOrDefault(row => row.Phase is not (SnapshotPhase.Ready or SnapshotPhase.Uploading))
-            is { } unready)
+        if (members.Select(member => member.Row).FirstOrDefault(row => !row.IsReadable) is { } unready)
         {
             throw new CommandException(
                 ExitCode.Failed, $"the snapshot {unready.Name} is {unready.Phase}. {unready.Status.Message}".TrimEnd());
