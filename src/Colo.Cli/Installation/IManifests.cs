@@ -1,5 +1,5 @@
+using Colo.Cli.Manifests;
 using Colo.Contracts;
-using Colo.Contracts.Yaml;
 
 namespace Colo.Cli.Installation;
 

@@ -2,10 +2,10 @@ using System.CommandLine;
 using Colo.Cli.Backups;
 using Colo.Cli.Installation;
 using Colo.Cli.Installation.Local;
+using Colo.Cli.Manifests;
 using Colo.Cli.Output;
 using Colo.Cli.Snapshots;
 using Colo.Contracts;
-using Colo.Contracts.Yaml;
 using Colo.Kubernetes;
 
 namespace Colo.Cli.VmSnapshots;

@@ -1,6 +1,6 @@
 using System.Net.NetworkInformation;
+using Colo.Cli.Manifests;
 using Colo.Contracts;
-using Colo.Contracts.Yaml;
 
 namespace Colo.Cli.Installation.Local;
 
@@ -42,7 +42,7 @@ internal sealed class LocalManifests(LocalLayout layout) : IManifests
     public async Task<ProtectedVirtualMachine> ReplaceSpecAsync(
         ProtectedVirtualMachine vm, VmSpec spec, bool isDry, CancellationToken token)
     {
-        Manifests next = new([], [Vms.First(known => known.Name == vm.Metadata.Name).Manifest with { Spec = spec }]);
+        ManifestSet next = new([], [Vms.First(known => known.Name == vm.Metadata.Name).Manifest with { Spec = spec }]);
         LocalSetup.Check(layout, next);
         await (isDry ? Task.CompletedTask : ApplyAsync(next, token));
         return vm with { Spec = spec };
@@ -51,6 +51,6 @@ internal sealed class LocalManifests(LocalLayout layout) : IManifests
     private ProtectedVirtualMachine Describe(LocalVm vm) =>
         vm.Manifest with { Metadata = vm.Manifest.Metadata with { Uid = vm.Uid }, Status = new() { Record = vm.LoadRecord(layout) } };
 
-    private Task<LocalState> ApplyAsync(Manifests manifests, CancellationToken token) =>
+    private Task<LocalState> ApplyAsync(ManifestSet manifests, CancellationToken token) =>
         LocalSetup.ApplyAsync(layout, manifests, foreground: false, restart: false, token);
 }
