@@ -19,7 +19,7 @@ public sealed class ValidManifestTests(CrdFixture crd)
     public async Task Each_sample_is_accepted_and_means_to_the_API_server_what_it_means_to_coloctl(string sample)
     {
         string file = Path.Combine(Built.Repository, "config", "samples", sample);
-        IReadOnlyList<ReplicatedVolume> read = VolumeManifest.ReadFile(file);
+        IReadOnlyList<ReplicatedVolume> read = VolumeManifest.Parse(await File.ReadAllTextAsync(file)).Volumes;
         foreach (string space in read.Select(v => v.Metadata.Namespace).Distinct(StringComparer.Ordinal))
         {
             await crd.EnsureNamespaceAsync(space);
