@@ -333,11 +333,11 @@ public static class StatusView
 
     /// <summary>A volume whose reads fail is never shown as healthy.</summary>
     public static Style PhaseStyle(VolumePhase phase, ReplicatedVolumeStatus status) => new(
-        (DataDamage.FailsReads(status) ? VolumePhase.Faulted : phase) switch
+        Severities.Of(DataDamage.FailsReads(status) ? VolumePhase.Faulted : phase) switch
         {
-            VolumePhase.Protected or VolumePhase.SingleCopy => Color.Green,
-            VolumePhase.Faulted => Color.Red,
-            VolumePhase.Pending or VolumePhase.Provisioning or VolumePhase.Deleting => Color.Grey,
+            Severity.Good or Severity.SingleCopy => Color.Green,
+            Severity.Bad => Color.Red,
+            Severity.New or Severity.Idle => Color.Grey,
             _ => Color.Yellow,
         },
         decoration: Decoration.Bold);
