@@ -35,7 +35,8 @@ internal sealed class ClusterForecast(
         ReplicatedVolume[] volumes = [.. listed.Select(volume => volume.Volume).OfType<ReplicatedVolume>()];
         foreach (ListedVolume unreadable in listed.Where(volume => volume.Volume is null))
         {
-            await Console.Error.WriteLineAsync($"{unreadable.Namespace}/{unreadable.Name} is left out, because this coloctl cannot read it");
+            await Console.Error.WriteLineAsync(
+                $"{unreadable.Namespace}/{unreadable.Name} is left out, because this coloctl cannot read it");
         }
 
         // A member that has just died already counts as down.

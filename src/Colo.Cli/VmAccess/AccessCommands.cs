@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Diagnostics;
 using Colo.Cli.Installation;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Installation.Local;
@@ -36,6 +37,11 @@ internal static class AccessCommands
         return mode.Reading(mode.OnlyOnCluster(command, OperatorNamespace), async (installation, parsed, token) =>
         {
             RunningVm vm = RunningVm.Of(await installation.Vms.GetAsync(parsed.GetValue(name), token));
+            if (installation is LocalInstallation local)
+            {
+                return await RunKeepersConsoleAsync(local.DirectoryOf(vm), token);
+            }
+
             try
             {
                 await using Stream guest = await ConnectAsync(installation, vm, VmChannel.Console, token);
@@ -58,6 +64,15 @@ internal static class AccessCommands
                 return await ExecConsoleAsync(parsed, pod, token);
             }
         });
+    }
+
+    /// <summary>It needs no running keeper, and prints the guest's last output even if the input ends at once.</summary>
+    private static async Task<int> RunKeepersConsoleAsync(VmDirectory directory, CancellationToken token)
+    {
+        string[] keeper = ProgramPath.CommandOf(ProgramPath.VmKeeper());
+        using Process console = Process.Start(keeper[0], [.. keeper[1..], "console", directory.Qemu]);
+        await console.WaitForExitAsync(token);
+        return console.ExitCode;
     }
 
     private static Command Vnc(Mode mode)

@@ -14,7 +14,7 @@ internal static class VolumeEventReader
         {
             string selector = $"involvedObject.kind={ReplicatedVolume.KindName}" + (name is null ? "" : $",involvedObject.name={name}");
             ResourceList<Corev1Event> list =
-                await cluster.Of(ResourceTypes.Events).ListAsync(new ListOptions { Namespace = @namespace, FieldSelector = selector }, token);
+                await cluster.Of(ResourceTypes.Events).ListAsync(new() { Namespace = @namespace, FieldSelector = selector }, token);
             return [.. list.Items.Select(r => Read(r.Value)).OrderBy(e => e.Time)];
         });
 

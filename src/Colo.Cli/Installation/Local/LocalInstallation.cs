@@ -24,6 +24,8 @@ internal sealed class LocalInstallation(LocalLayout layout, TimeSpan callTimeout
         ExitCode.Usage,
         $"{(name is null ? $"which {kind}?" : $"no {kind} '{name}'.")} There are: {string.Join(", ", known.DefaultIfEmpty("none"))}");
 
+    public VmDirectory DirectoryOf(RunningVm vm) => new(layout.Sockets(vm.Primary.Node), vm.Metadata.Uid!, vm.Primary.Token);
+
     public string NameOf(string @namespace, string name) => name;
 
     public Task<IController> LookAtControllerAsync(CancellationToken token) => Task.FromResult<IController>(this);

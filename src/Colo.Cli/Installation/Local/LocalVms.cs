@@ -20,10 +20,6 @@ internal sealed class LocalVms(LocalInstallation local) : IVms
     public async Task<ProtectedVirtualMachine> PatchAsync(ProtectedVirtualMachine vm, JsonObject mergePatch, CancellationToken token) =>
         (await local.CallAsync(new(ControlVerb.PatchVm, vm.Metadata.Name) { Patch = mergePatch }, token)).Vms[0];
 
-    public async Task<Stream> ConnectAsync(string @namespace, string name, VmChannel channel, CancellationToken token)
-    {
-        RunningVm vm = RunningVm.Of(await GetAsync(name, token));
-        VmDirectory directory = new(local.Layout.Sockets(vm.Primary.Node), vm.Metadata.Uid!, vm.Primary.Token);
-        return await VmAccessSocket.ConnectAsync(directory, channel, token);
-    }
+    public async Task<Stream> ConnectAsync(string @namespace, string name, VmChannel channel, CancellationToken token) =>
+        await VmAccessSocket.ConnectAsync(local.DirectoryOf(RunningVm.Of(await GetAsync(name, token))), channel, token);
 }

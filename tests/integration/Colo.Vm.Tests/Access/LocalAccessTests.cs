@@ -61,8 +61,7 @@ public sealed class LocalAccessTests
         }
 
         await using RunningTool console = vm.Start("vm", "console");
-        await Eventually.TrueAsync(() => console.Output.Contains("..", StringComparison.Ordinal), "the guest's output is shown");
         await console.Process.StandardInput.WriteAsync('\x1d');
-        (await console.WaitAsync()).EnsureSuccess();
+        (await console.WaitAsync()).EnsureSuccess().ShouldContain("..");
     }
 }

@@ -68,7 +68,8 @@ internal sealed class NetworkedVm(bool inPods, bool hasAgent = false) : IAsyncDi
     }
 
     public Task UntilAsync(Func<VmStatus, bool> holds, string what) => Eventually.TrueAsync(
-        async () => holds((vm = (await new ControlClient(Layout).SendAsync(new(ControlVerb.ListVms), CancellationToken.None)).Vms[0]).Status!),
+        async () => holds(
+            (vm = (await new ControlClient(Layout).SendAsync(new(ControlVerb.ListVms), CancellationToken.None)).Vms[0]).Status!),
         what);
 
     /// <summary>Sends a line from outside the pods until the guest answers.</summary>
