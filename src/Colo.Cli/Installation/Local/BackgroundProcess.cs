@@ -55,6 +55,7 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
         {
             RedirectStandardOutput = true,
             RedirectStandardInput = true,
+            UseShellExecute = false,
         };
         using Process shell = Process.Start(info) ?? throw new CommandException(ExitCode.Failed, "/bin/sh did not start");
         string answer = shell.StandardOutput.ReadToEnd();
