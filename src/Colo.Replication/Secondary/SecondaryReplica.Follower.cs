@@ -24,9 +24,9 @@ public sealed partial class SecondaryReplica
             ? "this replica is not a running, complete secondary"
         : Follower is { } other && (other.Token >= token || other.State != FollowerState.Following)
             ? $"the VM with fencing token {other.Token} follows this volume"
-        : Math.Max(highestGuestToken, lineage?.Record.Guests.Token ?? 0) is var used && used >= token
+        : Math.Max(highestGuestToken, lineage.Record.Guests.Token) is var used && used >= token
             ? $"the fencing token {token} is outdated: a guest has used {used}"
-        : Math.Max(highestDroppedToken, lineage?.Record.Guests.DroppedFollower ?? 0) >= token
+        : Math.Max(highestDroppedToken, lineage.Record.Guests.DroppedFollower) >= token
             ? $"the primary VM continues without the VM with fencing token {token}"
         : null;
 
@@ -35,33 +35,26 @@ public sealed partial class SecondaryReplica
     /// <exception cref="ReplicationException">The VM is refused, or the checkpoint failed.</exception>
     public async Task<Follower> FollowAsync(long token, Func<Task<string?>> triggerRefusal)
     {
-        await calls.WaitAsync(CancellationToken.None);
-        gate.Hold();
+        using Scope locked = await calls.LockAsync();
+        using Scope paused = gate.HoldScope();
+        await gate.DrainAsync();
+        if (FollowRefusal(token) is { } refusal)
+        {
+            throw new ReplicationException(ReplicationFault.WrongState, refusal);
+        }
+
+        follower?.End($"the VM with fencing token {token} follows now");
+        Follower added = follower = new(this, token, triggerRefusal);
         try
         {
-            await gate.DrainAsync();
-            if (FollowRefusal(token) is { } refusal)
-            {
-                throw new ReplicationException(ReplicationFault.WrongState, refusal);
-            }
-
-            follower?.End($"the VM with fencing token {token} follows now");
-            Follower added = follower = new(this, token, triggerRefusal);
-            try
-            {
-                await SwapForCheckpointAsync();
-                return added;
-            }
-            catch (ReplicationException e)
-            {
-                added.End(e.Message);
-                throw;
-            }
+            await SwapForCheckpointAsync();
+            Tasks.Assert(HoldsCheckpoint || added.State == FollowerState.Ended, "a follower begins with a checkpoint");
+            return added;
         }
-        finally
+        catch (ReplicationException e)
         {
-            gate.Release();
-            calls.Release();
+            added.End(e.Message);
+            throw;
         }
     }
 
