@@ -3,7 +3,6 @@ using System.Net;
 using System.Net.Sockets;
 using Colo.Cli.Installation;
 using Colo.Cli.Output;
-using Colo.Contracts;
 using static System.FormattableString;
 
 namespace Colo.Cli.VmAccess;

@@ -1,4 +1,3 @@
-using Colo.Contracts;
 using Colo.Kubernetes;
 using k8s;
 using k8s.KubeConfigModels;

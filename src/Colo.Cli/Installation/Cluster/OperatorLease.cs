@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
 using Colo.Cli.Output;
-using Colo.Kubernetes;
 using k8s.Models;
 
 namespace Colo.Cli.Installation.Cluster;

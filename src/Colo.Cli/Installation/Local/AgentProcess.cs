@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Colo.Contracts;
 using Colo.Control;
 
 namespace Colo.Cli.Installation.Local;

@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using Colo.Cli.Backups;
 using Colo.Contracts;
 
 namespace Colo.Cli.Installation.Cluster;
