@@ -47,7 +47,7 @@ public sealed class CommandLineTests
         ToolResult result = await LocalInstallation.ColoctlAsync("local", "up", "-f", manifest, "--dir", directory.File("s"));
 
         result.ExitCode.ShouldBe(2);
-        result.Error.ShouldContain($"{manifest}:5:9: spec.size: '64MB' is not a quantity");
+        result.Error.ShouldContain($"{manifest}:5:3: spec.size: '64MB' is not a quantity");
         result.Error.ShouldContain($"{manifest}:6:3: spec.modus: unknown field (allowed here: size, ");
         Directory.Exists(directory.File("s")).ShouldBeFalse();
     }
