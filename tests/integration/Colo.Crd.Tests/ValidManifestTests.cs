@@ -1,7 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Colo.Cli.Manifests;
 using Colo.Contracts;
-using Colo.Contracts.Yaml;
 using Colo.Testing.Kube;
 using Colo.Testing.Local;
 
@@ -19,7 +19,7 @@ public sealed class ValidManifestTests(CrdFixture crd)
     public async Task Each_sample_is_accepted_and_means_to_the_API_server_what_it_means_to_coloctl(string sample)
     {
         string file = Path.Combine(Built.Repository, "config", "samples", sample);
-        IReadOnlyList<ReplicatedVolume> read = VolumeManifest.ReadFile(file);
+        IReadOnlyList<ReplicatedVolume> read = VolumeManifest.Parse(await File.ReadAllTextAsync(file)).Volumes;
         foreach (string space in read.Select(v => v.Metadata.Namespace).Distinct(StringComparer.Ordinal))
         {
             await crd.EnsureNamespaceAsync(space);

@@ -197,7 +197,7 @@ internal sealed partial class ConsumerGate
 
     private void BeginHistory()
     {
-        history = primary.Replica.Lineage?.Guests ?? default;
+        history = primary.Replica.Lineage.Guests;
 
         // Each open of a primary writes its lineage, so the next open begins above the tickets of this one.
         long written = history.Newest is { Ticket: var newest } && newest.Term == primary.Spec.Term ? newest.Number : 0;
