@@ -19,9 +19,6 @@ public enum ReplicationFault
 
     CheckpointFailed,
 
-    /// <summary>The arbiter did not answer, or refused. Try again.</summary>
-    Arbiter,
-
     Failed,
 }
 

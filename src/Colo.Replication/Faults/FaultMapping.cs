@@ -29,7 +29,6 @@ public static class FaultMapping
             ReplicationFault.StaleTerm or ReplicationFault.Superseded => VolumeFaultKind.StaleTerm,
             ReplicationFault.WrongState or ReplicationFault.Mismatch or ReplicationFault.Unrelated
                 or ReplicationFault.NeedsResync => VolumeFaultKind.Precondition,
-            ReplicationFault.Arbiter => VolumeFaultKind.Unavailable,
             _ => VolumeFaultKind.Failed,
         },
         e.Error is null || e.Message.Contains(e.Error.Message, StringComparison.Ordinal) ? e.Message : $"{e.Message} ({e.Error})",

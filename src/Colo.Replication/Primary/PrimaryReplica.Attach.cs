@@ -80,7 +80,12 @@ public sealed partial class PrimaryReplica
 
         RequestGrowthIfMissed(link);
         RequireCompatible(link);
-        await WaitUntilAttachableAsync(token);
+        if (await WaitForStateAsync(state => state is ServeState.Degraded or ServeState.Waiting or ServeState.Replicating, token)
+            == ServeState.Replicating)
+        {
+            throw Refused("a secondary is already attached. Detach it first");
+        }
+
         await RequireNamedAsync(link.PeerNode, token);
         await StoreLineageAsync(lineage.Record.NextPeer is not null ? lineage.AdoptIfNextPeerAsync(link.PeerNode) : default);
         ResyncDecision decision = await DecideAsync(link, mode, token);
@@ -182,32 +187,28 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private async Task WaitUntilAttachableAsync(CancellationToken token)
+    /// <summary>Ends a deferral of Stale. Fails if a reopen is requested, because the owner cannot reopen during a call.</summary>
+    private async Task<ServeState> WaitForStateAsync(Predicate<ServeState> isWanted, CancellationToken token)
     {
         while (true)
         {
             Task changed = serve.Changed;
-            switch (serve.State)
+            ServeState state = serve.State;
+            if (isWanted(state))
             {
-                case ServeState.Degraded or ServeState.Waiting:
-                    return;
-                case ServeState.Replicating:
-                    throw Refused("a secondary is already attached. Detach it first");
-                case ServeState.Fenced or ServeState.Closed:
-                    throw new ReplicationException(ReplicationFault.Superseded, serve.Reason);
+                return state;
+            }
+
+            if (state is ServeState.Fenced or ServeState.Closed)
+            {
+                throw new ReplicationException(ReplicationFault.Superseded, serve.Reason);
             }
 
             serve.Demand();
-            await WaitUnlessReopeningAsync(changed, token);
-        }
-    }
-
-    /// <summary>The owner cannot reopen the replica while one of its calls waits here.</summary>
-    private async Task WaitUnlessReopeningAsync(Task changed, CancellationToken token)
-    {
-        if (await Task.WhenAny(changed, Reopening.Requested).WaitAsync(token) != changed)
-        {
-            throw Refused("the primary is being reopened to recover lost writes. Try again");
+            if (await Task.WhenAny(changed, Reopening.Requested).WaitAsync(token) != changed)
+            {
+                throw Refused("the primary is being reopened to recover lost writes. Try again");
+            }
         }
     }
 

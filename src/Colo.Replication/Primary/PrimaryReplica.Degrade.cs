@@ -98,23 +98,11 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private async Task DegradeAndWaitAsync(string reason, CancellationToken token)
+    private Task DegradeAndWaitAsync(string reason, CancellationToken token)
     {
         Degrade(reason, BlockStatus.Ok, ServeState.Replicating);
-        while (true)
-        {
-            Task changed = serve.Changed;
-            serve.Demand();
-            switch (serve.State)
-            {
-                case ServeState.Degraded:
-                    return;
-                case ServeState.Fenced or ServeState.Closed:
-                    throw new ReplicationException(ReplicationFault.Superseded, serve.Reason);
-            }
-
-            await WaitUnlessReopeningAsync(changed, token);
-        }
+        serve.Demand();
+        return WaitForStateAsync(state => state == ServeState.Degraded, token);
     }
 
     /// <summary>

@@ -15,6 +15,8 @@ public sealed partial class PrimaryReplica
 
     private readonly SemaphoreSlim readSlots = new(ReadsInFlight);
 
+    private bool IsLocalDiskCurrent => outOfSync is { LocalFailed: not { CountSet: > 0 }, InDoubt: null } && !OnlySecondaryIsComplete;
+
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     internal async ValueTask<BlockStatus> ReadAsync(GuestConnection guest, long offsetBytes, Memory<byte> destination)
     {
@@ -74,10 +76,7 @@ public sealed partial class PrimaryReplica
 
     private ValueTask<BlockStatus> ReadPieceAsync(GuestConnection guest, long offsetBytes, Memory<byte> destination)
     {
-        if (serve.State is not (ServeState.Replicating or ServeState.Degraded)
-            || outOfSync.LocalFailed is { CountSet: > 0 }
-            || outOfSync.InDoubt is not null
-            || OnlySecondaryIsComplete)
+        if (serve.State is not (ServeState.Replicating or ServeState.Degraded) || !IsLocalDiskCurrent)
         {
             return ReadSlowAsync(guest, offsetBytes, destination);
         }
@@ -198,27 +197,23 @@ public sealed partial class PrimaryReplica
     private async ValueTask<BlockStatus> ReadExtentsAsync(
         GuestConnection guest, BlockRange range, IList<BlockExtent> extents, int maxExtents)
     {
-        while (true)
+        for (Task changed = serve.Changed; serve.HoldsReads && !guest.HasEnded; changed = serve.Changed)
         {
-            Task changed = serve.Changed;
-            switch (serve.State)
-            {
-                case ServeState.Fenced or ServeState.Closed:
-                case var _ when guest.HasEnded:
-                    return BlockStatus.Shutdown;
-                case var _ when serve.HoldsReads:
-                    await guest.WaitAsync(changed);
-                    continue;
-            }
-
-            if (outOfSync.InDoubt is null && outOfSync.LocalFailed is not { CountSet: > 0 } && !OnlySecondaryIsComplete)
-            {
-                return await quorum.LocalCalls.WaitAsync(local.GetExtentsAsync(range, extents, maxExtents));
-            }
-
-            // Report data, which is always valid. Reporting zeroes would reveal content that may still change.
-            extents.Add(new(range, ExtentKind.Data));
-            return BlockStatus.Ok;
+            await guest.WaitAsync(changed);
         }
+
+        if (serve.IsOver || guest.HasEnded)
+        {
+            return BlockStatus.Shutdown;
+        }
+
+        if (IsLocalDiskCurrent)
+        {
+            return await quorum.LocalCalls.WaitAsync(local.GetExtentsAsync(range, extents, maxExtents));
+        }
+
+        // Report data, which is always valid. Reporting zeroes would reveal content that may still change.
+        extents.Add(new(range, ExtentKind.Data));
+        return BlockStatus.Ok;
     }
 }

@@ -119,8 +119,7 @@ public sealed partial class PrimaryReplica
         {
             if (!gate.TryEnter())
             {
-                await guest.WaitAsync(gate.Opened);
-                if (guest.HasEnded)
+                if (!await guest.WaitAsync(gate.Opened))
                 {
                     return BlockStatus.Shutdown;
                 }

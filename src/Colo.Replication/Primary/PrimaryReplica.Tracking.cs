@@ -96,31 +96,24 @@ public sealed partial class PrimaryReplica
     private async Task CoolAndFlushPeriodicallyAsync(CancellationToken token)
     {
         using PeriodicTimer timer = new(CoolInterval, time);
-        try
+        while (await timer.WaitForNextTickAsync(token))
         {
-            while (await timer.WaitForNextTickAsync(token))
+            pacer.ResetIfIdle();
+            zeroPacer.ResetIfIdle();
+            try
             {
-                pacer.ResetIfIdle();
-                zeroPacer.ResetIfIdle();
-                try
-                {
-                    await lineage.Activity.CoolAsync(this);
-                }
-                catch (IOException)
-                {
-                    // The extents stay hot, which only lengthens the resync after a crash.
-                }
-
-                // Linux reports a failed writeback only to a flush, and a guest may never send one.
-                if (lineage.Activity.Count > 0 && serve.State == ServeState.Replicating && Attached is { } secondary)
-                {
-                    await FlushAndStoreSyncPointAsync(secondary);
-                }
+                await lineage.Activity.CoolAsync(this);
             }
-        }
-        catch (OperationCanceledException)
-        {
-            // Disposed.
+            catch (IOException)
+            {
+                // The extents stay hot, which only lengthens the resync after a crash.
+            }
+
+            // Linux reports a failed writeback only to a flush, and a guest may never send one.
+            if (lineage.Activity.Count > 0 && serve.State == ServeState.Replicating && Attached is { } secondary)
+            {
+                await FlushAndStoreSyncPointAsync(secondary);
+            }
         }
     }
 

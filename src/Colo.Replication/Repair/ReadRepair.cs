@@ -137,19 +137,14 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
         }
 
         tasks.Assert(read is { IsFlushedOnPeer: true }, "the secondary is flushed after a block is read from it, before that is copied");
-        bool entered = repairWrites.TryEnter();
-        try
+        if (!repairWrites.TryEnter())
         {
-            return entered && serve.State == ServeState.Replicating
-                && await disk.Watched.WaitAsync(WriteAroundHolesAsync(offsetBytes, content)) == BlockStatus.Ok;
+            return false;
         }
-        finally
-        {
-            if (entered)
-            {
-                repairWrites.Exit();
-            }
-        }
+
+        using Scope entered = new(repairWrites, static gate => ((RequestGate)gate).Exit());
+        return serve.State == ServeState.Replicating
+            && await disk.Watched.WaitAsync(WriteAroundHolesAsync(offsetBytes, content)) == BlockStatus.Ok;
     }
 
     /// <summary>A repair can cover the whole activity log. Writing zeroes into its holes could fill the pool.</summary>
@@ -201,20 +196,12 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
 
     private async Task RepairUntilDoneAsync()
     {
-        try
+        do
         {
-            do
-            {
-                await Task.Delay(RepairInterval, time, tasks.Closing);
-                await TryRepairAllAsync();
-            }
-            while (outOfSync.ToRepair is { CountSet: > 0 });
+            await Task.Delay(RepairInterval, time, tasks.Closing);
+            await TryRepairAllAsync();
         }
-        catch (OperationCanceledException)
-        {
-            // Disposed.
-            return;
-        }
+        while (outOfSync.ToRepair is { CountSet: > 0 });
 
         Volatile.Write(ref isRepairing, 0);
         if (outOfSync.ToRepair is { CountSet: > 0 })

@@ -453,7 +453,8 @@ public sealed partial class PrimaryRole
 
     /// <summary>
     /// Reconnects to the secondary after a restart, while the guest's requests wait for it. Retries until the secondary answers or
-    /// the primary times out and degrades. Never starts a full copy: the control plane decides that.
+    /// the primary times out and degrades. Never starts a full copy: the control plane decides that. The close and the fence end
+    /// it with an expected exception.
     /// </summary>
     private async Task ReattachAsync()
     {
@@ -463,22 +464,11 @@ public sealed partial class PrimaryRole
             return;
         }
 
-        try
+        await replica.Confirmed.WaitAsync(closing.Token);
+        using PeriodicTimer timer = new(environment.Limits.RetryInterval, environment.Time);
+        while (replica.ServeState == ServeState.Waiting && !await TryReattachAsync(metadata.Current.Spec.Peer!))
         {
-            await replica.Confirmed.WaitAsync(closing.Token);
-            using PeriodicTimer timer = new(environment.Limits.RetryInterval, environment.Time);
-            while (replica.ServeState == ServeState.Waiting && !await TryReattachAsync(metadata.Current.Spec.Peer!))
-            {
-                await timer.WaitForNextTickAsync(closing.Token);
-            }
-        }
-        catch (OperationCanceledException)
-        {
-            // The replica is closing.
-        }
-        catch (ReplicationException)
-        {
-            // The primary was fenced. The status and the log report it.
+            await timer.WaitForNextTickAsync(closing.Token);
         }
     }
 
