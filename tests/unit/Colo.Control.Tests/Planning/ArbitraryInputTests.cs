@@ -56,7 +56,8 @@ public sealed class ArbitraryInputTests
     {
         (string primary, string secondary) = Mostly(("node-a", "node-b"), ("node-b", "node-a"), ("node-a", ""), ("node-c", "node-b"));
         SecondaryState state = Mostly(SecondaryState.InSync, SecondaryState.Stale, SecondaryState.Syncing, SecondaryState.None);
-        return new(Given.Uid, Mostly(7, 1, 6, 8), primary, secondary, secondary.Length == 0 ? SecondaryState.None : state, Mostly(20, 9, 21))
+        state = secondary.Length == 0 ? SecondaryState.None : state;
+        return new(Given.Uid, Mostly(7, 1, 6, 8), primary, secondary, state, Mostly(20, 9, 21))
         {
             RecordId = Mostly("id", "", "other"),
             Initialized = Mostly(true, false),
