@@ -122,7 +122,7 @@ public sealed partial class SecondaryRole
             {
                 replica = await OpenReplicaAsync(parts, disk, observer);
             }
-            catch (Exception e) when (IsDamagedBuffer(e) && lineage.Record.IsCompleteSecondaryOf(spec))
+            catch (Exception e) when (IsDamagedBuffer(e) && spec.IsCompleteSecondary(lineage.Record))
             {
                 // This disk may be the only one with every write. It continues without a checkpoint, as after a reboot.
                 environment.Logs.CreateLogger<SecondaryRole>().BuffersDamaged(spec.Uid, e.Message);
@@ -190,7 +190,7 @@ public sealed partial class SecondaryRole
         catch (ReplicationException e)
         {
             log.CheckpointFailed(uid, term.Value, e.Message);
-            throw ProtoMapping.ToFault(e);
+            throw FaultMapping.ToFault(e);
         }
     }
 
@@ -393,7 +393,7 @@ public sealed partial class SecondaryRole
         }
         catch (ReplicationException e)
         {
-            throw ProtoMapping.ToFault(e);
+            throw FaultMapping.ToFault(e);
         }
     }
 }
