@@ -9,14 +9,16 @@ namespace Colo.Control.Tests.Execution;
 public sealed class MovedCopyTests
 {
     [Fact]
-    public async Task If_the_primary_dies_while_the_second_copy_moves_a_forced_failover_serves_every_acknowledged_write()
+    public async Task If_the_primary_dies_while_a_lost_copy_is_replaced_a_forced_failover_serves_every_acknowledged_write()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);
         (string primary, string former) = await WriteAsync(volume);
 
+        await volume[former].KillAsync();
         volume.Excluded.Add(former);
         await volume.UntilAsync(_ => volume.Record.Secondary != former, "the copy gets another node");
         await DieAtTenPercentAsync(volume, primary);
+        await volume[former].StartAsync();
         await volume.UntilAsync(
             r => r.Status.Message.Contains($"{former} holds a complete older copy", StringComparison.Ordinal),
             "the status says which copy can be used");

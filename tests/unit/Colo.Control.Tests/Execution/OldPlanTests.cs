@@ -10,12 +10,12 @@ namespace Colo.Control.Tests.Execution;
 public sealed class OldPlanTests
 {
     [Fact]
-    public async Task A_secondary_that_got_in_sync_after_the_poll_is_detached_before_it_is_replaced()
+    public async Task A_secondary_that_got_in_sync_after_the_poll_is_detached_before_it_is_removed()
     {
-        await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         VolumeObservation seen = (await volume.UntilProtectedAsync()).Seen;
         VolumeRecord before = volume.Record;
-        volume.Excluded.Add(before.Secondary);
+        volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Replicas = 1 } };
         await volume.UntilAsync(_ => volume.Record.SecondaryState == SecondaryState.Stale, "the secondary is detached");
         volume.AfterPoll = async () =>
         {

@@ -256,16 +256,22 @@ internal sealed class WatchedAgents(AgentWatcher inner, VolumeFixture fixture) :
     public IReadOnlyCollection<string> NodesWithFrontOf(string uid) => fronts.Keys;
 
     public async Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
-        [.. (await inner.LookAsync(uid, nodes, token)).Select(a => a.Answers ? a with { Front = fronts.GetValueOrDefault(a.Node) } : a)];
+        [.. (await inner.LookAsync(uid, nodes, token))
+            .Select(a => a.Answers ? a with { Front = fronts.GetValueOrDefault(a.Node) } : Aged(a))];
 
     public async Task<IReadOnlyList<ObservedAgent>> PollAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token)
     {
         IReadOnlyList<ObservedAgent> reports = await inner.PollAsync(uid, nodes, token);
         await (fixture.AfterPoll?.Invoke() ?? Task.CompletedTask);
-        return reports;
+        return [.. reports.Select(Aged)];
     }
 
     public Contracts.Agent.AgentClient Client(string node) => inner.Client(node);
+
+    /// <summary>A dead node that a test excludes counts as lost at once.</summary>
+    private ObservedAgent Aged(ObservedAgent agent) => !agent.Answers && fixture.Excluded.Contains(agent.Node)
+        ? agent with { SilentFor = agent.SilentFor + Replacement.GoneGrace }
+        : agent;
 }
 
 internal sealed class WatchedRecord(IVolumeRecordStore inner, Func<Func<VolumeRecord, Task>?> changed) : IVolumeRecordStore
