@@ -59,7 +59,7 @@ internal sealed class StoredFolder : IAsyncDisposable
         string uri = (string)JsonNode.Parse(await RunAsync("status", volume, "-o", "json"))!["status"]!["endpoint"]!["uri"]!;
         (await Tool.RunAsync("nbdcopy", uri, temporary.File("image"))).EnsureSuccess();
         byte[] image = await File.ReadAllBytesAsync(temporary.File("image"));
-        image.AsSpan().CommonPrefixLength(expected).ShouldBe(expected.Length, $"{volume} differs from this byte on");
+        image.AsSpan().CommonPrefixLength(expected).ShouldBe(expected.Length, $"{volume} differs from this byte on\n{AgentLogs}");
     }
 
     public async ValueTask DisposeAsync()
@@ -93,10 +93,11 @@ internal sealed class StoredFolder : IAsyncDisposable
         (string Stored, string Present) identity = ((string)state["diskIdentity"]!, FileIdentity.Of(disk).Name);
         (string, string) boot = (((string)state["bootId"]!).Split('/')[0], BootId.Current);
 
-        // The first release connected its agents over TCP. The control loop sends the present address.
-        string peer = (string?)state["spec"]!["peer"]?["replicationAddress"] ?? "unix:";
-        (string, string) port = (peer, peer.StartsWith("unix:", StringComparison.Ordinal) ? peer : "unix:" + PathOf("closed.sock"));
-        Replace(statePath, identity, boot, port, (RecordedRoot + "/run", layout.Run), (RecordedRoot, layout.Root));
+        // A primary that misses its secondary resyncs it, which ends with a new checkpoint.
+        (string, string)[] address = state["spec"]!["peer"] is { } peer
+            ? [((string)peer["replicationAddress"]!, "unix:" + layout.ReplicationSocket((string)peer["node"]!))]
+            : [];
+        Replace(statePath, [identity, boot, .. address, (RecordedRoot + "/run", layout.Run), (RecordedRoot, layout.Root)]);
         if (Path.Combine(memory, "epoch") is var epoch && File.Exists(epoch))
         {
             Replace(epoch, boot, (identity.Stored.Replace(' ', '-'), identity.Present.Replace(' ', '-')));
