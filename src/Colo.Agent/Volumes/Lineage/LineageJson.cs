@@ -41,15 +41,18 @@ internal static class LineageJson
     }
 
     /// <summary>Omits the record's extents, which the peer does not need.</summary>
-    public static byte[] Write(LineageReport report, long diskBytes) => JsonSerializer.SerializeToUtf8Bytes(
-        ToStored(report.Record) with
+    public static byte[] Write(LineageReport report, long diskBytes)
+    {
+        ExtentBitmap? recent = ExtentBitmap.IfTooManyToList(report.RecentExtents, diskBytes);
+        StoredLineage stored = ToStored(report.Record) with
         {
-            RecentExtents = [.. ExtentBitmap.ToListed(report.RecentExtents, diskBytes).Take(MaxRecentListed)],
-            RecentBitmap = ExtentBitmap.IfTooManyToList(report.RecentExtents, diskBytes),
+            RecentExtents = recent is null ? [.. ExtentBitmap.ToListed(report.RecentExtents, diskBytes)] : [],
+            RecentBitmap = recent,
             TakesIntents = true,
             ChecksAllData = report.ChecksAllData,
-        },
-        LineageJsonContext.Default.StoredLineage);
+        };
+        return JsonSerializer.SerializeToUtf8Bytes(stored, LineageJsonContext.Default.StoredLineage);
+    }
 
     /// <summary>Reads a report without its bitmap.</summary>
     /// <exception cref="JsonException">The JSON is invalid or of a newer version.</exception>
