@@ -131,7 +131,7 @@ internal sealed class SimObserver(AgentParts parts, Role role, ReplicaObserver i
     {
         if (!parts.Process.IsDead)
         {
-            parts.World.Violated(new("no background task crashes", $"{parts.Node}: {exception}"));
+            parts.World.Violated(Checks.FiredAssertions.OfCrash(parts.Node, exception));
         }
     }
 

@@ -32,7 +32,7 @@ internal sealed class TraceLogs(SimProcess process, Trace trace, Coverage covera
         coverage.Count($"event:{eventId.Name}{cases}");
         if (eventId.Name == nameof(Replication.ReplicaLog.TaskCrashed))
         {
-            violated(new("no background task crashes", $"{process.Name}: {exception}"));
+            violated(FiredAssertions.OfCrash(process.Name, exception));
         }
     }
 

@@ -17,14 +17,22 @@ internal sealed class FiredAssertions : IDisposable
         AppDomain.CurrentDomain.FirstChanceException += Thrown;
     }
 
+    /// <summary>An assertion may also stop its replica before it throws, or without throwing.</summary>
+    public static ViolationException OfCrash(string where, Exception? error) =>
+        Of(error) ?? new("no background task crashes", $"{where}: {error}");
+
     public void Dispose() => AppDomain.CurrentDomain.FirstChanceException -= Thrown;
+
+    private static ViolationException? Of(Exception? error) =>
+        error is Blocks.InvariantException or Replication.ReplicationException && error.Message.StartsWith(Prefix, StringComparison.Ordinal)
+            ? new(Promise, error.Message[Prefix.Length..])
+            : null;
 
     private void Thrown(object? sender, FirstChanceExceptionEventArgs thrown)
     {
-        if (thrown.Exception is Blocks.InvariantException or Replication.ReplicationException
-            && thrown.Exception.Message.StartsWith(Prefix, StringComparison.Ordinal))
+        if (Of(thrown.Exception) is { } fired)
         {
-            violated(new(Promise, thrown.Exception.Message[Prefix.Length..]));
+            violated(fired);
         }
     }
 }
