@@ -2,7 +2,6 @@ using System.CommandLine;
 using System.Diagnostics;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Output;
-using Colo.Cli.Snapshots;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using k8s.Models;
@@ -47,7 +46,7 @@ internal static class SiteCommands
     {
         long begun = Stopwatch.GetTimestamp();
         Duration deadline = parsed.GetValue(Deadline);
-        using ClusterConnection cluster = parsed.Connect(parsed.GetValue(WaitOptions.Timeout)?.Value ?? ReadTimeout);
+        using ClusterConnection cluster = parsed.Connect(parsed.GivenTimeout() ?? ReadTimeout);
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
         limit.CancelAfter(deadline.Value);
         ShutdownProgress? progress = null;

@@ -93,6 +93,7 @@ public sealed class ActivityLog
         try
         {
             await (TryTouch(range) ? ValueTask.CompletedTask : ActivateWantedAsync());
+            Invariant.Assert(TryTouch(range), "an extent is durable in the log before its first write");
         }
         finally
         {
@@ -108,17 +109,11 @@ public sealed class ActivityLog
     /// <summary>Removes the groups that were not written since the last call, so that an idle volume has an empty log.</summary>
     internal async ValueTask CoolAsync(IActivityOwner owner)
     {
-        await cooling.WaitAsync();
-        try
+        using Scope locked = await cooling.LockAsync();
+        if (BeginPass() is { Count: > 0 } idle && await owner.SettleAsync(idle) is { Count: > 0 } settled)
         {
-            if (BeginPass() is { Count: > 0 } idle && await owner.SettleAsync(idle) is { Count: > 0 } settled)
-            {
-                await RemoveUnwrittenAsync(settled);
-            }
-        }
-        finally
-        {
-            cooling.Release();
+            Invariant.Assert(!settled.Except(idle).Any(), "an extent leaves the log only if it was idle before the flush");
+            await RemoveUnwrittenAsync(settled);
         }
     }
 
@@ -242,23 +237,17 @@ public sealed class ActivityLog
         }
     });
 
-    /// <summary>Memory changes first, so the change must not add an extent.</summary>
     private async ValueTask ChangeAndStoreAsync(Action? change)
     {
-        await storing.WaitAsync();
-        try
+        using Scope locked = await storing.LockAsync();
+        lock (gate)
         {
-            lock (gate)
-            {
-                change?.Invoke();
-            }
+            int hot = Count;
+            change?.Invoke();
+            Invariant.Assert(Count <= hot, "an extent is stored before it counts as hot");
+        }
 
-            await store.WriteActivityAsync(HotOrCooling());
-        }
-        finally
-        {
-            storing.Release();
-        }
+        await store.WriteActivityAsync(HotOrCooling());
     }
 }
 
