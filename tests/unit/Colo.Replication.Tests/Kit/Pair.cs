@@ -34,6 +34,9 @@ public sealed class Pair : IAsyncDisposable
 
     public MemoryEpochStore Epochs { get; }
 
+    /// <summary>The secondary keeps none, like QEMU.</summary>
+    public MemoryLineageStore PrimaryLineage { get; } = new();
+
     public MemoryTermStore PrimaryTerms { get; } = new();
 
     public MemoryTermStore SecondaryTerms { get; } = new();
@@ -98,6 +101,7 @@ public sealed class Pair : IAsyncDisposable
             IsOnOneMachine = IsOnOneMachine,
         },
         PrimaryDisk,
+        await PrimaryLineage.OpenAsync(PrimaryDisk),
         Arbiter,
         PrimaryTerms,
         Time,
