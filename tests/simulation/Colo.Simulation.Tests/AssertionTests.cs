@@ -13,11 +13,14 @@ public sealed class AssertionTests
     [
         ("term-not-raised", 1, "the term rises with the primary"),
         ("rollback-not-recorded", 9, "a takeover that may discard writes records its term as a rollback"),
+        ("former-primary-forgotten", 1, "the former primary stays in the record as the secondary"),
         ("candidate-not-checked", 1, "a candidate proves that it can serve before the record names it"),
         ("promoted-before-the-record", 1, "the record names a primary and its term first"),
         ("operator-writes-in-sync", 1, "only a primary writes InSync"),
         ("primary-created-again", 1, "a primary that may hold data is never created empty"),
         ("stale-not-written", 1, "a primary serves alone only if its secondary cannot be promoted"),
+        ("rejoin-not-recorded", 61, "the record names the new generation before a restarted primary forwards a write"),
+        ("generation-kept", 1, "a new map begins a generation"),
         ("generation-reused", 1, "a generation never returns"),
     ];
 

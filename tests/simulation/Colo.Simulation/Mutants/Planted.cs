@@ -174,6 +174,8 @@ internal static class Planted
         ["detached-before-the-move"] = () => new Moves.DetachedFirst { FirstSeed = Profile.FirstMoveSeed },
         ["term-not-raised"] = () => PlanBug.InTakeover((former, next) => next with { Term = former.Term }),
         ["rollback-not-recorded"] = () => PlanBug.InTakeover((former, next) => next with { RollbackTerm = former.RollbackTerm }),
+        ["former-primary-forgotten"] = () =>
+            PlanBug.InTakeover((_, next) => next with { Secondary = "", SecondaryState = SecondaryState.None }),
         ["candidate-not-checked"] = () => PlanBug.Without(action => action is VolumeAction.CheckCandidate),
         ["promoted-before-the-record"] = PlanBug.PromotesFirst,
         ["operator-writes-in-sync"] = PlanBug.WritesInSync,
