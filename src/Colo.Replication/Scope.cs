@@ -11,9 +11,9 @@ internal readonly struct Scope(object owner, Action<object> leave) : IDisposable
 internal static class Scopes
 {
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public static async ValueTask<Scope> LockAsync(this SemaphoreSlim mutex)
+    public static async ValueTask<Scope> LockAsync(this SemaphoreSlim mutex, CancellationToken token = default)
     {
-        await mutex.WaitAsync(CancellationToken.None);
+        await mutex.WaitAsync(token);
         return new(mutex, static owner => ((SemaphoreSlim)owner).Release());
     }
 

@@ -27,7 +27,7 @@ public sealed partial class CheckedDisk
         {
             foreach (int extent in IncompleteExtents().Where(IsDue))
             {
-                await options.File.Budget.Covering.WaitAsync(token);
+                using Scope locked = await options.File.Budget.Covering.LockAsync(token);
                 try
                 {
                     await CoverAsync(sums, ActivityLog.RangeOf(extent, LengthBytes), token);
@@ -40,10 +40,6 @@ public sealed partial class CheckedDisk
                 catch (IOException)
                 {
                     failedAt[extent] = options.Time.GetTimestamp();
-                }
-                finally
-                {
-                    options.File.Budget.Covering.Release();
                 }
             }
         }

@@ -1,3 +1,5 @@
+using System.Diagnostics.CodeAnalysis;
+
 namespace Colo.Replication;
 
 /// <summary>Why a call failed. The agent maps each kind to a gRPC status.</summary>
@@ -31,4 +33,13 @@ public sealed class VolumeFaultException : Exception
         : base(message, cause) => Kind = kind;
 
     public VolumeFaultKind Kind { get; }
+
+    /// <summary>Throws with <see cref="VolumeFaultKind.Precondition"/>.</summary>
+    internal static void RefuseIf([DoesNotReturnIf(true)] bool isRefused, string reason)
+    {
+        if (isRefused)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.Precondition, reason);
+        }
+    }
 }

@@ -1,6 +1,7 @@
 using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Linux;
+using static Colo.Replication.VolumeFaultException;
 
 namespace Colo.Replication;
 
@@ -46,16 +47,14 @@ public sealed partial class Replica
             {
                 VolumeRecord? record = await DeletionCheck.RequireAsync(
                     request, RecordsOf(known.Spec), metadata, primary, environment.NodeName, token);
-                if (record is not null && request.Unreported && IsOpen)
-                {
-                    throw new VolumeFaultException(
-                        VolumeFaultKind.Precondition, "not deleted: the replica has opened since its last report, and was not compared");
-                }
+                RefuseIf(
+                    record is not null && request.Unreported && IsOpen,
+                    "not deleted: the replica has opened since its last report, and was not compared");
 
-                if (record is not null && record.Secondary != environment.NodeName && !request.SetAside)
-                {
-                    RequireNoSnapshots();
-                }
+                // The control plane cannot see the snapshots of a released copy in its report. It lists and removes them first.
+                RefuseIf(
+                    record is not null && record.Secondary != environment.NodeName && !request.SetAside && HoldsSnapshots,
+                    "not deleted until the current copies have its snapshots");
 
                 // The volume still exists. If the record names this node, the old copy may be needed until the rebuild is complete.
                 // Without its lineage, nothing shows that a former primary has no writes of its own.

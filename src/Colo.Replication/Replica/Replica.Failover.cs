@@ -1,5 +1,6 @@
 using Colo.Blocks;
 using Colo.Contracts;
+using static Colo.Replication.VolumeFaultException;
 
 namespace Colo.Replication;
 
@@ -45,7 +46,7 @@ public sealed partial class Replica
 
         // A former primary was flushed when it was released.
         ValueTask<BlockStatus> flush =
-            primary?.FlushDiskAsync() ?? secondary?.FlushDiskAsync() ?? new(lostWrites ? BlockStatus.IoError : BlockStatus.Ok);
+            primary?.FlushDiskAsync() ?? secondary?.Disk.FlushAsync() ?? new(lostWrites ? BlockStatus.IoError : BlockStatus.Ok);
         await files.RequireFlushedAsync(flush, environment, () => LostFlush, token);
         secondary?.RequireRecentCheckpoint(recovery);
 
@@ -76,12 +77,7 @@ public sealed partial class Replica
     private async Task PromoteAsync(long term, RecoveryTarget requested, bool waitForSecondary)
     {
         StoredReplica before = metadata.Current;
-        if (term == before.Spec.Term)
-        {
-            throw new VolumeFaultException(
-                VolumeFaultKind.Precondition, $"promotion needs a term above {term}, and the record must show that term");
-        }
-
+        RefuseIf(term == before.Spec.Term, $"promotion needs a term above {term}, and the record must show that term");
         ReplicaSpec spec = before.Spec with
         {
             Term = term,
@@ -98,7 +94,7 @@ public sealed partial class Replica
 
         // The node may have been reverted since it was checked. As in the check, a user may have accepted any loss.
         bool isForced = before.ForcedTerm == term;
-        if (((isForced ? null : OlderCopyRefusal(record!)) ?? role.PromotionRefusal(spec.RecoveryPoint)) is { } refusal)
+        if (((isForced ? null : OlderCopyRefusal(record!)) ?? role.Replica.PromotionRefusal(spec.RecoveryPoint)) is { } refusal)
         {
             // The record names this copy, but it cannot serve. The fault lets the other copy take over again. This one stays open and can
             // still be resynced.
@@ -107,11 +103,10 @@ public sealed partial class Replica
         }
 
         // A former leader may have planned this call from an old report. The guests would not learn of that rollback.
-        if (requested.Point == RecoveryPoint.LastCheckpoint && !isForced && !role.Replica.IsResyncing
-            && record!.SecondaryState == SecondaryState.InSync && record.RollbackTerm < term)
-        {
-            throw new VolumeFaultException(VolumeFaultKind.Precondition, $"the record says that term {term} discards no write");
-        }
+        RefuseIf(
+            requested.Point == RecoveryPoint.LastCheckpoint && !isForced && !role.Replica.IsResyncing
+                && record!.SecondaryState == SecondaryState.InSync && record.RollbackTerm < term,
+            $"the record says that term {term} discards no write");
 
         // This sets no fault, because the former primary may be the worse copy. The control plane compares the two.
         if (!isForced && record!.SecondaryState == SecondaryState.InSync && LossSinceCheck(role, term) is { } loss)
@@ -119,11 +114,9 @@ public sealed partial class Replica
             throw new VolumeFaultException(VolumeFaultKind.Precondition, $"{loss}. This copy can be promoted after the takeover timeout");
         }
 
-        if (!isForced && requested.ExpectsEveryWrite && role.Lineage.Record.MayBeIncomplete)
-        {
-            throw new VolumeFaultException(VolumeFaultKind.Precondition, "this copy has lost its write cache since the call was planned");
-        }
-
+        RefuseIf(
+            !isForced && requested.ExpectsEveryWrite && role.Lineage.Record.MayBeIncomplete,
+            "this copy has lost its write cache since the call was planned");
         Follower? follower = await role.Followers.AwaitAsync(record!);
         if (follower?.TryBeginPromotion() == true)
         {
@@ -147,7 +140,7 @@ public sealed partial class Replica
             }
 
             await role.SecureAsync(spec.RecoveryPoint);
-            if (role.PromotionRefusal(spec.RecoveryPoint) is { } lateRefusal)
+            if (role.Replica.PromotionRefusal(spec.RecoveryPoint) is { } lateRefusal)
             {
                 throw new VolumeFaultException(VolumeFaultKind.Precondition, lateRefusal.Message);
             }
@@ -185,7 +178,7 @@ public sealed partial class Replica
     private CopyFault? PromotionRefusal(RecoveryPoint recoveryPoint, bool acceptDataLoss) =>
         fault ?? Crash ?? LostFlush
         ?? (MayMissWrites && !acceptDataLoss ? CopyFault.MissesWrites
-            : IsOpen ? secondary?.PromotionRefusal(recoveryPoint)
+            : IsOpen ? secondary?.Replica.PromotionRefusal(recoveryPoint)
             : metadata.Known is { NeedsBuffers: true } ? new("its failover to the last checkpoint is not complete")
             : replaced is not null || metadata.Known is { Released: true, Spec.Role: Role.Primary } ? null
             : new("the replica is closed"));

@@ -1,3 +1,5 @@
+using static Colo.Replication.VolumeFaultException;
+
 namespace Colo.Replication;
 
 // The calls of a secondary VM. They run without the gate, because a promotion holds it while it waits for the VM.
@@ -31,12 +33,7 @@ public sealed partial class Replica
             // Only a promotion for this VM raises the token to its own.
             long used = (IsOpen ? lineage : null)?.Record.Guests.Token
                 ?? throw new VolumeFaultException(VolumeFaultKind.Unavailable, $"the replica on {environment.NodeName} is not open");
-            if (used != fencingToken)
-            {
-                throw new VolumeFaultException(
-                    VolumeFaultKind.Precondition, $"the VM with fencing token {fencingToken} does not follow, and did not take over");
-            }
-
+            RefuseIf(used != fencingToken, $"the VM with fencing token {fencingToken} does not follow, and did not take over");
             return;
         }
 

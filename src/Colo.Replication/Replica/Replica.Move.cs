@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using static Colo.Replication.VolumeFaultException;
 
 namespace Colo.Replication;
 
@@ -20,14 +21,10 @@ public sealed partial class Replica
             bool isAllowed = step == MoveStep.End
                 ? peer.Node == record.Secondary && record.NextSecondary != role.Replica.Move?.Node
                 : peer.Node == record.NextSecondary && peer.Node != record.Secondary && record.SecondaryState == SecondaryState.InSync;
-            if (!isAllowed)
-            {
-                throw new VolumeFaultException(
-                    VolumeFaultKind.Precondition,
-                    $"the record does not allow the step {step} for {peer.Node}. Its secondary is '{record.Secondary}' "
-                    + $"({record.SecondaryState}), and its next secondary '{record.NextSecondary}'");
-            }
-
+            RefuseIf(
+                !isAllowed,
+                $"the record does not allow the step {step} for {peer.Node}. Its secondary is '{record.Secondary}' "
+                + $"({record.SecondaryState}), and its next secondary '{record.NextSecondary}'");
             if (step == MoveStep.End && spec.Peer?.Node != peer.Node)
             {
                 // This comes first, because the control plane repeats the call only while the status shows the move.

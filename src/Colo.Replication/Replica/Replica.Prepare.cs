@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using static Colo.Replication.VolumeFaultException;
 
 namespace Colo.Replication;
 
@@ -169,11 +170,9 @@ public sealed partial class Replica
             throw new VolumeFaultException(VolumeFaultKind.AlreadyExists, $"volume {uid}: {difference}");
         }
 
-        if (known.Term == wanted.Term && known.Role != wanted.Role)
-        {
-            throw new VolumeFaultException(
-                VolumeFaultKind.Precondition, $"volume {uid} is {known.Role} in term {known.Term}: another role needs a higher term");
-        }
+        RefuseIf(
+            known.Term == wanted.Term && known.Role != wanted.Role,
+            $"volume {uid} is {known.Role} in term {known.Term}: another role needs a higher term");
     }
 
     /// <summary>
@@ -272,12 +271,10 @@ public sealed partial class Replica
         }
 
         VolumeRecord? record = known.Released ? await RecordCheck.ReadAsync(environment.RecordsOf(known.Spec), token) : null;
-        if (record?.Term == known.Spec.Term && record.Revision >= known.RecordRevision)
-        {
-            // It would serve under that record, which may be a backup from before the switchover.
-            throw new VolumeFaultException(VolumeFaultKind.Precondition, $"volume {uid} was released here for a switchover");
-        }
 
+        // It would serve under that record, which may be a backup from before the switchover.
+        RefuseIf(
+            record?.Term == known.Spec.Term && record.Revision >= known.RecordRevision, $"volume {uid} was released here for a switchover");
         ClearFault();
         await OpenOrFaultAsync("found again", () => metadata.UpdateAsync(s => s with { Released = false }));
     }

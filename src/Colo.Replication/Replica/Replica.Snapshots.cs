@@ -73,15 +73,6 @@ public sealed partial class Replica
 
     private static int CountSnapshots(StoredReplica known) => known.Layers.Count(layer => layer is { IsComplete: true, Owner.Length: > 0 });
 
-    /// <summary>The control plane cannot see the snapshots of a released copy in its report. It lists and removes them first.</summary>
-    private void RequireNoSnapshots()
-    {
-        if (HoldsSnapshots)
-        {
-            throw new VolumeFaultException(VolumeFaultKind.Precondition, "not deleted until the current copies have its snapshots");
-        }
-    }
-
     /// <summary>True if this copy may have saved a block that the primary lacks.</summary>
     private async Task<bool> HasOwnSavedBlocksAsync(DeleteRequest request)
     {

@@ -86,7 +86,7 @@ public sealed partial class Replica
             ? new($"{files.State}: a flush of lineage.map failed ({map}). The replica must be reopened")
         : null;
 
-    private BlockStatus DiskFlushFailure => primary?.FlushFailure ?? secondary?.FlushFailure ?? BlockStatus.Ok;
+    private BlockStatus DiskFlushFailure => primary?.FlushFailure ?? secondary?.Disk.FlushFailure ?? BlockStatus.Ok;
 
     /// <summary>Only a primary reports a lost flush. A secondary reopens its files by itself.</summary>
     private CopyFault? FaultFor(VolumeStatus status) =>

@@ -1,6 +1,7 @@
 using Colo.Blocks;
 using Colo.Contracts;
 using Microsoft.Extensions.Logging;
+using static Colo.Replication.VolumeFaultException;
 
 namespace Colo.Replication;
 
@@ -80,19 +81,16 @@ public sealed partial class Replica
                 $"term {term} of volume {uid} is outdated: node {environment.NodeName} has seen term {known.HighestTerm}");
         }
 
-        if (term > known.Spec.Term && !mayRaise)
-        {
-            throw new VolumeFaultException(
-                VolumeFaultKind.Precondition,
-                $"the replica of volume {uid} has term {known.Spec.Term}. Call Prepare (or Stop with failover) with term {term} first");
-        }
+        RefuseIf(
+            term > known.Spec.Term && !mayRaise,
+            $"the replica of volume {uid} has term {known.Spec.Term}. Call Prepare (or Stop with failover) with term {term} first");
     }
 
     private Task SerialAsync(Func<Task> work) => SerialAsync(work, CancellationToken.None);
 
     private async Task SerialAsync(Func<Task> work, CancellationToken token)
     {
-        await gate.WaitAsync(token);
+        using Scope locked = await gate.LockAsync(token);
         try
         {
             await work();
@@ -101,10 +99,6 @@ public sealed partial class Replica
         {
             Halt(bug);
             throw;
-        }
-        finally
-        {
-            gate.Release();
         }
     }
 

@@ -25,18 +25,24 @@ public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time, A
 
     public async Task<StoredReplica?> GetOrLoadAsync() => current ?? await LoadAsync();
 
-    public Task<StoredReplica?> LoadAsync() => SerialAsync(async () => current = await file.ReadAsync());
-
-    public Task BeginAsync(StoredReplica first) => SerialAsync(async () =>
+    public async Task<StoredReplica?> LoadAsync()
     {
+        using Scope locked = await gate.LockAsync();
+        return current = await file.ReadAsync();
+    }
+
+    public async Task BeginAsync(StoredReplica first)
+    {
+        using Scope locked = await gate.LockAsync();
         await file.BeginAsync(first);
-        return current = first;
-    });
+        current = first;
+    }
 
     /// <param name="change">Computes the new state.</param>
     /// <param name="always">Writes the file even if nothing changes, to prove that it is writable.</param>
-    public Task UpdateAsync(Func<StoredReplica, StoredReplica> change, bool always = false) => SerialAsync(async () =>
+    public async Task UpdateAsync(Func<StoredReplica, StoredReplica> change, bool always = false)
     {
+        using Scope locked = await gate.LockAsync();
         StoredReplica next = change(Current);
         try
         {
@@ -53,9 +59,7 @@ public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time, A
             await file.WriteAsync(next);
             current = next;
         }
-
-        return next;
-    });
+    }
 
     /// <summary>Like <see cref="UpdateAsync"/>, for a caller that must not wait for a hung disk.</summary>
     /// <returns>False if the change is not stored, or not yet.</returns>
@@ -130,11 +134,5 @@ public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time, A
         Invariant.Assert(to.SizeBytes == from.SizeBytes || next.GrowsFromBytes > 0, "a growth is stored before the files grow");
         Invariant.Assert(next.RecordRevision >= former.RecordRevision, "a replica never forgets a revision of the record");
         Invariant.Assert(next.FillRound >= former.FillRound, "a replica never returns to an earlier fill");
-    }
-
-    private async Task<StoredReplica?> SerialAsync(Func<Task<StoredReplica?>> work)
-    {
-        using Scope locked = await gate.LockAsync();
-        return await work();
     }
 }

@@ -46,10 +46,7 @@ public sealed partial class SecondaryReplica
     public ValueTask<CheckpointReport> CheckpointAsync(Term term)
     {
         terms.Refuse(term);
-
-        // Hold the gate before the first await, so that every later request waits.
-        gate.Hold();
-        return CheckpointHeldAsync(term, caller: null);
+        return CheckpointAsync(term, caller: null);
     }
 
     /// <summary>Lets the writes since the checkpoint age while the guest is idle.</summary>
@@ -69,42 +66,31 @@ public sealed partial class SecondaryReplica
 
     private bool NeedsBuffers => KeepsCheckpoint || Follower is not null;
 
-    private async ValueTask<CheckpointReport> CheckpointHeldAsync(Term term, Follower? caller)
+    /// <param name="caller">Null for the primary.</param>
+    internal async ValueTask<CheckpointReport> CheckpointAsync(Term term, Follower? caller)
     {
+        // Hold the gate before the first await, so that every later request waits.
+        using Scope paused = gate.HoldScope();
         long begun = time.GetTimestamp();
-        bool isHeld = true;
-        try
+        await terms.AcceptAsync(term);
+        using Scope locked = await calls.LockAsync();
+        if (Follower != caller || caller is { State: not FollowerState.Following })
         {
-            await terms.AcceptAsync(term);
-            using Scope locked = await calls.LockAsync();
-            if (Follower != caller || caller is { State: not FollowerState.Following })
-            {
-                throw new ReplicationException(
-                    ReplicationFault.WrongState, caller is null ? FollowedRefusal : "the VM no longer follows");
-            }
-
-            ReplicationTransitions.Next(State, ReplicationEvent.Checkpoint);
-            if (IsOver)
-            {
-                RefuseNewTerm(term);
-                return LastCheckpoint ?? new(Epoch, TimeSpan.Zero, TimeSpan.Zero, time.GetUtcNow());
-            }
-
-            long closed = await SwapForCheckpointAsync();
-            gate.Release();
-            isHeld = false;
-            TimeSpan pause = time.GetElapsedTime(begun);
-            LastCheckpoint = new(closed, pause, pause, time.GetUtcNow());
-            observer.Checkpointed(LastCheckpoint);
-            return LastCheckpoint;
+            throw new ReplicationException(ReplicationFault.WrongState, caller is null ? FollowedRefusal : "the VM no longer follows");
         }
-        finally
+
+        ReplicationTransitions.Next(State, ReplicationEvent.Checkpoint);
+        if (IsOver)
         {
-            if (isHeld)
-            {
-                gate.Release();
-            }
+            RefuseNewTerm(term);
+            return LastCheckpoint ?? new(Epoch, TimeSpan.Zero, TimeSpan.Zero, time.GetUtcNow());
         }
+
+        long closed = await SwapForCheckpointAsync();
+        TimeSpan pause = time.GetElapsedTime(begun);
+        LastCheckpoint = new(closed, pause, pause, time.GetUtcNow());
+        observer.Checkpointed(LastCheckpoint);
+        return LastCheckpoint;
     }
 
     private async ValueTask<long> SwapForCheckpointAsync()

@@ -60,17 +60,11 @@ public sealed partial class SecondaryReplica
 
     internal IClientDevice OpenViewOf(Follower viewer) => new VmDevice(this, viewer);
 
-    internal ValueTask<CheckpointReport> TriggerAsync(Follower caller)
-    {
-        gate.Hold();
-        return CheckpointHeldAsync(Term, caller);
-    }
-
     /// <summary>Frees the buffers after a follower has ended. If that fails, the control plane requests a checkpoint later.</summary>
     internal async Task FreeBuffersAsync()
     {
-        await calls.WaitAsync(CancellationToken.None);
-        gate.Hold();
+        using Scope locked = await calls.LockAsync();
+        using Scope paused = gate.HoldScope();
         try
         {
             if (Follower is null && buffers is not null && serving == Serving.Replicating && !IsOver
@@ -82,11 +76,6 @@ public sealed partial class SecondaryReplica
         catch (ReplicationException)
         {
             // The error latch has the reason.
-        }
-        finally
-        {
-            gate.Release();
-            calls.Release();
         }
     }
 }
@@ -151,7 +140,7 @@ public sealed class Follower
         {
             if (failure is null)
             {
-                await replica.TriggerAsync(this);
+                await replica.CheckpointAsync(replica.Term, this);
                 return true;
             }
         }

@@ -14,111 +14,46 @@ public sealed partial class SecondaryReplica
 
         public DeviceCapabilities Capabilities => replica.disk.Capabilities;
 
-        public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
-        {
-            if (replica.serving == Serving.Promoted)
-            {
-                return replica.disk.ReadAsync(offsetBytes, destination);
-            }
+        public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) => replica.serving == Serving.Promoted
+            ? replica.disk.ReadAsync(offsetBytes, destination)
+            : ReadSlowAsync(offsetBytes, destination);
 
-            BlockStatus refused = this.CheckRead(offsetBytes, destination.Length);
-            return refused == BlockStatus.Ok ? SlowAsync() : new(refused);
+        public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
+            replica.serving == Serving.Promoted ? replica.disk.WriteAsync(offsetBytes, source, flags)
+            : this.CheckWrite(offsetBytes, source.Length) is not BlockStatus.Ok and var refusal ? new(refusal)
+            : WriteSlowAsync(new(offsetBytes, source.Length), source, flags, zeroes: false);
 
-            async ValueTask<BlockStatus> SlowAsync()
-            {
-                await replica.gate.EnterAsync();
-                BlockStatus status = replica.serving switch
-                {
-                    Serving.Committing => await replica.failoverCommit!.ReadAsync(offsetBytes, destination),
-                    Serving.Promoted => await replica.disk.ReadAsync(offsetBytes, destination),
-                    _ => BlockStatus.Shutdown,
-                };
-                replica.gate.Exit();
-                return status;
-            }
-        }
-
-        public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
-        {
-            if (replica.serving == Serving.Promoted)
-            {
-                return replica.disk.WriteAsync(offsetBytes, source, flags);
-            }
-
-            BlockStatus refused = this.CheckWrite(offsetBytes, source.Length);
-            return refused == BlockStatus.Ok ? SlowAsync() : new(refused);
-
-            async ValueTask<BlockStatus> SlowAsync()
-            {
-                await replica.gate.EnterAsync();
-                FailoverCommit? commit = replica.failoverCommit;
-                BlockStatus status = replica.serving switch
-                {
-                    Serving.Committing => await commit!.WriteAsync(new(offsetBytes, source.Length), source, flags, zeroes: false),
-                    Serving.Promoted => await replica.disk.WriteAsync(offsetBytes, source, flags),
-                    _ => BlockStatus.Shutdown,
-                };
-                replica.gate.Exit();
-                return await HasCommitMadeRoomAsync(status, commit)
-                    ? await WriteAsync(offsetBytes, source, flags)
-                    : await WhenDurableAsync(status, flags, commit);
-            }
-        }
-
-        public async ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None)
-        {
-            BlockStatus status = this.CheckWrite(range.Offset, range.Length);
-            if (status != BlockStatus.Ok)
-            {
-                return status;
-            }
-
-            await replica.gate.EnterAsync();
-            FailoverCommit? commit = replica.failoverCommit;
-            status = replica.serving switch
-            {
-                Serving.Committing when (flags & RequestFlags.FastOnly) != 0 => BlockStatus.NotSupported,
-                Serving.Committing => await commit!.WriteAsync(range, default, flags, zeroes: true),
-                Serving.Promoted => await replica.disk.WriteZeroesAsync(range, flags),
-                _ => BlockStatus.Shutdown,
-            };
-            replica.gate.Exit();
-            return await HasCommitMadeRoomAsync(status, commit)
-                ? await WriteZeroesAsync(range, flags)
-                : await WhenDurableAsync(status, flags, commit);
-        }
+        public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+            this.CheckWrite(range.Offset, range.Length) is not BlockStatus.Ok and var refusal
+                ? new(refusal)
+                : WriteSlowAsync(range, default, flags, zeroes: true);
 
         public async ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None)
         {
-            BlockStatus status = this.CheckDiscard(range.Offset, range.Length);
-            if (status != BlockStatus.Ok)
+            using Scope inside = await replica.gate.EnterScopeAsync();
+            return replica.serving switch
             {
-                return status;
-            }
-
-            await replica.gate.EnterAsync();
-            status = replica.serving switch
-            {
+                _ when this.CheckDiscard(range.Offset, range.Length) is not BlockStatus.Ok and var refusal => refusal,
                 Serving.Committing => BlockStatus.Ok,
                 Serving.Promoted => await replica.disk.DiscardAsync(range, flags),
                 _ => BlockStatus.Shutdown,
             };
-            replica.gate.Exit();
-            return status;
         }
 
         public async ValueTask<BlockStatus> FlushAsync()
         {
-            await replica.gate.EnterAsync();
-            FailoverCommit? commit = replica.failoverCommit;
-            BlockStatus status = replica.serving switch
+            FailoverCommit? commit;
+            using (await replica.gate.EnterScopeAsync())
             {
-                Serving.Committing => BlockStatus.Ok,
-                Serving.Promoted => await replica.disk.FlushAsync(),
-                _ => BlockStatus.Shutdown,
-            };
-            replica.gate.Exit();
-            return await WhenDurableAsync(status, RequestFlags.ForceUnitAccess, commit);
+                if (replica.serving != Serving.Committing)
+                {
+                    return replica.serving == Serving.Promoted ? await replica.disk.FlushAsync() : BlockStatus.Shutdown;
+                }
+
+                commit = replica.failoverCommit;
+            }
+
+            return await commit!.Completion;
         }
 
         public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue)
@@ -139,12 +74,43 @@ public sealed partial class SecondaryReplica
 
         public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
-        /// <summary>A write that finds the buffer's medium full waits outside the gate. After the commit it needs no buffer.</summary>
-        private static async ValueTask<bool> HasCommitMadeRoomAsync(BlockStatus status, FailoverCommit? commit) =>
-            status == BlockStatus.NoSpace && commit is not null && await commit.Completion == BlockStatus.Ok;
+        private async ValueTask<BlockStatus> ReadSlowAsync(long offsetBytes, Memory<byte> destination)
+        {
+            using Scope inside = await replica.gate.EnterScopeAsync();
+            return replica.serving switch
+            {
+                _ when this.CheckRead(offsetBytes, destination.Length) is not BlockStatus.Ok and var refusal => refusal,
+                Serving.Committing => await replica.failoverCommit!.ReadAsync(offsetBytes, destination),
+                Serving.Promoted => await replica.disk.ReadAsync(offsetBytes, destination),
+                _ => BlockStatus.Shutdown,
+            };
+        }
 
-        /// <summary>Must be called outside the gate, which the commit drains before it ends.</summary>
-        private static async ValueTask<BlockStatus> WhenDurableAsync(BlockStatus status, RequestFlags flags, FailoverCommit? commit) =>
-            commit is null || status != BlockStatus.Ok || (flags & RequestFlags.ForceUnitAccess) == 0 ? status : await commit.Completion;
+        private async ValueTask<BlockStatus> WriteSlowAsync(BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags, bool zeroes)
+        {
+            FailoverCommit? commit;
+            BlockStatus status;
+            using (await replica.gate.EnterScopeAsync())
+            {
+                commit = replica.failoverCommit;
+                status = replica.serving switch
+                {
+                    Serving.Committing when zeroes && (flags & RequestFlags.FastOnly) != 0 => BlockStatus.NotSupported,
+                    Serving.Committing => await commit!.WriteAsync(range, source, flags, zeroes),
+                    Serving.Promoted when zeroes => await replica.disk.WriteZeroesAsync(range, flags),
+                    Serving.Promoted => await replica.disk.WriteAsync(range.Offset, source, flags),
+                    _ => BlockStatus.Shutdown,
+                };
+            }
+
+            // These wait outside the gate, which the commit drains. After its end, a write needs no space in the buffers.
+            if (status == BlockStatus.NoSpace && commit is not null && await commit.Completion == BlockStatus.Ok)
+            {
+                return await WriteSlowAsync(range, source, flags, zeroes);
+            }
+
+            bool waits = status == BlockStatus.Ok && (flags & RequestFlags.ForceUnitAccess) != 0;
+            return waits && commit is not null ? await commit.Completion : status;
+        }
     }
 }

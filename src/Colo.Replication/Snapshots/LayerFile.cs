@@ -240,8 +240,8 @@ internal sealed partial class LayerFile : IAsyncDisposable
     /// </summary>
     private async ValueTask<BlockStatus> ReclaimSlotsAsync(int wanted)
     {
-        await flushing.WaitAsync(CancellationToken.None);
-        saving.Hold();
+        using Scope locked = await flushing.LockAsync();
+        using Scope paused = saving.HoldScope();
         try
         {
             await saving.DrainAsync();
@@ -264,11 +264,6 @@ internal sealed partial class LayerFile : IAsyncDisposable
         catch (Exception e) when (e is IOException or VolumeFaultException)
         {
             return BlockStatus.IoError;
-        }
-        finally
-        {
-            saving.Release();
-            flushing.Release();
         }
     }
 

@@ -108,34 +108,27 @@ public sealed partial class LayeredDisk
 
     async Task IFetchOwner.InsertAsync(Layer layer, Layer newer, CancellationToken token)
     {
-        await merging.WaitAsync(token);
-        try
+        using Scope locked = await merging.LockAsync(token);
+        await (OlderThan(newer) is { } unopened ? OpenLayersAsync(unopened) : Task.CompletedTask);
+        await RequireCompleteAsync(newer.Id);
+        if (OlderThan(newer) is { } older)
         {
-            await (OlderThan(newer) is { } unopened ? OpenLayersAsync(unopened) : Task.CompletedTask);
-            await RequireCompleteAsync(newer.Id);
-            if (OlderThan(newer) is { } older)
+            foreach (BlockRange[] batch in BatchesOf(layer.File!.Durable))
             {
-                foreach (BlockRange[] batch in BatchesOf(layer.File!.Durable))
-                {
-                    await (room?.RequireForFetchAsync() ?? Task.CompletedTask);
-                    await TakeOverAsync(older, batch, room, token);
-                }
+                await (room?.RequireForFetchAsync() ?? Task.CompletedTask);
+                await TakeOverAsync(older, batch, room, token);
             }
+        }
 
-            await ChangeAsync(async () =>
-            {
-                token.ThrowIfCancellationRequested();
-                int at = chain.Length < MaxLayers ? Array.IndexOf(chain, newer)
-                    : throw new IOException($"this copy has {MaxLayers} layers");
-                await unfinished.ForgetAsync();
-                await AddAsync(layer, [.. chain[..at], layer, .. chain[at..]], isComplete: true);
-                layer.Stage = SnapshotStage.Complete;
-            });
-        }
-        finally
+        await ChangeAsync(async () =>
         {
-            merging.Release();
-        }
+            token.ThrowIfCancellationRequested();
+            int at = chain.Length < MaxLayers ? Array.IndexOf(chain, newer)
+                : throw new IOException($"this copy has {MaxLayers} layers");
+            await unfinished.ForgetAsync();
+            await AddAsync(layer, [.. chain[..at], layer, .. chain[at..]], isComplete: true);
+            layer.Stage = SnapshotStage.Complete;
+        });
     }
 
     private Layer? Find(string id) => Array.Find(chain, layer => layer.Id == id);
@@ -244,27 +237,20 @@ public sealed partial class LayeredDisk
 
     private async Task MergeAwayAsync(Layer layer)
     {
-        await merging.WaitAsync(closing.Token);
-        try
+        using Scope locked = await merging.LockAsync(closing.Token);
+        if (OlderThan(layer) is { } older)
         {
-            if (OlderThan(layer) is { } older)
-            {
-                await OpenLayersAsync(older);
-            }
-
-            if (OlderThan(layer) is { } heir)
-            {
-                await WithoutUsersAsync(() => target = target == layer ? heir : target);
-                (await FlushAsync(layer.File!)).Require($"a flush of the layer {layer.Id}");
-                await MoveGrainsAsync(layer.File!, heir);
-            }
-
-            await ChangeAsync(() => DropAsync([layer]));
+            await OpenLayersAsync(older);
         }
-        finally
+
+        if (OlderThan(layer) is { } heir)
         {
-            merging.Release();
+            await WithoutUsersAsync(() => target = target == layer ? heir : target);
+            (await FlushAsync(layer.File!)).Require($"a flush of the layer {layer.Id}");
+            await MoveGrainsAsync(layer.File!, heir);
         }
+
+        await ChangeAsync(() => DropAsync([layer]));
     }
 
     private Layer? OlderThan(Layer layer) => chain is var layers && Array.IndexOf(layers, layer) is > 0 and var at ? layers[at - 1] : null;

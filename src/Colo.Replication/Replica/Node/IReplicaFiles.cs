@@ -1,5 +1,6 @@
 using Colo.Blocks;
 using Microsoft.Extensions.Logging;
+using static Colo.Replication.VolumeFaultException;
 
 namespace Colo.Replication;
 
@@ -135,10 +136,7 @@ internal static class ReplicaDisks
             throw new VolumeFaultException(VolumeFaultKind.Unavailable, $"{files.Disk}: a flush timed out after {limit.TotalSeconds} s", e);
         }
 
-        if (status != BlockStatus.Ok)
-        {
-            throw new VolumeFaultException(VolumeFaultKind.Precondition, lost()?.Message ?? $"{files.Disk}: a flush failed ({status})");
-        }
+        RefuseIf(status != BlockStatus.Ok, lost()?.Message ?? $"{files.Disk}: a flush failed ({status})");
     }
 }
 

@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using static Colo.Replication.VolumeFaultException;
 
 namespace Colo.Replication;
 
@@ -59,11 +60,5 @@ internal static class DeletionCheck
         }
     }
 
-    private static void Require(bool agrees, string reason)
-    {
-        if (!agrees)
-        {
-            throw new VolumeFaultException(VolumeFaultKind.Precondition, $"not deleted: {reason}");
-        }
-    }
+    private static void Require(bool agrees, string reason) => RefuseIf(!agrees, $"not deleted: {reason}");
 }

@@ -6,7 +6,7 @@ namespace Colo.Replication;
 /// Checks that a connecting agent belongs to the primary's node. A certificate that names no node always passes. The primary never changes
 /// within a term, so the record is read once.
 /// </summary>
-internal sealed class PrimaryCheck(IReplicaEnvironment environment, ReplicaMetadata metadata, CancellationToken closing)
+internal sealed class PrimaryCheck(ReplicaParts parts, CancellationToken closing)
 {
     /// <summary>A primary waits in its handshake for this answer, up to three times.</summary>
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(1);
@@ -14,7 +14,7 @@ internal sealed class PrimaryCheck(IReplicaEnvironment environment, ReplicaMetad
     /// <summary>A read outlives the handshake that began it. So a slow API server only delays the recorded primary.</summary>
     private static readonly TimeSpan ReadTimeout = TimeSpan.FromSeconds(10);
 
-    private readonly long term = metadata.Current.Spec.Term;
+    private readonly long term = parts.Spec.Term;
     private readonly Lock gate = new();
     private Task<string?>? reading;
     private volatile string? primary;
@@ -29,7 +29,7 @@ internal sealed class PrimaryCheck(IReplicaEnvironment environment, ReplicaMetad
 
         try
         {
-            string? refusal = primary is null ? await SharedReadAsync().WaitAsync(AnswerTimeout, environment.Time, token) : null;
+            string? refusal = primary is null ? await SharedReadAsync().WaitAsync(AnswerTimeout, parts.Environment.Time, token) : null;
             return primary is { } node ? peer.RefusalFor(node) : refusal;
         }
         catch (TimeoutException e)
@@ -51,13 +51,11 @@ internal sealed class PrimaryCheck(IReplicaEnvironment environment, ReplicaMetad
     /// <returns>Why every peer must be rejected, or null.</returns>
     private async Task<string?> ReadPrimaryAsync()
     {
-        ReplicaSpec spec = metadata.Current.Spec;
+        ReplicaSpec spec = parts.Spec;
         VolumeRecord? record;
-        using CancellationTokenSource timeout = new(ReadTimeout, environment.Time);
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(closing, timeout.Token);
         try
         {
-            record = await new GuardedRecordStore(environment.RecordsOf(spec), metadata, environment.NodeName).ReadAsync(limit.Token);
+            record = await parts.ReadRecordAsync(ReadTimeout, closing);
         }
         catch (Exception e) when (e is IOException or InvalidDataException or OperationCanceledException)
         {

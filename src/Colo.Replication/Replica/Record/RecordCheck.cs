@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using static Colo.Replication.VolumeFaultException;
 
 namespace Colo.Replication;
 
@@ -16,12 +17,9 @@ public static class RecordCheck
         if (record is null)
         {
             // The secondary of a QEMU primary needs no record. It cannot be promoted without one.
-            if (spec.Role == Role.Primary || spec.PlainExportName.Length == 0)
-            {
-                throw new VolumeFaultException(
-                    VolumeFaultKind.Precondition, $"there is no record of volume {spec.Uid} at {records.Location}: create it first");
-            }
-
+            RefuseIf(
+                spec.Role == Role.Primary || spec.PlainExportName.Length == 0,
+                $"there is no record of volume {spec.Uid} at {records.Location}: create it first");
             return null;
         }
 
@@ -33,20 +31,14 @@ public static class RecordCheck
         }
 
         bool isPrimary = record.Primary == node;
-        if (isPrimary != (spec.Role == Role.Primary))
-        {
-            throw new VolumeFaultException(
-                VolumeFaultKind.Precondition,
-                $"node {node} cannot be {spec.Role}: the record names {record.Primary} primary of term {record.Term}");
-        }
+        RefuseIf(
+            isPrimary != (spec.Role == Role.Primary),
+            $"node {node} cannot be {spec.Role}: the record names {record.Primary} primary of term {record.Term}");
 
         // The call may be meant for a node that had this address before.
-        if (!isPrimary && record.Secondary.Length > 0 && !record.ReplicatesTo(node))
-        {
-            throw new VolumeFaultException(
-                VolumeFaultKind.Precondition, $"node {node} cannot be Secondary: the record names {record.Secondary}");
-        }
-
+        RefuseIf(
+            !isPrimary && record.Secondary.Length > 0 && !record.ReplicatesTo(node),
+            $"node {node} cannot be Secondary: the record names {record.Secondary}");
         return record;
     }
 

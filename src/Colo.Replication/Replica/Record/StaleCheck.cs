@@ -6,7 +6,7 @@ namespace Colo.Replication;
 /// Reads from the record whether a secondary that lost its primary has missed writes. If so, new writes must not be mixed with its buffers,
 /// which describe an older checkpoint. If the record cannot be read, the copy is kept.
 /// </summary>
-internal sealed class StaleCheck(IReplicaEnvironment environment, ReplicaMetadata metadata)
+internal sealed class StaleCheck(ReplicaParts parts)
 {
     /// <summary>A primary waits in its handshake for this answer, up to three times.</summary>
     private static readonly TimeSpan ReadTimeout = TimeSpan.FromSeconds(1);
@@ -15,8 +15,8 @@ internal sealed class StaleCheck(IReplicaEnvironment environment, ReplicaMetadat
     /// <summary>False if the record names this node as primary, because that failover is about to promote this copy.</summary>
     public async Task<bool> IsStaleAsync(CancellationToken token)
     {
-        ReplicaSpec spec = metadata.Current.Spec;
-        string node = environment.NodeName;
+        ReplicaSpec spec = parts.Spec;
+        string node = parts.Environment.NodeName;
         return await TryReadAsync(token) is { } record
             && record.Primary != node
             && (record.Term != spec.Term || !record.ReplicatesTo(node) || record.SecondaryState != SecondaryState.InSync);
@@ -25,12 +25,9 @@ internal sealed class StaleCheck(IReplicaEnvironment environment, ReplicaMetadat
     /// <summary>Null if the record cannot be read in time.</summary>
     public async Task<VolumeRecord?> TryReadAsync(CancellationToken token)
     {
-        using CancellationTokenSource timeout = new(ReadTimeout, environment.Time);
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token, timeout.Token);
         try
         {
-            return await new GuardedRecordStore(environment.RecordsOf(metadata.Current.Spec), metadata, environment.NodeName)
-                .ReadAsync(limit.Token);
+            return await parts.ReadRecordAsync(ReadTimeout, token);
         }
         catch (Exception e) when (e is IOException or InvalidDataException
             || (e is OperationCanceledException && !token.IsCancellationRequested))
@@ -44,18 +41,18 @@ internal sealed class StaleCheck(IReplicaEnvironment environment, ReplicaMetadat
     {
         try
         {
-            TimeSpan pause = environment.Limits.RetryInterval;
+            TimeSpan pause = parts.Environment.Limits.RetryInterval;
             do
             {
-                await environment.WaitForPollTurnAsync(token);
+                await parts.Environment.WaitForPollTurnAsync(token);
                 if (await isStale(token))
                 {
                     return true;
                 }
 
                 // Back off, so that a node failure does not load the API server. This delays nothing, because Start checks again.
-                await Task.Delay(pause, environment.Time, token);
-                pause = new Backoff(environment.Limits.RetryInterval, LongestPause).After(pause);
+                await Task.Delay(pause, parts.Environment.Time, token);
+                pause = new Backoff(parts.Environment.Limits.RetryInterval, LongestPause).After(pause);
             }
             while (!isOver());
         }

@@ -1,5 +1,6 @@
 using Colo.Contracts;
 using Microsoft.Extensions.Logging;
+using static Colo.Replication.VolumeFaultException;
 
 namespace Colo.Replication;
 
@@ -94,12 +95,9 @@ internal sealed class Followers(SecondaryRole role, ReplicaParts parts)
         }
 
         await WaitAsync(follower.Decided, FollowerWait);
-        if (follower.State == FollowerState.Following)
-        {
-            throw new VolumeFaultException(
-                VolumeFaultKind.Precondition, $"the promotion waits for the secondary VM with fencing token {follower.Token} to take over");
-        }
-
+        RefuseIf(
+            follower.State == FollowerState.Following,
+            $"the promotion waits for the secondary VM with fencing token {follower.Token} to take over");
         if (follower.State == FollowerState.TakenOver)
         {
             await SecureCopyAsync(follower);

@@ -45,16 +45,12 @@ public sealed partial class SecondaryRole
     {
         (this.parts, this.observer, this.disk, this.replica, secondaryVmDisk) = (parts, observer, disk, replica, vmDisk);
         (environment, metadata, uid, term) = (parts.Environment, parts.Metadata, parts.Spec.Uid, new(parts.Spec.Term));
-        staleCheck = new(environment, metadata);
+        staleCheck = new(parts);
         log = environment.Logs.CreateLogger<SecondaryRole>();
         (Followers, SelfCheck) = (new(this, parts), new(this, parts));
     }
 
     public ReplicaError? Error => ProtoMapping.ToProto(replica.FirstError);
-
-    public BlockStatus FlushFailure => disk.FlushFailure;
-
-    public ValueTask<BlockStatus> FlushDiskAsync() => disk.FlushAsync();
 
     internal SecondaryReplica Replica => replica;
 
@@ -62,8 +58,6 @@ public sealed partial class SecondaryRole
 
     public VolumeCounters Counters =>
         new(this, ReadOnlyDictionary<string, IReadOnlyList<long>>.Empty, observer.Errors, [], observer.Pauses);
-
-    public CopyFault? PromotionRefusal(RecoveryPoint recoveryPoint) => replica.PromotionRefusal(recoveryPoint);
 
     /// <summary>It is started, and no resync is running.</summary>
     public bool IsComplete => replica is { State: ReplicationState.Running, IsResyncing: false };
@@ -316,7 +310,7 @@ public sealed partial class SecondaryRole
         State = metadata.Current,
         Replica = replica,
         RefusalAsync = RefusalAsync,
-        RefusalOfAgentAsync = new PrimaryCheck(environment, metadata, closing.Token).RefusalAsync,
+        RefusalOfAgentAsync = new PrimaryCheck(parts, closing.Token).RefusalAsync,
         Connected = () =>
         {
             hadPrimary = true;
@@ -381,7 +375,6 @@ public sealed partial class SecondaryRole
     {
         environment.Replication.Remove(uid);
         await (exports?.CloseAsync() ?? Task.CompletedTask);
-
         exports = null;
     }
 
@@ -408,4 +401,12 @@ internal sealed record ReplicaParts(
     public ReplicaSpec Spec => Metadata.Current.Spec;
 
     public GuardedRecordStore Records => new(Environment.RecordsOf(Spec), Metadata, Environment.NodeName);
+
+    /// <exception cref="OperationCanceledException">Also after the timeout.</exception>
+    public async Task<VolumeRecord?> ReadRecordAsync(TimeSpan timeout, CancellationToken token)
+    {
+        using CancellationTokenSource late = new(timeout, Environment.Time);
+        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token, late.Token);
+        return await Records.ReadAsync(limit.Token);
+    }
 }
