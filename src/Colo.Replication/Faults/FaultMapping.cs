@@ -11,6 +11,18 @@ public static class FaultMapping
     public static bool IsExpected(Exception e) =>
         e is IOException or UnauthorizedAccessException or VolumeFaultException or InvalidDataException or ReplicationException;
 
+    public static async Task MapAsync(Func<ValueTask> call)
+    {
+        try
+        {
+            await call();
+        }
+        catch (ReplicationException e)
+        {
+            throw ToFault(e);
+        }
+    }
+
     public static VolumeFaultException ToFault(Exception e) => e switch
     {
         VolumeFaultException already => already,

@@ -96,7 +96,7 @@ public sealed class ActivityLog
         try
         {
             await (TryTouch(range) ? ValueTask.CompletedTask : ActivateWantedAsync());
-            Invariant.Assert(TryTouch(range), "an extent is durable in the log before its first write");
+            Invariant.Assert(IsHot(range), "an extent is durable in the log before its first write");
         }
         finally
         {

@@ -222,7 +222,7 @@ public sealed record LineageReport(LineageRecord Record, Colo.Blocks.DirtyBitmap
 {
     public const int MaxJournalRanges = WriteJournal.MaxRanges;
 
-    /// <summary>See <see cref="SecondaryReplica.CheckpointSequence"/>. An older agent reports 0.</summary>
+    /// <summary>See <see cref="SecondaryReplica.CheckpointSequence"/>.</summary>
     public long CheckpointSequence { get; init; }
 
     /// <summary>See <see cref="RecentWrites"/>.</summary>
@@ -243,22 +243,22 @@ public sealed record LineageReport(LineageRecord Record, Colo.Blocks.DirtyBitmap
 /// <param name="IsEqual">The secondary already has that content, so nothing is copied.</param>
 public sealed record LineageAnnouncement(Term Term, GenerationId From, GenerationId To, bool IsEqual, string PrimaryNode)
 {
-    /// <summary>The secondary needs these to recognize other copies after a failover. An older agent sends none.</summary>
+    /// <summary>The secondary needs these to recognize other copies after a failover.</summary>
     public IReadOnlyList<GenerationId> History { get; init; } = [];
 
     public long ForcedTerm { get; init; }
 
-    /// <summary>The primary has stored this <see cref="LineageRecord.SyncPoint"/>. An older agent sends 0.</summary>
+    /// <summary>The primary has stored this <see cref="LineageRecord.SyncPoint"/>.</summary>
     public long SyncPoint { get; init; }
 
     public CacheLosses Losses { get; init; }
 
     public GuestHistory Guests { get; init; }
 
-    /// <summary>The copies on other nodes that the primary knows about. An older agent sends none.</summary>
+    /// <summary>The copies on other nodes that the primary knows about.</summary>
     public IReadOnlyList<OtherCopy> Copies { get; init; } = [];
 
-    /// <summary>The state that the secondary had reported. The announcement holds for no other. An older agent sends none.</summary>
+    /// <summary>The state that the secondary had reported. The announcement holds for no other.</summary>
     public ReportedState? Reported { get; init; }
 }
 

@@ -24,14 +24,6 @@ public sealed partial class ReplicaLineage
     private List<BlockRange>? CompleteJournal() =>
         Recent.IsJournalComplete && !IsTracking && !Journal.NamesWholeDisk ? Journal.Joined() : null;
 
-    private void KeepJournalOfFormerPrimary()
-    {
-        if (CompleteJournal() is { } ranges)
-        {
-            formerPrimary = (record.Current, ranges);
-        }
-    }
-
     /// <summary>A journal from before a new life may be as old as a snapshot of the node, so it does not count.</summary>
     private void RecoverJournalFrom(string peerNode, LineageReport? peer)
     {

@@ -12,7 +12,6 @@ public sealed partial class ReplicaLineage
     private readonly string life;
     private LineageRecord record;
     private GenerationId recorded;
-    private bool isTracking;
 
     private ReplicaLineage(WatchedLineageStore store, LineageRecord record, long lengthBytes, string life, Func<GenerationId> newGeneration)
     {
@@ -23,7 +22,6 @@ public sealed partial class ReplicaLineage
         Activity = new ActivityLog(store, lengthBytes);
         Journal = new WriteJournal(store.Journal, lengthBytes);
         Recent = new RecentWrites(lengthBytes, Journal);
-        isTracking = !record.Base.IsNone;
     }
 
     public long LengthBytes { get; }
@@ -46,7 +44,7 @@ public sealed partial class ReplicaLineage
     internal IReadOnlyList<BlockRange> RolledBack { get; private set; } = [];
 
     /// <summary>True if a dirty map is kept. A degraded primary must then mark every write before it starts.</summary>
-    internal bool IsTracking => Volatile.Read(ref isTracking);
+    internal bool IsTracking => !Record.Base.IsNone;
 
     /// <param name="life">See <see cref="LineageRecord.Life"/>. A restart of the process does not change it.</param>
     /// <param name="newGeneration">Creates generation IDs. The default creates random ones.</param>
@@ -193,7 +191,7 @@ public sealed partial class ReplicaLineage
             throw new ReplicationException(ReplicationFault.Failed, "this copy is inconsistent because its resync did not complete");
         }
 
-        KeepJournalOfFormerPrimary();
+        formerPrimary = CompleteJournal() is { } ranges ? (record.Current, ranges) : formerPrimary;
         IReadOnlyList<int> leftover = Activity.HotOrCooling();
         bool lostCache = record.Life.Length > 0 && record.Life != life;
         LineageRecord next = record with { Life = life, HasNewLife = record.HasNewLife || lostCache, HasInterruptedFlush = false };
@@ -554,7 +552,6 @@ public sealed partial class ReplicaLineage
         (check ?? LineageRules.Check)(record, next);
         await store.WriteAsync(next);
         Volatile.Write(ref record, next);
-        Volatile.Write(ref isTracking, !next.Base.IsNone);
     }
 
     private async ValueTask EndTrackingAsync()

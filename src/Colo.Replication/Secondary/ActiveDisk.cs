@@ -57,43 +57,32 @@ internal sealed class ActiveDisk(IBlockDevice disk, ErrorLatch errors)
     {
         DirtyBitmap written = buffers.Written;
         BlockRange grains = range.ExpandTo(written.GrainBytes, written.LengthBytes);
-        if (!buffers.Filling.TryAcquire(grains, out RangeLock.Held held))
+        using RangeLock.Held held = await buffers.Filling.AcquireAsync(grains);
+        BlockStatus status = BlockStatus.Ok;
+        long offset = range.Offset;
+        while (offset < range.End && status == BlockStatus.Ok)
         {
-            held = await buffers.Filling.AcquireAsync(grains);
-        }
-
-        try
-        {
-            BlockStatus status = BlockStatus.Ok;
-            long offset = range.Offset;
-            while (offset < range.End && status == BlockStatus.Ok)
+            long end = NextPiece(written, offset, range.End, out bool whole);
+            BlockRange piece = BlockRange.FromTo(offset, end);
+            ReadOnlyMemory<byte> data = zeroes ? default : source.Slice((int)(offset - range.Offset), (int)piece.Length);
+            status = whole || written.IsSet(offset)
+                ? await PutAsync(buffers.Active, piece, data, flags, zeroes)
+                : await FillAsync(buffers, piece, data, flags, zeroes);
+            if (status == BlockStatus.Ok)
             {
-                long end = NextPiece(written, offset, range.End, out bool whole);
-                BlockRange piece = BlockRange.FromTo(offset, end);
-                ReadOnlyMemory<byte> data = zeroes ? default : source.Slice((int)(offset - range.Offset), (int)piece.Length);
-                status = whole || written.IsSet(offset)
-                    ? await PutAsync(buffers.Active, piece, data, flags, zeroes)
-                    : await FillAsync(buffers, piece, data, flags, zeroes);
-                if (status == BlockStatus.Ok)
-                {
-                    written.Set(piece);
-                }
-
-                offset = end;
+                written.Set(piece);
             }
 
-            if (status != BlockStatus.Ok)
-            {
-                buffers.HasFailedWrite = true;
-                Report(Layer.Active, status, $"a write at {range}");
-            }
+            offset = end;
+        }
 
-            return status;
-        }
-        finally
+        if (status != BlockStatus.Ok)
         {
-            held.Dispose();
+            buffers.HasFailedWrite = true;
+            Report(Layer.Active, status, $"a write at {range}");
         }
+
+        return status;
     }
 
     private static Layer Locate(CheckpointBuffers buffers, long offsetBytes, int maxBytes, out int length)

@@ -26,38 +26,27 @@ internal sealed class CopyBeforeWrite(
     {
         DirtyBitmap copied = buffers.Copied;
         BlockRange grains = range.ExpandTo(copied.GrainBytes, copied.LengthBytes);
-        if (!buffers.Copying.TryAcquire(grains, out RangeLock.Held held))
+        using RangeLock.Held held = await buffers.Copying.AcquireAsync(grains);
+        long from = grains.Offset;
+        while (from < grains.End && NextRun(copied, from, grains.End, out BlockRange run))
         {
-            held = await buffers.Copying.AcquireAsync(grains);
-        }
-
-        try
-        {
-            long from = grains.Offset;
-            while (from < grains.End && NextRun(copied, from, grains.End, out BlockRange run))
+            if (isZeroing && run.Length > SmallBytes && await HoleEndAsync(run.Offset, run.End) == run.End)
             {
-                if (isZeroing && run.Length > SmallBytes && await HoleEndAsync(run.Offset, run.End) == run.End)
-                {
-                    long hole = run.End < grains.End ? await HoleEndAsync(run.End, grains.End) : run.End;
-                    from = Math.Max(run.End, hole / copied.GrainBytes * copied.GrainBytes);
-                    continue;
-                }
-
-                long end = await CopyRunAsync(buffers, run);
-                if (end < 0)
-                {
-                    buffers.HasFailedWrite = true;
-                    return (BlockStatus)(-end);
-                }
-
-                copied.Set(BlockRange.FromTo(run.Offset, end));
-                observer.CopiedBeforeWrite(end - run.Offset);
-                from = end;
+                long hole = run.End < grains.End ? await HoleEndAsync(run.End, grains.End) : run.End;
+                from = Math.Max(run.End, hole / copied.GrainBytes * copied.GrainBytes);
+                continue;
             }
-        }
-        finally
-        {
-            held.Dispose();
+
+            long end = await CopyRunAsync(buffers, run);
+            if (end < 0)
+            {
+                buffers.HasFailedWrite = true;
+                return (BlockStatus)(-end);
+            }
+
+            copied.Set(BlockRange.FromTo(run.Offset, end));
+            observer.CopiedBeforeWrite(end - run.Offset);
+            from = end;
         }
 
         if (buffers.AllocatedBytes >= policy.HighWaterBytes && buffers.ShouldReportHighWater())

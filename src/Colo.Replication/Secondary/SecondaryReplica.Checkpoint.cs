@@ -97,7 +97,7 @@ public sealed partial class SecondaryReplica
     {
         await gate.DrainAsync();
         Tasks.ThrowIfStopped();
-        if (ForwardFailure is { } failure)
+        if (Volatile.Read(ref forwardFailure) is { } failure)
         {
             throw new ReplicationException(
                 ReplicationFault.CheckpointFailed,

@@ -106,13 +106,11 @@ public sealed partial class SecondaryReplica
     /// <summary>Called when a primary attaches. If that happens long after the check, the failover was abandoned.</summary>
     private async Task ForgetOldCheckAsync()
     {
-        await recording.WaitAsync(CancellationToken.None);
+        using Scope locked = await recording.LockAsync();
         if (checkedAt is { } at && time.GetElapsedTime(at) >= KeepCheckpointFor)
         {
             checkedAt = null;
         }
-
-        recording.Release();
     }
 
     private async ValueTask StopHeldAsync(Term term, bool failover, RecoveryPoint recoveryPoint)

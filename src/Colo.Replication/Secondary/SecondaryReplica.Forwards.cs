@@ -6,6 +6,7 @@ namespace Colo.Replication;
 
 public sealed partial class SecondaryReplica
 {
+    /// <summary>The first failed forward of this epoch. It makes the checkpoint fail.</summary>
     private LatchedError? forwardFailure;
 
     /// <summary>Opens the device from which the primary of this term reads checksums during a verify.</summary>
@@ -278,9 +279,6 @@ public sealed partial class SecondaryReplica
         errors.Report(number, status, message);
         return status;
     }
-
-    /// <summary>The first failed forward of this epoch. It makes the checkpoint fail.</summary>
-    private LatchedError? ForwardFailure => Volatile.Read(ref forwardFailure);
 
     private void ForgetForwardFailure() => Volatile.Write(ref forwardFailure, null);
 

@@ -134,31 +134,30 @@ public sealed partial class SecondaryReplica
 
             while (true)
             {
-                await replica.gate.EnterAsync();
-                CheckpointBuffers? buffers = replica.buffers;
-                if (!HoldsCheckpoint || buffers is null || !MayWrite())
+                CheckpointBuffers? buffers;
+                using (await replica.gate.EnterScopeAsync())
                 {
-                    replica.gate.Exit();
-                    return BlockStatus.Shutdown;
+                    buffers = replica.buffers;
+                    if (!HoldsCheckpoint || buffers is null || !MayWrite())
+                    {
+                        return BlockStatus.Shutdown;
+                    }
+
+                    if (replica.rotation.IsRecordInDoubt && !await replica.TryConfirmRecordAsync())
+                    {
+                        return BlockStatus.IoError;
+                    }
+
+                    long needed = SpaceFor(buffers.Active, range, zeroes);
+                    bool isReserved = buffers.TryReserve(needed, replica.policy.LimitBytes);
+                    if (isReserved || await HoldsDataAsync(buffers.Active, range))
+                    {
+                        BlockStatus status = await replica.view.WriteAsync(buffers, range, source, flags, zeroes);
+                        buffers.EndReservation(isReserved ? needed : 0);
+                        return status;
+                    }
                 }
 
-                if (replica.rotation.IsRecordInDoubt && !await replica.TryConfirmRecordAsync())
-                {
-                    replica.gate.Exit();
-                    return BlockStatus.IoError;
-                }
-
-                long needed = SpaceFor(buffers.Active, range, zeroes);
-                bool isReserved = buffers.TryReserve(needed, replica.policy.LimitBytes);
-                if (isReserved || await HoldsDataAsync(buffers.Active, range))
-                {
-                    BlockStatus status = await replica.view.WriteAsync(buffers, range, source, flags, zeroes);
-                    buffers.EndReservation(isReserved ? needed : 0);
-                    replica.gate.Exit();
-                    return status;
-                }
-
-                replica.gate.Exit();
                 if (!await replica.WaitForSpaceAsync(buffers))
                 {
                     replica.errors.Report(

@@ -43,14 +43,14 @@ public sealed class LineageFilesTests : IDisposable
     [Fact]
     public void The_term_of_a_forced_failover_is_announced_and_stored()
     {
-        LineageAnnouncement sent = new(new(3), default, GenerationId.New(), IsEqual: false, "a") { ForcedTerm = 2 };
+        LineageAnnouncement sent = new(new(3), default, GenerationId.New(), IsEqual: false, "a") { ForcedTerm = 2, Reported = new("", 0) };
 
         LineageJson.ReadAnnouncement(LineageJson.Write(sent)).ForcedTerm.ShouldBe(2);
         LineageJson.Read(LineageJson.Write(new LineageRecord { ForcedTerm = 2 }, DiskBytes), DiskBytes).ForcedTerm.ShouldBe(2);
     }
 
     [Fact]
-    public void An_announcement_names_the_reported_state_unless_an_older_agent_sent_it()
+    public void An_announcement_must_name_the_reported_state()
     {
         LineageAnnouncement sent = new(new(1), GenerationId.New(), GenerationId.New(), false, "a") { Reported = new("life", 4) };
         byte[] json = LineageJson.Write(sent);
@@ -58,7 +58,7 @@ public sealed class LineageFilesTests : IDisposable
         (older.Remove("reportedLife") && older.Remove("reportedWrites")).ShouldBeTrue();
 
         LineageJson.ReadAnnouncement(json).Reported.ShouldBe(sent.Reported);
-        LineageJson.ReadAnnouncement(JsonSerializer.SerializeToUtf8Bytes(older)).Reported.ShouldBeNull();
+        Should.Throw<JsonException>(() => LineageJson.ReadAnnouncement(JsonSerializer.SerializeToUtf8Bytes(older)));
     }
 
     [Theory]

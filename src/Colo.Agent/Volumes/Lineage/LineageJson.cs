@@ -79,7 +79,7 @@ internal static class LineageJson
         StoredAnnouncement message = JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredAnnouncement)
             ?? throw new JsonException("null");
         return message is { Term: >= 1, PrimaryNode.Length: <= MaxNameLength, SyncPoint: >= 0 and <= MaxSyncPoint }
-            && message.To != Guid.Empty
+            && message.To != Guid.Empty && message.ReportedLife is not null
             && message.History is not { Count: > LineageRecord.MaxHistory + 1 }
             && message.Copies is not { Count: > LineageRecord.MaxCopies }
             ? new(new(message.Term), new(message.From), new(message.To), message.IsEqual, message.PrimaryNode)
@@ -90,9 +90,9 @@ internal static class LineageJson
                 SyncPoint = message.SyncPoint,
                 Losses = new(message.CacheLosses, message.LastUnrecoveredLoss) { AcceptedDisk = new(message.AcceptedDisk) },
                 Guests = FromStored(message.Guests),
-                Reported = message.ReportedLife is { } life ? new(life, message.ReportedWrites) : null,
+                Reported = new(message.ReportedLife, message.ReportedWrites),
             }
-            : throw new JsonException("an announcement needs a term, a node, a generation ID and a history of limited length");
+            : throw new JsonException("an announcement needs a term, a node, a generation ID, a report and a history of limited length");
     }
 
     public static byte[] Write(GuestHistory guests) =>

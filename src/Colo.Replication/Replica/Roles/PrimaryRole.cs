@@ -523,17 +523,7 @@ public sealed partial class PrimaryRole
         _ => ReplicaState.Absent,
     };
 
-    private async Task MapFaultsAsync(Func<Task> call)
-    {
-        try
-        {
-            await replica.Tasks.GuardAsync(new ValueTask(call()));
-        }
-        catch (ReplicationException e)
-        {
-            throw FaultMapping.ToFault(e);
-        }
-    }
+    private Task MapFaultsAsync(Func<Task> call) => FaultMapping.MapAsync(() => replica.Tasks.GuardAsync(new ValueTask(call())));
 }
 
 /// <param name="MayHaveInFlight">After a crash, the last writes may be on one copy only.</param>

@@ -43,7 +43,7 @@ public sealed partial class SecondaryRole
     /// <summary>Returns the disk for the new primary. This object must not be used afterwards.</summary>
     public async Task<PrimaryStorage> PromoteAsync(Term newTerm, RecoveryPoint recoveryPoint)
     {
-        await MapFaultsAsync(async () => await replica.StopAsync(newTerm, failover: true, recoveryPoint));
+        await FaultMapping.MapAsync(() => replica.StopAsync(newTerm, failover: true, recoveryPoint));
         await CompletePromotionAsync(parts, replica);
         return PrimaryStorage.Promoted(disk, replica, async () => await secondaryVmDisk.CloseAsync(TimeSpan.Zero));
     }
@@ -56,8 +56,8 @@ public sealed partial class SecondaryRole
         {
             hasBegunUndo = true;
             await DisconnectPrimaryAsync();
-            await MapFaultsAsync(
-                async () => await replica.StopAsync(new(metadata.Current.HighestTerm), failover: true, RecoveryPoint.LastCheckpoint));
+            await FaultMapping.MapAsync(
+                () => replica.StopAsync(new(metadata.Current.HighestTerm), failover: true, RecoveryPoint.LastCheckpoint));
         }
 
         Task restored = replica.CommitCompletion;

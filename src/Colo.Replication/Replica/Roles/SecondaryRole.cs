@@ -31,8 +31,6 @@ public sealed partial class SecondaryRole
     private readonly LayeredDisk disk;
     private readonly SecondaryReplica replica;
     private readonly IGuestExport secondaryVmDisk;
-    private readonly Term term;
-    private readonly string uid;
     private readonly StaleCheck staleCheck;
     private readonly CancellationTokenSource closing = new();
     private ISecondaryExports? exports;
@@ -44,7 +42,7 @@ public sealed partial class SecondaryRole
     private SecondaryRole(ReplicaParts parts, ReplicaObserver observer, LayeredDisk disk, SecondaryReplica replica, IGuestExport vmDisk)
     {
         (this.parts, this.observer, this.disk, this.replica, secondaryVmDisk) = (parts, observer, disk, replica, vmDisk);
-        (environment, metadata, uid, term) = (parts.Environment, parts.Metadata, parts.Spec.Uid, new(parts.Spec.Term));
+        (environment, metadata, Uid, Term) = (parts.Environment, parts.Metadata, parts.Spec.Uid, new(parts.Spec.Term));
         staleCheck = new(parts);
         log = environment.Logs.CreateLogger<SecondaryRole>();
         (Followers, SelfCheck) = (new(this, parts), new(this, parts));
@@ -69,9 +67,9 @@ public sealed partial class SecondaryRole
         ? "a resync could not be undone, so it accepts no primary until it is reopened"
         : null;
 
-    internal Term Term => term;
+    internal Term Term { get; }
 
-    internal string Uid => uid;
+    internal string Uid { get; }
 
     internal ReplicaLineage Lineage => parts.Lineage;
 
@@ -170,7 +168,7 @@ public sealed partial class SecondaryRole
             return;
         }
 
-        await MapFaultsAsync(async () => await replica.StartAsync(term, filling: requested != ResyncMode.None));
+        await FaultMapping.MapAsync(() => replica.StartAsync(Term, filling: requested != ResyncMode.None));
         Serve();
     }
 
@@ -179,11 +177,11 @@ public sealed partial class SecondaryRole
     {
         try
         {
-            return ProtoMapping.ToProto(await replica.CheckpointAsync(term));
+            return ProtoMapping.ToProto(await replica.CheckpointAsync(Term));
         }
         catch (ReplicationException e)
         {
-            log.CheckpointFailed(uid, term.Value, e.Message);
+            log.CheckpointFailed(Uid, Term.Value, e.Message);
             throw FaultMapping.ToFault(e);
         }
     }
@@ -191,7 +189,7 @@ public sealed partial class SecondaryRole
     public async Task StopAsync()
     {
         await StopServingAsync();
-        await MapFaultsAsync(async () => await replica.StopAsync(term, failover: false, RecoveryPoint.LatestWrite));
+        await FaultMapping.MapAsync(() => replica.StopAsync(Term, failover: false, RecoveryPoint.LatestWrite));
     }
 
     public void Fill(VolumeStatus status)
@@ -221,7 +219,7 @@ public sealed partial class SecondaryRole
         status.BufferedBytes = replica.BufferedBytes;
         status.CheckpointWanted = observer.IsCheckpointWanted;
         status.Error = Error;
-        status.Endpoints.VmView = $"nbd+unix:///{uid}?socket={parts.Files.VmViewSocket}";
+        status.Endpoints.VmView = $"nbd+unix:///{Uid}?socket={parts.Files.VmViewSocket}";
         status.Endpoints.Replication = environment.ReplicationAddress;
         status.Endpoints.ReplicationExport = exports?.Name ?? "";
         status.Io = secondaryVmDisk.Counters();
@@ -324,7 +322,7 @@ public sealed partial class SecondaryRole
             Interlocked.Decrement(ref primaries);
             StartStaleWatch();
         },
-        AnnouncementRefused = reason => log.AnnouncementRefused(uid, term.Value, reason),
+        AnnouncementRefused = reason => log.AnnouncementRefused(Uid, Term.Value, reason),
     });
 
     private void StartStaleWatch()
@@ -373,21 +371,9 @@ public sealed partial class SecondaryRole
 
     private async Task StopServingAsync()
     {
-        environment.Replication.Remove(uid);
+        environment.Replication.Remove(Uid);
         await (exports?.CloseAsync() ?? Task.CompletedTask);
         exports = null;
-    }
-
-    private static async Task MapFaultsAsync(Func<Task> call)
-    {
-        try
-        {
-            await call();
-        }
-        catch (ReplicationException e)
-        {
-            throw FaultMapping.ToFault(e);
-        }
     }
 }
 
