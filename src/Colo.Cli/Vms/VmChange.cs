@@ -61,8 +61,9 @@ internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeRe
     }
 
     /// <summary>In mode Restart, the guest shuts down and boots.</summary>
-    public static VmChange FailOver(string verb, ProtectedVirtualMachine vm, DateTimeOffset now) =>
-        Request(verb, vm, now) with { Timeout = 2 * WaitOptions.RequestTimeout };
+    /// <param name="acceptsReboot">True if a failover that has cost the guest its memory, or stayed on its node, counts as done.</param>
+    public static VmChange FailOver(string verb, ProtectedVirtualMachine vm, DateTimeOffset now, bool acceptsReboot) =>
+        Request(verb, vm, now, acceptsReboot) with { Timeout = 2 * WaitOptions.RequestTimeout };
 
     public static VmChange Protect() => new(
         Protection(new() { ["mode"] = nameof(ProtectionMode.Lockstep), ["suspended"] = false }),
@@ -78,7 +79,7 @@ internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeRe
         status => status.Record.Secondary is null ? new(IsSuccess: true, $"is done. {status.Message}") : null);
 
     /// <summary>The time identifies the request, so it must differ from that of the last one.</summary>
-    public static VmChange Request(string verb, ProtectedVirtualMachine vm, DateTimeOffset now)
+    public static VmChange Request(string verb, ProtectedVirtualMachine vm, DateTimeOffset now, bool acceptsReboot = false)
     {
         VmRecord before = vm.Status?.Record ?? new();
         DateTimeOffset time = DateTimeOffset.FromUnixTimeSeconds(now.ToUnixTimeSeconds());
@@ -94,7 +95,7 @@ internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeRe
                     VmRequest.Restart => ResultOfRestart(before, status),
                     VmRequest.Migrate or VmRequest.Upgrade => ResultOfMigration(before, status),
                     VmRequest.CancelMigration => ResultOfBoot(status),
-                    _ => ResultOfFailover(before, status),
+                    _ => ResultOfFailover(before, status, acceptsReboot),
                 },
             })
         {
@@ -125,11 +126,11 @@ internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeRe
         : last.Failure is { } failure ? new(IsSuccess: false, $"failed: {failure}")
         : new(IsSuccess: true, $"is done: the VM has {last.DescribeResult()}");
 
-    private static VmChangeResult? ResultOfFailover(VmRecord before, VmStatus status) => status.Record switch
+    private static VmChangeResult? ResultOfFailover(VmRecord before, VmStatus status, bool acceptsReboot) => status.Record switch
     {
         { Failover: not null } => null,
         { LastFailover: { } done } when done != before.LastFailover =>
-            (done.Reboots && before.Secondary is not null) || done.Node == before.Primary?.Node
+            !acceptsReboot && ((done.Reboots && before.Secondary is not null) || done.Node == before.Primary?.Node)
                 ? new(IsSuccess: false, $"failed: the VM {VmStatusView.Describe(done)}")
                 : new(IsSuccess: true, $"is done: the VM {VmStatusView.Describe(done)}"),
         _ => new(IsSuccess: false, $"failed. {status.Message}"),

@@ -98,7 +98,7 @@ internal static class VmCommands
     }
 
     private static Command FailOver(Mode mode, string verb, string description) =>
-        Change(mode, new(verb, description), (vm, _) => VmChange.FailOver(verb, vm, Now));
+        Change(mode, new(verb, description), (vm, _) => VmChange.FailOver(verb, vm, Now, acceptsReboot: mode.IsLocal));
 
     private static Command Change(Mode mode, Command command, Func<ProtectedVirtualMachine, ParseResult, VmChange> makeChange)
     {

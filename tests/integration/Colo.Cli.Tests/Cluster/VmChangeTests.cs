@@ -34,6 +34,12 @@ public sealed class VmChangeTests
     }
 
     [Fact]
+    public void A_local_failover_that_reboots_the_VM_succeeds() =>
+        VmChange.FailOver("failover", Vm(Pair), Now, acceptsReboot: true)
+            .ResultIn(new() { Record = Pair with { LastRequest = Accepted, LastFailover = ToB with { Reboots = true } } })!
+            .IsSuccess.ShouldBeTrue();
+
+    [Fact]
     public void The_answer_to_a_request_of_the_same_second_is_not_mistaken_for_the_new_one()
     {
         ProtectedVirtualMachine vm = Vm(Pair with { LastRequest = Accepted, LastFailover = ToB });
