@@ -41,15 +41,18 @@ internal static class LineageJson
     }
 
     /// <summary>Omits the record's extents, which the peer does not need.</summary>
-    public static byte[] Write(LineageReport report, long diskBytes) => JsonSerializer.SerializeToUtf8Bytes(
-        ToStored(report.Record) with
+    public static byte[] Write(LineageReport report, long diskBytes)
+    {
+        ExtentBitmap? recent = ExtentBitmap.IfTooManyToList(report.RecentExtents, diskBytes);
+        StoredLineage stored = ToStored(report.Record) with
         {
-            RecentExtents = [.. ExtentBitmap.ToListed(report.RecentExtents, diskBytes).Take(MaxRecentListed)],
-            RecentBitmap = ExtentBitmap.IfTooManyToList(report.RecentExtents, diskBytes),
+            RecentExtents = recent is null ? [.. ExtentBitmap.ToListed(report.RecentExtents, diskBytes)] : [],
+            RecentBitmap = recent,
             TakesIntents = true,
             ChecksAllData = report.ChecksAllData,
-        },
-        LineageJsonContext.Default.StoredLineage);
+        };
+        return JsonSerializer.SerializeToUtf8Bytes(stored, LineageJsonContext.Default.StoredLineage);
+    }
 
     /// <summary>Reads a report without its bitmap.</summary>
     /// <exception cref="JsonException">The JSON is invalid or of a newer version.</exception>
@@ -79,7 +82,7 @@ internal static class LineageJson
         StoredAnnouncement message = JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredAnnouncement)
             ?? throw new JsonException("null");
         return message is { Term: >= 1, PrimaryNode.Length: <= MaxNameLength, SyncPoint: >= 0 and <= MaxSyncPoint }
-            && message.To != Guid.Empty
+            && message.To != Guid.Empty && message.ReportedLife is not null
             && message.History is not { Count: > LineageRecord.MaxHistory + 1 }
             && message.Copies is not { Count: > LineageRecord.MaxCopies }
             ? new(new(message.Term), new(message.From), new(message.To), message.IsEqual, message.PrimaryNode)
@@ -90,9 +93,9 @@ internal static class LineageJson
                 SyncPoint = message.SyncPoint,
                 Losses = new(message.CacheLosses, message.LastUnrecoveredLoss) { AcceptedDisk = new(message.AcceptedDisk) },
                 Guests = FromStored(message.Guests),
-                Reported = message.ReportedLife is { } life ? new(life, message.ReportedWrites) : null,
+                Reported = new(message.ReportedLife, message.ReportedWrites),
             }
-            : throw new JsonException("an announcement needs a term, a node, a generation ID and a history of limited length");
+            : throw new JsonException("an announcement needs a term, a node, a generation ID, a report and a history of limited length");
     }
 
     public static byte[] Write(GuestHistory guests) =>
