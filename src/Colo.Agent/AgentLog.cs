@@ -86,6 +86,9 @@ internal static partial class AgentLog
     [LoggerMessage(1474, LogLevel.Warning, "{Path}: {Reason}. If the agent restarts on a failed pool, guests may not find their socket")]
     public static partial void SocketNoteFailed(this ILogger log, string path, string reason);
 
+    [LoggerMessage(1475, LogLevel.Error, "{Subject}: a periodic update had an internal error, and will be repeated")]
+    public static partial void PeriodicWorkCrashed(this ILogger log, string subject, Exception error);
+
     [LoggerMessage(1418, LogLevel.Error, "volume {Volume}: the check of the replica's files did not run")]
     public static partial void SelfCheckSkipped(this ILogger log, string volume, Exception error);
 

@@ -39,6 +39,19 @@ public sealed class CertificateFiles(TlsOptions options, TimeProvider time, ILog
         }
     }
 
+    /// <summary>Invalid files at startup are a configuration error. If they become invalid later, the program keeps running.</summary>
+    public void RequireValid()
+    {
+        try
+        {
+            _ = IsEnabled ? Current : null;
+        }
+        catch (CryptographicException e)
+        {
+            throw new OptionsException($"--tls-directory: {e.Message}", e);
+        }
+    }
+
     private CertificateSet Read()
     {
         try

@@ -6,26 +6,20 @@ namespace Colo.Hosting;
 public sealed class ConnectionCounts(int most, int mostPerAddress)
 {
     private readonly Lock gate = new();
-    private readonly Dictionary<IPAddress, int> byAddress = [];
-    private int all;
+    private readonly List<IPAddress?> open = [];
 
     /// <returns>False if a limit is reached. After true, the caller must call <see cref="Leave"/>.</returns>
     public bool TryEnter(IPAddress? address)
     {
         lock (gate)
         {
-            int ofAddress = address is null ? 0 : byAddress.GetValueOrDefault(address);
-            if (all >= most || ofAddress >= mostPerAddress)
+            int ofAddress = address is null ? 0 : open.Count(address.Equals);
+            if (open.Count >= most || ofAddress >= mostPerAddress)
             {
                 return false;
             }
 
-            all++;
-            if (address is not null)
-            {
-                byAddress[address] = ofAddress + 1;
-            }
-
+            open.Add(address);
             return true;
         }
     }
@@ -34,21 +28,7 @@ public sealed class ConnectionCounts(int most, int mostPerAddress)
     {
         lock (gate)
         {
-            all--;
-            if (address is null)
-            {
-                return;
-            }
-
-            int left = byAddress[address] - 1;
-            if (left > 0)
-            {
-                byAddress[address] = left;
-            }
-            else
-            {
-                byAddress.Remove(address);
-            }
+            open.Remove(address);
         }
     }
 }

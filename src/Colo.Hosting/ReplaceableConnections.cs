@@ -1,4 +1,6 @@
 using System.Net;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
 
 namespace Colo.Hosting;
 
@@ -11,36 +13,44 @@ public sealed class ReplaceableConnections(int most)
     private readonly Lock gate = new();
 
     /// <summary>The oldest first.</summary>
-    private readonly List<Place> places = [];
+    private readonly List<(IPAddress? Address, ConnectionContext Connection)> places = [];
 
-    private sealed record Place(IPAddress? Address, Action Close);
-
-    /// <param name="close">Called when this connection is replaced.</param>
-    /// <returns>Call it when the connection has ended.</returns>
-    public Action Enter(IPAddress? address, Action close)
+    /// <param name="close">Gets each connection that is replaced.</param>
+    public void Limit(ListenOptions listen, Action<ConnectionContext> close) => listen.Use(next => async connection =>
     {
-        Place entered = new(address, close);
-        Place? replaced = null;
-        lock (gate)
+        if (Enter(connection) is { } replaced)
         {
-            if (places.Count >= most)
-            {
-                replaced = places.GroupBy(p => p.Address).MaxBy(g => g.Count())!.First();
-                places.Remove(replaced);
-            }
-
-            places.Add(entered);
+            close(replaced);
         }
 
-        replaced?.Close();
-        return () => Leave(entered);
-    }
+        try
+        {
+            await next(connection);
+        }
+        finally
+        {
+            Leave(connection);
+        }
+    });
 
-    private void Leave(Place place)
+    /// <summary>Call it when the peer has authenticated. Its connection then no longer counts, and is not replaced.</summary>
+    public void Leave(ConnectionContext connection)
     {
         lock (gate)
         {
-            places.Remove(place);
+            places.RemoveAll(place => place.Connection == connection);
+        }
+    }
+
+    private ConnectionContext? Enter(ConnectionContext connection)
+    {
+        lock (gate)
+        {
+            ConnectionContext? replaced =
+                places.Count < most ? null : places.GroupBy(p => p.Address).MaxBy(g => g.Count())!.First().Connection;
+            places.RemoveAll(place => place.Connection == replaced);
+            places.Add(((connection.RemoteEndPoint as IPEndPoint)?.Address, connection));
+            return replaced;
         }
     }
 }

@@ -1,3 +1,4 @@
+using Colo.Contracts;
 using Microsoft.AspNetCore.Http;
 using Prometheus;
 
@@ -27,24 +28,17 @@ public sealed class SharedMetrics(CollectorRegistry registry, TimeProvider time)
 
     private async Task<byte[]> ReadAsync(CancellationToken token)
     {
-        await one.WaitAsync(token);
-        try
+        using SemaphoreHold hold = await SemaphoreHold.TakeAsync(one, token);
+        if (text is null || time.GetElapsedTime(collectedAt) >= took * Share)
         {
-            if (text is null || time.GetElapsedTime(collectedAt) >= took * Share)
-            {
-                long start = time.GetTimestamp();
-                using MemoryStream all = new();
+            long start = time.GetTimestamp();
+            using MemoryStream all = new();
 
-                // Other requests share the result, so this request's token must not cancel it.
-                await registry.CollectAndExportAsTextAsync(all, CancellationToken.None);
-                (text, collectedAt, took) = (all.ToArray(), time.GetTimestamp(), time.GetElapsedTime(start));
-            }
+            // Other requests share the result, so this request's token must not cancel it.
+            await registry.CollectAndExportAsTextAsync(all, CancellationToken.None);
+            (text, collectedAt, took) = (all.ToArray(), time.GetTimestamp(), time.GetElapsedTime(start));
+        }
 
-            return text;
-        }
-        finally
-        {
-            one.Release();
-        }
+        return text;
     }
 }

@@ -33,9 +33,9 @@ public sealed class AgentIdentity
         {
             Directories.Create(pool);
             AtomicFile file = new(Path.Combine(pool, FileName), "agentid");
-            if (file.Read() is { } known && IsId(known.Bytes.Span))
+            if (file.Read() is { } known && Guid.TryParse(Encoding.ASCII.GetString(known.Bytes.Span), out Guid id))
             {
-                return Guid.Parse(Encoding.ASCII.GetString(known.Bytes.Span)).ToString("N");
+                return id.ToString("N");
             }
 
             file.Write(Encoding.ASCII.GetBytes(newId));
@@ -47,6 +47,4 @@ public sealed class AgentIdentity
 
         return newId;
     }
-
-    private static bool IsId(ReadOnlySpan<byte> text) => Guid.TryParse(Encoding.ASCII.GetString(text), out _);
 }

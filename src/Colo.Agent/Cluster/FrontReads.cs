@@ -1,3 +1,5 @@
+using Colo.Contracts;
+
 namespace Colo.Agent.Cluster;
 
 /// <summary>
@@ -29,14 +31,7 @@ internal sealed class FrontReads(TimeProvider time)
 
     private async Task WaitAloneAsync(CancellationToken token)
     {
-        await longWaiters.WaitAsync(token);
-        try
-        {
-            await pace.WaitAsync(token);
-        }
-        finally
-        {
-            longWaiters.Release();
-        }
+        using SemaphoreHold hold = await SemaphoreHold.TakeAsync(longWaiters, token);
+        await pace.WaitAsync(token);
     }
 }

@@ -1,3 +1,5 @@
+using Colo.Contracts;
+
 namespace Colo.Agent.Cluster;
 
 /// <summary>Lets callers pass in the order of their arrival, with a least interval between two of them. Thread-safe.</summary>
@@ -8,19 +10,12 @@ internal sealed class Pace(TimeSpan interval, TimeProvider time)
 
     public async Task WaitAsync(CancellationToken token)
     {
-        await turn.WaitAsync(token);
-        try
+        using SemaphoreHold hold = await SemaphoreHold.TakeAsync(turn, token);
+        if (passedAt is { } last && interval - time.GetElapsedTime(last) is { Ticks: > 0 } left)
         {
-            if (passedAt is { } last && interval - time.GetElapsedTime(last) is { Ticks: > 0 } left)
-            {
-                await Task.Delay(left, time, token);
-            }
+            await Task.Delay(left, time, token);
+        }
 
-            passedAt = time.GetTimestamp();
-        }
-        finally
-        {
-            turn.Release();
-        }
+        passedAt = time.GetTimestamp();
     }
 }

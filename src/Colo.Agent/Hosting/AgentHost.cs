@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using Colo.Agent.Cluster;
 using Colo.Agent.Csi;
 using Colo.Agent.Listeners;
@@ -60,27 +59,19 @@ public static class AgentHost
         app.MapGrpcService<NodeSetupService>();
         app.MapGrpcHealthChecksService();
         app.MapGrpcReflectionService();
-        app.MapGet("/metrics", new SharedMetrics(app.Services.GetRequiredService<CollectorRegistry>(), TimeProvider.System).WriteAsync);
+        CollectorRegistry registry = app.Services.GetRequiredService<CollectorRegistry>();
+        app.MapGet("/metrics", new SharedMetrics(registry, TimeProvider.System).WriteAsync);
         app.MapHealthChecks("/readyz");
         app.MapHealthChecks("/healthz", new HealthCheckOptions { Predicate = _ => false });
-        RequireCertificates(options.Tls, app.Services.GetRequiredService<CertificateFiles>());
-        app.Services.GetRequiredService<AgentMetrics>().Register();
-        app.Services.GetRequiredService<NodeMetrics>().Register();
+        if (!options.Tls.RequestsCertificate)
+        {
+            app.Services.GetRequiredService<CertificateFiles>().RequireValid();
+        }
+
+        app.Services.GetRequiredService<AgentMetrics>().Register(registry);
+        app.Services.GetRequiredService<NodeMetrics>().Register(registry);
         app.Services.GetRequiredService<NetworkMetrics>().Register();
         return app;
-    }
-
-    /// <summary>Invalid certificates at startup are a configuration error. If they become invalid later, the agent keeps running.</summary>
-    private static void RequireCertificates(AgentTlsOptions tls, CertificateFiles certificates)
-    {
-        try
-        {
-            _ = tls.IsEnabled && !tls.RequestsCertificate ? certificates.Current : null;
-        }
-        catch (CryptographicException e)
-        {
-            throw new OptionsException($"--tls-directory: {e.Message}", e);
-        }
     }
 
     private static void AddCluster(this WebApplicationBuilder builder, AgentOptions options)
@@ -180,6 +171,7 @@ public static class AgentHost
     private static void AddAgentMetrics(this WebApplicationBuilder builder)
     {
         builder.Services.AddSingleton(_ => Prometheus.Metrics.NewCustomRegistry());
+        builder.Services.AddSingleton(services => Prometheus.Metrics.WithCustomRegistry(services.GetRequiredService<CollectorRegistry>()));
         builder.Services.AddSingleton<AgentMetrics>();
         builder.Services.AddSingleton<NodeMetrics>();
     }

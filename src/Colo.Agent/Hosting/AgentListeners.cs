@@ -1,11 +1,9 @@
-using System.Net.Security;
-using System.Security.Cryptography.X509Certificates;
+using System.Net;
+using System.Net.Sockets;
 using Colo.Agent.Listeners;
 using Colo.Agent.Options;
-using Colo.Contracts;
 using Colo.Hosting;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
-using Microsoft.AspNetCore.Server.Kestrel.Https;
 
 namespace Colo.Agent.Hosting;
 
@@ -28,16 +26,22 @@ public static class AgentListeners
             foreach (string text in options.GrpcListen.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries))
             {
                 ListenAddress address = ListenAddress.Parse(text).Widen(options.PodIps);
-                Listen(kestrel, address, listen =>
+
+                // The locks on the disks protect the socket against a second running agent.
+                kestrel.ListenAnew(address.Tcp ?? (EndPoint)new UnixDomainSocketEndPoint(address.UnixPath!), listen =>
                 {
                     listen.Protocols = HttpProtocols.Http2;
+                    ReplaceableConnections? handshakes = null;
                     if (options.Tls.IsEnabled && address.Tcp is not null)
                     {
-                        listen.ReplaceConnections(ListenerLimits.Handshakes, refusals);
-                        listen.UseHttps(Mutual(certificates, peers));
+                        handshakes = new(ListenerLimits.Handshakes);
+                        handshakes.Limit(listen, connection => refusals.Close(listen, connection));
+                        listen.UseMutualTls(certificates, (peer, shown, fault) => peers.Refused(
+                            PeerNames.Grpc, peer?.ToString() ?? "unknown",
+                            shown is null ? "it presents no certificate" : $"{shown.Subject} is {fault}"));
                     }
 
-                    listen.LimitConnections(ListenerLimits.GrpcConnections, refusals, peers);
+                    listen.LimitConnections(handshakes, refusals, peers);
 
                     // Its port is known once it is bound.
                     addresses.OfferGrpc(address.UnixPath is null
@@ -47,55 +51,12 @@ public static class AgentListeners
                 });
             }
 
-            Listen(kestrel, ListenAddress.Parse(options.MetricsListen).Widen(options.PodIps), listen =>
+            // Idle connections must not lock out the kubelet, which would restart the agent.
+            kestrel.Listen(ListenAddress.Parse(options.MetricsListen).Widen(options.PodIps).Tcp!, listen =>
             {
                 listen.Protocols = HttpProtocols.Http1;
-                listen.ReplaceConnections(ListenerLimits.MetricsConnections, refusals);
+                new ReplaceableConnections(ListenerLimits.MetricsConnections).Limit(listen, peer => refusals.Close(listen, peer));
             });
         });
     }
-
-    private static void Listen(KestrelServerOptions kestrel, ListenAddress address, Action<ListenOptions> configure)
-    {
-        if (address.UnixPath is { } path)
-        {
-            // Remove the socket of a killed agent. The locks on the disks protect against a second running agent.
-            Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-            File.Delete(path);
-            kestrel.ListenUnixSocket(path, configure);
-        }
-        else
-        {
-            kestrel.Listen(address.Tcp!, configure);
-        }
-    }
-
-    /// <summary>Reads the certificates at each handshake, so that a renewal applies to the next connection.</summary>
-    private static TlsHandshakeCallbackOptions Mutual(CertificateFiles certificates, PeerNames peers) => new()
-    {
-        HandshakeTimeout = ListenerLimits.TlsHandshake,
-        OnConnection = connection =>
-        {
-            CertificateSet set = certificates.Current;
-            string address = connection.Connection.RemoteEndPoint?.ToString() ?? "unknown";
-            return new(new SslServerAuthenticationOptions
-            {
-                ServerCertificateContext = set.Context,
-                ClientCertificateRequired = true,
-                CertificateChainPolicy = CertificateSet.OfflinePolicy(),
-                RemoteCertificateValidationCallback = (_, peer, chain, _) =>
-                {
-                    string? distrust = peer is X509Certificate2 shown
-                        ? set.Distrust(shown, chain?.ChainPolicy.ExtraStore) is { } fault ? $"{shown.Subject} is {fault}" : null
-                        : "it presents no certificate";
-                    if (distrust is not null)
-                    {
-                        peers.Refused(PeerNames.Grpc, address, distrust);
-                    }
-
-                    return distrust is null;
-                },
-            });
-        },
-    };
 }

@@ -31,8 +31,6 @@ public static class ListenerLimits
     public const int MaxBodyBytes = 1 << 20;
 
     /// <summary>A slower peer is hostile or dead.</summary>
-    public static readonly TimeSpan TlsHandshake = TimeSpan.FromSeconds(10);
-
     public static readonly TimeSpan RequestHeaders = TimeSpan.FromSeconds(10);
 
     /// <summary>Idle connections are closed after this time. An open Watch is not idle. Prometheus and coloctl reconnect.</summary>
@@ -41,8 +39,6 @@ public static class ListenerLimits
     /// <summary>Pings detect dead peers, so that their Watch streams are closed.</summary>
     public static readonly TimeSpan PingInterval = TimeSpan.FromSeconds(10);
     public static readonly TimeSpan PingAnswer = TimeSpan.FromSeconds(10);
-
-    private static readonly object LeaveReplaceable = new();
 
     public static void Apply(KestrelServerLimits limits)
     {
@@ -55,22 +51,20 @@ public static class ListenerLimits
     }
 
     /// <summary>Closes connections above the limit. With TLS only operators count, and other peers stay replaceable.</summary>
-    public static void LimitConnections(this ListenOptions listen, int most, ListenerRefusals refusals, PeerNames peers)
+    /// <param name="handshakes">Null without TLS.</param>
+    public static void LimitConnections(
+        this ListenOptions listen, ReplaceableConnections? handshakes, ListenerRefusals refusals, PeerNames peers)
     {
-        ConnectionCounts counts = new(most, ConnectionsPerAddress);
+        ConnectionCounts counts = new(GrpcConnections, ConnectionsPerAddress);
         listen.Use(next => async connection =>
         {
-            if (connection.Items.TryGetValue(LeaveReplaceable, out object? leave))
+            if (handshakes is not null && !peers.IsOperator(connection.Features.Get<ITlsConnectionFeature>()?.ClientCertificate))
             {
-                if (!peers.IsOperator(connection.Features.Get<ITlsConnectionFeature>()?.ClientCertificate))
-                {
-                    await next(connection);
-                    return;
-                }
-
-                ((Action)leave!)();
+                await next(connection);
+                return;
             }
 
+            handshakes?.Leave(connection);
             IPAddress? address = (connection.RemoteEndPoint as IPEndPoint)?.Address;
             if (!counts.TryEnter(address))
             {
@@ -85,25 +79,6 @@ public static class ListenerLimits
             finally
             {
                 counts.Leave(address);
-            }
-        });
-    }
-
-    /// <summary>Idle unauthenticated connections must not lock out the operator, or the kubelet, which would restart the agent.</summary>
-    public static void ReplaceConnections(this ListenOptions listen, int most, ListenerRefusals refusals)
-    {
-        ReplaceableConnections places = new(most);
-        listen.Use(next => async connection =>
-        {
-            Action leave = places.Enter((connection.RemoteEndPoint as IPEndPoint)?.Address, () => refusals.Close(listen, connection));
-            connection.Items[LeaveReplaceable] = leave;
-            try
-            {
-                await next(connection);
-            }
-            finally
-            {
-                leave();
             }
         });
     }

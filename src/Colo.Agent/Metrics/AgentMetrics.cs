@@ -7,40 +7,41 @@ using Prometheus;
 namespace Colo.Agent.Metrics;
 
 /// <summary>Each scrape copies the replicas' own counters, so that no metrics library runs on the write path.</summary>
-public sealed class AgentMetrics
+public sealed class AgentMetrics(IReplicaRegistry volumes, MetricFactory make)
 {
     private static readonly string[] Labels = ["volume", "namespace", "node"];
     private static readonly string[] OpLabels = [.. Labels, "op"];
     private static readonly string[] ErrorLabels = [.. Labels, "error"];
 
-    private readonly IReplicaRegistry volumes;
-    private readonly CollectorRegistry registry;
     private readonly Lock guard = new();
     private HashSet<(string Volume, string Namespace, string Node)> known = [];
 
-    private readonly GaugeTable<VolumeStatus> gauges;
-    private readonly Gauge covered;
-    private readonly Gauge damaged;
-    private readonly Counter requests;
-    private readonly Counter bytes;
-    private readonly Counter ioErrors;
-    private readonly Counter errors;
-    private readonly Counter checkpoints;
-    private readonly BucketHistogram checkpointPause;
-    private readonly BucketHistogram forwards;
-    private readonly Counter verifyDifferent;
+    private readonly GaugeTable<VolumeStatus> gauges = new(make);
+    private readonly Gauge covered =
+        make.CreateGauge("colo_checksum_coverage_ratio", "share of the replica's disk in which damage is detected", Labels);
+    private readonly Gauge damaged =
+        make.CreateGauge("colo_damaged_bytes", "bytes of the replica that are damaged and not repaired yet", Labels);
+    private readonly Counter requests = make.CreateCounter("colo_io_requests_total", "requests of the guest", OpLabels);
+    private readonly Counter bytes = make.CreateCounter("colo_io_bytes_total", "bytes that the guest's requests covered", OpLabels);
+    private readonly Counter ioErrors =
+        make.CreateCounter("colo_io_errors_total", "requests of the guest answered with an error", OpLabels);
+    private readonly Counter errors = make.CreateCounter("colo_replication_errors_total", "replication errors, by name", ErrorLabels);
+    private readonly Counter checkpoints = make.CreateCounter("colo_checkpoint_total", "checkpoints completed", Labels);
+    private readonly BucketHistogram checkpointPause =
+        new(make, "colo_checkpoint_pause_seconds", "how long checkpoints held guest writes", Labels);
+    private readonly BucketHistogram forwards = new(
+        make, "colo_replication_forward_latency_seconds", "latency of writes to the secondary", Labels);
+    private readonly Counter verifyDifferent = make.CreateCounter(
+        "colo_verify_different_bytes_total", "bytes in blocks that a verify found different on the two disks", Labels);
 
     private readonly ConditionalWeakTable<object, StrongBox<long>> verifyCopied = [];
     private readonly ConditionalWeakTable<object, Dictionary<ReplicationError, long>> errorsCopied = [];
-    private readonly Counter promotions;
-    private readonly BucketHistogram latency;
+    private readonly Counter promotions = make.CreateCounter("colo_promotion_total", "promotions of this node's replica", Labels);
+    private readonly BucketHistogram latency = new(
+        make, "colo_io_latency_seconds", "latency of guest requests, from receipt to completion", OpLabels);
 
-    public AgentMetrics(IReplicaRegistry volumes, CollectorRegistry registry)
+    public void Register(CollectorRegistry registry)
     {
-        this.volumes = volumes;
-        this.registry = registry;
-        MetricFactory make = Prometheus.Metrics.WithCustomRegistry(registry);
-        gauges = new(make);
         gauges.CreateGauge(
             "colo_volume_in_sync", "1 if the secondary holds every acknowledged write", Labels,
             s => s.SecondaryState == SecondaryState.InSync ? 1 : 0);
@@ -70,24 +71,8 @@ public sealed class AgentMetrics
         gauges.CreateGauge(
             "colo_promotion_duration_seconds", "duration of the last promotion, until serving", Labels,
             s => s.FailoverDuration?.ToTimeSpan().TotalSeconds ?? 0);
-        covered = make.CreateGauge("colo_checksum_coverage_ratio", "share of the replica's disk in which damage is detected", Labels);
-        damaged = make.CreateGauge("colo_damaged_bytes", "bytes of the replica that are damaged and not repaired yet", Labels);
-        requests = make.CreateCounter("colo_io_requests_total", "requests of the guest", OpLabels);
-        bytes = make.CreateCounter("colo_io_bytes_total", "bytes that the guest's requests covered", OpLabels);
-        latency = new(
-            make, "colo_io_latency_seconds", "latency of guest requests, from receipt to completion", OpLabels);
-        ioErrors = make.CreateCounter("colo_io_errors_total", "requests of the guest answered with an error", OpLabels);
-        errors = make.CreateCounter("colo_replication_errors_total", "replication errors, by name", ErrorLabels);
-        checkpoints = make.CreateCounter("colo_checkpoint_total", "checkpoints completed", Labels);
-        checkpointPause = new(make, "colo_checkpoint_pause_seconds", "how long checkpoints held guest writes", Labels);
-        forwards = new(
-            make, "colo_replication_forward_latency_seconds", "latency of writes to the secondary", Labels);
-        verifyDifferent = make.CreateCounter(
-            "colo_verify_different_bytes_total", "bytes in blocks that a verify found different on the two disks", Labels);
-        promotions = make.CreateCounter("colo_promotion_total", "promotions of this node's replica", Labels);
+        registry.AddBeforeCollectCallback(Copy);
     }
-
-    public void Register() => registry.AddBeforeCollectCallback(Copy);
 
     private void Copy()
     {

@@ -7,56 +7,43 @@ using Prometheus;
 
 namespace Colo.Agent.Metrics;
 
-public sealed class NodeMetrics
+public sealed class NodeMetrics(
+    AgentOptions options, PoolProbe pools, NodeLease lease, CertificateFiles certificates, PeerNames peers, MetricFactory make)
 {
     private static readonly string[] Node = ["node"];
+    private static readonly string[] Pool = [.. Node, "pool"];
 
-    private readonly AgentOptions options;
-    private readonly PoolProbe pools;
-    private readonly NodeLease lease;
-    private readonly CertificateFiles certificates;
-    private readonly PeerNames peers;
-    private readonly CollectorRegistry registry;
-    private readonly GaugeTable<PoolHealth> gauges;
-    private readonly Gauge leaseHeld;
-    private readonly Gauge certificateEnd;
-    private readonly Counter repaired;
-    private readonly Counter refused;
+    private readonly GaugeTable<PoolHealth> gauges = new(make);
+    private readonly Gauge leaseHeld =
+        make.CreateGauge("colo_agent_lease_held", "1 if the node's Lease was renewed at the last attempt", Node);
+    private readonly Gauge certificateEnd =
+        make.CreateGauge("colo_certificate_expiry_timestamp_seconds", "when the agent's certificate expires", Node);
+    private readonly Counter repaired = make.CreateCounter(
+        "colo_pool_repaired_blocks_total", "damaged blocks that were repaired on the pool's disk. Only a new disk resets it", Pool);
+    private readonly Counter refused = make.CreateCounter(
+        "colo_tls_refused_total", "peers rejected because of their certificates, by kind of connection", [.. Node, "where"]);
 
-    public NodeMetrics(
-        AgentOptions options, PoolProbe pools, NodeLease lease, CertificateFiles certificates, PeerNames peers, CollectorRegistry registry)
+    public void Register(CollectorRegistry registry)
     {
-        (this.options, this.pools, this.lease, this.certificates, this.peers) = (options, pools, lease, certificates, peers);
-        this.registry = registry;
-        MetricFactory make = Prometheus.Metrics.WithCustomRegistry(registry);
-        string[] pool = [.. Node, "pool"];
-        gauges = new(make);
         gauges.CreateGauge(
-            "colo_pool_healthy", "1 if the last small write and fdatasync succeeded in time", pool, p => p.IsHealthy ? 1 : 0);
-        gauges.CreateGauge("colo_pool_free_bytes", "free bytes of the pool's file system", pool, p => p.FreeBytes);
-        gauges.CreateGauge("colo_pool_total_bytes", "size of the pool's file system", pool, p => p.TotalBytes);
-        gauges.CreateGauge("colo_pool_min_free_bytes", "free space below which the pool gets no new copy", pool, p => p.MinFreeBytes);
+            "colo_pool_healthy", "1 if the last small write and fdatasync succeeded in time", Pool, p => p.IsHealthy ? 1 : 0);
+        gauges.CreateGauge("colo_pool_free_bytes", "free bytes of the pool's file system", Pool, p => p.FreeBytes);
+        gauges.CreateGauge("colo_pool_total_bytes", "size of the pool's file system", Pool, p => p.TotalBytes);
+        gauges.CreateGauge("colo_pool_min_free_bytes", "free space below which the pool gets no new copy", Pool, p => p.MinFreeBytes);
         gauges.CreateGauge(
-            "colo_pool_capacity_bytes", "size of the pool times its ratio of overcommitment", pool,
+            "colo_pool_capacity_bytes", "size of the pool times its ratio of overcommitment", Pool,
             p => Math.Max(p.TotalBytes, options.LimitsOf(p.Name).CapacityOf(p.TotalBytes)));
         gauges.CreateGauge(
-            "colo_pool_reserved_bytes", "space of the pool's copies, their checksums and their buffers", pool,
+            "colo_pool_reserved_bytes", "space of the pool's copies, their checksums and their buffers", Pool,
             p => pools.Spaces[p.Name].Reservations().Sum(copy => copy.ReservedBytes));
-        gauges.CreateGauge("colo_pool_snapshot_bytes", "space that snapshots take in the pool", pool, p => p.Snapshots.UsedBytes);
+        gauges.CreateGauge("colo_pool_snapshot_bytes", "space that snapshots take in the pool", Pool, p => p.Snapshots.UsedBytes);
         gauges.CreateGauge(
-            "colo_pool_snapshot_room_bytes", "space by which snapshots can still grow, or 0 if the pool has none. Can be negative", pool,
+            "colo_pool_snapshot_room_bytes", "space by which snapshots can still grow, or 0 if the pool has none. Can be negative", Pool,
             p => p.Snapshots.RoomBytes);
         gauges.CreateGauge(
-            "colo_pool_snapshot_headroom_bytes", "room below which new snapshots are refused", pool, p => p.Snapshots.HeadroomBytes);
-        repaired = make.CreateCounter(
-            "colo_pool_repaired_blocks_total", "damaged blocks that were repaired on the pool's disk. Only a new disk resets it", pool);
-        leaseHeld = make.CreateGauge("colo_agent_lease_held", "1 if the node's Lease was renewed at the last attempt", Node);
-        certificateEnd = make.CreateGauge("colo_certificate_expiry_timestamp_seconds", "when the agent's certificate expires", Node);
-        refused = make.CreateCounter(
-            "colo_tls_refused_total", "peers rejected because of their certificates, by kind of connection", [.. Node, "where"]);
+            "colo_pool_snapshot_headroom_bytes", "room below which new snapshots are refused", Pool, p => p.Snapshots.HeadroomBytes);
+        registry.AddBeforeCollectCallback(Copy);
     }
-
-    public void Register() => registry.AddBeforeCollectCallback(Copy);
 
     private void Copy()
     {

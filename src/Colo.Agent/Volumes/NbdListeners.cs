@@ -52,6 +52,8 @@ public sealed class NbdListeners(
 
     public string GuestScheme => options.GuestTlsRequired ? "nbds" : "nbd";
 
+    private IEnumerable<NbdServer> Servers => new[] { guestServer, replicationServer }.OfType<NbdServer>();
+
     public async Task StartAsync(INbdExportProvider guests, Func<string, Replica?> findReplica, CancellationToken token)
     {
         ListenAddress address = ListenAddress.Parse(options.ReplicationListen).Widen(options.PodIps);
@@ -120,23 +122,17 @@ public sealed class NbdListeners(
 
     public async Task StopAsync(TimeSpan drain)
     {
-        foreach (NbdServer? server in new[] { guestServer, replicationServer })
+        foreach (NbdServer server in Servers)
         {
-            if (server is not null)
-            {
-                await server.StopAsync(drain);
-            }
+            await server.StopAsync(drain);
         }
     }
 
     public async ValueTask DisposeAsync()
     {
-        foreach (NbdServer? server in new[] { guestServer, replicationServer })
+        foreach (NbdServer server in Servers)
         {
-            if (server is not null)
-            {
-                await server.DisposeAsync();
-            }
+            await server.DisposeAsync();
         }
     }
 

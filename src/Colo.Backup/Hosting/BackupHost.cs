@@ -1,7 +1,3 @@
-using System.Net;
-using System.Net.Security;
-using System.Security.Cryptography;
-using System.Security.Cryptography.X509Certificates;
 using Colo.Backup.Checks;
 using Colo.Backup.Options;
 using Colo.Backup.Restic;
@@ -14,7 +10,6 @@ using Colo.Backup.Work;
 using Colo.Contracts;
 using Colo.Hosting;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
-using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Prometheus;
 
 namespace Colo.Backup.Hosting;
@@ -58,87 +53,34 @@ public static class BackupHost
 
         // Invalid certificates are reported before the host starts.
         app.Services.GetRequiredService<IObjectStore>();
-        try
-        {
-            _ = options.Tls.IsEnabled ? app.Services.GetRequiredService<CertificateFiles>().Current : null;
-        }
-        catch (CryptographicException e)
-        {
-            throw new OptionsException($"--tls-directory: {e.Message}", e);
-        }
-
+        app.Services.GetRequiredService<CertificateFiles>().RequireValid();
         return app;
     }
 
     private static void Listen(KestrelServerOptions kestrel, BackupOptions options)
     {
         kestrel.AddServerHeader = false;
-        Listen(kestrel, options.EndPointOf(options.GrpcListen)!, listen =>
+        kestrel.ListenAnew(options.EndPointOf(options.GrpcListen)!, listen =>
         {
-            listen.Protocols = HttpProtocols.Http2;
+            Configure(listen, HttpProtocols.Http2);
             if (options.Tls.IsEnabled && listen.IPEndPoint is not null)
             {
-                listen.UseHttps(Mutual(kestrel.ApplicationServices));
+                ILogger log = kestrel.ApplicationServices.GetRequiredService<ILogger<CallerCheck>>();
+                listen.UseMutualTls(
+                    kestrel.ApplicationServices.GetRequiredService<CertificateFiles>(),
+                    (peer, _, fault) => log.Rejected($"{peer}", Printable.Of($"its certificate is {fault}")));
             }
         });
         if (options.EndPointOf(options.MetricsListen) is { } metrics)
         {
             // gRPC rejects HTTP/1.1, so this port does not serve the API.
-            Listen(kestrel, metrics, listen => listen.Protocols = HttpProtocols.Http1);
+            kestrel.ListenAnew(metrics, listen => Configure(listen, HttpProtocols.Http1));
         }
     }
 
-    private static void Listen(KestrelServerOptions kestrel, EndPoint address, Action<ListenOptions> configure)
+    private static void Configure(ListenOptions listen, HttpProtocols protocols)
     {
-        if (address is not IPEndPoint)
-        {
-            // A killed process has left its socket.
-            Directory.CreateDirectory(Path.GetDirectoryName(address.ToString())!);
-            File.Delete(address.ToString()!);
-        }
-
-        ReplaceableConnections connections = new(MaxConnections);
-        kestrel.Listen(address, listen =>
-        {
-            listen.Use(next => async connection =>
-            {
-                Action leave = connections.Enter((connection.RemoteEndPoint as IPEndPoint)?.Address, connection.Abort);
-                try
-                {
-                    await next(connection);
-                }
-                finally
-                {
-                    leave();
-                }
-            });
-            configure(listen);
-        });
+        listen.Protocols = protocols;
+        new ReplaceableConnections(MaxConnections).Limit(listen, connection => connection.Abort());
     }
-
-    /// <summary>Reads the certificates at each handshake, so that a renewal applies to the next connection.</summary>
-    private static TlsHandshakeCallbackOptions Mutual(IServiceProvider services) => new()
-    {
-        OnConnection = context =>
-        {
-            CertificateSet set = services.GetRequiredService<CertificateFiles>().Current;
-            return new(new SslServerAuthenticationOptions
-            {
-                ServerCertificateContext = set.Context,
-                ClientCertificateRequired = true,
-                CertificateChainPolicy = CertificateSet.OfflinePolicy(),
-                RemoteCertificateValidationCallback = (_, peer, chain, _) =>
-                {
-                    string? distrust = peer is X509Certificate2 shown ? set.Distrust(shown, chain?.ChainPolicy.ExtraStore) : "missing";
-                    if (distrust is not null)
-                    {
-                        services.GetRequiredService<ILogger<CallerCheck>>()
-                            .Rejected($"{context.Connection.RemoteEndPoint}", Printable.Of($"its certificate is {distrust}"));
-                    }
-
-                    return distrust is null;
-                },
-            });
-        },
-    };
 }

@@ -47,14 +47,10 @@ internal sealed class RestoreListener(
         }
 
         Address = options.NbdAdvertise.Length > 0 ? options.NbdAdvertise
-            : server.Endpoints[0] is not IPEndPoint bound ? options.NbdListen
-            : IsWildcard(bound.Address) && IPAddress.TryParse(options.AdvertiseIp, out IPAddress? ip)
-                ? new IPEndPoint(ip, bound.Port).ToString()
-            : bound.ToString();
+            : server.Endpoints[0] is IPEndPoint bound ? AdvertisedAddress.Of("", bound, options.AdvertiseIp)
+            : options.NbdListen;
     }
 
     public Task StopAsync(CancellationToken cancellationToken) =>
         Interlocked.Exchange(ref server, null)?.DisposeAsync().AsTask() ?? Task.CompletedTask;
-
-    private static bool IsWildcard(IPAddress address) => address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any);
 }

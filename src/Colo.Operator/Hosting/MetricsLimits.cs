@@ -1,4 +1,3 @@
-using System.Net;
 using Colo.Contracts;
 using Colo.Hosting;
 using Microsoft.AspNetCore.Connections;
@@ -25,22 +24,6 @@ internal static class MetricsLimits
     }
 
     /// <summary>Idle connections must not lock out the kubelet, which would restart the operator.</summary>
-    public static void ReplaceConnections(this ListenOptions listen)
-    {
-        ReplaceableConnections places = new(Connections);
-        listen.Use(next => async connection =>
-        {
-            Action leave = places.Enter(
-                (connection.RemoteEndPoint as IPEndPoint)?.Address, () =>
-                    connection.Abort(new ConnectionAbortedException("too many connections")));
-            try
-            {
-                await next(connection);
-            }
-            finally
-            {
-                leave();
-            }
-        });
-    }
+    public static void ReplaceConnections(this ListenOptions listen) => new ReplaceableConnections(Connections)
+        .Limit(listen, connection => connection.Abort(new ConnectionAbortedException("too many connections")));
 }

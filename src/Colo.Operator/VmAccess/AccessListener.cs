@@ -1,4 +1,3 @@
-using System.Net;
 using Colo.Contracts;
 using Colo.Hosting;
 using Colo.Operator.Options;
@@ -57,19 +56,8 @@ internal sealed class AccessListener(
     {
         ReplaceableConnections anonymous = new(MaxAnonymousConnections);
         listen.Protocols = HttpProtocols.Http1;
-        listen.Use(next => async connection =>
-        {
-            Action leave = anonymous.Enter((connection.RemoteEndPoint as IPEndPoint)?.Address, connection.Abort);
-            connection.Items[anonymous] = leave;
-            try
-            {
-                await (registration.Certificate is null ? Task.CompletedTask : next(connection));
-            }
-            finally
-            {
-                leave();
-            }
-        });
+        anonymous.Limit(listen, connection => connection.Abort());
+        listen.Use(next => connection => registration.Certificate is null ? Task.CompletedTask : next(connection));
         listen.UseHttps(new HttpsConnectionAdapterOptions
         {
             ServerCertificateSelector = (_, _) => registration.Certificate,
@@ -83,7 +71,7 @@ internal sealed class AccessListener(
         {
             if (connection.Features.Get<ITlsConnectionFeature>()?.ClientCertificate is not null)
             {
-                ((Action)connection.Items[anonymous]!)();
+                anonymous.Leave(connection);
             }
 
             return next(connection);

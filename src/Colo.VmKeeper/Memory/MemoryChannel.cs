@@ -137,21 +137,15 @@ internal sealed class MemoryChannel(VmDirectory directory) : IDisposable
 
     private static async Task<Socket> ConnectAsync(IPEndPoint secondary, CancellationToken token)
     {
-        Socket socket = new(secondary.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
+        limit.CancelAfter(ConnectTimeout);
         try
         {
-            await socket.ConnectAsync(secondary, token).AsTask().WaitAsync(ConnectTimeout, token);
-            return socket;
+            return await StreamSocket.ConnectAsync(secondary, limit.Token);
         }
-        catch (Exception e)
+        catch (OperationCanceledException e) when (!token.IsCancellationRequested)
         {
-            socket.Dispose();
-            if (e is TimeoutException)
-            {
-                throw new IOException($"{secondary} cannot be reached", e);
-            }
-
-            throw;
+            throw new IOException($"{secondary} cannot be reached", e);
         }
     }
 

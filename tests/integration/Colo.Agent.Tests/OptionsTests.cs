@@ -1,4 +1,3 @@
-using Colo.Agent.Listeners;
 using Colo.Agent.Options;
 using Colo.Hosting;
 

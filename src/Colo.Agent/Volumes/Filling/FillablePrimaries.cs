@@ -56,7 +56,7 @@ public sealed class FillablePrimaries(RecordStores records, PeerNames peers, Tim
         }
 
         SemaphoreSlim turn = turns.GetOrAdd(peers.NamesNode(peer) ? node : "", _ => new(1));
-        await turn.WaitAsync(token);
+        using SemaphoreHold hold = await SemaphoreHold.TakeAsync(turn, token);
         try
         {
             FillablePrimary source = Find(named.Uid) ?? throw new IOException("its primary does not serve it now");
@@ -76,10 +76,6 @@ public sealed class FillablePrimaries(RecordStores records, PeerNames peers, Tim
         {
             await Task.Delay(PauseAfterRefusal, time, token);
             return NbdExportAnswer.RefusedByPolicy(e.Message);
-        }
-        finally
-        {
-            turn.Release();
         }
     }
 }

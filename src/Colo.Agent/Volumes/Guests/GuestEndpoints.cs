@@ -252,33 +252,26 @@ public sealed partial class GuestEndpoints(
     /// <summary>False if the volume has a socket.</summary>
     private async Task<bool> TryAddSocketAsync(ReplicaSpec spec)
     {
-        await opening.WaitAsync();
-        try
+        using SemaphoreHold hold = await SemaphoreHold.TakeAsync(opening, CancellationToken.None);
+        lock (guard)
         {
-            lock (guard)
+            if (sockets.ContainsKey(spec.Uid))
             {
-                if (sockets.ContainsKey(spec.Uid))
-                {
-                    return false;
-                }
+                return false;
             }
-
-            bool hadGuest = notes.HasGuest(spec.Uid);
-            VolumeSocket socket = new(spec) { AwaitsGuest = hadGuest, HasGuestNote = hadGuest };
-            socket.Endpoints = NewEndpoints(socket);
-            socket.Server = await listeners.ServeUnixAsync(
-                ReplicaFiles.SocketOf(options, spec.Uid, Role.Primary), new Provider(this, socket, isTcp: false), default);
-            lock (guard)
-            {
-                sockets[spec.Uid] = socket;
-            }
-
-            return true;
         }
-        finally
+
+        bool hadGuest = notes.HasGuest(spec.Uid);
+        VolumeSocket socket = new(spec) { AwaitsGuest = hadGuest, HasGuestNote = hadGuest };
+        socket.Endpoints = NewEndpoints(socket);
+        socket.Server = await listeners.ServeUnixAsync(
+            ReplicaFiles.SocketOf(options, spec.Uid, Role.Primary), new Provider(this, socket, isTcp: false), default);
+        lock (guard)
         {
-            opening.Release();
+            sockets[spec.Uid] = socket;
         }
+
+        return true;
     }
 
     private (GuestEndpoint Default, GuestEndpoint Local) NewEndpoints(VolumeSocket socket)

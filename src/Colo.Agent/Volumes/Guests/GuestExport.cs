@@ -5,7 +5,8 @@ using Colo.Replication;
 namespace Colo.Agent.Volumes;
 
 /// <summary>One disk with a server of its own, such as that of a secondary VM.</summary>
-public sealed class GuestExport : IGuestExport
+/// <remarks>Takes ownership of the server. The withdraw callback is called when it is closed.</remarks>
+public sealed class GuestExport(NbdExport export, NbdServer server, TimeProvider time, Action? withdraw = null) : IGuestExport
 {
     private static readonly (string Name, NbdOperation Operation)[] Operations =
     [
@@ -16,15 +17,7 @@ public sealed class GuestExport : IGuestExport
         ("flush", NbdOperation.Flush),
     ];
 
-    private readonly NbdServer server;
-    private readonly TimeProvider time;
-    private readonly Action? withdraw;
-
-    /// <summary>Takes ownership of the server. The withdraw callback is called when it is closed.</summary>
-    public GuestExport(NbdExport export, NbdServer server, TimeProvider time, Action? withdraw = null) =>
-        (Export, this.server, this.time, this.withdraw) = (export, server, time, withdraw);
-
-    public NbdExport Export { get; }
+    public NbdExport Export => export;
 
     public int Connections => Export.Connections.Count;
 

@@ -32,8 +32,7 @@ internal static class MetricsPage
         string? callee = call.Parent switch
         {
             InvocationExpressionSyntax { Expression: MemberAccessExpressionSyntax method } => method.Name.ToString(),
-            ImplicitObjectCreationExpressionSyntax { Parent: AssignmentExpressionSyntax { Left: IdentifierNameSyntax target } } =>
-                (DeclarationOf(target)?.Parent as VariableDeclarationSyntax)?.Type.ToString(),
+            ImplicitObjectCreationExpressionSyntax { Parent.Parent.Parent: VariableDeclarationSyntax field } => field.Type.ToString(),
             _ => null,
         };
         return Regex.Match(callee ?? "", "^(?:Create|Bucket)(Gauge|Counter|Histogram|Summary)$").Groups[1].Value.ToLowerInvariant();

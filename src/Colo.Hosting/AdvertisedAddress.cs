@@ -1,6 +1,6 @@
 using System.Net;
 
-namespace Colo.Agent.Listeners;
+namespace Colo.Hosting;
 
 public static class AdvertisedAddress
 {
