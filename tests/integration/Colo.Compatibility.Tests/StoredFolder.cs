@@ -27,7 +27,8 @@ internal sealed class StoredFolder : IAsyncDisposable
 
     public static string Archives { get; } = Path.Combine(Built.Repository, "tests", "integration", "Colo.Compatibility.Tests", "Stored");
 
-    public Dictionary<string, string> Environment { get; } = new(StringComparer.Ordinal);
+    /// <summary>On a busy machine, one agent may open its replicas long after the other. The primary must wait for it.</summary>
+    public Dictionary<string, string> Environment { get; } = new(StringComparer.Ordinal) { ["COLO_AGENT_PEER_TIMEOUT"] = "30s" };
 
     public string AgentLogs => string.Concat(LocalState.NodeNames.Select(node => File.ReadAllText(layout.AgentLog(node))));
 
