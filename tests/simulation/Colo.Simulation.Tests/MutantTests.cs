@@ -59,7 +59,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["old-term-forwards-taken"] = 15,
         ["older-copy-serves"] = 127,
         ["partial-write-hides-damage"] = 90_001,
-        ["partly-written-damage-stays"] = 90_033,
+        ["partly-written-damage-stays"] = 90_054,
         ["peers-life-ignored"] = 3,
         ["peers-map-ignored"] = 83,
         ["peers-sync-point-ignored"] = 78,
