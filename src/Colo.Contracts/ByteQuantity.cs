@@ -58,18 +58,8 @@ public readonly record struct ByteQuantity : IComparable<ByteQuantity>, ICompara
             return false;
         }
 
-        long factor = 1;
-        string number = text;
-        foreach ((string suffix, long suffixFactor) in Suffixes)
-        {
-            if (text.EndsWith(suffix, StringComparison.Ordinal))
-            {
-                factor = suffixFactor;
-                number = text[..^suffix.Length];
-                break;
-            }
-        }
-
+        (string suffix, long factor) = Suffixes.FirstOrDefault(unit => text.EndsWith(unit.Suffix, StringComparison.Ordinal), ("", 1));
+        string number = text[..^suffix.Length];
         NumberStyles style = factor == 1 ? NumberStyles.None : NumberStyles.AllowDecimalPoint;
         if (!decimal.TryParse(number, style, CultureInfo.InvariantCulture, out decimal value) || value > long.MaxValue / factor)
         {
@@ -86,16 +76,10 @@ public readonly record struct ByteQuantity : IComparable<ByteQuantity>, ICompara
 
     public override string ToString()
     {
-        (string Suffix, long Factor) best = ("", 1);
-        foreach ((string Suffix, long Factor) candidate in Suffixes)
-        {
-            if (candidate.Suffix.EndsWith('i') && Bytes != 0 && Bytes % candidate.Factor == 0)
-            {
-                best = candidate;
-            }
-        }
-
-        return (Bytes / best.Factor).ToString(CultureInfo.InvariantCulture) + best.Suffix;
+        long bytes = Bytes;
+        (string suffix, long factor) =
+            Suffixes.LastOrDefault(unit => unit.Suffix.EndsWith('i') && bytes != 0 && bytes % unit.Factor == 0, ("", 1));
+        return (bytes / factor).ToString(CultureInfo.InvariantCulture) + suffix;
     }
 
     public string ToDisplayString()

@@ -1,14 +1,14 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
-using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using System.Text.RegularExpressions;
 
 namespace Colo.Contracts;
 
 /// <summary>A non-negative duration in the notation of Go's time.ParseDuration: <c>30s</c>, <c>1h30m</c>, <c>500ms</c>.</summary>
 [JsonConverter(typeof(DurationJsonConverter))]
-public readonly record struct Duration : IComparable<Duration>, IComparable
+public readonly partial record struct Duration : IComparable<Duration>, IComparable
 {
     public const string Allowed = "a number with h, m, s or ms, or several of them, such as 30s, 500ms or 1h30m";
 
@@ -26,6 +26,9 @@ public readonly record struct Duration : IComparable<Duration>, IComparable
     }
 
     public TimeSpan Value { get; }
+
+    [GeneratedRegex(@"\A((?<number>[0-9.]+)(?<unit>h|ms|m|s))+\z", RegexOptions.ExplicitCapture)]
+    private static partial Regex Parts { get; }
 
     public static implicit operator TimeSpan(Duration duration) => duration.Value;
 
@@ -47,45 +50,27 @@ public readonly record struct Duration : IComparable<Duration>, IComparable
             return true;
         }
 
-        if (string.IsNullOrEmpty(text))
+        if (text is null || Parts.Match(text) is not { Success: true } parts)
         {
             return false;
         }
 
         decimal milliseconds = 0;
-        int at = 0;
-        while (at < text.Length)
+        foreach ((Capture digits, Capture unit) in parts.Groups["number"].Captures.Zip(parts.Groups["unit"].Captures))
         {
-            int numberEnd = at;
-            while (numberEnd < text.Length && (char.IsAsciiDigit(text[numberEnd]) || text[numberEnd] == '.'))
-            {
-                numberEnd++;
-            }
-
-            int unitEnd = numberEnd;
-            while (unitEnd < text.Length && char.IsAsciiLetter(text[unitEnd]))
-            {
-                unitEnd++;
-            }
-
-            decimal? factor = text[numberEnd..unitEnd] switch
-            {
-                "h" => 3_600_000,
-                "m" => 60_000,
-                "s" => 1_000,
-                "ms" => 1,
-                _ => null,
-            };
-            ReadOnlySpan<char> digits = text.AsSpan(at, numberEnd - at);
-            if (factor is not { } unit
-                || !decimal.TryParse(digits, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out decimal number)
+            if (!decimal.TryParse(digits.ValueSpan, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out decimal number)
                 || number > (decimal)Longest.TotalMilliseconds)
             {
                 return false;
             }
 
-            milliseconds += number * unit;
-            at = unitEnd;
+            milliseconds += number * unit.Value switch
+            {
+                "h" => 3_600_000,
+                "m" => 60_000,
+                "s" => 1_000,
+                _ => 1,
+            };
         }
 
         if (milliseconds > (decimal)Longest.TotalMilliseconds)
@@ -108,30 +93,10 @@ public readonly record struct Duration : IComparable<Duration>, IComparable
             return "0s";
         }
 
-        StringBuilder text = new();
-        long hours = (long)Value.TotalHours;
-        if (hours > 0)
-        {
-            text.Append(CultureInfo.InvariantCulture, $"{hours}h");
-        }
-
-        if (Value.Minutes > 0)
-        {
-            text.Append(CultureInfo.InvariantCulture, $"{Value.Minutes}m");
-        }
-
-        if (Value.Seconds > 0)
-        {
-            text.Append(CultureInfo.InvariantCulture, $"{Value.Seconds}s");
-        }
-
         double rest = Value.TotalMilliseconds - Math.Floor(Value.TotalSeconds) * 1000;
-        if (rest > 0)
-        {
-            text.Append(CultureInfo.InvariantCulture, $"{rest:0.####}ms");
-        }
+        return Part((long)Value.TotalHours, "h") + Part(Value.Minutes, "m") + Part(Value.Seconds, "s") + Part(rest, "ms");
 
-        return text.ToString();
+        static string Part(double count, string unit) => count > 0 ? count.ToString("0.####", CultureInfo.InvariantCulture) + unit : "";
     }
 }
 

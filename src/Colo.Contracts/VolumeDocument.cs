@@ -1,3 +1,4 @@
+using System.IO.Compression;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -23,6 +24,17 @@ public static class VolumeDocument
 
     public static T FromJson<T>(string json) =>
         JsonSerializer.Deserialize<T>(json, JsonOptions) ?? throw new JsonException($"null is not a {typeof(T).Name}");
+
+    internal static byte[] ToGzip<T>(T value, CompressionLevel level)
+    {
+        using MemoryStream packed = new();
+        using (GZipStream gzip = new(packed, level, leaveOpen: true))
+        {
+            JsonSerializer.Serialize(gzip, value, JsonOptions);
+        }
+
+        return packed.ToArray();
+    }
 
     public static string ToYaml<T>(T value)
     {

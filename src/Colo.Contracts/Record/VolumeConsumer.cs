@@ -1,4 +1,4 @@
-using System.Collections;
+using System.Collections.ObjectModel;
 
 namespace Colo.Contracts;
 
@@ -16,21 +16,12 @@ public sealed record VolumeConsumer(string Node, long Token, ConsumerAccess Acce
 }
 
 /// <summary>An immutable list in a fixed order that compares by value, so that <see cref="VolumeRecord"/> does too.</summary>
-internal sealed class ConsumerList(IEnumerable<VolumeConsumer> consumers) : IReadOnlyList<VolumeConsumer>
+internal sealed class ConsumerList(IEnumerable<VolumeConsumer> consumers)
+    : ReadOnlyCollection<VolumeConsumer>([.. consumers.OrderBy(c => c?.Token).ThenBy(c => c?.Node, StringComparer.Ordinal)])
 {
-    private readonly List<VolumeConsumer> sorted = [.. consumers.OrderBy(c => c?.Token).ThenBy(c => c?.Node, StringComparer.Ordinal)];
+    public override bool Equals(object? obj) => obj is ConsumerList other && Items.SequenceEqual(other.Items);
 
-    public int Count => sorted.Count;
+    public override int GetHashCode() => Items.Aggregate(0, HashCode.Combine);
 
-    public VolumeConsumer this[int index] => sorted[index];
-
-    public IEnumerator<VolumeConsumer> GetEnumerator() => sorted.GetEnumerator();
-
-    IEnumerator IEnumerable.GetEnumerator() => GetEnumerator();
-
-    public override bool Equals(object? obj) => obj is ConsumerList other && sorted.SequenceEqual(other.sorted);
-
-    public override int GetHashCode() => sorted.Aggregate(0, HashCode.Combine);
-
-    public override string ToString() => $"[{string.Join(", ", sorted)}]";
+    public override string ToString() => $"[{string.Join(", ", Items)}]";
 }

@@ -122,39 +122,29 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
 
     private async Task<Found?> FindAsync(CancellationToken token) => await GetAsync(token) is { } volume ? Parse(volume) : null;
 
-    private Task<JsonElement?> GetAsync(CancellationToken token) =>
-        SendAsync(
-            async limit =>
-            {
-                using HttpOperationResponse<JsonElement> answer = await client.CustomObjects
-                    .GetNamespacedCustomObjectWithHttpMessagesAsync<JsonElement>(
-                        Group, Version, @namespace, Plural, name, cancellationToken: limit);
-                return answer.Body;
-            },
+    private Task<JsonElement?> GetAsync(CancellationToken token) => SendAsync(
+        limit => client.CustomObjects.GetNamespacedCustomObjectWithHttpMessagesAsync<JsonElement>(
+            Group, Version, @namespace, Plural, name, cancellationToken: limit),
             hasTests: false,
             token);
 
     /// <returns>The changed object, or null if the object changed in between, failed the test, or is gone.</returns>
     private Task<JsonElement?> PatchAsync(V1Patch patch, CancellationToken token) => SendAsync(
-        async limit =>
-        {
-            using HttpOperationResponse<JsonElement> answer = await client.CustomObjects
-                .PatchNamespacedCustomObjectStatusWithHttpMessagesAsync<JsonElement>(
-                    patch, Group, Version, @namespace, Plural, name, customHeaders: RepeatableWrite.Headers, cancellationToken: limit);
-            return answer.Body;
-        },
+        limit => client.CustomObjects.PatchNamespacedCustomObjectStatusWithHttpMessagesAsync<JsonElement>(
+            patch, Group, Version, @namespace, Plural, name, customHeaders: RepeatableWrite.Headers, cancellationToken: limit),
         hasTests: patch.Type == V1Patch.PatchType.JsonPatch,
         token);
 
     /// <returns>Null for "not found", "conflict" and a failed test of a JSON patch (422). Any other failure throws.</returns>
     private async Task<JsonElement?> SendAsync(
-        Func<CancellationToken, Task<JsonElement>> request, bool hasTests, CancellationToken token)
+        Func<CancellationToken, Task<HttpOperationResponse<JsonElement>>> request, bool hasTests, CancellationToken token)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
         limit.CancelAfter(RequestTimeout);
         try
         {
-            return await request(limit.Token);
+            using HttpOperationResponse<JsonElement> answer = await request(limit.Token);
+            return answer.Body;
         }
         catch (OperationCanceledException) when (token.IsCancellationRequested)
         {

@@ -99,16 +99,7 @@ public static class BackupCatalog
         return request;
     }
 
-    public static byte[] Encode(CatalogPage page)
-    {
-        using MemoryStream packed = new();
-        using (GZipStream zip = new(packed, CompressionLevel.Optimal, leaveOpen: true))
-        {
-            JsonSerializer.Serialize(zip, page, VolumeDocument.JsonOptions);
-        }
-
-        return packed.ToArray();
-    }
+    public static byte[] Encode(CatalogPage page) => VolumeDocument.ToGzip(page, CompressionLevel.Optimal);
 
     public static CatalogPage Decode(byte[] answer)
     {

@@ -69,16 +69,7 @@ public sealed record VmDefinition(string Name, string MacSeed, VmSpec Spec, IRea
         }
     }
 
-    public string Encode()
-    {
-        using MemoryStream packed = new();
-        using (GZipStream gzip = new(packed, CompressionLevel.SmallestSize, leaveOpen: true))
-        {
-            JsonSerializer.Serialize(gzip, this, VolumeDocument.JsonOptions);
-        }
-
-        return Convert.ToBase64String(packed.ToArray());
-    }
+    public string Encode() => Convert.ToBase64String(VolumeDocument.ToGzip(this, CompressionLevel.SmallestSize));
 
     /// <summary>The VM as it was, but stopped. With another name, each disk gets the volume VM-DISK.</summary>
     public ProtectedVirtualMachine ToVm(string inNamespace, string name) => new()
