@@ -12,10 +12,5 @@ internal static class CalledAs
     public static string Command => Plugin || PluginCompletion ? "kubectl colo" : "coloctl";
 
     /// <summary>The runtime's argv[0] names the assembly, and /proc/self/exe names the link's target.</summary>
-    private static string FirstArgument()
-    {
-        string commandLine = File.ReadAllText("/proc/self/cmdline");
-        int end = commandLine.IndexOf('\0', StringComparison.Ordinal);
-        return Path.GetFileName(end < 0 ? commandLine : commandLine[..end]);
-    }
+    private static string FirstArgument() => Path.GetFileName(File.ReadAllText("/proc/self/cmdline").Split('\0')[0]);
 }

@@ -1,7 +1,6 @@
 using System.Globalization;
 using Colo.Cli.Output;
 using Colo.Contracts;
-using Spectre.Console.Rendering;
 
 namespace Colo.Cli.Backups;
 
@@ -24,20 +23,14 @@ internal static class BackupTable
             return;
         }
 
-        if (backups.Count == 0)
-        {
-            Console.Error.WriteLine("no backups");
-            return;
-        }
-
-        Terminal.Output.Write(Of(backups, format == OutputFormat.Wide));
+        TextTable.Write(backups, Columns(backups, format == OutputFormat.Wide), "no backups");
         foreach (CatalogEntry backup in backups.Where(backup => backup.Unreadable is not null))
         {
             Console.Error.WriteLine(Printable.Of($"{backup.ShortId()}: {backup.Unreadable!.Message}", maxLength: 800));
         }
     }
 
-    private static IRenderable Of(IReadOnlyList<CatalogEntry> backups, bool wide)
+    private static IReadOnlyList<TextColumn<CatalogEntry>> Columns(IReadOnlyList<CatalogEntry> backups, bool wide)
     {
         TextColumn<CatalogEntry>[] columns =
         [
@@ -49,11 +42,9 @@ internal static class BackupTable
             .. backups.Any(backup => backup.DeletedAt is not null) ? [new("DELETED", Deletion)] : Array.Empty<TextColumn<CatalogEntry>>(),
             .. backups.Any(backup => backup.Unreadable is not null) ? [new("LACKS", Lack)] : Array.Empty<TextColumn<CatalogEntry>>(),
         ];
-        return TextTable.Of(
-            backups,
-            wide
-                ? [.. columns, new("GROUP", backup => backup.GroupName() ?? ""), new("REFERENCE", backup => backup.Reference)]
-                : TextTable.Fitting(backups, columns, ["SNAPSHOT", "SIZE"]));
+        return wide
+            ? [.. columns, new("GROUP", backup => backup.GroupName() ?? ""), new("REFERENCE", backup => backup.Reference)]
+            : TextTable.Fitting(backups, columns, ["SNAPSHOT", "SIZE"]);
     }
 
     private static string Lack(CatalogEntry backup) => backup.Unreadable is { } gaps ? Documents.Size(gaps.LostBytes) : "";

@@ -1,4 +1,3 @@
-using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
@@ -9,7 +8,7 @@ namespace Colo.Cli.Doctor;
 internal static class DamageCheck
 {
     public static ResourceType<Volume> Type =>
-        new(ReplicatedVolume.Group, ReplicatedVolume.Version, VolumeClient.Plural, VolumeDocument.JsonOptions);
+        new(ReplicatedVolume.Group, ReplicatedVolume.Version, ReplicatedVolume.Plural, VolumeDocument.JsonOptions);
 
     /// <summary>Omits the spec, so that one tenant's invalid spec does not prevent the check.</summary>
     public sealed record Volume(ObjectMetadata Metadata, ReplicatedVolumeStatus? Status = null);

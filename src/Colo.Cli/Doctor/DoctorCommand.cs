@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Colo.Cli.Installation;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Output;
 using Colo.Contracts;
@@ -13,17 +14,15 @@ internal static class DoctorCommand
         {
             Documents.Format, NodeClient.OperatorNamespace,
         };
-        command.SetAction(RunAsync);
-        return command.OnCluster();
+        return Mode.ClusterReading(command, RunAsync);
     }
 
     /// <summary>Ignores the context's namespace, which is usually that of a workload.</summary>
     public static string? NamespaceOf(ParseResult parsed) =>
         (parsed.GetValue(NodeClient.OperatorNamespace) ?? parsed.GetValue(ClusterOptions.Namespace)) is { Length: > 0 } name ? name : null;
 
-    private static async Task<int> RunAsync(ParseResult parsed, CancellationToken token)
+    private static async Task<int> RunAsync(ClusterConnection cluster, ParseResult parsed, CancellationToken token)
     {
-        using ClusterConnection cluster = parsed.Connect(parsed.TimeoutOfReading());
         InstalledObjects installation = await InstalledObjects.ReadAsync(cluster, NamespaceOf(parsed), token);
         Diagnosis diagnosis = await Diagnosis.OfAsync(cluster, installation, token);
         OutputFormat? format = parsed.GetValue(Documents.Format);

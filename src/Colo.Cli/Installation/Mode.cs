@@ -7,6 +7,8 @@ namespace Colo.Cli.Installation;
 
 internal delegate Task<int> CommandAction(IInstallation installation, ParseResult parsed, CancellationToken token);
 
+internal delegate Task<int> ClusterAction(ClusterConnection cluster, ParseResult parsed, CancellationToken token);
+
 /// <summary>Turns one definition of a command into the command for a cluster, or the one below `local`.</summary>
 internal sealed class Mode
 {
@@ -25,6 +27,13 @@ internal sealed class Mode
 
     /// <summary>The words before a command's name, for messages.</summary>
     public string Command => IsLocal ? $"{CalledAs.Command} local" : CalledAs.Command;
+
+    /// <summary>Like <see cref="Reading"/>, for a command that only a cluster has.</summary>
+    public static Command ClusterReading(Command command, ClusterAction action) =>
+        Cluster.Reading(command, (cluster, parsed, token) => action((ClusterConnection)cluster, parsed, token));
+
+    public static Command ClusterRequest(Command command, ClusterAction action) =>
+        Cluster.Request(command, (cluster, parsed, token) => action((ClusterConnection)cluster, parsed, token));
 
     /// <summary>The argument for the resource on which a command acts.</summary>
     public Argument<string?> Name(string name, string description) => new(name)

@@ -46,15 +46,14 @@ public sealed record VolumeRequest(RequestVerb Kind, string Value, FailoverReque
         _ => intent with { Checkpoint = true },
     };
 
-    /// <summary>Includes the UID, so that a recreated volume of the same name is not changed.</summary>
-    public JsonObject MergePatch(string uid)
+    public JsonObject MergePatch()
     {
         JsonObject annotations = new()
         {
             [Key] = Value,
             [Key + RequestedAt] = TimeProvider.System.GetUtcNow().ToString("O", CultureInfo.InvariantCulture),
         };
-        return new JsonObject { ["metadata"] = new JsonObject { ["uid"] = uid, ["annotations"] = annotations } };
+        return new JsonObject { ["metadata"] = new JsonObject { ["annotations"] = annotations } };
     }
 
     internal string CancelCommand(ListedVolume volume) =>

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text.Json.Nodes;
+using Colo.Cli.Installation;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Output;
 using Colo.Kubernetes;
@@ -21,13 +22,11 @@ internal static class EvacuateCommand
         {
             Node, Undo, WaitOptions.Wait, NodeClient.OperatorNamespace,
         };
-        command.SetAction(RunAsync);
-        return command.OnCluster();
+        return Mode.ClusterRequest(command, RunAsync);
     }
 
-    private static async Task<int> RunAsync(ParseResult parsed, CancellationToken token)
+    private static async Task<int> RunAsync(ClusterConnection cluster, ParseResult parsed, CancellationToken token)
     {
-        using ClusterConnection cluster = parsed.Connect(WaitOptions.ReadTimeout);
         string name = parsed.GetValue(Node)!;
         if (name.Length == 0 || !char.IsAsciiLetterOrDigit(name[0]))
         {

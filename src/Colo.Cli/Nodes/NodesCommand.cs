@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
+using Colo.Cli.Installation;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Output;
 using Colo.Contracts;
@@ -42,9 +43,8 @@ internal static class NodesCommand
         {
             name, LossReport.IfDead, Documents.Format, NodeClient.OperatorNamespace,
         };
-        command.SetAction(async (parsed, token) =>
+        return Mode.ClusterReading(command, async (cluster, parsed, token) =>
         {
-            using ClusterConnection cluster = parsed.Connect(parsed.TimeoutOfReading());
             NodeClient client = new(cluster, parsed.GetValue(NodeClient.OperatorNamespace));
             IReadOnlyList<ColoNode> nodes = await client.ListAsync(parsed.GetValue(name), token);
             await NodeOutput.WarnIfOutdatedAsync(cluster, nodes, token);
@@ -74,7 +74,6 @@ internal static class NodesCommand
 
             return ExitCode.Ok;
         });
-        return command.OnCluster();
     }
 
     private static string Links(NodeNetwork? network) =>

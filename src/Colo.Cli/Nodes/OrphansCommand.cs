@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Colo.Cli.Installation;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Output;
 using Colo.Contracts;
@@ -28,18 +29,16 @@ internal static class OrphansCommand
     {
         Argument<string[]> uids = new("uid") { Description = "UIDs from the list of orphans", Arity = ArgumentArity.OneOrMore };
         Command delete = new("delete", "Delete orphans and their data. This cannot be undone") { uids };
-        delete.SetAction((parsed, token) => DeleteAsync(parsed, parsed.GetValue(uids)!, token));
         Command command = new("orphans", "List or delete the copies that belong to no volume")
         {
-            Node, Documents.Format, NodeClient.OperatorNamespace, delete.OnCluster(),
+            Node, Documents.Format, NodeClient.OperatorNamespace,
+            Mode.ClusterRequest(delete, (cluster, parsed, token) => DeleteAsync(cluster, parsed, parsed.GetValue(uids)!, token)),
         };
-        command.SetAction(ListAsync);
-        return command.OnCluster();
+        return Mode.ClusterReading(command, ListAsync);
     }
 
-    private static async Task<int> ListAsync(ParseResult parsed, CancellationToken token)
+    private static async Task<int> ListAsync(ClusterConnection cluster, ParseResult parsed, CancellationToken token)
     {
-        using ClusterConnection cluster = parsed.Connect(parsed.TimeoutOfReading());
         NodeClient client = new(cluster, parsed.GetValue(NodeClient.OperatorNamespace));
         IReadOnlyList<ColoNode> nodes = await client.ListAsync(parsed.GetValue(Node), token);
         await NodeOutput.WarnIfOutdatedAsync(cluster, nodes, token);
@@ -54,26 +53,16 @@ internal static class OrphansCommand
             o.Copy.Namespace,
             o.Copy.Name,
         });
-        if (Documents.TryWrite(parsed.GetValue(Documents.Format), document))
+        if (!Documents.TryWrite(parsed.GetValue(Documents.Format), document))
         {
-            return ExitCode.Ok;
-        }
-
-        if (orphans.Length == 0)
-        {
-            await Console.Error.WriteLineAsync("no orphans");
-        }
-        else
-        {
-            Terminal.Output.Write(TextTable.Of(orphans, Columns));
+            TextTable.Write(orphans, Columns, "no orphans");
         }
 
         return ExitCode.Ok;
     }
 
-    private static async Task<int> DeleteAsync(ParseResult parsed, string[] uids, CancellationToken token)
+    private static async Task<int> DeleteAsync(ClusterConnection cluster, ParseResult parsed, string[] uids, CancellationToken token)
     {
-        using ClusterConnection cluster = parsed.Connect(WaitOptions.ReadTimeout);
         NodeClient client = new(cluster, parsed.GetValue(NodeClient.OperatorNamespace));
         IReadOnlyList<NodeOrphan> orphans = NodeClient.OrphansOf(await client.ListAsync(parsed.GetValue(Node), token));
         if (uids.Except(orphans.Select(o => o.Copy.Uid), StringComparer.Ordinal).FirstOrDefault() is { } unknown)

@@ -18,20 +18,6 @@ internal static class CommonOptions
     /// <summary>A timer of .NET counts at most 2^32 milliseconds.</summary>
     private static readonly Duration LongestTimeout = new(TimeSpan.FromDays(49));
 
-    public static Argument<string?> Volume() => new("volume")
-    {
-        Description = "Name of the volume (optional if there is only one)",
-        Arity = ArgumentArity.ZeroOrOne,
-    };
-
-    public static Option<Duration> Timeout(string what, double seconds) => new("--timeout")
-    {
-        Description = what,
-        HelpName = "30s",
-        DefaultValueFactory = _ => Duration.FromSeconds(seconds),
-        CustomParser = ParseTimeout,
-    };
-
     public static Duration ParseTimeout(ArgumentResult result)
     {
         string text = result.Tokens.Count == 1 ? result.Tokens[0].Value : "";
@@ -75,6 +61,15 @@ internal static class CommonOptions
                 return null;
             },
         };
+
+    /// <summary>Makes a combination of options and arguments a syntax error.</summary>
+    public static void Refuse(this Command command, Func<CommandResult, bool> isWrong, string error) => command.Validators.Add(result =>
+    {
+        if (isWrong(result))
+        {
+            result.AddError(error);
+        }
+    });
 
     /// <summary>For validators. They also run after a syntax error, and GetValue would throw then.</summary>
     public static bool IsOn(this CommandResult result, Option option) => result.GetResult(option) is { Implicit: false } given

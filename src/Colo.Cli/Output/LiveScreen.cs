@@ -1,4 +1,3 @@
-using System.Text;
 using Spectre.Console;
 
 namespace Colo.Cli.Output;
@@ -20,7 +19,7 @@ internal sealed class LiveScreen : IDisposable
     {
         if (onTerminal)
         {
-            Write(EnterSecondScreen);
+            Console.Write(EnterSecondScreen);
         }
     }
 
@@ -39,44 +38,29 @@ internal sealed class LiveScreen : IDisposable
         }
 
         last = render;
-        Write(Frame(Terminal.Capture(render, Size(Console.WindowWidth, 80)), Size(Console.WindowHeight, 24)));
+        Console.Write(Frame(Terminal.Capture(render, Size(Console.WindowWidth, 80)), Size(Console.WindowHeight, 24)));
     }
 
     /// <summary>Formats the text as one write that fills <paramref name="height"/> lines without scrolling.</summary>
     internal static string Frame(string text, int height)
     {
         string[] lines = text.TrimEnd('\n').Split('\n');
-        int shown = lines.Length <= height ? lines.Length : Math.Max(0, height - 1);
-        StringBuilder frame = new(Home);
-        for (int i = 0; i < shown; i++)
-        {
-            frame.Append(i == 0 ? "" : "\r\n").Append(lines[i]).Append(ClearRestOfLine);
-        }
-
-        if (shown < lines.Length)
-        {
-            frame.Append(shown == 0 ? "" : "\r\n").Append($"... {lines.Length - shown} more lines: the window is too short")
-                .Append(ClearRestOfLine);
-        }
-
-        return frame.Append(ClearRestOfScreen).ToString();
+        int kept = Math.Max(0, height - 1);
+        string[] shown = lines.Length <= height
+            ? lines
+            : [.. lines[..kept], $"... {lines.Length - kept} more lines: the window is too short"];
+        return Home + string.Join("\r\n", shown.Select(line => line + ClearRestOfLine)) + ClearRestOfScreen;
     }
 
     public void Dispose()
     {
         if (onTerminal)
         {
-            Write(LeaveSecondScreen);
+            Console.Write(LeaveSecondScreen);
             last?.Invoke(Terminal.Output);
         }
     }
 
     /// <summary>A terminal of unknown size reports 0.</summary>
     private static int Size(int said, int otherwise) => said > 0 ? said : otherwise;
-
-    private static void Write(string text)
-    {
-        Console.Out.Write(text);
-        Console.Out.Flush();
-    }
 }

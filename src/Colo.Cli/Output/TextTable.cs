@@ -26,6 +26,18 @@ internal static class TextTable
         return kept;
     }
 
+    /// <param name="none">What to say instead of an empty table.</param>
+    public static void Write<T>(IReadOnlyList<T> rows, IReadOnlyList<TextColumn<T>> columns, string none)
+    {
+        if (rows.Count == 0)
+        {
+            Console.Error.WriteLine(none);
+            return;
+        }
+
+        Terminal.Output.Write(Of(rows, columns));
+    }
+
     public static IRenderable Of<T>(IReadOnlyList<T> rows, IReadOnlyList<TextColumn<T>> columns)
     {
         Grid grid = new();

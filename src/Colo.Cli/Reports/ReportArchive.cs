@@ -6,7 +6,7 @@ using Colo.Cli.Output;
 namespace Colo.Cli.Reports;
 
 /// <summary>A tar.gz of limited size that lists what it lacks. Several tasks may add to it.</summary>
-internal sealed class ReportArchive : IDisposable
+internal sealed class ReportArchive(Stream file, long maxBytes = ReportArchive.DefaultMaxBytes) : IDisposable
 {
     public const string MissingFile = "missing.txt";
 
@@ -15,14 +15,8 @@ internal sealed class ReportArchive : IDisposable
 
     private readonly Lock guard = new();
     private readonly List<string> missing = [];
-    private readonly TarWriter tar;
-    private long roomBytes;
-
-    public ReportArchive(Stream file, long maxBytes = DefaultMaxBytes)
-    {
-        tar = new(new GZipStream(file, CompressionLevel.Optimal, leaveOpen: true));
-        roomBytes = maxBytes;
-    }
+    private readonly TarWriter tar = new(new GZipStream(file, CompressionLevel.Optimal, leaveOpen: true));
+    private long roomBytes = maxBytes;
 
     public void Add(string name, string redactedText)
     {

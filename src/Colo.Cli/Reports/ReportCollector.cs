@@ -115,10 +115,7 @@ internal sealed class ReportCollector(ClusterConnection cluster, InstalledObject
     private async Task<string> ListAsync(Source source, CancellationToken token)
     {
         string version = source.Group == ReplicatedVolume.Group ? ReplicatedVolume.Version : "v1";
-        ResourceClient<JsonObject> client = new(cluster.Client, new(source.Group, version, source.Plural))
-        {
-            RequestTimeout = cluster.Timeout,
-        };
+        ResourceClient<JsonObject> client = cluster.Of<JsonObject>(new(source.Group, version, source.Plural));
         StringBuilder text = new();
         await foreach (Resource<JsonObject> item in client.EnumerateAsync(source.Options ?? new(), PageSize, token))
         {

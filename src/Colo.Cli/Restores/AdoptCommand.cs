@@ -23,13 +23,11 @@ internal static class AdoptCommand
     public static Command Create()
     {
         Command command = new("adopt", "Give a restored volume its former copies") { Name, Uid, Empty, NodeClient.OperatorNamespace };
-        command.SetAction(RunAsync);
-        return command.OnCluster();
+        return Mode.ClusterRequest(command, RunAsync);
     }
 
-    private static async Task<int> RunAsync(ParseResult parsed, CancellationToken token)
+    private static async Task<int> RunAsync(ClusterConnection cluster, ParseResult parsed, CancellationToken token)
     {
-        using ClusterConnection cluster = parsed.Connect(WaitOptions.ReadTimeout);
         VolumeClient volumes = new(cluster);
         ObjectKey key = new(cluster.Namespace, parsed.GetValue(Name)!);
         Require(VolumeRules.IsName(key.Name), $"'{key.Name}' is not a valid volume name");

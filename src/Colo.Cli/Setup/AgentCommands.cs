@@ -7,6 +7,8 @@ namespace Colo.Cli.Setup;
 
 internal static class AgentCommands
 {
+    private static readonly Argument<string> Node = new("node") { Description = "Either node-a or node-b" };
+
     public static Command[] Create() => [List(), Start(), Stop(), Logs(), Control()];
 
     private static Command List()
@@ -33,11 +35,10 @@ internal static class AgentCommands
 
     private static Command Start()
     {
-        Argument<string> node = new("node") { Description = "Either node-a or node-b" };
-        Command command = new("start-agent", "Start a node's agent. A former primary rejoins as secondary") { node };
+        Command command = new("start-agent", "Start a node's agent. A former primary rejoins as secondary") { Node };
         command.SetAction(async (parsed, token) =>
         {
-            (LocalLayout layout, LocalState state, AgentProcess process) = Find(parsed, parsed.GetValue(node)!);
+            (LocalLayout layout, LocalState state, AgentProcess process) = Find(parsed, parsed.GetValue(Node)!);
             if (process.Pid is { } pid)
             {
                 Console.WriteLine($"the agent of {process.Node} is already running (pid {pid})");
@@ -58,12 +59,11 @@ internal static class AgentCommands
 
     private static Command Stop()
     {
-        Argument<string> node = new("node") { Description = "Either node-a or node-b" };
         Option<bool> kill = new("--kill") { Description = "Send SIGKILL to simulate a node failure" };
-        Command command = new("stop-agent", "Stop a node's agent") { node, kill };
+        Command command = new("stop-agent", "Stop a node's agent") { Node, kill };
         command.SetAction(async (parsed, token) =>
         {
-            (_, _, AgentProcess process) = Find(parsed, parsed.GetValue(node)!);
+            (_, _, AgentProcess process) = Find(parsed, parsed.GetValue(Node)!);
             bool stopped = parsed.GetValue(kill) ? await process.KillAsync(token) : await process.StopAsync(token);
             Console.WriteLine(stopped ? $"the agent of {process.Node} has stopped" : $"the agent of {process.Node} is not running");
             return ExitCode.Ok;
@@ -73,12 +73,11 @@ internal static class AgentCommands
 
     public static Command KillNode()
     {
-        Argument<string> node = new("node") { Description = "Either node-a or node-b" };
         Command command =
-            new("kill-node", "Kill a node's agent and VMs at once. `coloctl local start-agent` brings the node back") { node };
+            new("kill-node", "Kill a node's agent and VMs at once. `coloctl local start-agent` brings the node back") { Node };
         command.SetAction((parsed, _) =>
         {
-            (LocalLayout layout, LocalState state, AgentProcess agent) = Find(parsed, parsed.GetValue(node)!);
+            (LocalLayout layout, LocalState state, AgentProcess agent) = Find(parsed, parsed.GetValue(Node)!);
             agent.KillWithVms(state);
             Console.WriteLine($"{agent.Node} is dead");
             return Task.CompletedTask;

@@ -11,13 +11,7 @@ internal static class DownCommand
         Option<bool> keep = new("--keep-data") { Description = "Keep the volumes, so that `up` brings them back. This is the default" };
         Option<bool> delete = new("--delete-data") { Description = "Delete all volumes, snapshots and VMs. This cannot be undone" };
         Command command = new("down", "Stop the control loop and the agents, and power off the VMs") { keep, delete };
-        command.Validators.Add(result =>
-        {
-            if (result.IsOn(keep) && result.IsOn(delete))
-            {
-                result.AddError("--keep-data and --delete-data exclude each other");
-            }
-        });
+        command.Refuse(result => result.IsOn(keep) && result.IsOn(delete), "--keep-data and --delete-data exclude each other");
         command.SetAction((parsed, token) => RunAsync(parsed.Layout(), parsed.GetValue(delete), token));
         return command;
     }

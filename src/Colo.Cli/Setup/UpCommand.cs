@@ -18,12 +18,17 @@ internal static class UpCommand
         {
             Description = "Manifest of ReplicatedVolumes and ProtectedVirtualMachines, a directory, or - for stdin. Can be repeated",
             HelpName = "volume.yaml",
-            AllowMultipleArgumentsPerToken = false,
         };
         Option<bool> foreground =
             new("--foreground") { Description = "Run the control loop here until Ctrl-C, then stop the agents (data is kept)" };
         Option<bool> restart = new("--restart-agents") { Description = "Restart agents that exit" };
-        Option<Duration> timeout = CommonOptions.Timeout("How long to wait until every volume and VM is Protected", 60);
+        Option<Duration> timeout = new("--timeout")
+        {
+            Description = "How long to wait until every volume and VM is Protected",
+            HelpName = "30s",
+            DefaultValueFactory = _ => Duration.FromSeconds(60),
+            CustomParser = CommonOptions.ParseTimeout,
+        };
         Command command = new("up", "Start two agents and a control loop, and bring up what the manifests describe")
         {
             files, foreground, restart, timeout,

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Diagnostics;
+using Colo.Cli.Installation;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Output;
 using Colo.Contracts;
@@ -35,10 +36,9 @@ internal static class SiteCommands
         };
         shutdown.SetAction(ShutDownAsync);
         Command start = new("start", "End a shutdown that was called off");
-        start.SetAction(StartAsync);
         return new("site", "Shut the whole site down for a loss of power, or start it")
         {
-            shutdown.OnCluster(), start.OnCluster(), NodeClient.OperatorNamespace,
+            shutdown.OnCluster(), Mode.ClusterReading(start, StartAsync), NodeClient.OperatorNamespace,
         };
     }
 
@@ -110,9 +110,8 @@ internal static class SiteCommands
         }
     }
 
-    private static async Task<int> StartAsync(ParseResult parsed, CancellationToken token)
+    private static async Task<int> StartAsync(ClusterConnection cluster, ParseResult parsed, CancellationToken token)
     {
-        using ClusterConnection cluster = parsed.Connect(parsed.TimeoutOfReading());
         SiteClient site = await SiteClient.OpenAsync(cluster, parsed.GetValue(NodeClient.OperatorNamespace), token);
         IReadOnlyList<Resource<V1Lease>> shutdowns = await site.ListAsync(token);
         foreach (Resource<V1Lease> shutdown in shutdowns)

@@ -3,7 +3,6 @@ using Colo.Cli.Installation;
 using Colo.Cli.Output;
 using Colo.Contracts;
 using Spectre.Console;
-using Spectre.Console.Rendering;
 using Column = Colo.Cli.Output.TextColumn<Colo.Cli.Installation.SnapshotRow>;
 
 namespace Colo.Cli.Snapshots;
@@ -14,24 +13,14 @@ internal static class SnapshotTable
     private static readonly string[] Optional = ["SIZE", "USED", "COPIES", "BACKUP", "AGE", "VOLUME"];
 
     /// <param name="none">What to say instead of an empty table.</param>
-    public static void Write(IReadOnlyList<SnapshotRow> rows, bool namespaces, OutputFormat? format, string none)
+    public static void Write(IReadOnlyList<SnapshotRow> snapshots, bool namespaces, OutputFormat? format, string none)
     {
-        if (Documents.TryWrite(format, rows.Select(row => row.Snapshot)))
+        if (Documents.TryWrite(format, snapshots.Select(row => row.Snapshot)))
         {
             return;
         }
 
-        if (rows.Count == 0)
-        {
-            Console.Error.WriteLine(none);
-            return;
-        }
-
-        Terminal.Output.Write(Of(rows, namespaces, format == OutputFormat.Wide, DateTimeOffset.UtcNow));
-    }
-
-    private static IRenderable Of(IEnumerable<SnapshotRow> snapshots, bool namespaces, bool wide, DateTimeOffset now)
-    {
+        DateTimeOffset now = DateTimeOffset.UtcNow;
         SnapshotRow[] rows =
         [
             .. snapshots.OrderBy(row => row.Namespace, StringComparer.Ordinal).ThenBy(row => row.Status.Time ?? now)
@@ -53,13 +42,14 @@ internal static class SnapshotTable
             columns.Add(new("BACKUP", Backup));
         }
 
-        return TextTable.Of(rows, !wide ? TextTable.Fitting(rows, columns, Optional) :
+        Column[] wide =
         [
             .. columns,
             new("GROUP", row => row.Group),
             new("NODES", row => string.Join(',', row.Status.Nodes)),
             new("MESSAGE", row => row.Status.Message),
-        ]);
+        ];
+        TextTable.Write(rows, format == OutputFormat.Wide ? wide : TextTable.Fitting(rows, columns, Optional), none);
     }
 
     public static string Backup(SnapshotRow row) => row.Status.Backup switch

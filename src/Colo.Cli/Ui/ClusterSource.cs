@@ -2,7 +2,6 @@ using Colo.Cli.Installation;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Nodes;
 using Colo.Contracts;
-using Colo.Kubernetes;
 
 namespace Colo.Cli.Ui;
 
@@ -32,23 +31,8 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
         };
     }
 
-    public async Task<History> HistoryAsync(ObjectMetadata volume, CancellationToken token)
-    {
-        (string @namespace, string name) = (volume.Namespace, volume.Name);
-        IReadOnlyList<RecordedEvent>? events = await OptionalAsync(VolumeEventReader.ReadAsync(cluster, @namespace, name, token));
-        SnapshotClient client = new(cluster);
-        IReadOnlyList<SnapshotRow>? snapshots =
-            await OptionalAsync(client.ListAsync(scope: null, token)) ?? await OptionalAsync(client.ListAsync(@namespace, token));
-        return new(
-            events?.Where(e => e.IsOf(volume.Uid)).Select(e => new EventView(e.Time, e.IsWarning, e.Reason, e.Message)).ToArray(),
-            snapshots?.Where(row => row.Key.Namespace == @namespace && row.Snapshot.Spec.Volume == name).Select(SnapshotView.Of).ToArray());
-    }
-
     public async Task<LossSummary> WithoutAsync(string node, CancellationToken token) =>
         (await ClusterForecast.ReadAsync(cluster, await new NodeClient(cluster).ListAsync(null, token), token)).Without(node);
-
-    public Task<Stream> ConnectAsync(VmView vm, VmChannel channel, CancellationToken token) =>
-        cluster.Vms.ConnectAsync(vm.Namespace, vm.Name, channel, token);
 
     private NodeView ViewOf(ColoNode node) => new(
         node.Metadata.Name, node.Status.Online, NodesCommand.StateOf(node.Status, pool: null), node.Status.Pools,
@@ -63,17 +47,4 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
         Spec = new() { Size = default },
         Status = new() { Phase = VolumePhase.Faulted, Message = $"this version of coloctl cannot read it: {volume.Problem}" },
     };
-
-    private static async Task<T?> OptionalAsync<T>(Task<T> reading)
-        where T : class
-    {
-        try
-        {
-            return await reading;
-        }
-        catch (CommandException e) when (e.InnerException is ApiException { Kind: ApiErrorKind.Forbidden })
-        {
-            return null;
-        }
-    }
 }

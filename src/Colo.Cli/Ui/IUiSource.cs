@@ -1,5 +1,4 @@
 using Colo.Cli.Nodes;
-using Colo.Contracts;
 
 namespace Colo.Cli.Ui;
 
@@ -8,9 +7,5 @@ internal interface IUiSource
 {
     Task<Overview> ReadAsync(CancellationToken token);
 
-    Task<History> HistoryAsync(ObjectMetadata volume, CancellationToken token);
-
     Task<LossSummary> WithoutAsync(string node, CancellationToken token);
-
-    Task<Stream> ConnectAsync(VmView vm, VmChannel channel, CancellationToken token);
 }

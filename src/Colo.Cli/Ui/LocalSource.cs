@@ -23,16 +23,6 @@ internal sealed class LocalSource(LocalInstallation local, string[] sameDirector
             [.. vms.Select(views.Of)], nodes);
     }
 
-    public async Task<History> HistoryAsync(ObjectMetadata volume, CancellationToken token)
-    {
-        string name = volume.Name;
-        IReadOnlyList<RecordedEvent> events = await local.Volumes.EventsAsync(volume.Namespace, name, token);
-        IReadOnlyList<SnapshotRow> snapshots = await local.Snapshots.ListAsync(volume.Namespace, token);
-        return new(
-            [.. events.Select(e => new EventView(e.Time, e.IsWarning, e.Reason, e.Message))],
-            [.. snapshots.Where(row => row.IsOf(name)).Select(SnapshotView.Of)]);
-    }
-
     public async Task<LossSummary> WithoutAsync(string node, CancellationToken token)
     {
         (ReplicatedVolume[] volumes, IReadOnlyList<ProtectedVirtualMachine> vms, NodeView[] nodes) = await ReadAllAsync(token);
@@ -40,9 +30,6 @@ internal sealed class LocalSource(LocalInstallation local, string[] sameDirector
         return LossSummary.Of(
             LossForecast.Of(node, facts, volumes, vms, controlPlaneStops: null), volume => (volume.Namespace, volume.Name));
     }
-
-    public Task<Stream> ConnectAsync(VmView vm, VmChannel channel, CancellationToken token) =>
-        local.Vms.ConnectAsync(vm.Namespace, vm.Name, channel, token);
 
     private async Task<(ReplicatedVolume[], IReadOnlyList<ProtectedVirtualMachine>, NodeView[])> ReadAllAsync(CancellationToken token) => (
         [.. (await local.Volumes.ListAsync(null, token)).Select(volume => volume.Readable())],

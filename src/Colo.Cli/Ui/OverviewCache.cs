@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Colo.Contracts;
 
 namespace Colo.Cli.Ui;
 
@@ -16,23 +17,16 @@ internal sealed class OverviewCache(IUiSource source) : IDisposable
 
     public async Task<Overview> GetAsync(CancellationToken token)
     {
-        await turn.WaitAsync(token);
-        try
+        using SemaphoreHold held = await SemaphoreHold.TakeAsync(turn, token);
+        if (latest is null || Stopwatch.GetElapsedTime(readAt) >= rest)
         {
-            if (latest is null || Stopwatch.GetElapsedTime(readAt) >= rest)
-            {
-                long start = Stopwatch.GetTimestamp();
-                latest = await source.ReadAsync(token);
-                readAt = Stopwatch.GetTimestamp();
-                rest = new(Math.Min(MaxRest.Ticks, (Stopwatch.GetElapsedTime(start) * RestPerReadingTime).Ticks));
-            }
+            long start = Stopwatch.GetTimestamp();
+            latest = await source.ReadAsync(token);
+            readAt = Stopwatch.GetTimestamp();
+            rest = new(Math.Min(MaxRest.Ticks, (Stopwatch.GetElapsedTime(start) * RestPerReadingTime).Ticks));
+        }
 
-            return latest with { AgeMilliseconds = Stopwatch.GetElapsedTime(readAt).TotalMilliseconds };
-        }
-        finally
-        {
-            turn.Release();
-        }
+        return latest with { AgeMilliseconds = Stopwatch.GetElapsedTime(readAt).TotalMilliseconds };
     }
 
     public void Dispose() => turn.Dispose();

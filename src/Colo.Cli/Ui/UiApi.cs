@@ -2,15 +2,17 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.WebSockets;
 using System.Text;
+using Colo.Cli.Installation;
 using Colo.Cli.Installation.Local;
 using Colo.Cli.VmAccess;
 using Colo.Contracts;
+using Colo.Kubernetes;
 
 namespace Colo.Cli.Ui;
 
 /// <summary>The calls of the page. Each can only name an object or a command that the overview lists.</summary>
 /// <param name="timeout">For each reading.</param>
-internal sealed class UiApi(IUiSource source, TimeSpan timeout) : IDisposable
+internal sealed class UiApi(IInstallation installation, IUiSource source, TimeSpan timeout) : IDisposable
 {
     private readonly OverviewCache overview = new(source);
 
@@ -27,7 +29,7 @@ internal sealed class UiApi(IUiSource source, TimeSpan timeout) : IDisposable
             case ("GET", "/api/overview"):
                 return now;
             case ("GET", "/api/history"):
-                return await source.HistoryAsync(Find(now.Volumes, volume => volume.Id == id).Metadata, limit.Token);
+                return await HistoryAsync(installation, Find(now.Volumes, volume => volume.Id == id).Metadata, limit.Token);
             case ("GET", "/api/loss"):
                 return await source.WithoutAsync(Find(now.Nodes ?? [], node => node.Name == id).Name, limit.Token);
             case ("POST", "/api/run"):
@@ -47,7 +49,7 @@ internal sealed class UiApi(IUiSource source, TimeSpan timeout) : IDisposable
         {
             VmView vm = Find((await overview.GetAsync(token)).Vms, one => one.Id == context.Request.QueryString["id"]);
             VmChannel channel = context.Request.Url!.AbsolutePath == "/api/screen" ? VmChannel.Vnc : VmChannel.Console;
-            await using Stream guest = await source.ConnectAsync(vm, channel, token);
+            await using Stream guest = await installation.Vms.ConnectAsync(vm.Namespace, vm.Name, channel, token);
             await ByteRelay.JoinAsync(WebSocketStream.Create(page, WebSocketMessageType.Binary), guest, token);
             reason = SessionEnd.ReasonOf(guest) ?? "";
         }
@@ -63,6 +65,30 @@ internal sealed class UiApi(IUiSource source, TimeSpan timeout) : IDisposable
     }
 
     public void Dispose() => overview.Dispose();
+
+    internal static async Task<History> HistoryAsync(IInstallation installation, ObjectMetadata volume, CancellationToken token)
+    {
+        (string @namespace, string name) = (volume.Namespace, volume.Name);
+        IReadOnlyList<RecordedEvent>? events = await OptionalAsync(installation.Volumes.EventsAsync(@namespace, name, token));
+        IReadOnlyList<SnapshotRow>? snapshots = await OptionalAsync(installation.Snapshots.ListAsync(scope: null, token))
+            ?? await OptionalAsync(installation.Snapshots.ListAsync(@namespace, token));
+        return new(
+            events?.Where(e => e.IsOf(volume.Uid)).Select(e => new EventView(e.Time, e.IsWarning, e.Reason, e.Message)).ToArray(),
+            snapshots?.Where(row => row.Key.Namespace == @namespace && row.Snapshot.Spec.Volume == name).Select(SnapshotView.Of).ToArray());
+    }
+
+    private static async Task<T?> OptionalAsync<T>(Task<T> reading)
+        where T : class
+    {
+        try
+        {
+            return await reading;
+        }
+        catch (CommandException e) when (e.InnerException is ApiException { Kind: ApiErrorKind.Forbidden })
+        {
+            return null;
+        }
+    }
 
     private static T Find<T>(IEnumerable<T> listed, Func<T, bool> matches)
         where T : class =>

@@ -14,8 +14,7 @@ internal static class UiCommand
         {
             CommonOptions.Port, ClusterOptions.AllNamespaces,
         };
-        return mode.Reading(command, (installation, parsed, token) =>
-            ServeAsync(SourceOf(installation, parsed), parsed.GetValue(CommonOptions.Port), parsed.TimeoutOfReading(), token));
+        return mode.Reading(command, ServeAsync);
     }
 
     private static IUiSource SourceOf(IInstallation installation, ParseResult parsed)
@@ -30,8 +29,9 @@ internal static class UiCommand
         return new ClusterSource(cluster, wantsAll: parsed.GetValue(ClusterOptions.Namespace) is null, parsed.SameCluster(cluster.Context));
     }
 
-    private static async Task<int> ServeAsync(IUiSource source, int port, TimeSpan timeout, CancellationToken token)
+    private static async Task<int> ServeAsync(IInstallation installation, ParseResult parsed, CancellationToken token)
     {
+        (IUiSource source, int port) = (SourceOf(installation, parsed), parsed.GetValue(CommonOptions.Port));
         string page = Path.Combine(AppContext.BaseDirectory, "ui");
         if (!File.Exists(Path.Combine(page, "index.html")))
         {
@@ -40,7 +40,7 @@ internal static class UiCommand
 
         // A missing cluster or permission is reported here, like in other commands.
         await source.ReadAsync(token);
-        using UiApi api = new(source, timeout);
+        using UiApi api = new(installation, source, parsed.TimeoutOfReading());
         using UiServer server = new(api, page, port > 0 ? port : FreePort.Find(new HashSet<int>()));
         Console.WriteLine(server.Address);
         await Console.Error.WriteLineAsync("Open this address in a browser. Do not share it: it has your rights. Ctrl-C ends.");

@@ -48,13 +48,9 @@ internal static class VmCommands
         {
             name, Documents.Format, ClusterOptions.AllNamespaces,
         };
-        command.Validators.Add(result =>
-        {
-            if (result.IsOn(ClusterOptions.AllNamespaces) && result.GetResult(name)?.Tokens.Count > 0)
-            {
-                result.AddError("a name and --all-namespaces exclude each other");
-            }
-        });
+        command.Refuse(
+            result => result.IsOn(ClusterOptions.AllNamespaces) && result.GetResult(name)?.Tokens.Count > 0,
+            "a name and --all-namespaces exclude each other");
         return mode.Reading(command, async (installation, parsed, token) =>
         {
             string? scope = mode.IsLocal || parsed.GetValue(ClusterOptions.AllNamespaces) ? null : installation.Namespace;
@@ -85,13 +81,7 @@ internal static class VmCommands
         Option<bool> cancel = new("--cancel") { Description = "End the migration that is in progress" };
         Option<bool> upgrade = new("--upgrade") { Description = "Continue in a QEMU of the current image" };
         Command command = new(VmRequest.Migrate, "Move the running guest to its other node, without a reboot") { cancel, upgrade };
-        command.Validators.Add(result =>
-        {
-            if (result.IsOn(cancel) && result.IsOn(upgrade))
-            {
-                result.AddError("--cancel and --upgrade exclude each other");
-            }
-        });
+        command.Refuse(result => result.IsOn(cancel) && result.IsOn(upgrade), "--cancel and --upgrade exclude each other");
         return Change(mode, command, (vm, parsed) => VmChange.Migrate(
             parsed.GetValue(cancel) ? VmRequest.CancelMigration : parsed.GetValue(upgrade) ? VmRequest.Upgrade : VmRequest.Migrate,
             vm, Now));

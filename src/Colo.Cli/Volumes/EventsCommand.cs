@@ -27,12 +27,6 @@ internal static class EventsCommand
             events = await installation.Volumes.EventsAsync(volume.Namespace, volume.Name, token);
         }
 
-        if (events.Count == 0)
-        {
-            Console.Error.WriteLine("no events");
-            return ExitCode.Ok;
-        }
-
         DateTimeOffset now = DateTimeOffset.UtcNow;
         TextColumn<RecordedEvent>[] columns =
         [
@@ -43,7 +37,7 @@ internal static class EventsCommand
             new("REASON", e => e.Reason),
             new("MESSAGE", e => e.Message),
         ];
-        Terminal.Output.Write(TextTable.Of(events, all ? columns : columns[1..]));
+        TextTable.Write(events, all ? columns : columns[1..], "no events");
         return ExitCode.Ok;
     }
 

@@ -50,14 +50,9 @@ internal static class RequestCommands
         };
         Command command =
             new("failover", "Promote the secondary if it is in sync. If both nodes are up, use switchover") { point, force, accept };
-        command.Validators.Add(result =>
-        {
-            if (result.IsOn(force) != result.GetResult(accept) is not null)
-            {
-                result.AddError(
-                    "--force and --accept-data-loss UID must be used together. They discard acknowledged writes of that volume");
-            }
-        });
+        command.Refuse(
+            result => result.IsOn(force) != result.GetResult(accept) is not null,
+            "--force and --accept-data-loss UID must be used together. They discard acknowledged writes of that volume");
         return Complete(mode, command, (target, token) =>
         {
             (string? uid, long term) = (target.Parsed.GetValue(accept), target.Volume.Readable().Status?.Term ?? 0);

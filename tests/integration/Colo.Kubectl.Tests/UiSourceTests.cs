@@ -33,7 +33,7 @@ public sealed class UiSourceTests(ColoCluster kube)
         overview.Volumes.Select(volume => volume.Id).ShouldBe([$"{own}/mine"]);
         overview.HiddenClaims.ShouldBe(["pvc/data"]);
         overview.Nodes.ShouldBeNull();
-        (await source.HistoryAsync(overview.Volumes[0].Metadata, Token)).ShouldBe(new(Events: null, Snapshots: null));
+        (await UiApi.HistoryAsync(cluster, overview.Volumes[0].Metadata, Token)).ShouldBe(new(Events: null, Snapshots: null));
     }
 
     [Fact]
@@ -53,7 +53,7 @@ public sealed class UiSourceTests(ColoCluster kube)
         (volume.Phase, volume.Message).ShouldBe((VolumePhase.Degraded, "node-b does not answer"));
         volume.Next.ShouldEndWith($" status db -n {space} '--context=a b'");
         volume.Actions.Select(action => action.Label).ShouldBe(["Take a snapshot"]);
-        (await source.HistoryAsync(volume.Metadata, Token)).Events!.Select(e => e.Message).ShouldBe(["node-b has left"]);
+        (await UiApi.HistoryAsync(cluster, volume.Metadata, Token)).Events!.Select(e => e.Message).ShouldBe(["node-b has left"]);
     }
 
     [Fact]

@@ -23,16 +23,16 @@ internal static class ClusterBackupCommands
         {
             ids, all, WaitOptions.Wait,
         };
-        return Mode.Cluster.Request(command.WithBackups(Mode.Cluster), async (installation, parsed, token) =>
+        return Mode.ClusterRequest(command.WithBackups(Mode.Cluster), async (cluster, parsed, token) =>
         {
-            TargetBackups backups = await TargetBackups.OpenAsync(installation, parsed, token);
+            TargetBackups backups = await TargetBackups.OpenAsync(cluster, parsed, token);
             CatalogEntry[] found = await backups.ListAsync(token);
             CatalogEntry[] chosen = parsed.GetValue(ids) is [_, ..] wanted
                 ? [.. wanted.SelectMany(id => found.Named(id) ?? throw Missing($"no backup '{id}'"))]
                 : parsed.GetValue(all) ? found
                 : NewestBackups.Of(found, warning => Console.Error.WriteLine(Printable.Of(warning)));
             chosen = chosen.Length > 0 ? chosen : throw Missing("no backups");
-            return await ImportAsync((ClusterConnection)installation, parsed, backups, chosen, token);
+            return await ImportAsync(cluster, parsed, backups, chosen, token);
 
             CommandException Missing(string what) => new(ExitCode.Usage, $"{what} in {backups.Place}");
         });
@@ -44,7 +44,7 @@ internal static class ClusterBackupCommands
             new("backup") { Description = "ID of a deleted backup, or the name of its snapshot", Arity = ArgumentArity.ZeroOrMore };
         Option<bool> all = new("--all") { Description = "Purge the deleted backups of all namespaces, or of the one that -n names" };
         Command command = new("purge", "Delete for good the backups whose snapshots were deleted") { ids, all };
-        return Mode.Cluster.Request(command.WithBackups(Mode.Cluster), async (installation, parsed, token) =>
+        return Mode.ClusterRequest(command.WithBackups(Mode.Cluster), async (cluster, parsed, token) =>
         {
             string[] wanted = parsed.GetValue(ids) ?? [];
             if (wanted.Length > 0 == parsed.GetValue(all))
@@ -52,7 +52,7 @@ internal static class ClusterBackupCommands
                 throw new CommandException(ExitCode.Usage, "give either backups or --all");
             }
 
-            TargetBackups backups = await TargetBackups.OpenAsync(installation, parsed, token);
+            TargetBackups backups = await TargetBackups.OpenAsync(cluster, parsed, token);
             CatalogEntry[] found = await backups.ListAsync(token);
             CatalogEntry[] deleted = [.. found.Where(backup => backup.DeletedAt is not null)];
             CatalogEntry[] chosen = wanted.Length == 0 ? deleted : [.. wanted.SelectMany(id => deleted.Named(id) ?? throw Refusal(id))];

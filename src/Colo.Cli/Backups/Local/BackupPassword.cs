@@ -19,12 +19,8 @@ internal static class BackupPassword
     };
 
     /// <summary>Reads the file only once, so it may be a pipe. Existing backups open with the value that made them.</summary>
-    public static Secret Read(ParseResult parsed) => Read(parsed, isForNewBackup: false);
-
-    /// <summary>Refuses a variable whose value would not open the backup as RESTIC_PASSWORD.</summary>
-    public static Secret ReadForNewBackup(ParseResult parsed) => Read(parsed, isForNewBackup: true);
-
-    private static Secret Read(ParseResult parsed, bool isForNewBackup)
+    /// <param name="isForNewBackup">Refuses a variable whose value would not open the backup as RESTIC_PASSWORD.</param>
+    public static Secret Read(ParseResult parsed, bool isForNewBackup)
     {
         string inherited = Environment.GetEnvironmentVariable(Variable) ?? "";
 

@@ -31,7 +31,7 @@ internal sealed class DirectoryBackups(LocalInstallation local, BackupProcess pr
         string directory = Directory.Exists(given)
             ? Path.TrimEndingDirectorySeparator(Path.GetFullPath(given))
             : throw new CommandException(ExitCode.Usage, $"{option}: the directory '{given}' does not exist");
-        Secret password = option == BackupOptions.From ? BackupPassword.Read(parsed) : BackupPassword.ReadForNewBackup(parsed);
+        Secret password = BackupPassword.Read(parsed, isForNewBackup: option != BackupOptions.From);
         return new((LocalInstallation)installation, await BackupProcess.StartAsync(directory, password, token), directory);
     }
 

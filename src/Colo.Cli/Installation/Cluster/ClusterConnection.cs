@@ -5,27 +5,19 @@ using k8s.KubeConfigModels;
 namespace Colo.Cli.Installation.Cluster;
 
 /// <summary>The client for a kubeconfig's cluster, and the names used in messages. Opening it makes no API call.</summary>
-internal sealed class ClusterConnection : IInstallation
+internal sealed class ClusterConnection(IKubernetes client, string server, string? context, string @namespace, TimeSpan timeout)
+    : IInstallation
 {
-    private ClusterConnection(IKubernetes client, string server, string? context, string @namespace, TimeSpan timeout)
-    {
-        Timeout = timeout;
-        Client = client;
-        Server = server;
-        Context = context;
-        Namespace = @namespace;
-    }
+    public IKubernetes Client => client;
 
-    public IKubernetes Client { get; }
-
-    public string Server { get; }
+    public string Server => server;
 
     /// <summary>Null inside a pod, where there is no kubeconfig.</summary>
-    public string? Context { get; }
+    public string? Context => context;
 
-    public string Namespace { get; }
+    public string Namespace => @namespace;
 
-    public TimeSpan Timeout { get; }
+    public TimeSpan Timeout => timeout;
 
     /// <summary>For a verdict: optional information may be forbidden or absent, but other failures are errors.</summary>
     public bool IsStrict { get; set; }
@@ -75,6 +67,20 @@ internal sealed class ClusterConnection : IInstallation
     }
 
     public ResourceClient<T> Of<T>(ResourceType<T> type) => new(Client, type) { RequestTimeout = Timeout };
+
+    /// <returns>Null if the cluster does not have this type.</returns>
+    public Task<ResourceList<T>?> ListIfServedAsync<T>(ResourceType<T> type, ListOptions options, CancellationToken token) =>
+        ClusterFault.ExplainedAsync(this, async () =>
+        {
+            try
+            {
+                return await Of(type).ListAsync(options, token);
+            }
+            catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
+            {
+                return null;
+            }
+        });
 
     /// <summary>For optional information. Returns null if the request fails, for example without the permission.</summary>
     public async Task<IReadOnlyList<Resource<T>>?> TryListAsync<T>(ResourceType<T> type, ListOptions options, CancellationToken token)

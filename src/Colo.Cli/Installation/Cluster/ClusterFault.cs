@@ -34,7 +34,7 @@ internal static class ClusterFault
             $"{Where(cluster)} does not accept the credentials{(cluster.Context is null ? "" : $" of context '{cluster.Context}'")}"),
         ApiErrorKind.NotFound => new CommandException(ExitCode.NotRunning,
             $"{Where(cluster)} does not have the {ReplicatedVolume.KindName} CRD "
-            + $"({VolumeClient.Plural}.{ReplicatedVolume.Group}/{ReplicatedVolume.Version}). "
+            + $"({ReplicatedVolume.Plural}.{ReplicatedVolume.Group}/{ReplicatedVolume.Version}). "
             + "Install the chart colo-operator"),
         ApiErrorKind.Conflict => new CommandException(ExitCode.Failed, $"the volume was just changed or recreated: {e.Message}"),
         _ => new CommandException(ExitCode.Failed, $"{Where(cluster)} refused: {e.Message}", e),

@@ -20,17 +20,8 @@ internal sealed class ClusterObjects(ClusterConnection cluster, string group, st
             .ToDictionary(spec => (string)spec["csi"]!["volumeHandle"]!, StringComparer.Ordinal);
 
     /// <returns>Null if the cluster does not have this type.</returns>
-    public Task<IReadOnlyList<Resource<JsonObject>>?> ListAsync(CancellationToken token) => ClusterFault.ExplainedAsync(cluster, async () =>
-    {
-        try
-        {
-            return (await client.ListAsync(new(), token)).Items;
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
-        {
-            return null;
-        }
-    });
+    public async Task<IReadOnlyList<Resource<JsonObject>>?> ListAsync(CancellationToken token) =>
+        (await cluster.ListIfServedAsync(client.Type, new(), token))?.Items;
 
     /// <returns>Null if the list fails, for example because the user lacks the right.</returns>
     public Task<IReadOnlyList<Resource<JsonObject>>?> TryListAsync(ListOptions options, CancellationToken token) =>

@@ -48,13 +48,9 @@ internal static class ClusterOptions
         });
         if (command.Options.Contains(AllNamespaces))
         {
-            command.Validators.Add(result =>
-            {
-                if (result.IsOn(AllNamespaces) && result.GetResult(Namespace) is not null)
-                {
-                    result.AddError("--namespace and --all-namespaces exclude each other");
-                }
-            });
+            command.Refuse(
+                result => result.IsOn(AllNamespaces) && result.GetResult(Namespace) is not null,
+                "--namespace and --all-namespaces exclude each other");
         }
 
         return command;

@@ -6,7 +6,7 @@ using k8s.Models;
 namespace Colo.Cli.Installation.Cluster;
 
 /// <summary>Detects a running operator by reading its Lease twice, which does not depend on the operator's clock.</summary>
-internal sealed class OperatorLease : IController
+internal sealed class OperatorLease(ClusterConnection cluster, IReadOnlyList<V1Lease>? first) : IController
 {
     /// <summary>The Lease is in the operator's namespace, which coloctl does not know.</summary>
     public const string Name = "colo-operator";
@@ -23,15 +23,7 @@ internal sealed class OperatorLease : IController
     /// <summary>An operator with 2,000 volumes rewrites an unchanged status at least every 800 s. The rest is for clock skew.</summary>
     private static readonly TimeSpan MaxStatusAge = TimeSpan.FromMinutes(15);
 
-    private readonly ClusterConnection cluster;
     private readonly long firstAt = Stopwatch.GetTimestamp();
-    private readonly IReadOnlyList<V1Lease>? first;
-
-    private OperatorLease(ClusterConnection cluster, IReadOnlyList<V1Lease>? first)
-    {
-        this.cluster = cluster;
-        this.first = first;
-    }
 
     public static async Task<OperatorLease> LookAsync(ClusterConnection cluster, CancellationToken token) =>
         new(cluster, await ReadAsync(cluster, token));

@@ -62,21 +62,14 @@ internal sealed class VmClient(ClusterConnection cluster) : IVms
         return [.. list.Items.Select(item => item.Value)];
     }
 
-    public Task<IReadOnlyList<ProtectedVirtualMachine>> ListWholeAsync(string? @namespace, CancellationToken token) =>
-        ClusterFault.ExplainedAsync<IReadOnlyList<ProtectedVirtualMachine>>(cluster, async () =>
+    public async Task<IReadOnlyList<ProtectedVirtualMachine>> ListWholeAsync(string? @namespace, CancellationToken token) =>
+        await cluster.ListIfServedAsync(Type, new() { Namespace = @namespace }, token) switch
         {
-            try
-            {
-                ResourceList<ProtectedVirtualMachine> list = await resources.ListAsync(new() { Namespace = @namespace }, token);
-                return list.Unreadable is [var vm, ..]
-                    ? throw new CommandException(ExitCode.Failed, $"this version of coloctl cannot read the VM {vm.Key}")
-                    : [.. list.Items.Select(item => item.Value)];
-            }
-            catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
-            {
-                return [];
-            }
-        });
+            null => [],
+            { Unreadable: [var vm, ..] } =>
+                throw new CommandException(ExitCode.Failed, $"this version of coloctl cannot read the VM {vm.Key}"),
+            var list => [.. list.Items.Select(item => item.Value)],
+        };
 
     public async Task<ProtectedVirtualMachine> PatchAsync(ProtectedVirtualMachine vm, JsonObject mergePatch, CancellationToken token)
     {

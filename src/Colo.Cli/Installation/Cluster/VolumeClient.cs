@@ -1,16 +1,15 @@
 using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Kubernetes;
+using k8s.Models;
 
 namespace Colo.Cli.Installation.Cluster;
 
 internal sealed class VolumeClient(ClusterConnection cluster) : IVolumes
 {
-    public const string Plural = "replicatedvolumes";
-
     /// <summary>Raw JSON keeps machine-readable output unchanged, and one unparsable object does not hide the others.</summary>
     public static readonly ResourceType<JsonObject> Type =
-        new(ReplicatedVolume.Group, ReplicatedVolume.Version, Plural) { Kind = ReplicatedVolume.KindName };
+        new(ReplicatedVolume.Group, ReplicatedVolume.Version, ReplicatedVolume.Plural) { Kind = ReplicatedVolume.KindName };
 
     private readonly ResourceClient<JsonObject> resources = cluster.Of(Type);
 
@@ -27,7 +26,13 @@ internal sealed class VolumeClient(ClusterConnection cluster) : IVolumes
         new VolumeQuery(this, selection).WatchAsync(token);
 
     public Task<IReadOnlyList<RecordedEvent>> EventsAsync(string? @namespace, string? name, CancellationToken token) =>
-        VolumeEventReader.ReadAsync(Cluster, @namespace, name, token);
+        ClusterFault.ExplainedAsync<IReadOnlyList<RecordedEvent>>(cluster, async () =>
+        {
+            string selector = $"involvedObject.kind={ReplicatedVolume.KindName}" + (name is null ? "" : $",involvedObject.name={name}");
+            ResourceList<Corev1Event> list =
+                await cluster.Of(ResourceTypes.Events).ListAsync(new() { Namespace = @namespace, FieldSelector = selector }, token);
+            return [.. list.Items.Select(r => Read(r.Value)).OrderBy(e => e.Time)];
+        });
 
     public Task<IReadOnlyList<ListedVolume>> ListAsync(string? @namespace, CancellationToken token) =>
         ClusterFault.ExplainedAsync(Cluster, async () =>
@@ -43,7 +48,7 @@ internal sealed class VolumeClient(ClusterConnection cluster) : IVolumes
     /// <summary>Adds the UID to the patch, so that a recreated volume of the same name is not changed.</summary>
     public Task<ListedVolume> PatchAsync(ListedVolume volume, JsonObject mergePatch, CancellationToken token)
     {
-        (mergePatch["metadata"] ??= new JsonObject())["uid"] ??= volume.Uid;
+        (mergePatch["metadata"] ??= new JsonObject())["uid"] = volume.Uid;
         ObjectKey key = new(volume.Namespace, volume.Name);
         return ClusterFault.ExplainedAsync(
             Cluster, async () => new ListedVolume(await resources.MergePatchAsync(key, mergePatch, subresource: null, token)));
@@ -51,7 +56,7 @@ internal sealed class VolumeClient(ClusterConnection cluster) : IVolumes
 
     public async Task<RequestStatus?> RequestAsync(ListedVolume volume, VolumeRequest request, TimeSpan? timeout, CancellationToken token)
     {
-        ListedVolume patched = await PatchAsync(volume, request.MergePatch(volume.Uid), token);
+        ListedVolume patched = await PatchAsync(volume, request.MergePatch(), token);
         return timeout is { } limit
             ? await RequestOutcomeWatch.WaitAsync(this, request, volume, patched, limit, token)
             : new() { Verb = request.Verb, Outcome = RequestOutcome.Accepted };
@@ -60,4 +65,22 @@ internal sealed class VolumeClient(ClusterConnection cluster) : IVolumes
     public static IReadOnlyList<ListedVolume> Sorted(IEnumerable<Resource<JsonObject>> resources) =>
         [.. resources.Select(r => new ListedVolume(r)).OrderBy(v => v.Namespace, StringComparer.Ordinal)
             .ThenBy(v => v.Name, StringComparer.Ordinal)];
+
+    /// <summary>The three generations of Events store the time in different fields.</summary>
+    private static RecordedEvent Read(Corev1Event happened)
+    {
+        DateTimeOffset made = At(happened.Metadata.CreationTimestamp) ?? DateTimeOffset.UnixEpoch;
+        DateTimeOffset first = At(happened.FirstTimestamp) ?? At(happened.EventTime) ?? made;
+        DateTimeOffset last = At(happened.Series?.LastObservedTime) ?? At(happened.LastTimestamp) ?? first;
+        return new(last, happened.Reason ?? "", (happened.Message ?? "").ReplaceLineEndings(" "), IsWarning: happened.Type == "Warning")
+        {
+            First = first,
+            Count = happened.Series?.Count ?? happened.Count ?? 1,
+            Namespace = happened.InvolvedObject?.NamespaceProperty ?? "",
+            Volume = happened.InvolvedObject?.Name ?? "",
+            VolumeUid = happened.InvolvedObject?.Uid ?? "",
+        };
+    }
+
+    private static DateTimeOffset? At(DateTime? time) => time is { } at ? new DateTimeOffset(at.ToUniversalTime()) : null;
 }

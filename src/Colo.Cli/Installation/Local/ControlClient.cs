@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using System.Text.Json;
+using Colo.Contracts;
 
 namespace Colo.Cli.Installation.Local;
 
@@ -63,15 +64,12 @@ public sealed class ControlClient(LocalLayout layout)
 
     private async Task<Socket?> TryConnectAsync(CancellationToken token)
     {
-        Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         try
         {
-            await socket.ConnectAsync(new UnixDomainSocketEndPoint(layout.ControlSocket), token);
-            return socket;
+            return await StreamSocket.ConnectAsync(new UnixDomainSocketEndPoint(layout.ControlSocket), token);
         }
         catch (SocketException)
         {
-            socket.Dispose();
             return null;
         }
     }

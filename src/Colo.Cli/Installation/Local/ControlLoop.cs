@@ -54,8 +54,7 @@ public sealed class ControlLoop : IDisposable
         finally
         {
             await stop.CancelAsync();
-            await Task.WhenAll([server, keeper, .. running])
-                .ContinueWith(_ => { }, CancellationToken.None, TaskContinuationOptions.None, TaskScheduler.Default);
+            await Task.WhenAll([server, keeper, .. running]).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using Colo.Contracts;
 
 namespace Colo.Cli.Installation.Local;
 
@@ -17,7 +18,7 @@ internal static class FreePort
         for (int i = 0; i < Last - First; i++)
         {
             int port = First + (start - First + i) % (Last - First);
-            if (!taken.Contains(port) && IsFree(port))
+            if (!taken.Contains(port) && BindErrorOf(port, PortProtocol.TCP) is null)
             {
                 taken.Add(port);
                 return port;
@@ -27,17 +28,20 @@ internal static class FreePort
         throw new CommandException(ExitCode.Failed, $"no free port from {First} to {Last} on the loopback interface");
     }
 
-    private static bool IsFree(int port)
+    /// <returns>Null if the port is free.</returns>
+    public static string? BindErrorOf(int port, PortProtocol protocol)
     {
-        using Socket probe = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
         try
         {
+            using Socket probe = protocol == PortProtocol.TCP
+                ? new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp)
+                : new(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp);
             probe.Bind(new IPEndPoint(IPAddress.Loopback, port));
-            return true;
+            return null;
         }
-        catch (SocketException)
+        catch (SocketException e)
         {
-            return false;
+            return e.Message;
         }
     }
 }

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
+using Colo.Contracts;
 using Colo.Linux;
 
 namespace Colo.Cli.Installation.Local;
@@ -45,6 +46,8 @@ public sealed class LocalLayout
     public string ControlLog => Path.Combine(Root, "control.log");
 
     public BackgroundProcess ControlLoop() => new(ControlPid, ControlLog);
+
+    public VolumeRecordFile RecordOf(string uid) => new(Records, uid) { DamagedCountsAsLost = true };
 
     public static string DefaultDirectory()
     {

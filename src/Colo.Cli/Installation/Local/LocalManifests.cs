@@ -27,7 +27,7 @@ internal sealed class LocalManifests(LocalLayout layout) : IManifests
     public Task CreateAsync(IReadOnlyList<ReplicatedVolume> volumes, CancellationToken token) =>
         Volumes.FirstOrDefault(known => volumes.Any(wanted => wanted.Metadata.Name == known.Name
             && (wanted.Spec.Source != known.Manifest.Spec.Source
-                || SnapshotLoop.RecordOf(layout, known.Uid).Read() is { AwaitsFill: false }))) is { } taken
+                || layout.RecordOf(known.Uid).Read() is { AwaitsFill: false }))) is { } taken
             ? throw SnapshotNames.VolumeExists(taken.Name)
             : ApplyAsync(new(volumes, []), token);
 

@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.Sockets;
 using Colo.Contracts;
 
 namespace Colo.Cli.Installation.Local;
@@ -23,7 +22,7 @@ public static class LocalNetworks
                 : others.FirstOrDefault(vm => PortsOf(vm.Spec).Any(other => Collide(port, other))) is { } user
                     ? $"the VM {user.Metadata.Name} uses it"
                 : old is { Running: true } ? null
-                : BindErrorOf(port);
+                : FreePort.BindErrorOf(port.EffectiveLocalPort, port.Protocol);
             if (obstacle is not null)
             {
                 return $"spec.networks: port {port.Port} cannot be forwarded from {AddressOf(port)} ({obstacle}). Set another localPort";
@@ -45,20 +44,4 @@ public static class LocalNetworks
     private static bool Collide(VmPortSpec a, VmPortSpec b) => a.Protocol == b.Protocol && a.EffectiveLocalPort == b.EffectiveLocalPort;
 
     private static IPEndPoint AddressOf(VmPortSpec port) => new(IPAddress.Loopback, port.EffectiveLocalPort);
-
-    private static string? BindErrorOf(VmPortSpec port)
-    {
-        try
-        {
-            using Socket socket = port.Protocol == PortProtocol.TCP
-                ? new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp)
-                : new(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp);
-            socket.Bind(AddressOf(port));
-            return null;
-        }
-        catch (SocketException e)
-        {
-            return e.Message;
-        }
-    }
 }

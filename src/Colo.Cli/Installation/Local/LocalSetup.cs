@@ -19,24 +19,21 @@ internal static class LocalSetup
 
         // The control loop cannot start with a damaged list.
         _ = SnapshotStore.Load(layout, state);
-        using (await InstallationLock.TakeAsync(layout, token))
-        {
-            // Another `up` may have added a volume meanwhile.
-            LocalState? known = LocalState.Load(layout);
-            if (known is null && layout.FindVolumeFile(state.Nodes) is { } leftover)
-            {
-                // New volumes would be empty, under the sockets of the former ones.
-                throw new CommandException(ExitCode.Failed,
-                    $"{layout.State} is missing, but {leftover} belongs to a volume. Restore state.json, or use another --dir");
-            }
+        using IDisposable held = await InstallationLock.TakeAsync(layout, token);
 
-            state = Merge(layout, known, manifests, restart);
-            bool hasNewPool = known is not null && state.Pools.Except(known.Pools, StringComparer.Ordinal).Any();
-            state = await StartAsync(
-                layout, () => Merge(layout, LocalState.Load(layout), manifests, restart), binary, foreground, hasNewPool, token);
+        // Another `up` may have added a volume meanwhile.
+        LocalState? known = LocalState.Load(layout);
+        if (known is null && layout.FindVolumeFile(state.Nodes) is { } leftover)
+        {
+            // New volumes would be empty, under the sockets of the former ones.
+            throw new CommandException(ExitCode.Failed,
+                $"{layout.State} is missing, but {leftover} belongs to a volume. Restore state.json, or use another --dir");
         }
 
-        return state;
+        state = Merge(layout, known, manifests, restart);
+        bool hasNewPool = known is not null && state.Pools.Except(known.Pools, StringComparer.Ordinal).Any();
+        return await StartAsync(
+            layout, () => Merge(layout, LocalState.Load(layout), manifests, restart), binary, foreground, hasNewPool, token);
     }
 
     /// <summary>Throws if the manifests would be rejected.</summary>
@@ -121,16 +118,19 @@ internal static class LocalSetup
             if (volume.Spec.Size != old.Manifest.Spec.Size)
             {
                 old = old with { FirstSize = old.FirstSize ?? reached.Size };
-                reached = reached with { Size = new(Math.Max(old.FirstSize.Value.Bytes, GrownBytes(layout, old))) };
+                long grownBytes = layout.RecordOf(old.Uid).Read()?.MinSizeBytes ?? 0;
+                reached = reached with { Size = new(Math.Max(old.FirstSize.Value.Bytes, grownBytes)) };
             }
 
             if (VolumeRules.Changes.FirstOrDefault(r => !r.Holds(reached, volume.Spec)
-                && !(r == VolumeRules.SourceChange && MayChangeSource(layout, old.Uid, volume.Spec.Source))) is { } broken)
+                && !(r == VolumeRules.SourceChange && MayChangeSource())) is { } broken)
             {
                 throw new CommandException(ExitCode.Usage, $"{volume.Metadata.Name}: spec.{broken.Path} {broken.Message}");
             }
 
             volumes[at] = old with { Manifest = volume };
+
+            bool MayChangeSource() => VolumeRules.MayChangeSource(layout.RecordOf(old.Uid).Read(), volume.Spec.Source);
         }
 
         if (volumes.GroupBy(v => v.Name, StringComparer.Ordinal).FirstOrDefault(g => g.Count() > 1) is { } twice)
@@ -163,12 +163,6 @@ internal static class LocalSetup
 
         return vms;
     }
-
-    private static long GrownBytes(LocalLayout layout, LocalVolume volume) =>
-        new VolumeRecordFile(layout.Records, volume.Uid) { DamagedCountsAsLost = true }.Read()?.MinSizeBytes ?? 0;
-
-    private static bool MayChangeSource(LocalLayout layout, string uid, SourceSpec wanted) =>
-        VolumeRules.MayChangeSource(new VolumeRecordFile(layout.Records, uid) { DamagedCountsAsLost = true }.Read(), wanted);
 
     private static void Check(ReplicatedVolume volume)
     {

@@ -76,7 +76,7 @@ public sealed class VmLoop(
         }
 
         // The volume's loop publishes its status only after the promotion, which waits for the VM.
-        return new VolumeRecordFile(layout.Records, volume.Metadata.Uid!) { DamagedCountsAsLost = true }.Read() is not { } record
+        return layout.RecordOf(volume.Metadata.Uid!).Read() is not { } record
             ? volume
             : volume with
             {

@@ -9,40 +9,22 @@ public sealed class VolumeEvents(string volume, TimeProvider time, TextWriter lo
     /// <summary>A retried step alternates between a few events.</summary>
     private const int Remembered = 4;
 
-    private readonly Queue<RecordedEvent> events = new();
-    private readonly Queue<VolumeEvent> recent = new();
+    private readonly Lock adding = new();
+    private VolumeEvent[] recent = [];
 
-    public IReadOnlyList<RecordedEvent> Latest
-    {
-        get
-        {
-            lock (events)
-            {
-                return [.. events];
-            }
-        }
-    }
+    public IReadOnlyList<RecordedEvent> Latest { get; private set; } = [];
 
     public void Add(VolumeEvent happened)
     {
-        lock (events)
+        lock (adding)
         {
             if (recent.Contains(happened))
             {
                 return;
             }
 
-            recent.Enqueue(happened);
-            if (recent.Count > Remembered)
-            {
-                recent.Dequeue();
-            }
-
-            events.Enqueue(new(time.GetUtcNow(), happened.Reason, happened.Message, happened.IsWarning));
-            while (events.Count > Kept)
-            {
-                events.Dequeue();
-            }
+            recent = [.. recent.TakeLast(Remembered - 1), happened];
+            Latest = [.. Latest.TakeLast(Kept - 1), new(time.GetUtcNow(), happened.Reason, happened.Message, happened.IsWarning)];
         }
 
         log.TryWriteLine($"{time.GetUtcNow():O} {volume} {happened.Reason}: {happened.Message}");

@@ -28,8 +28,7 @@ public sealed class VolumeLoop
         this.time = time;
         this.volume = volume;
         ReconcilerOptions options = new() { Arbiter = ArbiterLocation.InDirectory(layout.Records) };
-        VolumeRecordFile records = new(layout.Records, volume.Uid) { DamagedCountsAsLost = true };
-        reconciler = new VolumeReconciler(volume.Uid, agents, records, options, time);
+        reconciler = new VolumeReconciler(volume.Uid, agents, layout.RecordOf(volume.Uid), options, time);
         Events = new VolumeEvents(volume.Name, time, log);
         Latest = Describe(new ReplicatedVolumeStatus { Phase = VolumePhase.Pending, Message = "not reconciled yet" });
     }
@@ -267,14 +266,11 @@ public sealed class VolumeLoop
         _ => (intent.Checkpoint ? true : null, intent with { Checkpoint = false }),
     };
 
-    /// <summary>For a request that has ended. It must not run again, even if the save fails.</summary>
+    /// <summary>For a request that has ended. It must not run again, even if the save fails. The caller holds the lock.</summary>
     private void SetIntent(VolumeIntent intent)
     {
-        lock (requestLock)
-        {
-            volume = volume with { Intent = intent };
-            TrySave(intent);
-        }
+        volume = volume with { Intent = intent };
+        TrySave(intent);
     }
 
     private void RetrySave()

@@ -6,20 +6,13 @@ using k8s.Models;
 namespace Colo.Cli.Installation.Cluster;
 
 /// <summary>Shows the snapshot of a claim as a pre-provisioned VolumeSnapshot, which any claim of that namespace can restore.</summary>
-internal sealed class StandardSnapshots
+internal sealed class StandardSnapshots(ClusterConnection cluster)
 {
     public const string Group = "snapshot.storage.k8s.io", Kind = "VolumeSnapshot";
 
-    private readonly ClusterObjects contents, snapshots;
-    private readonly ClusterConnection cluster;
+    private readonly ClusterObjects contents = new(cluster, Group, "volumesnapshotcontents", "VolumeSnapshotContent");
+    private readonly ClusterObjects snapshots = new(cluster, Group, "volumesnapshots", Kind);
     private IReadOnlyList<Resource<JsonObject>> known = [];
-
-    private StandardSnapshots(ClusterConnection cluster)
-    {
-        this.cluster = cluster;
-        contents = new(cluster, Group, "volumesnapshotcontents", "VolumeSnapshotContent");
-        snapshots = new(cluster, Group, "volumesnapshots", Kind);
-    }
 
     /// <returns>Null if the cluster does not have that API.</returns>
     public static async Task<StandardSnapshots?> FindAsync(ClusterConnection cluster, CancellationToken token)

@@ -132,5 +132,5 @@ internal sealed class LocalSnapshotClient(LocalInstallation local) : ISnapshots
     ];
 
     private VolumeRecord? RecordOf(SnapshotRow row) =>
-        SnapshotLoop.RecordOf(local.Layout, LocalState.LoadRequired(local.Layout).Volumes.First(v => v.Name == row.Source).Uid).Read();
+        local.Layout.RecordOf(LocalState.LoadRequired(local.Layout).Volumes.First(v => v.Name == row.Source).Uid).Read();
 }

@@ -18,22 +18,10 @@ internal sealed partial class LocalSnapshots
             ])
             : null;
 
+    /// <summary>Takes all steps of the <see cref="RevertRules"/> in one call.</summary>
     private async Task<SnapshotReply> RevertAsync(IReadOnlyList<LocalSnapshot> snapshots, CancellationToken token)
     {
-        await reverting.WaitAsync(token);
-        try
-        {
-            return await RevertInTurnAsync(snapshots, token);
-        }
-        finally
-        {
-            reverting.Release();
-        }
-    }
-
-    /// <summary>Takes all steps of the <see cref="RevertRules"/> in one call.</summary>
-    private async Task<SnapshotReply> RevertInTurnAsync(IReadOnlyList<LocalSnapshot> snapshots, CancellationToken token)
-    {
+        using SemaphoreHold turn = await SemaphoreHold.TakeAsync(reverting, token);
         await MarkAsync(snapshots, checksOnly: true, token);
         RevertedVolume[] volumes = [.. snapshots.Select(s => new RevertedVolume(LoopOf(s).AsObject(s), RecordOf(s)))];
         SnapshotLoop[] toSave = [.. volumes.Where(volume => volume.NeedsSafety).Select(volume => LoopOf(volume.Name))];
@@ -93,5 +81,5 @@ internal sealed partial class LocalSnapshots
         return new() { Vm = vm, VmRuns = vm is not null, CloneName = clone?.Volume.Name };
     }
 
-    private VolumeRecord? RecordOf(LocalSnapshot snapshot) => SnapshotLoop.RecordOf(layout, snapshot.VolumeUid).Read();
+    private VolumeRecord? RecordOf(LocalSnapshot snapshot) => layout.RecordOf(snapshot.VolumeUid).Read();
 }

@@ -15,14 +15,12 @@ internal sealed class SnapshotLoop(LocalLayout layout, VolumeLoop volume, Snapsh
     public string Uid => Reconciler.Uid;
 
     public SnapshotReconciler Reconciler { get; } =
-        new(volume.Latest.Metadata.Uid!, agents, RecordOf(layout, volume.Latest.Metadata.Uid!), TimeProvider.System);
+        new(volume.Latest.Metadata.Uid!, agents, layout.RecordOf(volume.Latest.Metadata.Uid!), TimeProvider.System);
 
     /// <summary>True while the volume waits for the content of spec.source.</summary>
-    public bool AwaitsSource => RecordOf(layout, Uid).Read() is null or { AwaitsFill: true, Fill.Revert: null };
+    public bool AwaitsSource => layout.RecordOf(Uid).Read() is null or { AwaitsFill: true, Fill.Revert: null };
 
     private IReadOnlyList<LocalSnapshot> Own => [.. store.All.Where(snapshot => snapshot.VolumeUid == Uid)];
-
-    public static VolumeRecordFile RecordOf(LocalLayout layout, string uid) => new(layout.Records, uid) { DamagedCountsAsLost = true };
 
     public async Task RunAsync(CancellationToken token)
     {

@@ -69,19 +69,13 @@ public sealed record LocalSnapshot(string Name, string Uid, string VolumeUid)
 public sealed record SnapshotOfVm(string Name, int Disks, string Definition, SnapshotConsistency Consistency, string? Fault = null);
 
 /// <summary>The content of snapshots.json, which only the control loop writes.</summary>
-public sealed class SnapshotStore
+public sealed class SnapshotStore(LocalLayout layout, LocalState state)
 {
-    private readonly LocalLayout layout;
     private readonly Lock changing = new();
 
     /// <summary>Gives up the snapshots that a killed loop was taking. Their command has failed, and they must not appear later.</summary>
-    public SnapshotStore(LocalLayout layout, LocalState state)
-    {
-        this.layout = layout;
-        All = [.. Load(layout, state).Select(snapshot => snapshot.Id is null ? snapshot with { IsDeleted = true } : snapshot)];
-    }
-
-    public IReadOnlyList<LocalSnapshot> All { get; private set; }
+    public IReadOnlyList<LocalSnapshot> All { get; private set; } =
+        [.. Load(layout, state).Select(snapshot => snapshot.Id is null ? snapshot with { IsDeleted = true } : snapshot)];
 
     /// <summary>Omits the entries of unknown volumes. The `down` of a former release may have left them behind.</summary>
     public static IReadOnlyList<LocalSnapshot> Load(LocalLayout layout, LocalState state)
