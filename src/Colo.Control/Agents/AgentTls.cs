@@ -19,14 +19,18 @@ public sealed record AgentTls(Func<CertificateSet> Own)
 
     public bool NodeNamesRequired { get; init; }
 
-    public SslClientAuthenticationOptions For(string node) => new()
+    public SslClientAuthenticationOptions For(string node) => Mutual(Own, (presented, sentAlong) => Refusal(presented, sentAlong, node));
+
+    /// <param name="refusalOf">Gets the server's certificate and those sent along. Returns why they are refused, or null.</param>
+    public static SslClientAuthenticationOptions Mutual(
+        Func<CertificateSet> own, Func<X509Certificate2?, X509Certificate2Collection?, string?> refusalOf) => new()
     {
         CertificateChainPolicy = CertificateSet.OfflinePolicy(),
-        LocalCertificateSelectionCallback = (_, _, _, _, _) => Own().Leaf,
+        LocalCertificateSelectionCallback = (_, _, _, _, _) => own().Leaf,
 
         // Throw instead of returning false, so that the reason reaches the user.
         RemoteCertificateValidationCallback = (_, presented, sent, _) =>
-            Refusal(presented as X509Certificate2, sent?.ChainPolicy.ExtraStore, node) is { } refusal
+            refusalOf(presented as X509Certificate2, sent?.ChainPolicy.ExtraStore) is { } refusal
                 ? throw new CertificateRefusedException(refusal)
                 : true,
     };

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using Colo.Contracts;
 using Grpc.Core;
 using Grpc.Core.Interceptors;
 
@@ -36,15 +37,8 @@ internal sealed class SmallReplyHandler(HttpMessageHandler inner) : DelegatingHa
             return await base.SendAsync(request, cancellationToken);
         }
 
-        await largeReply.WaitAsync(cancellationToken);
-        try
-        {
-            return await ReadAsync(request, ReportLimits.MaxMessageBytes + PrefixBytes, cancellationToken);
-        }
-        finally
-        {
-            largeReply.Release();
-        }
+        using SemaphoreHold hold = await SemaphoreHold.TakeAsync(largeReply, cancellationToken);
+        return await ReadAsync(request, ReportLimits.MaxMessageBytes + PrefixBytes, cancellationToken);
     }
 
     private async Task<HttpResponseMessage> ReadAsync(HttpRequestMessage request, int maxBytes, CancellationToken cancellationToken)

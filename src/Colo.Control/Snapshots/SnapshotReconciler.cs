@@ -45,7 +45,7 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
     public async Task<VolumeSnapshots> ReconcileAsync(
         IReadOnlyList<WantedSnapshot> objects, IReadOnlyCollection<string> holders, CancellationToken token)
     {
-        await turn.WaitAsync(token);
+        using SemaphoreHold hold = await SemaphoreHold.TakeAsync(turn, token);
         try
         {
             SnapshotInput input = await ReadAsync(objects, holders, token);
@@ -79,10 +79,6 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
         {
             return Unknown(objects, e);
         }
-        finally
-        {
-            turn.Release();
-        }
     }
 
     /// <summary>
@@ -94,33 +90,26 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
     /// <exception cref="SnapshotException">The volume is in use, or a copy lacks the snapshot.</exception>
     public async Task BeginRevertAsync(string id, bool checksOnly, CancellationToken token)
     {
-        await turn.WaitAsync(token);
-        try
+        using SemaphoreHold hold = await SemaphoreHold.TakeAsync(turn, token);
+        SnapshotInput input = await ReadAsync([], [], token);
+        VolumeRecord record = input.Record;
+        RequireFilled(record, acceptsRevert: true);
+        IReadOnlyList<ObservedAgent> primary = await agents.PollAsync(uid, [record.Primary], token);
+        RequireUnused(new()
         {
-            SnapshotInput input = await ReadAsync([], [], token);
-            VolumeRecord record = input.Record;
-            RequireFilled(record, acceptsRevert: true);
-            IReadOnlyList<ObservedAgent> primary = await agents.PollAsync(uid, [record.Primary], token);
-            RequireUnused(new()
-            {
-                PodNodes = [.. record.Consumers.Select(consumer => consumer.Node)],
-                HasGuest = primary is [{ Volume.GuestConnections: > 0 }],
-            });
-            ObservedSnapshot? snapshot = SnapshotPlanner.Describe(input).Find(id);
-            if ((snapshot is null ? "no node has it" : snapshot.Unprotected) is { } lack)
-            {
-                throw new SnapshotException(SnapshotRefusal.NotProtected, $"a revert needs the snapshot on each copy, but {lack}");
-            }
-
-            VolumeRecord next = record with { Fill = VolumeFill.Reverting(id, (record.Fill?.Round ?? 0) + 1) };
-            if (!checksOnly && !(await UseRecordAsync(records.TryReplaceAsync(record, next, token))).Done)
-            {
-                throw new SnapshotException(SnapshotRefusal.RecordChanged, "the volume's record has changed. Try again");
-            }
+            PodNodes = [.. record.Consumers.Select(consumer => consumer.Node)],
+            HasGuest = primary is [{ Volume.GuestConnections: > 0 }],
+        });
+        ObservedSnapshot? snapshot = SnapshotPlanner.Describe(input).Find(id);
+        if ((snapshot is null ? "no node has it" : snapshot.Unprotected) is { } lack)
+        {
+            throw new SnapshotException(SnapshotRefusal.NotProtected, $"a revert needs the snapshot on each copy, but {lack}");
         }
-        finally
+
+        VolumeRecord next = record with { Fill = VolumeFill.Reverting(id, (record.Fill?.Round ?? 0) + 1) };
+        if (!checksOnly && !(await UseRecordAsync(records.TryReplaceAsync(record, next, token))).Done)
         {
-            turn.Release();
+            throw new SnapshotException(SnapshotRefusal.RecordChanged, "the volume's record has changed. Try again");
         }
     }
 

@@ -27,17 +27,8 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
     public Task<Resource<T>> GetAsync(ObjectKey key, CancellationToken token) =>
         SendAsync(HttpMethod.Get, Type.ObjectPath(key), null, token);
 
-    public async Task<Resource<T>?> FindAsync(ObjectKey key, CancellationToken token)
-    {
-        try
-        {
-            return await GetAsync(key, token);
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
-        {
-            return null;
-        }
-    }
+    public async Task<Resource<T>?> FindAsync(ObjectKey key, CancellationToken token) =>
+        await GetAsync(key, token).OrNullAsync(ApiErrorKind.NotFound);
 
     /// <summary>Returns all readable objects. Throws <see cref="ApiErrorKind.TooLong"/> if one tenant has too many.</summary>
     public async Task<ResourceList<T>> ListAsync(ListOptions options, CancellationToken token) =>
@@ -102,8 +93,13 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
         }
     }
 
-    public Task<Resource<T>> CreateAsync(string? inNamespace, JsonNode document, CancellationToken token) =>
-        SendAsync(HttpMethod.Post, Type.CollectionPath(inNamespace), Json(document, "application/json"), token);
+    /// <summary>Adds apiVersion and kind to a document that lacks them.</summary>
+    public Task<Resource<T>> CreateAsync(string? inNamespace, JsonNode document, CancellationToken token)
+    {
+        document["apiVersion"] ??= Type.ApiVersion;
+        document["kind"] ??= Type.Kind;
+        return SendAsync(HttpMethod.Post, Type.CollectionPath(inNamespace), Json(document, "application/json"), token);
+    }
 
     /// <summary>A metadata.resourceVersion in the document makes the write conditional.</summary>
     public Task<Resource<T>> ReplaceAsync(ObjectKey key, JsonNode document, string? subresource, CancellationToken token) =>
@@ -114,6 +110,18 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
     public Task<Resource<T>> MergePatchAsync(ObjectKey key, JsonNode patch, string? subresource, CancellationToken token) =>
         SendAsync(HttpMethod.Patch, Type.ObjectPath(key, subresource),
             Json(patch, "application/merge-patch+json", isConditional: HasVersion(patch)), token);
+
+    /// <summary>A merge patch that fails with a conflict if the object has changed since <paramref name="seen"/>.</summary>
+    public Task<Resource<T>> PatchIfUnchangedAsync(Resource<T> seen, JsonObject patch, string? subresource, CancellationToken token)
+    {
+        (patch["metadata"] ??= new JsonObject())["resourceVersion"] = seen.ResourceVersion;
+        return MergePatchAsync(seen.Key, patch, subresource, token);
+    }
+
+    /// <summary>The same for one member of the metadata, such as <c>annotations</c>.</summary>
+    public Task<Resource<T>> PatchMetadataIfUnchangedAsync(
+        Resource<T> seen, string member, JsonNode value, string? subresource, CancellationToken token) =>
+        PatchIfUnchangedAsync(seen, new() { ["metadata"] = new JsonObject { [member] = value } }, subresource, token);
 
     /// <summary>RFC 6902. A failed test is <see cref="ApiErrorKind.Invalid"/>.</summary>
     public Task<Resource<T>> JsonPatchAsync(ObjectKey key, JsonArray patch, string? subresource, CancellationToken token) =>
@@ -135,16 +143,9 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
         JsonObject options = new() { ["apiVersion"] = "v1", ["kind"] = "DeleteOptions", ["gracePeriodSeconds"] = graceSeconds };
         options["preconditions"] = new JsonObject { ["uid"] = uid };
         using HttpContent content = Json(options, "application/json");
-        try
-        {
-            using ObjectScanner ignored = new(maxBytes: 0, []);
-            await requests.ReadAsync(HttpMethod.Delete, Type.ObjectPath(key), content, RequestTimeout, ignored, token);
-            return true;
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
-        {
-            return false;
-        }
+        using ObjectScanner ignored = new(maxBytes: 0, []);
+        return await requests.ReadAsync(HttpMethod.Delete, Type.ObjectPath(key), content, RequestTimeout, ignored, token)
+            .OrNullAsync(ApiErrorKind.NotFound) is not null;
     }
 
     private async Task<Resource<T>> SendAsync(HttpMethod method, string path, HttpContent? content, CancellationToken token)

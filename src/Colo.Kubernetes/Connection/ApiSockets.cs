@@ -62,7 +62,9 @@ internal static class ApiSockets
         return socket;
     }
 
-    private static async Task CloseAsync(Task<Socket> attempt)
+    /// <summary>Disposes the result of an attempt that has lost its race.</summary>
+    public static async Task CloseAsync<T>(Task<T> attempt)
+        where T : IDisposable
     {
         await ((Task)attempt).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (attempt.IsCompletedSuccessfully)

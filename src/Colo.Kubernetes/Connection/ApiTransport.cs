@@ -176,12 +176,7 @@ public sealed class ApiTransport(TimeProvider time) : DelegatingHandler
         private async Task AbandonAsync()
         {
             await Cancel.CancelAsync();
-            Task<HttpResponseMessage> taken = TakeAsync();
-            await ((Task)taken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (taken.IsCompletedSuccessfully)
-            {
-                (await taken).Dispose();
-            }
+            await ApiSockets.CloseAsync(TakeAsync());
         }
     }
 }

@@ -1,7 +1,7 @@
 namespace Colo.Kubernetes;
 
 /// <summary>Allows a burst of events, and after that one in each interval. Not thread-safe.</summary>
-internal sealed class TokenBucket(int burst, TimeSpan interval, TimeProvider time)
+public sealed class TokenBucket(int burst, TimeSpan interval, TimeProvider time)
 {
     private double taken;
     private long takenAt = time.GetTimestamp();

@@ -6,14 +6,8 @@ public static class KeySources
     public static KeySource Changes<T>(Informer<T> informer, Func<ResourceChange<T>, bool>? matters = null) => async (queue, token) =>
     {
         informer.Changed += OnChange;
-        try
-        {
-            await informer.RunAsync(token);
-        }
-        finally
-        {
-            informer.Changed -= OnChange;
-        }
+        using Subscription subscription = new(() => informer.Changed -= OnChange);
+        await informer.RunAsync(token);
 
         void OnChange(ResourceChange<T> change)
         {
@@ -30,10 +24,7 @@ public static class KeySources
         using PeriodicTimer timer = new(interval, time);
         do
         {
-            foreach (ObjectKey key in keys().Distinct().Where(key => queue.Failures(key) == 0))
-            {
-                queue.Add(key);
-            }
+            queue.AddAll(keys().Distinct().Where(key => queue.Failures(key) == 0));
         }
         while (await timer.WaitForNextTickAsync(token));
     };

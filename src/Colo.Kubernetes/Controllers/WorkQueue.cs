@@ -69,6 +69,8 @@ public sealed class WorkQueue : IDisposable
         }
     }
 
+    public void AddAll(IEnumerable<ObjectKey> keys) => keys.ToList().ForEach(Add);
+
     /// <summary>If the key is already scheduled, the earlier time applies.</summary>
     public void AddAfter(ObjectKey key, TimeSpan delay)
     {

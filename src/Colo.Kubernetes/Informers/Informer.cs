@@ -36,8 +36,8 @@ public sealed class Informer<T>
     public Informer(IKubernetes client, ResourceType<T> type, InformerOptions options, TimeProvider time, ILogger log)
     {
         cache = new(type, type.Budget, resource => TenantOf?.Invoke(resource) ?? options.TenantOf(resource.Key));
-        cache.Changed += Notify;
-        cache.Refused += Notify;
+        cache.Changed += change => Notify(change.Key, () => Changed?.Invoke(change));
+        cache.Refused += OnRefused;
         reader = new CollectionReader<T>(new ApiRequests(client, time), type, options);
         this.type = type;
         this.options = options;
@@ -206,28 +206,21 @@ public sealed class Informer<T>
 
     private void RecordActivity() => Volatile.Write(ref lastActivity, time.GetTimestamp());
 
-    private void Notify(ResourceChange<T> change)
-    {
-        try
-        {
-            Changed?.Invoke(change);
-        }
-        catch (Exception e) when (e is not OutOfMemoryException)
-        {
-            log.HandlerFailed(e, type.Plural, change.Key);
-        }
-    }
-
-    private void Notify(UnreadableObject unreadable)
+    private void OnRefused(UnreadableObject unreadable)
     {
         log.UnreadableObject(type.Plural, unreadable.Key, unreadable.Reason);
+        Notify(unreadable.Key, () => Unreadable?.Invoke(unreadable));
+    }
+
+    private void Notify(ObjectKey key, Action handlers)
+    {
         try
         {
-            Unreadable?.Invoke(unreadable);
+            handlers();
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {
-            log.HandlerFailed(e, type.Plural, unreadable.Key);
+            log.HandlerFailed(e, type.Plural, key);
         }
     }
 

@@ -198,17 +198,9 @@ public sealed class LeaderElectionService
 
     private async Task GraceAsync(CancellationToken token, CancellationToken ended)
     {
-        TaskCompletionSource stopRequested = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        await using CancellationTokenRegistration registration = token.Register(stopRequested.SetResult);
-        try
-        {
-            await stopRequested.Task.WaitAsync(ended);
-            await Task.Delay(options.ShutdownGrace, time, ended);
-        }
-        catch (OperationCanceledException) when (ended.IsCancellationRequested)
-        {
-            // The work ended first.
-        }
+        // Both waits end at once if the work has ended first.
+        await Task.Delay(Timeout.Infinite, token).WaitAsync(ended).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.Delay(options.ShutdownGrace, time, ended).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     private async Task LoseAsync(string reason, CancellationTokenSource work, Task working)

@@ -186,12 +186,7 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
     private JsonObject Document(string holder, bool isNewTerm)
     {
         JsonObject document = seen is null
-            ? new JsonObject
-            {
-                ["apiVersion"] = ResourceTypes.Leases.ApiVersion,
-                ["kind"] = ResourceTypes.Leases.Kind,
-                ["metadata"] = new JsonObject { ["name"] = key.Name, ["namespace"] = key.Namespace },
-            }
+            ? new JsonObject { ["metadata"] = new JsonObject { ["name"] = key.Name, ["namespace"] = key.Namespace } }
             : JsonSerializer.SerializeToNode(seen.Value, ObjectJson.Options)!.AsObject();
         string now = time.GetUtcNow().UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.ffffff'Z'", CultureInfo.InvariantCulture);
         JsonObject spec = document["spec"] as JsonObject ?? [];

@@ -38,21 +38,14 @@ public enum ApiErrorKind
 }
 
 /// <summary>The API server rejected a request or did not respond. Cancellation by the caller never throws this.</summary>
-public sealed class ApiException : IOException
+public sealed class ApiException(ApiErrorKind kind, string message, int? statusCode = null, string? reason = null, Exception? inner = null)
+    : IOException(message, inner)
 {
-    public ApiException(ApiErrorKind kind, string message, int? statusCode = null, string? reason = null, Exception? inner = null)
-        : base(message, inner)
-    {
-        Kind = kind;
-        StatusCode = statusCode;
-        Reason = reason;
-    }
+    public ApiErrorKind Kind => kind;
 
-    public ApiErrorKind Kind { get; }
+    public int? StatusCode => statusCode;
 
-    public int? StatusCode { get; }
-
-    public string? Reason { get; }
+    public string? Reason => reason;
 
     public TimeSpan? RetryAfter { get; init; }
 

@@ -31,7 +31,7 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
     private readonly HttpClient http = ((k8s.Kubernetes)client).HttpClient;
 
     /// <summary>Reads a reply of one object into <paramref name="reply"/>.</summary>
-    public Task ReadAsync(
+    public Task<ObjectScanner> ReadAsync(
         HttpMethod method, string path, HttpContent? content, TimeSpan timeout, ObjectScanner reply, CancellationToken token) =>
         WithinAsync(method, path, timeout, token, async limit =>
         {

@@ -9,25 +9,15 @@ namespace Colo.Kubernetes;
 /// Writes core/v1 Events. A repetition increases the count of the existing Event. Events over the rate limit are only counted. <see
 /// cref="Record"/> never blocks or throws, so an Event cannot fail a reconcile.
 /// </summary>
-public sealed class EventRecorder
+public sealed class EventRecorder(IKubernetes client, EventRecorderOptions options, TimeProvider time, ILogger log)
 {
     private static readonly TimeSpan FlushTime = TimeSpan.FromSeconds(3);
 
-    private readonly Channel<EventKey> queue;
-    private readonly EventSeries series;
-    private readonly EventSender sender;
-    private readonly TimeProvider time;
-    private readonly ILogger log;
+    private readonly Channel<EventKey> queue = Channel.CreateBounded<EventKey>(
+        new BoundedChannelOptions(options.QueueLength) { FullMode = BoundedChannelFullMode.DropOldest, SingleReader = true });
 
-    public EventRecorder(IKubernetes client, EventRecorderOptions options, TimeProvider time, ILogger log)
-    {
-        queue = Channel.CreateBounded<EventKey>(
-            new BoundedChannelOptions(options.QueueLength) { FullMode = BoundedChannelFullMode.DropOldest, SingleReader = true });
-        series = new EventSeries(options, time);
-        sender = new EventSender(client, options, time);
-        this.time = time;
-        this.log = log;
-    }
+    private readonly EventSeries series = new(options, time);
+    private readonly EventSender sender = new(client, options, time);
 
     public void Record(V1ObjectReference about, EventType type, string reason, string message)
     {

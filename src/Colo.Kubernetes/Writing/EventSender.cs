@@ -35,7 +35,9 @@ internal sealed class EventSender(IKubernetes client, EventRecorderOptions optio
 
     private async Task SendOnceAsync(EventKey key, SeenEvent seen, CancellationToken token)
     {
-        if (seen.EventName is { } known && await RaiseAsync(key, seen, known, token))
+        JsonObject raise = new() { ["count"] = seen.Count, ["lastTimestamp"] = key.At.UtcDateTime };
+        if (seen.EventName is { } known
+            && await events.MergePatchAsync(new(key.Namespace, known), raise, null, token).OrNullAsync(ApiErrorKind.NotFound) is not null)
         {
             return;
         }
@@ -45,24 +47,8 @@ internal sealed class EventSender(IKubernetes client, EventRecorderOptions optio
         seen.EventName = name;
     }
 
-    private async Task<bool> RaiseAsync(EventKey key, SeenEvent seen, string name, CancellationToken token)
-    {
-        JsonObject patch = new() { ["count"] = seen.Count, ["lastTimestamp"] = key.At.UtcDateTime };
-        try
-        {
-            await events.MergePatchAsync(new ObjectKey(key.Namespace, name), patch, null, token);
-            return true;
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
-        {
-            return false;
-        }
-    }
-
     private Corev1Event NewEvent(EventKey key, SeenEvent seen, string name) => new()
     {
-        ApiVersion = Corev1Event.KubeApiVersion,
-        Kind = Corev1Event.KubeKind,
         Metadata = new() { Name = name, NamespaceProperty = key.Namespace },
         InvolvedObject = key.Involved,
         Type = key.Type.ToString(),

@@ -7,8 +7,6 @@ internal sealed class SeenEvent
     public int Count { get; set; }
 
     public string? EventName { get; set; }
-
-    public required LinkedListNode<EventKey> Place { get; init; }
 }
 
 /// <summary>Counts repeated Events and limits the rate for each object. Its memory is bounded. Not thread-safe.</summary>
@@ -17,26 +15,16 @@ internal sealed class EventSeries(EventRecorderOptions options, TimeProvider tim
     private const int MaxSeries = 4096;
     private const int MaxBuckets = 4096;
 
-    private readonly Dictionary<EventKey, SeenEvent> series = [];
-    private readonly LinkedList<EventKey> oldestFirst = new();
+    private readonly OrderedDictionary<EventKey, SeenEvent> oldestFirst = [];
     private readonly Dictionary<(ObjectKey About, string? Uid), TokenBucket> buckets = [];
 
     public SeenEvent Count(EventKey key)
     {
-        if (series.TryGetValue(key, out SeenEvent? seen))
+        oldestFirst.Remove(key, out SeenEvent? seen);
+        oldestFirst.Add(key, seen ??= new() { First = key.At });
+        if (oldestFirst.Count > MaxSeries)
         {
-            oldestFirst.Remove(seen.Place);
-            oldestFirst.AddLast(seen.Place);
-        }
-        else
-        {
-            seen = new SeenEvent { First = key.At, Place = oldestFirst.AddLast(key) };
-            series.Add(key, seen);
-            if (series.Count > MaxSeries)
-            {
-                series.Remove(oldestFirst.First!.Value);
-                oldestFirst.RemoveFirst();
-            }
+            oldestFirst.RemoveAt(0);
         }
 
         seen.Count++;

@@ -34,17 +34,15 @@ public sealed class StatusWriter<T>(IKubernetes client, ResourceType<T> type, St
 
     private readonly ResourceClient<T> objects = new(client, type, time);
 
-    public Task<StatusWriteResult<T>> WriteAsync<TStatus>(Resource<T> seen, TStatus desired, CancellationToken token)
-        where TStatus : class =>
-        WriteAsync(seen, (desired as JsonObject) ?? JsonSerializer.SerializeToNode(desired, type.JsonOptions)!.AsObject(), token);
-
     /// <summary>
-    /// <paramref name="desired"/> is the whole status. Fields that it lacks are removed, except foreign fields and conditions. This
+    /// <paramref name="status"/> is the whole status. Fields that it lacks are removed, except foreign fields and conditions. This
     /// method sets observedGeneration and lastTransitionTime. It throws <see cref="ApiException"/> if the write is rejected or all
     /// attempts fail.
     /// </summary>
-    public async Task<StatusWriteResult<T>> WriteAsync(Resource<T> seen, JsonObject desired, CancellationToken token)
+    public async Task<StatusWriteResult<T>> WriteAsync<TStatus>(Resource<T> seen, TStatus status, CancellationToken token)
+        where TStatus : class
     {
+        JsonObject desired = (status as JsonObject) ?? JsonSerializer.SerializeToNode(status, type.JsonOptions)!.AsObject();
         Resource<T> latest = seen;
         for (int attempt = 1; ; attempt++)
         {
@@ -57,7 +55,7 @@ public sealed class StatusWriter<T>(IKubernetes client, ResourceType<T> type, St
 
             try
             {
-                Resource<T> written = await objects.MergePatchAsync(latest.Key, Document(latest, patch), "status", token);
+                Resource<T> written = await objects.PatchIfUnchangedAsync(latest, new() { ["status"] = patch }, "status", token);
                 return new StatusWriteResult<T>(StatusWriteOutcome.Written, written);
             }
             catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
@@ -105,10 +103,4 @@ public sealed class StatusWriter<T>(IKubernetes client, ResourceType<T> type, St
         JsonSerializer.SerializeToNode(resource.Value, type.JsonOptions)?["status"] is JsonObject status
             ? status.DeepClone().AsObject()
             : [];
-
-    private static JsonObject Document(Resource<T> latest, JsonObject patch) => new()
-    {
-        ["metadata"] = new JsonObject { ["resourceVersion"] = latest.ResourceVersion },
-        ["status"] = patch,
-    };
 }

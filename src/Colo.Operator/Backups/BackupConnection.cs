@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Hosting;
 using Colo.Kubernetes;
 using Colo.Operator.Options;
@@ -124,17 +125,8 @@ internal sealed class BackupConnection : IDisposable
         return ready.FirstOrDefault() ?? throw new IOException($"the Service {service} has no ready pod");
     }
 
-    private static SslClientAuthenticationOptions Mutual(CertificateFiles certificates) => new()
-    {
-        CertificateChainPolicy = CertificateSet.OfflinePolicy(),
-        LocalCertificateSelectionCallback = (_, _, _, _, _) => certificates.Current.Leaf,
-
-        // Throw instead of returning false, so that the reason reaches the user.
-        RemoteCertificateValidationCallback = (_, presented, sent, _) =>
-            Refusal(certificates.Current, presented as X509Certificate2, sent?.ChainPolicy.ExtraStore) is { } refusal
-                ? throw new CertificateRefusedException(refusal)
-                : true,
-    };
+    private static SslClientAuthenticationOptions Mutual(CertificateFiles certificates) =>
+        AgentTls.Mutual(() => certificates.Current, (presented, sentAlong) => Refusal(certificates.Current, presented, sentAlong));
 
     private static string? Refusal(CertificateSet own, X509Certificate2? presented, X509Certificate2Collection? sentAlong) =>
         presented is null ? "it presents no certificate"

@@ -10,7 +10,6 @@ namespace Colo.Operator.Backups;
 /// <summary>Sums up the backups of each volume. It reads the snapshots' statuses, so a new leader exports the same values.</summary>
 internal sealed class BackupMetrics : IControllerSource, IReconciler
 {
-    private static readonly string[] Labels = ["namespace", "volume", "target"];
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(10);
 
@@ -34,18 +33,16 @@ internal sealed class BackupMetrics : IControllerSource, IReconciler
     public BackupMetrics(SnapshotWatch snapshots, CollectorRegistry registry, TimeProvider time)
     {
         (this.snapshots, this.time) = (snapshots, time);
-        MetricFactory make = Prometheus.Metrics.WithCustomRegistry(registry);
-        lastSuccess = new(make.CreateGauge(
-            "colo_backup_last_success_timestamp_seconds", "time of the newest snapshot whose backup is complete", Labels));
-        failing = new(make.CreateGauge(
-            "colo_backup_failing", "snapshots whose last upload has failed for this reason", [.. Labels, "reason"]));
-        progress = new(make.CreateGauge(
-            "colo_backup_progress_ratio", "share of the running upload that is done. Absent without one", Labels));
-        rate = new(make.CreateGauge("colo_backup_bytes_per_second", "rate at which the running upload reads. Absent without one", Labels));
-        stored = new(make.CreateGauge("colo_backup_stored_bytes", "bytes that the newest complete backup has added to the target", Labels));
-        damaged = new(make.CreateGauge("colo_backup_damaged_snapshots", "snapshots whose backup has lost data or is gone", Labels));
-        checkFailing = new(make.CreateGauge(
-            "colo_backup_check_failing", "1 if the backups cannot be read back, or their repository needs a repair", Labels));
+        ObjectMetrics metrics = new(registry, "volume");
+        lastSuccess = metrics.Gauge(
+            "colo_backup_last_success_timestamp_seconds", "time of the newest snapshot whose backup is complete", "target");
+        failing = metrics.Gauge("colo_backup_failing", "snapshots whose last upload has failed for this reason", "target", "reason");
+        progress = metrics.Gauge("colo_backup_progress_ratio", "share of the running upload that is done. Absent without one", "target");
+        rate = metrics.Gauge("colo_backup_bytes_per_second", "rate at which the running upload reads. Absent without one", "target");
+        stored = metrics.Gauge("colo_backup_stored_bytes", "bytes that the newest complete backup has added to the target", "target");
+        damaged = metrics.Gauge("colo_backup_damaged_snapshots", "snapshots whose backup has lost data or is gone", "target");
+        checkFailing = metrics.Gauge(
+            "colo_backup_check_failing", "1 if the backups cannot be read back, or their repository needs a repair", "target");
         snapshots.Changed += _ => hasChanged = true;
     }
 

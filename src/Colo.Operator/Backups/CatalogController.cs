@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Kubernetes;
+using Colo.Operator.Cluster;
 using Colo.Operator.Options;
 using k8s;
 using k8s.Models;
@@ -8,7 +9,9 @@ using k8s.Models;
 namespace Colo.Operator.Backups;
 
 /// <summary>Answers the ConfigMaps of <see cref="BackupCatalog"/>.</summary>
-internal sealed class CatalogController : IControllerSource, IReconciler
+internal sealed class CatalogController(
+    IKubernetes api, BackupTargets targets, OperatorOptions options, TimeProvider time, ILogger<CatalogController> log)
+    : IControllerSource, IReconciler
 {
     private static readonly ResourceType<V1ConfigMap> Type = new("", "v1", "configmaps");
 
@@ -17,19 +20,9 @@ internal sealed class CatalogController : IControllerSource, IReconciler
     /// <summary>The client deletes its request, unless it is killed.</summary>
     private static readonly TimeSpan Lifetime = TimeSpan.FromMinutes(10);
 
-    private readonly BackupTargets targets;
-    private readonly TimeProvider time;
-    private readonly ResourceClient<V1ConfigMap> client;
-    private readonly Informer<V1ConfigMap> requests;
-
-    public CatalogController(
-        IKubernetes api, BackupTargets targets, OperatorOptions options, TimeProvider time, ILogger<CatalogController> log)
-    {
-        (this.targets, this.time) = (targets, time);
-        client = new(api, Type, time);
-        requests = new(
-            api, Type, new() { Namespace = options.Namespace, LabelSelector = BackupCatalog.RequestLabel, IsTrusted = true }, time, log);
-    }
+    private readonly ResourceClient<V1ConfigMap> client = new(api, Type, time);
+    private readonly Informer<V1ConfigMap> requests = new(
+        api, Type, new() { Namespace = options.Namespace, LabelSelector = BackupCatalog.RequestLabel, IsTrusted = true }, time, log);
 
     public IEnumerable<ControllerDefinition> DefineControllers() =>
         [new("backupcatalog", this) { Watches = [KeySources.Changes(requests)] }];
@@ -117,21 +110,11 @@ internal sealed class CatalogController : IControllerSource, IReconciler
 
     private async Task AnswerAsync(Resource<V1ConfigMap> request, byte[] page, CancellationToken token)
     {
-        JsonObject patch = new()
-        {
-            ["metadata"] = new JsonObject { ["resourceVersion"] = request.ResourceVersion },
-            ["binaryData"] = new JsonObject { [BackupCatalog.AnswerKey] = Convert.ToBase64String(page) },
-        };
-        try
-        {
-            await client.MergePatchAsync(request.Key, patch, subresource: null, token);
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
-        {
-            // The client has given up.
-        }
+        JsonObject patch = new() { ["binaryData"] = new JsonObject { [BackupCatalog.AnswerKey] = Convert.ToBase64String(page) } };
+
+        // If the request is gone, the client has given up.
+        await client.PatchIfUnchangedAsync(request, patch, subresource: null, token).OrNullAsync(ApiErrorKind.NotFound);
     }
 
-    private static string ValueOf(Resource<V1ConfigMap> request, string key) =>
-        request.Value.Data is { } data && data.TryGetValue(key, out string? value) ? value : "";
+    private static string ValueOf(Resource<V1ConfigMap> request, string key) => request.Value.Data.Find(key) ?? "";
 }

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Colo.Contracts;
 using Colo.Kubernetes;
+using Colo.Operator.Cluster;
 
 namespace Colo.Operator.Backups;
 
@@ -21,11 +22,7 @@ internal sealed class ScheduledExpiries(TimeProvider time)
     public void Add(IEnumerable<Resource<ReplicatedVolumeSnapshot>> snapshots)
     {
         DateTimeOffset now = time.GetUtcNow();
-        foreach (KeyValuePair<string, DateTimeOffset> old in byUid.Where(entry => (now - entry.Value).Duration() > Lifetime))
-        {
-            byUid.TryRemove(old);
-        }
-
+        byUid.RemoveWhere(entry => (now - entry.Value).Duration() > Lifetime);
         foreach (Resource<ReplicatedVolumeSnapshot> snapshot in snapshots.Where(snapshot => !snapshot.IsBeingDeleted))
         {
             byUid[snapshot.Uid] = now;

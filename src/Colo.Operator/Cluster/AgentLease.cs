@@ -6,7 +6,7 @@ namespace Colo.Operator.Cluster;
 /// An agent's Lease, used for discovery and as a heartbeat. Only changes count. Its times are never compared with the local clock.
 /// </summary>
 /// <param name="Renewal">An opaque value. Each change counts as a heartbeat.</param>
-public sealed record AgentLease(string Node, string GrpcAddress, string Version, string Renewal, bool IsStopping = false)
+public sealed record AgentLease(string Node, string GrpcAddress, string Renewal, bool IsStopping = false)
 {
     /// <summary>
     /// The node's name follows this prefix. An admission policy lets an agent write only the Lease named after its node. So the name
@@ -29,11 +29,10 @@ public sealed record AgentLease(string Node, string GrpcAddress, string Version,
     public static AgentLease? Read(V1ObjectMeta metadata, V1LeaseSpec? spec)
     {
         string? node = spec?.HolderIdentity;
-        string? address = metadata.Annotations?.TryGetValue(GrpcAnnotation, out string? at) == true ? at : null;
-        string version = metadata.Annotations?.TryGetValue(VersionAnnotation, out string? says) == true ? says : "";
+        string? address = metadata.Annotation(GrpcAnnotation);
         return string.IsNullOrEmpty(node) || string.IsNullOrEmpty(address) || metadata.Name != NamePrefix + node
             ? null
-            : new(node, address, version, $"{spec!.RenewTime?.Ticks}/{spec.LeaseTransitions}",
+            : new(node, address, $"{spec!.RenewTime?.Ticks}/{spec.LeaseTransitions}",
                 metadata.Annotations!.ContainsKey(StoppingAnnotation));
     }
 }

@@ -62,7 +62,7 @@ public sealed class ClusterWatch : IDisposable
         Site = new(time, new(
             api, ResourceTypes.Leases, new() { Namespace = options.Namespace, LabelSelector = SiteShutdown.Label, IsTrusted = true }, time,
             logs.CreateLogger<Informer<V1Lease>>()));
-        Site.Started += () => AddAll(Volumes.Select(volume => volume.Key));
+        Site.Started += () => queue.AddAll(Volumes.Select(volume => volume.Key));
         nodes = new(api, ResourceTypes.Nodes, new InformerOptions(), time, logs.CreateLogger<Informer<V1Node>>());
         foreach (Informer<ReplicatedVolume> informer in volumes)
         {
@@ -317,7 +317,7 @@ public sealed class ClusterWatch : IDisposable
         if (matters)
         {
             Interlocked.Increment(ref nodeChanges);
-            AddAll(index.OfNode(change.Key.Name));
+            queue.AddAll(index.OfNode(change.Key.Name));
         }
     }
 
@@ -326,19 +326,11 @@ public sealed class ClusterWatch : IDisposable
         if (change.Uid is null)
         {
             unreachable[change.Node] = !watcher.Describe(change.Node).Answers;
-            AddAll(index.OfNode(change.Node));
+            queue.AddAll(index.OfNode(change.Node));
         }
         else
         {
-            AddAll(index.OfUid(change.Uid));
-        }
-    }
-
-    private void AddAll(IEnumerable<ObjectKey> keys)
-    {
-        foreach (ObjectKey key in keys)
-        {
-            queue.Add(key);
+            queue.AddAll(index.OfUid(change.Uid));
         }
     }
 

@@ -119,17 +119,8 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
 
     private ImmutableArray<NodeFacts> Make()
     {
-        foreach ((string Node, string Uid) kept in reservations.Where(
-            p => Reports(p.Key.Node, p.Key.Uid) || time.GetElapsedTime(p.Value.Since) > ReservationTimeout).Select(p => p.Key).ToList())
-        {
-            reservations.Remove(kept);
-        }
-
-        foreach (string uid in growths.Where(p => time.GetElapsedTime(p.Value.Since) > ReservationTimeout).Select(p => p.Key).ToList())
-        {
-            growths.Remove(uid);
-        }
-
+        reservations.RemoveWhere(p => Reports(p.Key.Node, p.Key.Uid) || time.GetElapsedTime(p.Value.Since) > ReservationTimeout);
+        growths.RemoveWhere(p => time.GetElapsedTime(p.Value.Since) > ReservationTimeout);
         Dictionary<string, long> promised = cluster.Volumes.DistinctBy(v => v.Value.DataUid, StringComparer.Ordinal).ToDictionary(
             v => v.Value.DataUid,
             v => Math.Max(v.Value.Status?.MinSizeBytes ?? 0, growths.GetValueOrDefault(v.Value.DataUid).SizeBytes),

@@ -34,5 +34,6 @@ internal sealed class ObjectSeries(Gauge gauge)
         }
     }
 
-    public void Forget(ObjectKey key) => Show(key);
+    /// <summary>For a gauge without other labels. Null removes the series.</summary>
+    public void Set(ObjectKey key, double? value) => Show(key, value is { } known ? [([], known)] : []);
 }

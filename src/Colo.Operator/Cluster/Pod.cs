@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Kubernetes;
+using k8s.Models;
 
 namespace Colo.Operator.Cluster;
 
@@ -41,6 +42,11 @@ internal static class Pods
             "status.conditions", "status.containerStatuses", "status.initContainerStatuses",
         ],
     };
+
+    public static ResourceType<JsonObject> Budgets { get; } = new("policy", "v1", "poddisruptionbudgets") { Kind = "PodDisruptionBudget" };
+
+    public static V1OwnerReference? Controller(this Resource<Pod> pod) =>
+        pod.Metadata.OwnerReferences?.FirstOrDefault(owner => owner.Controller == true);
 
     /// <summary>The API server answers this from an index.</summary>
     /// <param name="inNamespace">Null: all namespaces.</param>

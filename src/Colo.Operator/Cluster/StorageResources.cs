@@ -40,8 +40,7 @@ internal static class StorageResources
 
     public static ResourceType<JsonObject> StorageProfiles { get; } = new("cdi.kubevirt.io", "v1beta1", "storageprofiles");
 
-    public static string? Annotation(this V1ObjectMeta metadata, string name) =>
-        metadata.Annotations?.TryGetValue(name, out string? value) == true ? value : null;
+    public static string? Annotation(this V1ObjectMeta metadata, string name) => metadata.Annotations.Find(name);
 
     /// <summary>The object in its own namespace that the claim still has to copy, or null.</summary>
     public static ClaimSource? PendingSource(this Resource<Claim> claim) =>

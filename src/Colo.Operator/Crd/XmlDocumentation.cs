@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Reflection;
-using System.Text;
 using System.Text.Json;
 using System.Xml.Linq;
 using Colo.Contracts;
@@ -24,16 +23,12 @@ internal static class XmlDocumentation
             return own;
         }
 
-        StringBuilder text = new(own);
-        foreach (string value in Choice.Names(type))
-        {
-            if (Find(type.Assembly, $"F:{Name(type)}.{value}") is { } meaning)
-            {
-                text.Append(text.Length > 0 ? " " : "").Append(value).Append(": ").Append(meaning);
-            }
-        }
-
-        return text.Length > 0 ? text.ToString() : null;
+        IEnumerable<string> meanings =
+            from value in Choice.Names(type)
+            let meaning = Find(type.Assembly, $"F:{Name(type)}.{value}")
+            where meaning is not null
+            select $"{value}: {meaning}";
+        return string.Join(' ', meanings.Prepend(own)).TrimStart() is [_, ..] text ? text : null;
     }
 
     private static string? Find(Assembly assembly, string member) =>
@@ -50,19 +45,14 @@ internal static class XmlDocumentation
 
     private static string Text(XElement summary)
     {
-        StringBuilder text = new();
-        foreach (XNode node in summary.Nodes())
+        string text = string.Concat(summary.Nodes().Select(node => node switch
         {
-            text.Append(node switch
-            {
-                XElement { Name.LocalName: "see" } see => Reference(see.Attribute("cref")?.Value ?? see.Attribute("langword")?.Value ?? ""),
-                XElement element => element.Value,
-                XText plain => plain.Value,
-                _ => "",
-            });
-        }
-
-        return string.Join(' ', text.ToString().Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries));
+            XElement { Name.LocalName: "see" } see => Reference(see.Attribute("cref")?.Value ?? see.Attribute("langword")?.Value ?? ""),
+            XElement element => element.Value,
+            XText plain => plain.Value,
+            _ => "",
+        }));
+        return string.Join(' ', text.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries));
     }
 
     private static string Reference(string cref)

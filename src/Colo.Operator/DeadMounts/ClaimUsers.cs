@@ -35,7 +35,7 @@ internal sealed class ClaimUsers(IKubernetes api, PodChecker checker, TimeProvid
             await pods.SelectAsync(Pods.OnNode(node, key.Namespace), pod => pod.IsLauncher() || PodChecker.Uses(pod, key.Name), token);
         foreach (Resource<Pod> pod in onNode.Items)
         {
-            V1OwnerReference? controller = pod.Metadata.OwnerReferences?.FirstOrDefault(o => o.Controller == true);
+            V1OwnerReference? controller = pod.Controller();
             ClaimUser user = new(pod.Uid, Pods.Type.ReferenceTo(pod), claim, controller is { Kind: not "Pod" }, pod.IsBeingDeleted);
             if (controller?.Kind == "VirtualMachineInstance")
             {

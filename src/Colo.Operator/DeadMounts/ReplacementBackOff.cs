@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Colo.Contracts;
+using Colo.Operator.Cluster;
 
 namespace Colo.Operator.DeadMounts;
 
@@ -18,14 +19,7 @@ internal sealed class ReplacementBackOff(TimeProvider time)
 
     public void NoteReplacement(MountPlace place)
     {
-        foreach (KeyValuePair<MountPlace, (long At, TimeSpan Pause)> earlier in replaced)
-        {
-            if (time.GetElapsedTime(earlier.Value.At) >= 2 * Pauses.Longest)
-            {
-                replaced.TryRemove(earlier);
-            }
-        }
-
+        replaced.RemoveWhere(earlier => time.GetElapsedTime(earlier.Value.At) >= 2 * Pauses.Longest);
         replaced[place] = (time.GetTimestamp(), Pauses.After(replaced.GetValueOrDefault(place).Pause));
     }
 }

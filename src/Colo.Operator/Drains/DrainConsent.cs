@@ -45,16 +45,9 @@ internal sealed class DrainConsent(IKubernetes api, TimeProvider time)
             annotations[NodeInventory.AllowDrainAnnotation] = null;
         }
 
-        JsonObject metadata = new() { ["resourceVersion"] = node.ResourceVersion, ["annotations"] = annotations };
-        try
-        {
-            // This subresource gives no access to the node's spec.
-            await nodes.MergePatchAsync(node.Key, new JsonObject { ["metadata"] = metadata }, "status", token);
-        }
-        catch (ApiException e) when (e.Kind is ApiErrorKind.Conflict or ApiErrorKind.NotFound)
-        {
-            // The next pass has the newer Node.
-        }
+        // This subresource gives no access to the node's spec. After a conflict, the next pass has the newer Node.
+        await nodes.PatchMetadataIfUnchangedAsync(node, "annotations", annotations, "status", token)
+            .OrNullAsync(ApiErrorKind.Conflict, ApiErrorKind.NotFound);
     }
 
     private static bool IsGiven(V1Node node) => node.GetAnnotation(NodeInventory.AllowDrainAnnotation) == "true";

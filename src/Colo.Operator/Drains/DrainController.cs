@@ -117,11 +117,7 @@ internal sealed partial class DrainController(
 
     private void ReportWaits(Dictionary<string, DrainPlan> plans)
     {
-        foreach (string ended in reportsDue.Keys.Where(node => plans.GetValueOrDefault(node)?.WaitReason is null).ToList())
-        {
-            reportsDue.Remove(ended);
-        }
-
+        reportsDue.RemoveWhere(due => plans.GetValueOrDefault(due.Key)?.WaitReason is null);
         DateTimeOffset now = time.GetUtcNow();
         foreach ((string node, DrainPlan plan) in plans.Where(p => p.Value.WaitReason is not null))
         {

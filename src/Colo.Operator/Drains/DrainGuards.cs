@@ -21,14 +21,13 @@ internal sealed class DrainGuards(IKubernetes api, OperatorOptions options, Time
     /// <summary>A pod that does not run at this age is replaced. A node's shutdown leaves it Failed, or its template was wrong.</summary>
     private static readonly TimeSpan StartTimeout = TimeSpan.FromMinutes(1);
 
-    private static readonly ResourceType<JsonObject> Budgets = new("policy", "v1", "poddisruptionbudgets");
     private static readonly ResourceType<JsonObject> Templates = new("", "v1", "podtemplates");
 
     private readonly ResourceClient<Pod> pods = new(api, Pods.Type, time);
-    private readonly ResourceClient<JsonObject> budgets = new(api, Budgets, time);
+    private readonly ResourceClient<JsonObject> budgets = new(api, Pods.Budgets, time);
     private readonly ResourceClient<JsonObject> templates = new(api, Templates, time);
     private readonly Informer<Pod> cachedPods = new(api, Pods.Type, Selection(options), time, log);
-    private readonly Informer<JsonObject> cachedBudgets = new(api, Budgets, Selection(options), time, log);
+    private readonly Informer<JsonObject> cachedBudgets = new(api, Pods.Budgets, Selection(options), time, log);
 
     public Task Synced => Task.WhenAll(cachedPods.Synced, cachedBudgets.Synced);
 
@@ -78,8 +77,6 @@ internal sealed class DrainGuards(IKubernetes api, OperatorOptions options, Time
 
     private static JsonObject BudgetFor(string node, Resource<JsonObject> template) => new()
     {
-        ["apiVersion"] = Budgets.ApiVersion,
-        ["kind"] = "PodDisruptionBudget",
         ["metadata"] = MetadataFor(node, template),
         ["spec"] = new JsonObject
         {
@@ -92,7 +89,7 @@ internal sealed class DrainGuards(IKubernetes api, OperatorOptions options, Time
     {
         JsonNode spec = template.Value["template"]!["spec"]!.DeepClone();
         spec["nodeName"] = node;
-        return new() { ["apiVersion"] = "v1", ["kind"] = "Pod", ["metadata"] = MetadataFor(node, template), ["spec"] = spec };
+        return new() { ["metadata"] = MetadataFor(node, template), ["spec"] = spec };
     }
 
     private static JsonNode MetadataFor(string node, Resource<JsonObject> template)

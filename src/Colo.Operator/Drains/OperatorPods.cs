@@ -24,13 +24,8 @@ internal sealed partial class OperatorPods(
     private long checkedAt = time.GetTimestamp();
 
     /// <summary>A cordon alone leaves no pod without a node. An upgrade does, but its pods belong to a new ReplicaSet.</summary>
-    public static bool ReplacesEvicted(Resource<Pod> pending, IEnumerable<Resource<Pod>> scheduled)
-    {
-        return scheduled.Any(pod => ReplicaSetOf(pod) == ReplicaSetOf(pending));
-
-        static string? ReplicaSetOf(Resource<Pod> pod) =>
-            pod.Metadata.OwnerReferences?.FirstOrDefault(owner => owner.Controller == true)?.Uid;
-    }
+    public static bool ReplacesEvicted(Resource<Pod> pending, IEnumerable<Resource<Pod>> scheduled) =>
+        scheduled.Any(pod => pod.Controller()?.Uid == pending.Controller()?.Uid);
 
     /// <summary>Call this only while no node has or needs a guard.</summary>
     public async Task LeaveIfStrandedAsync(IReadOnlyCollection<string> drainingNodes, CancellationToken token)

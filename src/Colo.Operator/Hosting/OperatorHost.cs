@@ -8,6 +8,7 @@ using Colo.Operator.ControlPlane;
 using Colo.Operator.Csi;
 using Colo.Operator.Csi.Snapshots;
 using Colo.Operator.Csi.Volumes;
+using Colo.Operator.DeadMounts;
 using Colo.Operator.Drains;
 using Colo.Operator.Keepers;
 using Colo.Operator.LostNodes;
@@ -138,7 +139,7 @@ public static class OperatorHost
         services.AddSingleton<FinalizerUpdater>();
         services.AddSingleton<StatusPublisher>();
         services.AddSingleton<RequestHandler>();
-        services.AddSingleton<IGuestQuiesce, KubeVirtQuiesce>();
+        services.AddSingleton<KubeVirtQuiesce>();
         services.AddSingleton<GuestFinder>();
         services.AddSingleton<QuiescedCheckpoint>();
         services.AddSingleton<EventReporter>();
@@ -157,6 +158,37 @@ public static class OperatorHost
         services.AddSingleton<VolumeWorker>();
         services.AddSingleton<IControllerSource, VolumeController>();
         services.AddSingleton<IControllerSource, SiteController>();
+    }
+
+    private static void AddPodRecovery(this IServiceCollection services, OperatorOptions options)
+    {
+        services.AddSingleton<DeadMountStatus>().AddSingleton<IVolumeCondition>(s => s.GetRequiredService<DeadMountStatus>());
+        if (options.Csi)
+        {
+            services.AddSingleton<ClaimUsers>();
+            services.AddSingleton<IControllerSource, DeadMountController>();
+        }
+
+        if (options.FreePodsOfLostNodes)
+        {
+            services.AddSingleton<KubeletLeases>();
+            services.AddSingleton<StrandedPods>();
+            services.AddSingleton<IControllerSource, LostNodeController>();
+        }
+    }
+
+    private static void AddNodes(this IServiceCollection services)
+    {
+        services.AddSingleton<CopyLists>();
+        services.AddSingleton<LiveVolumes>();
+        services.AddSingleton<Orphans>();
+        services.AddSingleton<NodeDescriber>();
+        services.AddSingleton<ClusterAddresses>();
+        services.AddSingleton<NodeConfigurator>();
+        services.AddSingleton<IControllerSource>(all => all.GetRequiredService<NodeConfigurator>());
+        services.AddSingleton<IControllerSource, NodePublisher>();
+        services.AddSingleton<IControllerSource, RemovedNodes>();
+        services.AddSingleton<IControllerSource, RestoreHolds>();
     }
 
     private static void AddSnapshots(this IServiceCollection services)
@@ -202,7 +234,7 @@ public static class OperatorHost
             services.AddSingleton<VmWatch>();
             services.AddSingleton<IVolumeInput, DiskGroups>().AddSingleton<IVolumeUser, DiskUsers>();
             services.AddSingleton<VmObjects>();
-            services.AddSingleton<AntiAffinityGroups>().AddSingleton<INodeAvoidance>(s => s.GetRequiredService<AntiAffinityGroups>());
+            services.AddSingleton<AntiAffinityGroups>();
             services.AddSingleton<VmRooms>();
             services.AddSingleton<NodeUsage>().AddSingleton<IControllerSource>(s => s.GetRequiredService<NodeUsage>());
             services.AddSingleton<ISnapshotVms, SnapshotVms>();
@@ -228,13 +260,12 @@ public static class OperatorHost
             services.AddSingleton<DriverVolumes>();
             services.AddSingleton<StorageWatch>();
             services.AddSingleton<ReleasedSources>();
-            services.AddSingleton<Provisioner>();
-            services.AddSingleton<Resizer>();
-            services.AddSingleton<ClassPublisher>();
             services.AddSingleton<IControllerSource, FormerProvisioner>();
             services.AddSingleton<IControllerSource, DeletedClaims>();
             services.AddSingleton<IControllerSource, DriverLabels>();
-            services.AddSingleton<IControllerSource, StorageControllers>();
+            services.AddSingleton<IControllerSource, Provisioner>();
+            services.AddSingleton<IControllerSource, Resizer>();
+            services.AddSingleton<IControllerSource, ClassPublisher>();
         }
         else
         {

@@ -17,7 +17,7 @@ internal static class PodMobility
     /// <summary>Null: the pod itself allows it. Its claims are checked separately.</summary>
     public static string? Obstacle(Resource<Pod> pod)
     {
-        V1OwnerReference? controller = pod.Metadata.OwnerReferences?.FirstOrDefault(o => o.Controller == true);
+        V1OwnerReference? controller = pod.Controller();
         return controller is null or { Kind: "DaemonSet" or "Node" } ? "no controller would start it on another node"
             : pod.Value.Spec.Tolerations.Any(t => t is { Key: null or "" or LostNodeTaint.Key, Effect: null or "" or LostNodeTaint.Effect })
                 ? $"it tolerates the taint {LostNodeTaint.Key}, so it could be scheduled to this node again"

@@ -84,16 +84,10 @@ internal sealed class StrandedPods(IKubernetes api, ClusterWatch cluster, Operat
     /// <summary>Null if it is missing or unreadable. One tenant's claim must not keep the pods of others on the node.</summary>
     private async Task<V1PersistentVolumeSpec?> VolumeOfAsync(ObjectKey claim, CancellationToken token)
     {
-        try
-        {
-            return (await claims.FindAsync(claim, token))?.Value.Spec.VolumeName is { Length: > 0 } name
-                ? (await volumes.FindAsync(new("", name), token))?.Value.Spec
-                : null;
-        }
-        catch (ApiException e) when (e.Kind is ApiErrorKind.TooLong or ApiErrorKind.Malformed)
-        {
-            return null;
-        }
+        ApiErrorKind[] unusable = [ApiErrorKind.NotFound, ApiErrorKind.TooLong, ApiErrorKind.Malformed];
+        return (await claims.GetAsync(claim, token).OrNullAsync(unusable))?.Value.Spec.VolumeName is { Length: > 0 } name
+            ? (await volumes.GetAsync(new("", name), token).OrNullAsync(unusable))?.Value.Spec
+            : null;
     }
 
     /// <summary>

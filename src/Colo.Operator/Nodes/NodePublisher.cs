@@ -84,14 +84,8 @@ internal sealed class NodePublisher(
     private async Task FollowVolumesAsync(WorkQueue queue, CancellationToken token)
     {
         cluster.VolumeChanged += OnVolume;
-        try
-        {
-            await Task.Delay(Timeout.Infinite, token);
-        }
-        finally
-        {
-            cluster.VolumeChanged -= OnVolume;
-        }
+        using Subscription subscription = new(() => cluster.VolumeChanged -= OnVolume);
+        await Task.Delay(Timeout.Infinite, token);
 
         void OnVolume(ResourceChange<ReplicatedVolume> change)
         {

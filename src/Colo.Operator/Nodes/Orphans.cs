@@ -36,7 +36,7 @@ internal sealed class Orphans(
             return [];
         }
 
-        IReadOnlyDictionary<string, bool> verdicts = await JudgeInTurnAsync(unowned, token);
+        IReadOnlyDictionary<string, bool> verdicts = await JudgeAsync(unowned, token);
         foreach (PoolCopy orphan in unowned.Where(c => verdicts[c.Uid] && c.State != CopyState.SetAside))
         {
             WarnNamesake(orphan);
@@ -89,21 +89,9 @@ internal sealed class Orphans(
         }
     }
 
-    private async Task<IReadOnlyDictionary<string, bool>> JudgeInTurnAsync(PoolCopy[] unowned, CancellationToken token)
-    {
-        await turn.WaitAsync(token);
-        try
-        {
-            return await JudgeAsync(unowned, token);
-        }
-        finally
-        {
-            turn.Release();
-        }
-    }
-
     private async Task<IReadOnlyDictionary<string, bool>> JudgeAsync(PoolCopy[] unowned, CancellationToken token)
     {
+        using SemaphoreHold hold = await SemaphoreHold.TakeAsync(turn, token);
         if (latest is { } known && time.GetElapsedTime(known.At) <= MaxVerdictAge && unowned.All(c => known.IsOrphan.ContainsKey(c.Uid)))
         {
             return known.IsOrphan;

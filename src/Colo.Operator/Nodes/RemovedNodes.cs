@@ -115,8 +115,7 @@ internal sealed class RemovedNodes(
     private async Task RemoveFinalizerAsync(Resource<ReplicatedVolume> volume, string node, CancellationToken token)
     {
         JsonArray kept = [.. volume.Metadata.Finalizers.Where(f => f != VolumeFinalizers.OfNode(node)).Select(f => (JsonNode?)f)];
-        JsonObject patch = new() { ["metadata"] = new JsonObject { ["resourceVersion"] = volume.ResourceVersion, ["finalizers"] = kept } };
-        await volumes.MergePatchAsync(volume.Key, patch, subresource: null, token);
+        await volumes.PatchMetadataIfUnchangedAsync(volume, "finalizers", kept, subresource: null, token);
         log.NodeFinalizerRemoved(volume.Key.ToString(), node);
     }
 }

@@ -67,12 +67,8 @@ internal sealed class RestoreHolds(IKubernetes api, ClusterWatch cluster, TimePr
             return;
         }
 
-        JsonObject metadata = new()
-        {
-            ["resourceVersion"] = lease.ResourceVersion,
-            ["annotations"] = new JsonObject { [RestoreDoubts.Annotation] = wanted },
-        };
-        await leases.MergePatchAsync(lease.Key, new JsonObject { ["metadata"] = metadata }, subresource: null, token);
+        JsonObject annotations = new() { [RestoreDoubts.Annotation] = wanted };
+        await leases.PatchMetadataIfUnchangedAsync(lease, "annotations", annotations, subresource: null, token);
         if (ValueOf(lease) == RestoreDoubts.All)
         {
             log.RestoreReported(lease.Key.Name);

@@ -82,14 +82,8 @@ internal sealed class ScheduleController(
     {
         await served.WaitForAsync([Type], token);
         schedules.Unreadable += Enqueue;
-        try
-        {
-            await KeySources.Changes(schedules)(queue, token);
-        }
-        finally
-        {
-            schedules.Unreadable -= Enqueue;
-        }
+        using Subscription subscription = new(() => schedules.Unreadable -= Enqueue);
+        await KeySources.Changes(schedules)(queue, token);
 
         void Enqueue(UnreadableObject schedule) => queue.Add(schedule.Key);
     }

@@ -77,8 +77,6 @@ internal sealed class ScheduledSnapshots(
 
         JsonObject document = new()
         {
-            ["apiVersion"] = client.Type.ApiVersion,
-            ["kind"] = client.Type.Kind,
             ["metadata"] = new JsonObject
             {
                 ["name"] = snapshot.Name,
@@ -88,14 +86,9 @@ internal sealed class ScheduledSnapshots(
             },
             ["spec"] = spec,
         };
-        try
-        {
-            await client.CreateAsync(schedule.Key.Namespace, document, token);
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.AlreadyExists)
-        {
-            // A former attempt has created it, and the user has deleted or unlabelled it since.
-        }
+
+        // If it exists, a former attempt has created it, and the user has deleted or unlabelled it since.
+        await client.CreateAsync(schedule.Key.Namespace, document, token).OrNullAsync(ApiErrorKind.AlreadyExists);
     }
 
     public IReadOnlyList<Resource<ReplicatedVolumeSnapshot>> ObjectsOf(ScheduledSnapshot snapshot) =>

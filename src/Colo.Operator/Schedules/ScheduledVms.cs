@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
@@ -69,15 +70,10 @@ internal sealed class ScheduledVms(Resource<SnapshotSchedule> schedule, Snapshot
                     KeepLocal = Spec.KeepLocal != false,
                 },
             };
-            try
-            {
-                await Watch.Client.CreateAsync(
-                    schedule.Key.Namespace, JsonSerializer.SerializeToNode(member, VolumeDocument.JsonOptions)!, token);
-            }
-            catch (ApiException e) when (e.Kind == ApiErrorKind.AlreadyExists)
-            {
-                // A former attempt has created it.
-            }
+
+            // A former attempt may have created it.
+            JsonNode document = JsonSerializer.SerializeToNode(member, VolumeDocument.JsonOptions)!;
+            await Watch.Client.CreateAsync(schedule.Key.Namespace, document, token).OrNullAsync(ApiErrorKind.AlreadyExists);
         }
     }
 

@@ -168,10 +168,9 @@ internal sealed class SnapshotCutter(
                 [ReplicatedVolumeSnapshot.IdAnnotation] = id,
                 [CutPlan.GroupIdsAnnotation] = ids.Count > 1 ? CutPlan.Format(ids) : null,
             };
-            JsonObject metadata = new() { ["resourceVersion"] = member.ResourceVersion, ["annotations"] = annotations };
             try
             {
-                member = await objects.MergePatchAsync(member.Key, new JsonObject { ["metadata"] = metadata }, subresource: null, token);
+                member = await objects.PatchMetadataIfUnchangedAsync(member, "annotations", annotations, subresource: null, token);
                 Report(member, EventType.Normal, EventReason.SnapshotTaken, $"took the snapshot {id} of {member.Value.Spec.Volume}");
             }
             catch (ApiException e) when (e.Kind is ApiErrorKind.Conflict or ApiErrorKind.NotFound)

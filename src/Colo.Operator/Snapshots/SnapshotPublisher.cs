@@ -19,7 +19,7 @@ internal sealed class SnapshotPublisher(IKubernetes api, EventRecorder events, T
     {
         if (snapshot.Value.Status?.Id is { } id && id != snapshot.AnnotatedWith(ReplicatedVolumeSnapshot.IdAnnotation))
         {
-            snapshot = await AnnotateAsync(snapshot, ReplicatedVolumeSnapshot.IdAnnotation, id, token);
+            snapshot = await AnnotateAsync(snapshot, new() { [ReplicatedVolumeSnapshot.IdAnnotation] = id }, token);
         }
 
         return await finalizers.AddAsync(snapshot, SnapshotObjects.Finalizer, token);
@@ -40,7 +40,7 @@ internal sealed class SnapshotPublisher(IKubernetes api, EventRecorder events, T
 
         return result.Latest is { Value.Status.LastRevert.RequestedAt: var answered } latest
             && answered == latest.AnnotatedWith(ReplicatedVolumeSnapshot.RevertAnnotation)
-                ? await AnnotateAsync(latest, ReplicatedVolumeSnapshot.RevertAnnotation, null, token)
+                ? await AnnotateAsync(latest, new() { [ReplicatedVolumeSnapshot.RevertAnnotation] = null }, token)
                 : result.Latest;
     }
 
@@ -101,13 +101,6 @@ internal sealed class SnapshotPublisher(IKubernetes api, EventRecorder events, T
     }
 
     private Task<Resource<ReplicatedVolumeSnapshot>> AnnotateAsync(
-        Resource<ReplicatedVolumeSnapshot> snapshot, string key, string? value, CancellationToken token) =>
-        AnnotateAsync(snapshot, new JsonObject { [key] = value }, token);
-
-    private Task<Resource<ReplicatedVolumeSnapshot>> AnnotateAsync(
-        Resource<ReplicatedVolumeSnapshot> snapshot, JsonObject annotations, CancellationToken token)
-    {
-        JsonObject metadata = new() { ["resourceVersion"] = snapshot.ResourceVersion, ["annotations"] = annotations };
-        return objects.MergePatchAsync(snapshot.Key, new JsonObject { ["metadata"] = metadata }, subresource: null, token);
-    }
+        Resource<ReplicatedVolumeSnapshot> snapshot, JsonObject annotations, CancellationToken token) =>
+        objects.PatchMetadataIfUnchangedAsync(snapshot, "annotations", annotations, subresource: null, token);
 }

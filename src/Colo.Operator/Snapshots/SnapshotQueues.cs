@@ -153,11 +153,5 @@ internal sealed class SnapshotQueues : IDisposable
         volume.Value.DataUid, volume.Metadata.Generation, volume.IsBeingDeleted, volume.Metadata.Finalizers?.Count,
         volume.Value.Status?.RecordRevision, volume.Value.Status?.Phase);
 
-    private void AddCuts(ObjectKey volume)
-    {
-        foreach (Resource<ReplicatedVolumeSnapshot> snapshot in watch.OfVolume(volume).Where(snapshot => snapshot.AwaitsCut()))
-        {
-            Cuts.Add(CutKeyOf(snapshot));
-        }
-    }
+    private void AddCuts(ObjectKey volume) => Cuts.AddAll(watch.OfVolume(volume).Where(snapshot => snapshot.AwaitsCut()).Select(CutKeyOf));
 }

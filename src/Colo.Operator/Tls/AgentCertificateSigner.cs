@@ -146,19 +146,13 @@ internal sealed class AgentCertificateSigner(
         CancellationToken token)
     {
         JsonObject document = Document(found);
-        document["status"]!["conditions"] = new JsonArray(
-        [
-            .. (found.Value.Status?.Conditions ?? []).Select(c => Condition(c.Type, c.Reason, c.Message)),
-            Condition(condition, reason, message),
-        ]);
+        document["status"]!["conditions"]!.AsArray().Add(Condition(condition, reason, message));
         return requests.ReplaceAsync(found.Key, document, subresource, token);
     }
 
     private async Task SignAsync(Resource<V1CertificateSigningRequest> found, AgentRequest request, string node, CancellationToken token)
     {
         JsonObject document = Document(found);
-        document["status"]!["conditions"] =
-            new JsonArray([.. found.Value.Status!.Conditions.Select(c => Condition(c.Type, c.Reason, c.Message))]);
         try
         {
             document["status"]!["certificate"] = Convert.ToBase64String(Encoding.ASCII.GetBytes(authority.Sign(request.Key, node)));
@@ -185,7 +179,10 @@ internal sealed class AgentCertificateSigner(
             ["signerName"] = found.Value.Spec.SignerName,
             ["usages"] = new JsonArray([.. found.Value.Spec.Usages.Select(u => (JsonNode)u)]),
         },
-        ["status"] = new JsonObject(),
+        ["status"] = new JsonObject
+        {
+            ["conditions"] = new JsonArray([.. (found.Value.Status?.Conditions ?? []).Select(c => Condition(c.Type, c.Reason, c.Message))]),
+        },
     };
 
     private static JsonObject Condition(string type, string reason, string message) =>

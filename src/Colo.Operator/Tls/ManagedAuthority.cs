@@ -147,8 +147,7 @@ internal sealed partial class ManagedAuthority(IKubernetes api, OperatorOptions 
 
         if (data.Count > 0)
         {
-            JsonObject patch = new() { ["metadata"] = new JsonObject { ["resourceVersion"] = secret.ResourceVersion }, ["data"] = data };
-            await secrets.MergePatchAsync(secret.Key, patch, subresource: null, token);
+            await secrets.PatchIfUnchangedAsync(secret, new() { ["data"] = data }, subresource: null, token);
             Stored(log, secret.Key.Name);
         }
     }

@@ -73,12 +73,8 @@ internal sealed partial class ApiRegistration(IKubernetes api, TimeProvider time
         if (!bundle.Contains(own, StringComparer.Ordinal))
         {
             byte[] next = Encoding.ASCII.GetBytes(string.Join('\n', bundle.Append(own).TakeLast(MaxCertificates)));
-            JsonObject patch = new()
-            {
-                ["metadata"] = new JsonObject { ["resourceVersion"] = seen.ResourceVersion },
-                ["spec"] = new JsonObject { ["caBundle"] = Convert.ToBase64String(next) },
-            };
-            await apiServices.MergePatchAsync(seen.Key, patch, subresource: null, token);
+            JsonObject spec = new() { ["caBundle"] = Convert.ToBase64String(next) };
+            await apiServices.PatchIfUnchangedAsync(seen, new() { ["spec"] = spec }, subresource: null, token);
         }
     }
 

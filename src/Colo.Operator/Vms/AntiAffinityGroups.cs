@@ -9,7 +9,7 @@ namespace Colo.Operator.Vms;
 /// Shows each VM the others of its anti-affinity group. They are reconciled at the same time and the cache lags, so their decisions are
 /// kept here. A new leader begins with their records. Thread-safe.
 /// </summary>
-internal sealed class AntiAffinityGroups(VmWatch watch) : INodeAvoidance
+internal sealed class AntiAffinityGroups(VmWatch watch)
 {
     private readonly Lock guard = new();
     private readonly Dictionary<ObjectKey, GroupMember> published = [];
@@ -50,6 +50,7 @@ internal sealed class AntiAffinityGroups(VmWatch watch) : INodeAvoidance
         };
     }
 
+    /// <summary>Listing a node that holds a copy moves that copy, so the answer must not flap.</summary>
     public IEnumerable<AvoidedNode> AvoidedBy(ProtectedVirtualMachine vm) =>
         vm.Spec.AntiAffinityGroup is null ? [] : AntiAffinity.AvoidedBy(Latest(vm), MatesOf(vm), AcceptsVms);
 

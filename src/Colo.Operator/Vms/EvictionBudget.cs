@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Colo.Kubernetes;
+using Colo.Operator.Cluster;
 using k8s;
 
 namespace Colo.Operator.Vms;
@@ -14,9 +15,7 @@ internal sealed class EvictionBudget(IKubernetes api, TimeProvider time, TimeSpa
     private static readonly TimeSpan RenewalInterval = TimeSpan.FromMinutes(5);
     private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(5);
 
-    private static readonly ResourceType<JsonObject> Type = new("policy", "v1", "poddisruptionbudgets");
-
-    private readonly ResourceClient<JsonObject> budgets = new(api, Type, time) { RequestTimeout = requestTimeout };
+    private readonly ResourceClient<JsonObject> budgets = new(api, Pods.Budgets, time) { RequestTimeout = requestTimeout };
     private (string PodUid, bool IsWanted, long At, TimeSpan ValidFor) last = ("", false, 0, TimeSpan.Zero);
 
     /// <summary>The last attempt to delete the budget has failed, and a retry may work.</summary>
@@ -49,8 +48,6 @@ internal sealed class EvictionBudget(IKubernetes api, TimeProvider time, TimeSpa
 
     private static JsonObject ManifestFor(Resource<VmPod> pod) => new()
     {
-        ["apiVersion"] = Type.ApiVersion,
-        ["kind"] = "PodDisruptionBudget",
         ["metadata"] = new JsonObject
         {
             ["name"] = pod.Key.Name,

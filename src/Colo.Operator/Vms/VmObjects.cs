@@ -85,11 +85,8 @@ internal sealed class VmObjects(
     {
         try
         {
-            await pods.CreateAsync(options.Namespace, manifest, token);
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.AlreadyExists)
-        {
-            // An earlier attempt has created it.
+            // An earlier attempt may have created it.
+            await pods.CreateAsync(options.Namespace, manifest, token).OrNullAsync(ApiErrorKind.AlreadyExists);
         }
         catch (ApiException e)
             when (e.Kind == ApiErrorKind.Forbidden && e.Message.Contains("no PriorityClass with name", StringComparison.Ordinal))

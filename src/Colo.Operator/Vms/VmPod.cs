@@ -3,6 +3,7 @@ using System.Text.Json;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
+using Colo.Operator.Cluster;
 
 namespace Colo.Operator.Vms;
 
@@ -80,17 +81,17 @@ internal static class VmPods
 
     public static string NameOf(string vmUid, long token) => "vm-" + VmDirectory.NameOf(vmUid, token);
 
-    public static string? VmUid(this Resource<VmPod> pod) => Find(pod.Metadata.Labels, UidLabel);
+    public static string? VmUid(this Resource<VmPod> pod) => pod.Metadata.Labels.Find(UidLabel);
 
     public static long Token(this Resource<VmPod> pod) =>
-        long.TryParse(Find(pod.Metadata.Labels, TokenLabel), CultureInfo.InvariantCulture, out long token) ? token : 0;
+        long.TryParse(pod.Metadata.Labels.Find(TokenLabel), CultureInfo.InvariantCulture, out long token) ? token : 0;
 
     public static ObjectKey? VmKey(this Resource<VmPod> pod) =>
-        (Find(pod.Metadata.Labels, NamespaceLabel), Find(pod.Metadata.Labels, NameLabel)) is ({ Length: > 0 } space, { Length: > 0 } name)
+        (pod.Metadata.Labels.Find(NamespaceLabel), pod.Metadata.Labels.Find(NameLabel)) is ({ Length: > 0 } space, { Length: > 0 } name)
             ? new(space, name)
             : null;
 
-    public static string? ReplacedKeeper(this Resource<VmPod> pod) => Find(pod.Metadata.Annotations, ReplacedKeeperAnnotation);
+    public static string? ReplacedKeeper(this Resource<VmPod> pod) => pod.Metadata.Annotations.Find(ReplacedKeeperAnnotation);
 
     public static HostedInstance ToInstance(this Resource<VmPod> pod)
     {
@@ -123,7 +124,4 @@ internal static class VmPods
 
     private static string Join(string? reason, string? message) =>
         string.IsNullOrWhiteSpace(message) ? reason ?? "" : $"{reason}: {message.Trim().ReplaceLineEndings(" ")}";
-
-    private static string? Find(IDictionary<string, string>? map, string key) =>
-        map is not null && map.TryGetValue(key, out string? value) ? value : null;
 }

@@ -24,6 +24,12 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     /// <summary>Longer than any known verb.</summary>
     private const int MaxVerbLength = 32;
 
+    /// <summary>
+    /// Limits the writes of the status that leave the record as it is. Otherwise each report of a node could cause one. This many are
+    /// enough for a failover and the next protection.
+    /// </summary>
+    private const int StatusBurst = 10;
+
     /// <summary>The checkpoint counters change every second.</summary>
     private static readonly TimeSpan CounterInterval = TimeSpan.FromSeconds(30);
 
@@ -35,7 +41,7 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
     private readonly ObjectKey key = first.Key;
     private readonly NewestVersion<ProtectedVirtualMachine> newest = new();
-    private readonly StatusBudget budget = new(time);
+    private readonly TokenBucket statusWrites = new(StatusBurst, TimeSpan.FromSeconds(1), time);
     private readonly DiskProvisioner disks = objects.NewDiskProvisioner();
     private readonly EvictionBudget eviction = objects.NewEvictionBudget();
     private readonly VmReconciler reconciler =
@@ -123,7 +129,7 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
         bool onlyCounters = stored.Checkpoint is not null && status.Checkpoint is not null
             && time.GetElapsedTime(writtenAt) < CounterInterval;
         if (VolumeDocument.ToJson(onlyCounters ? status with { Checkpoint = stored.Checkpoint } : status) != VolumeDocument.ToJson(stored)
-            && budget.TryTake())
+            && statusWrites.TryTake())
         {
             await StoreRecordAsync(status, token);
         }

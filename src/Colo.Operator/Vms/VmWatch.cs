@@ -118,11 +118,6 @@ internal sealed class VmWatch : IDisposable
         }
     }
 
-    private void OnVolume(ResourceChange<ReplicatedVolume> change)
-    {
-        foreach (ProtectedVirtualMachine vm in UsersOf(change.Key))
-        {
-            Queue.Add(new(vm.Metadata.Namespace, vm.Metadata.Name));
-        }
-    }
+    private void OnVolume(ResourceChange<ReplicatedVolume> change) =>
+        Queue.AddAll(UsersOf(change.Key).Select(vm => new ObjectKey(vm.Metadata.Namespace, vm.Metadata.Name)));
 }

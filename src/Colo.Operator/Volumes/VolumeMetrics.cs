@@ -8,9 +8,7 @@ namespace Colo.Operator.Volumes;
 
 internal sealed class VolumeMetrics
 {
-    private static readonly string[] PhaseLabels = ["namespace", "volume", "phase"];
-    private static readonly string[] VolumeLabels = ["namespace", "volume"];
-
+    private readonly ObjectMetrics metrics;
     private readonly ObjectSeries phases;
     private readonly ObjectSeries info;
     private readonly ObjectSeries replicas;
@@ -26,18 +24,18 @@ internal sealed class VolumeMetrics
     public VolumeMetrics(CollectorRegistry registry, AgentWatcher watcher, TimeProvider time, AgentTls? tls = null)
     {
         this.time = time;
-        MetricFactory make = Prometheus.Metrics.WithCustomRegistry(registry);
-        phases = new(make.CreateGauge("colo_volume_phase", "1 for the phase that the volume is in", PhaseLabels));
-        info = new(make.CreateGauge(
+        metrics = new(registry, "volume");
+        phases = metrics.Gauge("colo_volume_phase", "1 for the phase that the volume is in", "phase");
+        info = metrics.Gauge(
             "colo_volume_info", "always 1. The label claim is NAMESPACE/NAME, or empty for a volume without a claim",
-            [.. VolumeLabels, "claim", "primary", "secondary"]));
-        replicas = new(make.CreateGauge(
-            "colo_replica_reachable", "1 if the operator reaches the agent of the replica", [.. VolumeLabels, "node", "pool", "role"]));
-        wantedCopies = new(make.CreateGauge("colo_volume_spec_replicas", "number of copies that the volume should have", VolumeLabels));
-        unreadable = new(make.CreateGauge("colo_volume_unreadable", "1 if damaged blocks have no good copy, so reads fail", VolumeLabels));
-        failovers = make.CreateCounter("colo_failover_total", "failovers that were completed", VolumeLabels);
-        switchovers = make.CreateCounter("colo_switchover_total", "planned changes of primary that were completed", VolumeLabels);
-        failedFailovers = make.CreateCounter("colo_failover_failed_total", "attempts of a failover that failed", VolumeLabels);
+            "claim", "primary", "secondary");
+        replicas = metrics.Gauge("colo_replica_reachable", "1 if the operator reaches the agent of the replica", "node", "pool", "role");
+        wantedCopies = metrics.Gauge("colo_volume_spec_replicas", "number of copies that the volume should have");
+        unreadable = metrics.Gauge("colo_volume_unreadable", "1 if damaged blocks have no good copy, so reads fail");
+        failovers = metrics.Counter("colo_failover_total", "failovers that were completed");
+        switchovers = metrics.Counter("colo_switchover_total", "planned changes of primary that were completed");
+        failedFailovers = metrics.Counter("colo_failover_failed_total", "attempts of a failover that failed");
+        MetricFactory make = Prometheus.Metrics.WithCustomRegistry(registry);
         durations = make.CreateHistogram(
             "colo_failover_duration_seconds", "time from the former primary's last heartbeat until the new one serves",
             new HistogramConfiguration { Buckets = [1, 2, 3, 3.5, 4, 4.5, 5, 6, 8, 10, 15, 30, 60] });
@@ -50,24 +48,14 @@ internal sealed class VolumeMetrics
         }
     }
 
-    public void Forget(ObjectKey key)
-    {
-        phases.Forget(key);
-        info.Forget(key);
-        replicas.Forget(key);
-        wantedCopies.Forget(key);
-        unreadable.Forget(key);
-        failovers.RemoveLabelled(key.Namespace, key.Name);
-        switchovers.RemoveLabelled(key.Namespace, key.Name);
-        failedFailovers.RemoveLabelled(key.Namespace, key.Name);
-    }
+    public void Forget(ObjectKey key) => metrics.Forget(key);
 
     public void Observe(VolumeSession session, VolumePlan plan, VolumeObservation seen)
     {
         ObjectKey key = session.Volume.Key;
         VolumePhase phase = plan.Phase;
         phases.Show(key, ([phase.ToString()], 1));
-        wantedCopies.Show(key, ([], session.Volume.Value.Spec.Replicas));
+        wantedCopies.Set(key, session.Volume.Value.Spec.Replicas);
         ShowPlacement(session.Volume, seen);
 
         // Prometheus misses the first increase of a counter that it has not seen at 0.
@@ -89,8 +77,7 @@ internal sealed class VolumeMetrics
         }
     }
 
-    public void ShowDamage(ObjectKey key, ReplicatedVolumeStatus status) =>
-        unreadable.Show(key, ([], DataDamage.FailsReads(status) ? 1 : 0));
+    public void ShowDamage(ObjectKey key, ReplicatedVolumeStatus status) => unreadable.Set(key, DataDamage.FailsReads(status) ? 1 : 0);
 
     public void SwitchedOver(ObjectKey key) => switchovers.WithLabels(key.Namespace, key.Name).Inc();
 

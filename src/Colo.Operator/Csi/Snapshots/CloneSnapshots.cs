@@ -86,18 +86,12 @@ internal sealed class CloneSnapshots(
     {
         await watch.Listed.WaitAsync(token);
         cluster.VolumeChanged += OnVolume;
+        using Subscription ofVolumes = new(() => cluster.VolumeChanged -= OnVolume);
         watch.Changed += OnSnapshot;
-        try
-        {
-            cluster.Volumes.ToList().ForEach(volume => OnVolume(new(null, volume)));
-            watch.All.ToList().ForEach(snapshot => OnSnapshot(new(null, snapshot)));
-            await Task.Delay(Timeout.Infinite, token);
-        }
-        finally
-        {
-            cluster.VolumeChanged -= OnVolume;
-            watch.Changed -= OnSnapshot;
-        }
+        using Subscription ofSnapshots = new(() => watch.Changed -= OnSnapshot);
+        cluster.Volumes.ToList().ForEach(volume => OnVolume(new(null, volume)));
+        watch.All.ToList().ForEach(snapshot => OnSnapshot(new(null, snapshot)));
+        await Task.Delay(Timeout.Infinite, token);
 
         void OnVolume(ResourceChange<ReplicatedVolume> change)
         {

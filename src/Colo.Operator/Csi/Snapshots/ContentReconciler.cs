@@ -32,14 +32,8 @@ internal sealed class ContentReconciler(
     public async Task WatchAsync(SnapshotWatch watch, WorkQueue queue, CancellationToken token)
     {
         watch.Changed += Wake;
-        try
-        {
-            await KeySources.Changes(informer)(queue, token);
-        }
-        finally
-        {
-            watch.Changed -= Wake;
-        }
+        using Subscription subscription = new(() => watch.Changed -= Wake);
+        await KeySources.Changes(informer)(queue, token);
 
         void Wake(ResourceChange<ReplicatedVolumeSnapshot> change)
         {

@@ -82,18 +82,9 @@ internal sealed class DriverSnapshots(IKubernetes api, SnapshotWatch watch, Driv
             : existing;
     }
 
-    private async Task<Resource<ReplicatedVolumeSnapshot>> CreateAsync(JsonObject document, CancellationToken token)
-    {
-        try
-        {
-            return await watch.Client.CreateAsync(volumes.Namespace, document, token);
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
-        {
-            throw CsiError.Of(
-                StatusCode.FailedPrecondition, $"The CRD of {ReplicatedVolumeSnapshot.KindName} is missing. Install it.");
-        }
-    }
+    private async Task<Resource<ReplicatedVolumeSnapshot>> CreateAsync(JsonObject document, CancellationToken token) =>
+        await watch.Client.CreateAsync(volumes.Namespace, document, token).OrNullAsync(ApiErrorKind.NotFound)
+        ?? throw CsiError.Of(StatusCode.FailedPrecondition, $"The CRD of {ReplicatedVolumeSnapshot.KindName} is missing. Install it.");
 
     private async Task<JsonObject> ToDocumentAsync(SnapshotRequest order, (string Key, string Value)[] moreLabels, CancellationToken token)
     {
@@ -123,27 +114,13 @@ internal sealed class DriverSnapshots(IKubernetes api, SnapshotWatch watch, Driv
             annotations[SnapshotOrigin.GivenNameAnnotation] = given;
         }
 
-        return new()
-        {
-            ["apiVersion"] = ReplicatedVolume.GroupVersion,
-            ["kind"] = ReplicatedVolumeSnapshot.KindName,
-            ["metadata"] = metadata,
-            ["spec"] = JsonSerializer.SerializeToNode(order.Spec, VolumeDocument.JsonOptions),
-        };
+        return new() { ["metadata"] = metadata, ["spec"] = JsonSerializer.SerializeToNode(order.Spec, VolumeDocument.JsonOptions) };
     }
 
-    private async Task<Resource<Claim>?> FindClaimAsync(ObjectKey? claim, CancellationToken token)
-    {
-        try
-        {
-            return claim is { Name.Length: > 0 } key ? await claims.FindAsync(key, token) : null;
-        }
-        catch (ApiException e) when (e.Kind is ApiErrorKind.TooLong or ApiErrorKind.Malformed)
-        {
-            // The snapshot matters more than the claim's labels.
-            return null;
-        }
-    }
+    /// <summary>An unreadable claim counts as missing, because the snapshot matters more than the claim's labels.</summary>
+    private async Task<Resource<Claim>?> FindClaimAsync(ObjectKey? claim, CancellationToken token) => claim is { Name.Length: > 0 } key
+        ? await claims.GetAsync(key, token).OrNullAsync(ApiErrorKind.NotFound, ApiErrorKind.TooLong, ApiErrorKind.Malformed)
+        : null;
 
     /// <summary>A provisioned one has the name of its volume, which saves a list of all PersistentVolumes.</summary>
     private async Task<V1PersistentVolume?> PersistentVolumeOfAsync(string volume, CancellationToken token) =>

@@ -59,17 +59,10 @@ internal sealed class PendingRestores(IKubernetes api, OperatorOptions options, 
 
     private async Task<IEnumerable<Resource<Content>>> ContentsOfAsync(string handle, CancellationToken token)
     {
-        try
-        {
-            return Contents.Synced.IsCompleted && !Contents.Unknown.AnyIn("")
-                ? Contents.List().Where(HasHandle)
-                : (await contents.SelectAsync(new(), HasHandle, token)).Items;
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
-        {
-            // The cluster has no snapshot API.
-            return [];
-        }
+        // The cluster may have no snapshot API.
+        return Contents.Synced.IsCompleted && !Contents.Unknown.AnyIn("")
+            ? Contents.List().Where(HasHandle)
+            : (await contents.SelectAsync(new(), HasHandle, token).OrNullAsync(ApiErrorKind.NotFound))?.Items ?? [];
 
         bool HasHandle(Resource<Content> content) => content.Value.Spec is { Driver: CsiDriver.Name } spec
             && (content.Value.SnapshotHandle ?? spec.Source.SnapshotHandle) == handle;

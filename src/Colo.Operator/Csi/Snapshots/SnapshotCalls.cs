@@ -12,26 +12,18 @@ internal sealed class SnapshotCalls(DriverSnapshots snapshots, TimeProvider time
     /// <summary>A token is this prefix and the last name of the former page.</summary>
     private const string TokenPrefix = "after/";
 
-    /// <summary>Below the timeout that the chart gives the sidecar, so that the user learns why the snapshot is not taken.</summary>
-    private static readonly TimeSpan WaitTimeout = TimeSpan.FromSeconds(45);
-
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
 
     /// <summary>Returns when the snapshots are taken. The caller repeats the call until they are ready.</summary>
     public async Task<Snapshot[]> CreateAsync(IReadOnlyList<SnapshotRequest> orders, CancellationToken token)
     {
-        long start = time.GetTimestamp();
+        CallWait wait = new(time, PollInterval);
         Resource<ReplicatedVolumeSnapshot>[] members = [.. await snapshots.EnsureAsync(orders, token)];
         for (int i = 0; i < members.Length; i++)
         {
             while (!members[i].IsTaken())
             {
-                if (time.GetElapsedTime(start) > WaitTimeout)
-                {
-                    throw CsiError.Of(StatusCode.DeadlineExceeded, members[i].WhyNotReady());
-                }
-
-                await Task.Delay(PollInterval, time, token);
+                await wait.PauseAsync(members[i].WhyNotReady(), token);
                 members[i] = await snapshots.GetAsync(orders[i].Name, token);
             }
         }

@@ -71,8 +71,6 @@ internal sealed class SnapshotClasses(IKubernetes api, ServedTypes served, Opera
 
         return new()
         {
-            ["apiVersion"] = type.ApiVersion,
-            ["kind"] = type.Kind,
             ["metadata"] = new JsonObject { ["name"] = wanted.Name, ["labels"] = labels, ["annotations"] = annotations },
             ["driver"] = CsiDriver.Name,
             ["deletionPolicy"] = wanted.Retain ? "Retain" : "Delete",

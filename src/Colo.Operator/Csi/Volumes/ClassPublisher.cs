@@ -14,7 +14,7 @@ namespace Colo.Operator.Csi.Volumes;
 
 /// <summary>Publishes what each StorageClass of the driver offers: its capacity for the scheduler, and its access modes for CDI.</summary>
 internal sealed class ClassPublisher(IKubernetes api, StorageWatch watch, DriverVolumes volumes, OperatorOptions options, TimeProvider time)
-    : IReconciler
+    : IControllerSource, IReconciler
 {
     public const string DriverLabel = "csi.storage.k8s.io/drivername";
     public const string ManagerLabel = "csi.storage.k8s.io/managed-by";
@@ -28,6 +28,8 @@ internal sealed class ClassPublisher(IKubernetes api, StorageWatch watch, Driver
 
     private readonly ResourceClient<V1CSIStorageCapacity> capacities = new(api, StorageResources.Capacities, time);
     private readonly ResourceClient<JsonObject> profiles = new(api, StorageResources.StorageProfiles, time);
+
+    public IEnumerable<ControllerDefinition> DefineControllers() => [new(watch.Classes, this) { Synced = watch.Synced }];
 
     public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
@@ -71,8 +73,6 @@ internal sealed class ClassPublisher(IKubernetes api, StorageWatch watch, Driver
             ["name"] = storageClass.Key.Name,
             ["uid"] = storageClass.Uid,
         };
-        document["apiVersion"] = StorageResources.Capacities.ApiVersion;
-        document["kind"] = StorageResources.Capacities.Kind;
         document["metadata"] = new JsonObject
         {
             ["name"] = key.Name,
@@ -110,8 +110,7 @@ internal sealed class ClassPublisher(IKubernetes api, StorageWatch watch, Driver
                 PropertySet("ReadWriteMany", "Block"), PropertySet("ReadWriteOnce", "Block"), PropertySet("ReadWriteOnce", "Filesystem")),
             ["cloneStrategy"] = (string?)profile.Value["spec"]?["cloneStrategy"] ?? "csi-clone",
         };
-        JsonObject patch = new() { ["metadata"] = new JsonObject { ["resourceVersion"] = profile.ResourceVersion }, ["spec"] = spec };
-        await profiles.MergePatchAsync(key, patch, null, token);
+        await profiles.PatchIfUnchangedAsync(profile, new() { ["spec"] = spec }, null, token);
     }
 
     private PlacementCapacity CapacityOf(V1StorageClass storageClass)

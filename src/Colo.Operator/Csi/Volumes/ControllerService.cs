@@ -13,9 +13,6 @@ namespace Colo.Operator.Csi.Volumes;
 internal sealed class ControllerService(DriverVolumes volumes, SnapshotCalls snapshots, TimeProvider time)
     : Colo.Csi.Controller.ControllerBase
 {
-    /// <summary>Below the timeout that the chart gives the sidecar, so that the claim's Event says why the volume is not ready.</summary>
-    private static readonly TimeSpan WaitTimeout = TimeSpan.FromSeconds(45);
-
     private static readonly TimeSpan CachePollInterval = TimeSpan.FromMilliseconds(100);
 
     private static readonly RpcType[] Capabilities =
@@ -69,18 +66,13 @@ internal sealed class ControllerService(DriverVolumes volumes, SnapshotCalls sna
         ByteQuantity wanted = VolumeOrder.ParseExpansion(request.CapacityRange);
         return RunExclusivelyAsync(name, async () =>
         {
-            long start = time.GetTimestamp();
+            CallWait wait = new(time, CachePollInterval);
             ByteQuantity? size;
             while ((size = await volumes.GrowAsync(name, wanted, context.CancellationToken)) is null)
             {
-                if (time.GetElapsedTime(start) > WaitTimeout)
-                {
-                    throw CsiError.Of(
-                        StatusCode.DeadlineExceeded,
-                        $"The volume {volumes.KeyOf(name)} has not grown yet: {volumes.Cached(name)?.Value.Status?.Message}");
-                }
-
-                await Task.Delay(CachePollInterval, time, context.CancellationToken);
+                await wait.PauseAsync(
+                    $"The volume {volumes.KeyOf(name)} has not grown yet: {volumes.Cached(name)?.Value.Status?.Message}",
+                    context.CancellationToken);
             }
 
             return new ControllerExpandVolumeResponse { CapacityBytes = size.Value.Bytes, NodeExpansionRequired = true };
@@ -134,15 +126,10 @@ internal sealed class ControllerService(DriverVolumes volumes, SnapshotCalls sna
 
     private async Task WaitUntilUsableAsync(Resource<ReplicatedVolume> volume, CancellationToken token)
     {
-        long start = time.GetTimestamp();
+        CallWait wait = new(time, CachePollInterval);
         while (!DriverVolumes.IsUsable(volume.Value))
         {
-            if (time.GetElapsedTime(start) > WaitTimeout)
-            {
-                throw CsiError.Of(StatusCode.DeadlineExceeded, $"The volume {volume.Key} is not ready yet: {volume.Value.Status?.Message}");
-            }
-
-            await Task.Delay(CachePollInterval, time, token);
+            await wait.PauseAsync($"The volume {volume.Key} is not ready yet: {volume.Value.Status?.Message}", token);
             if (volumes.Cached(volume.Key.Name) is { } latest && latest.Uid == volume.Uid)
             {
                 volume = latest;

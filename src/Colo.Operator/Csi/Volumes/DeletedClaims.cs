@@ -76,14 +76,9 @@ internal sealed class DeletedClaims(IKubernetes api, StorageWatch watch, EventRe
     private async Task RemoveAsync(Resource<Claim> claim, string finalizer, CancellationToken token)
     {
         JsonArray kept = [.. claim.Metadata.Finalizers.Where(f => f != finalizer).Select(f => (JsonNode?)f)];
-        JsonObject metadata = new() { ["resourceVersion"] = claim.ResourceVersion, ["finalizers"] = kept };
-        try
-        {
-            await claims.MergePatchAsync(claim.Key, new JsonObject { ["metadata"] = metadata }, "status", token);
-        }
-        catch (ApiException e) when (e.Kind is ApiErrorKind.Conflict or ApiErrorKind.NotFound)
-        {
-            // Kubernetes removes its own finalizers at the same time. That change queues the claim again.
-        }
+
+        // Kubernetes removes its own finalizers at the same time. That change queues the claim again.
+        await claims.PatchMetadataIfUnchangedAsync(claim, "finalizers", kept, "status", token)
+            .OrNullAsync(ApiErrorKind.Conflict, ApiErrorKind.NotFound);
     }
 }

@@ -49,15 +49,11 @@ internal sealed partial class DriverLabels(IKubernetes api, ClusterWatch cluster
     private async Task RemoveAsync(Resource<V1Node> node, CancellationToken token)
     {
         // The version protects the labels of a driver that has registered again.
-        JsonObject metadata = new()
-        {
-            ["resourceVersion"] = node.ResourceVersion,
-            ["labels"] = new JsonObject { [CsiDriver.TopologyKey] = null, [CsiDriver.PresenceKey] = null },
-        };
+        JsonObject labels = new() { [CsiDriver.TopologyKey] = null, [CsiDriver.PresenceKey] = null };
         try
         {
             // The kubelet uses this subresource too. It gives no access to the node's spec.
-            await nodes.MergePatchAsync(node.Key, new JsonObject { ["metadata"] = metadata }, "status", token);
+            await nodes.PatchMetadataIfUnchangedAsync(node, "labels", labels, "status", token);
             Removed(log, node.Key.Name);
         }
         catch (ApiException e) when (e.Kind is ApiErrorKind.Conflict or ApiErrorKind.NotFound)

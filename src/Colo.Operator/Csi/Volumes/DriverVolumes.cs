@@ -60,11 +60,7 @@ internal sealed class DriverVolumes(
     {
         JsonObject metadata = claim is { } key ? ClaimMetadata(key) : [];
         JsonObject labels = (metadata["labels"] ??= new JsonObject()).AsObject();
-        foreach (string empty in labels.Where(l => l.Value is null).Select(l => l.Key).ToList())
-        {
-            labels.Remove(empty);
-        }
-
+        labels.RemoveWhere(label => label.Value is null);
         metadata["name"] = name;
         labels[ProvisionedVolume.Label] = CsiDriver.Name;
         return metadata;
@@ -287,8 +283,6 @@ internal sealed class DriverVolumes(
         PlacementSpec placement = order.Spec.Placement with { PrimaryNode = PrimaryNodeFor(order) };
         return new()
         {
-            ["apiVersion"] = ReplicatedVolume.GroupVersion,
-            ["kind"] = ReplicatedVolume.KindName,
             ["metadata"] = metadata,
             ["spec"] = JsonSerializer.SerializeToNode(order.Spec with { Placement = placement }, VolumeDocument.JsonOptions),
         };

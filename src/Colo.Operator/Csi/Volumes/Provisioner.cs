@@ -20,7 +20,8 @@ namespace Colo.Operator.Csi.Volumes;
 /// </remarks>
 internal sealed class Provisioner(
     IKubernetes api, StorageWatch watch, DriverVolumes volumes, DataSources sources, EventRecorder events, OperatorOptions options,
-    DeletionGuard guard, CloneSnapshots clones, ReleasedSources released, ClusterWatch cluster, TimeProvider time) : IReconciler
+    DeletionGuard guard, CloneSnapshots clones, ReleasedSources released, ClusterWatch cluster, TimeProvider time)
+    : IControllerSource, IReconciler
 {
     /// <summary>Kubernetes sets it on a claim for which it found no existing PersistentVolume.</summary>
     private const string ProvisionerAnnotation = "volume.kubernetes.io/storage-provisioner";
@@ -37,6 +38,9 @@ internal sealed class Provisioner(
     private readonly ResourceClient<Claim> claims = new(api, StorageResources.Claims, time);
     private readonly ResourceClient<V1PersistentVolume> persistentVolumes = new(api, StorageResources.PersistentVolumes, time);
     private readonly FinalizerPatcher<V1PersistentVolume> finalizers = new(api, StorageResources.PersistentVolumes, time);
+
+    public IEnumerable<ControllerDefinition> DefineControllers() =>
+        [new(watch.Volumes, this) { Synced = watch.Synced, Watches = [KeySources.Running(watch.RunAsync)] }];
 
     public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
@@ -156,15 +160,11 @@ internal sealed class Provisioner(
             return ReconcileResult.Done;
         }
 
-        try
+        // If it exists, the cache does not show it yet.
+        JsonNode persistent = ClaimTranslation.ToPersistentVolume(claim, storageClass, volume.Value.Spec.Size);
+        if (await persistentVolumes.CreateAsync(null, persistent, token).OrNullAsync(ApiErrorKind.AlreadyExists) is not null)
         {
-            JsonNode persistent = ClaimTranslation.ToPersistentVolume(claim, storageClass, volume.Value.Spec.Size);
-            await persistentVolumes.CreateAsync(null, persistent, token);
             Report(claim, EventType.Normal, EventReason.ProvisioningSucceeded, $"Created the volume {volume.Key}.");
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.AlreadyExists)
-        {
-            // The cache does not show it yet.
         }
 
         return ReconcileResult.Done;

@@ -14,7 +14,7 @@ namespace Colo.Operator.Csi.Volumes;
 /// Conditions and Events are those of the stock resizer. The operator may crash between any two steps.
 /// </summary>
 internal sealed class Resizer(IKubernetes api, StorageWatch watch, DriverVolumes volumes, EventRecorder events, TimeProvider time)
-    : IReconciler
+    : IControllerSource, IReconciler
 {
     private const string Resizing = "Resizing";
     private const string Failed = "ControllerResizeError";
@@ -28,6 +28,8 @@ internal sealed class Resizer(IKubernetes api, StorageWatch watch, DriverVolumes
 
     private readonly ResourceClient<Claim> claims = new(api, StorageResources.Claims, time);
     private readonly ResourceClient<V1PersistentVolume> persistentVolumes = new(api, StorageResources.PersistentVolumes, time);
+
+    public IEnumerable<ControllerDefinition> DefineControllers() => [new(watch.GrowingClaims, this) { Synced = watch.Synced }];
 
     public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
@@ -64,7 +66,7 @@ internal sealed class Resizer(IKubernetes api, StorageWatch watch, DriverVolumes
             if (capacityBytes < claim.Value.RequestedBytes)
             {
                 JsonObject capacity = new() { ["capacity"] = new JsonObject { ["storage"] = size.ToString() } };
-                await persistentVolumes.MergePatchAsync(persistent.Key, IfUnchanged(persistent, "spec", capacity), null, token);
+                await persistentVolumes.PatchIfUnchangedAsync(persistent, new() { ["spec"] = capacity }, null, token);
             }
 
             await ReportAsync(
@@ -109,7 +111,9 @@ internal sealed class Resizer(IKubernetes api, StorageWatch watch, DriverVolumes
             ["allocatedResources"] = new JsonObject { ["storage"] = allocated.Storage },
             ["allocatedResourceStatuses"] = new JsonObject { ["storage"] = state },
         };
-        Resource<Claim> written = await claims.MergePatchAsync(claim.Key, IfUnchanged(claim, "status", status), "status", token);
+
+        // The kubelet writes the claim too, and the caches may lag.
+        Resource<Claim> written = await claims.PatchIfUnchangedAsync(claim, new() { ["status"] = status }, "status", token);
         events.Record(StorageResources.Claims.ReferenceTo(claim), type == Failed ? EventType.Warning : EventType.Normal, reason, message);
         return written;
     }
@@ -139,8 +143,4 @@ internal sealed class Resizer(IKubernetes api, StorageWatch watch, DriverVolumes
 
     private static bool Is(JsonElement condition, params string[] types) =>
         condition.TryGetProperty("type", out JsonElement type) && types.Contains(type.GetString(), StringComparer.Ordinal);
-
-    /// <summary>The kubelet writes the claim too, and the caches may lag.</summary>
-    private static JsonObject IfUnchanged<T>(Resource<T> read, string section, JsonObject content) =>
-        new() { ["metadata"] = new JsonObject { ["resourceVersion"] = read.ResourceVersion }, [section] = content };
 }

@@ -68,19 +68,13 @@ internal sealed class StorageWatch : IDisposable
     public async Task RunAsync(CancellationToken token)
     {
         cluster.VolumeChanged += OnVolume;
-        try
+        using Subscription subscription = new(() => cluster.VolumeChanged -= OnVolume);
+        foreach (Resource<ReplicatedVolume> volume in cluster.Volumes)
         {
-            foreach (Resource<ReplicatedVolume> volume in cluster.Volumes)
-            {
-                OnVolume(new(null, volume));
-            }
+            OnVolume(new(null, volume));
+        }
 
-            await Together.RunAsync(token, persistentVolumes.RunAsync, classes.RunAsync, claims.RunAsync);
-        }
-        finally
-        {
-            cluster.VolumeChanged -= OnVolume;
-        }
+        await Together.RunAsync(token, persistentVolumes.RunAsync, classes.RunAsync, claims.RunAsync);
     }
 
     public void Dispose()
@@ -123,10 +117,8 @@ internal sealed class StorageWatch : IDisposable
     private void OnClass(ResourceChange<V1StorageClass> change)
     {
         Classes.Add(change.Key);
-        foreach ((string name, _) in unboundClaims.Where(c => ClaimTranslation.ClassNameOf(c.Value) == change.Key.Name))
-        {
-            Enqueue(name);
-        }
+        Volumes.AddAll(unboundClaims.Where(c => ClaimTranslation.ClassNameOf(c.Value) == change.Key.Name)
+            .Select(c => new ObjectKey("", c.Key)));
     }
 
     /// <summary>The frequent status changes of a volume matter only until it has a PersistentVolume.</summary>

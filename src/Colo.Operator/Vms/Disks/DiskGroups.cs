@@ -12,11 +12,11 @@ internal sealed class DiskGroups : IVolumeInput
     private readonly VmWatch watch;
     private readonly WorkQueue volumes;
     private readonly VmRooms rooms;
-    private readonly IEnumerable<INodeAvoidance> avoidances;
+    private readonly AntiAffinityGroups groups;
 
-    public DiskGroups(VmWatch watch, WorkQueue volumes, VmRooms rooms, IEnumerable<INodeAvoidance> avoidances)
+    public DiskGroups(VmWatch watch, WorkQueue volumes, VmRooms rooms, AntiAffinityGroups groups)
     {
-        (this.watch, this.volumes, this.rooms, this.avoidances) = (watch, volumes, rooms, avoidances);
+        (this.watch, this.volumes, this.rooms, this.groups) = (watch, volumes, rooms, groups);
         watch.VmChanged += OnVm;
         watch.Cluster.VolumeChanged += OnVolume;
     }
@@ -42,7 +42,7 @@ internal sealed class DiskGroups : IVolumeInput
             return null;
         }
 
-        AvoidedNode[] avoided = [.. avoidances.SelectMany(avoidance => avoidance.AvoidedBy(vm))];
+        AvoidedNode[] avoided = [.. groups.AvoidedBy(vm)];
         DiskGroup group =
             rooms.Steer(vm, new(vm.Metadata.Name, disks, NodeOf(vm)) { Avoided = avoided, StandbyNode = StandbyNodeOf(vm) }, nodes);
         return disks.Length > 1 || group.Avoided.Count > 0 ? group : null;
@@ -96,13 +96,8 @@ internal sealed class DiskGroups : IVolumeInput
         }
     }
 
-    private void QueueDisksOf(ProtectedVirtualMachine vm)
-    {
-        foreach (string name in vm.VolumeNames())
-        {
-            volumes.Add(new(vm.Metadata.Namespace, name));
-        }
-    }
+    private void QueueDisksOf(ProtectedVirtualMachine vm) =>
+        volumes.AddAll(vm.VolumeNames().Select(name => new ObjectKey(vm.Metadata.Namespace, name)));
 
     private static string? NodeOf(ProtectedVirtualMachine? vm) => (vm?.Status?.Record.Primary ?? vm?.Status?.Record.Secondary)?.Node;
 

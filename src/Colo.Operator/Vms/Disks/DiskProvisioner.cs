@@ -116,10 +116,7 @@ internal sealed class DiskProvisioner(
             where key.StartsWith(VmVolumes.UsedPrefix, StringComparison.Ordinal)
             where used.GetValueOrDefault(key) != present?.GetValueOrDefault(key)
             select KeyValuePair.Create(key, (JsonNode?)used.GetValueOrDefault(key)));
-        JsonObject metadata = new() { ["resourceVersion"] = vm.ResourceVersion, ["annotations"] = changes };
-        return changes.Count == 0
-            ? vm
-            : await vms.MergePatchAsync(vm.Key, new JsonObject { ["metadata"] = metadata }, subresource: null, token);
+        return changes.Count == 0 ? vm : await vms.PatchMetadataIfUnchangedAsync(vm, "annotations", changes, subresource: null, token);
     }
 
     private static JsonObject Set<T>(string path, T value) => new() { ["op"] = "add", ["path"] = path, ["value"] = ToJson(value) };

@@ -186,14 +186,10 @@ internal sealed class VmPolicyController : IControllerSource, IReconciler, IDisp
             metadata = new { name = key.Name, labels = guest.PodLabels, resourceVersion = found?.ResourceVersion },
             spec,
         });
-        try
-        {
-            await (found is null ? client.CreateAsync(home, manifest, token) : client.ReplaceAsync(key, manifest, null, token));
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.AlreadyExists)
-        {
-            // The cache lags. The policy's arrival there queues the VM again.
-        }
+
+        // If it exists, the cache lags. The policy's arrival there queues the VM again.
+        await (found is null ? client.CreateAsync(home, manifest, token) : client.ReplaceAsync(key, manifest, null, token))
+            .OrNullAsync(ApiErrorKind.AlreadyExists);
     }
 
     private Guest GuestOf(Resource<ProtectedVirtualMachine> vm) => new(vm.Uid, vm.Key.Namespace, vm.Key.Name)
@@ -227,13 +223,7 @@ internal sealed class VmPolicyController : IControllerSource, IReconciler, IDisp
         }
     }
 
-    private void Queue(IEnumerable<Resource<ProtectedVirtualMachine>> vms)
-    {
-        foreach (Resource<ProtectedVirtualMachine> vm in vms.Where(IsOnPodNetwork))
-        {
-            queue.Add(vm.Key);
-        }
-    }
+    private void Queue(IEnumerable<Resource<ProtectedVirtualMachine>> vms) => queue.AddAll(vms.Where(IsOnPodNetwork).Select(vm => vm.Key));
 
     private ObjectKey KeyOf(string vmUid) => new(home, $"vm-{vmUid}");
 

@@ -1,26 +1,22 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Kubernetes;
+using Colo.Operator.Cluster;
 using k8s;
 
 namespace Colo.Operator.Vms.Services;
 
 /// <summary>Watches and writes the objects of one kind that have <see cref="ServiceManifests.Label"/>. It changes no others.</summary>
-internal sealed class LabelledObjects
+/// <param name="namespaces">Empty means all.</param>
+internal sealed class LabelledObjects(
+    IKubernetes api, ResourceType<JsonElement> type, IEnumerable<string> namespaces, TimeProvider time, ILogger log)
 {
-    private readonly ResourceClient<JsonElement> client;
-    private readonly Informer<JsonElement>[] informers;
-
-    /// <param name="namespaces">Empty means all.</param>
-    public LabelledObjects(IKubernetes api, ResourceType<JsonElement> type, IEnumerable<string> namespaces, TimeProvider time, ILogger log)
-    {
-        client = new(api, type, time);
-        informers =
-        [
-            .. namespaces.DefaultIfEmpty("").Select(name =>
-                new Informer<JsonElement>(api, type, new() { Namespace = name, LabelSelector = ServiceManifests.Label }, time, log)),
-        ];
-    }
+    private readonly ResourceClient<JsonElement> client = new(api, type, time);
+    private readonly Informer<JsonElement>[] informers =
+    [
+        .. namespaces.DefaultIfEmpty("").Select(name =>
+            new Informer<JsonElement>(api, type, new() { Namespace = name, LabelSelector = ServiceManifests.Label }, time, log)),
+    ];
 
     /// <summary>Queues the VM of each object that changes.</summary>
     public Task WatchAsync(WorkQueue queue, CancellationToken token)
@@ -41,7 +37,6 @@ internal sealed class LabelledObjects
     {
         if ((Cached(key) ?? await client.FindAsync(key, token)) is not { } found)
         {
-            (manifest["apiVersion"], manifest["kind"]) = (client.Type.ApiVersion, client.Type.Kind);
             return await client.CreateAsync(key.Namespace, manifest, token);
         }
 
@@ -55,8 +50,7 @@ internal sealed class LabelledObjects
             return found;
         }
 
-        manifest["metadata"]!["resourceVersion"] = found.ResourceVersion;
-        return await client.MergePatchAsync(key, manifest, subresource: null, token);
+        return await client.PatchIfUnchangedAsync(found, manifest.AsObject(), subresource: null, token);
     }
 
     public Task DeleteAsync(ObjectKey key, string vmName, CancellationToken token) =>
@@ -64,8 +58,7 @@ internal sealed class LabelledObjects
             ? client.DeleteAsync(key, found.Uid, token)
             : Task.CompletedTask;
 
-    private static string? VmNameOf(Resource<JsonElement> resource) =>
-        resource.Metadata.Labels is { } labels && labels.TryGetValue(ServiceManifests.Label, out string? name) ? name : null;
+    private static string? VmNameOf(Resource<JsonElement> resource) => resource.Metadata.Labels.Find(ServiceManifests.Label);
 
     private static bool Includes(JsonNode? actual, JsonNode? wanted) => (actual, wanted) switch
     {

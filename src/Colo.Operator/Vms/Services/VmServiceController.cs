@@ -121,13 +121,7 @@ internal sealed class VmServiceController : IControllerSource, IReconciler, IDis
     {
         HashSet<IPAddress> changed = [.. ForeignAddresses.ClaimsOf(change.Old)];
         changed.SymmetricExceptWith(ForeignAddresses.ClaimsOf(change.New));
-        foreach (Resource<ProtectedVirtualMachine> vm in changed.Count == 0 ? [] : watch.Vms)
-        {
-            if (changed.Overlaps(ForeignAddresses.ClaimsOf(vm)))
-            {
-                queue.Add(vm.Key);
-            }
-        }
+        queue.AddAll(changed.Count == 0 ? [] : watch.Vms.Where(vm => changed.Overlaps(ForeignAddresses.ClaimsOf(vm))).Select(vm => vm.Key));
     }
 
     private Task DeleteSliceAsync(ObjectKey vm, CancellationToken token) =>

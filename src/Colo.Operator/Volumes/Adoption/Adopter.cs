@@ -119,11 +119,8 @@ internal sealed class Adopter(
         await publisher.PublishAsync(session, status, plan: null, token);
     }
 
-    private async Task PatchAsync(VolumeSession session, JsonObject patch, CancellationToken token)
-    {
-        (patch["metadata"] ??= new JsonObject())["resourceVersion"] = session.Volume.ResourceVersion;
-        session.Wrote(await volumes.MergePatchAsync(session.Volume.Key, patch, patch.ContainsKey("status") ? "status" : null, token));
-    }
+    private async Task PatchAsync(VolumeSession session, JsonObject patch, CancellationToken token) =>
+        session.Wrote(await volumes.PatchIfUnchangedAsync(session.Volume, patch, patch.ContainsKey("status") ? "status" : null, token));
 
     private static JsonObject Naming(string uid) => new() { ["annotations"] = new JsonObject { [VolumeIdentity.Annotation] = uid } };
 

@@ -44,17 +44,11 @@ internal sealed class UnreadPools(IKubernetes api, ClusterWatch cluster, Operato
             return recent.Nodes;
         }
 
-        try
-        {
-            ResourceList<Pod> all =
-                await pods.ListAsync(new() { Namespace = options.Namespace, LabelSelector = AgentLease.Label, IsTrusted = true }, token);
-            return (listed = new([.. all.Items.Select(pod => pod.Value.Spec.NodeName).OfType<string>()], time.GetTimestamp())).Nodes;
-        }
-        catch (ApiException e) when (e.Kind == ApiErrorKind.Forbidden)
-        {
-            // Only the CSI driver and the drain guards bring this right.
-            return [];
-        }
+        // Only the CSI driver and the drain guards bring the right to list pods.
+        ListOptions agents = new() { Namespace = options.Namespace, LabelSelector = AgentLease.Label, IsTrusted = true };
+        return await pods.ListAsync(agents, token).OrNullAsync(ApiErrorKind.Forbidden) is { } all
+            ? (listed = new([.. all.Items.Select(pod => pod.Value.Spec.NodeName).OfType<string>()], time.GetTimestamp())).Nodes
+            : [];
     }
 
     private sealed record AgentPods(string[] Nodes, long Timestamp);

@@ -1,6 +1,5 @@
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using k8s.Models;
 
 namespace Colo.Operator.Volumes.Consumers;
 
@@ -10,10 +9,10 @@ namespace Colo.Operator.Volumes.Consumers;
 /// </summary>
 internal static class KubeVirtPods
 {
-    public static bool IsLauncher(this Resource<Pod> pod) => ControllerOf(pod)?.Kind == "VirtualMachineInstance";
+    public static bool IsLauncher(this Resource<Pod> pod) => pod.Controller()?.Kind == "VirtualMachineInstance";
 
     /// <summary>True for each pod that <see cref="ByInstance"/> can assign to a VM.</summary>
-    public static bool MayBelongToVm(this Resource<Pod> pod) => pod.IsLauncher() || ControllerOf(pod)?.Kind == "Pod";
+    public static bool MayBelongToVm(this Resource<Pod> pod) => pod.IsLauncher() || pod.Controller()?.Kind == "Pod";
 
     /// <summary>Groups pods by their VirtualMachineInstance. The key of all other pods is null.</summary>
     public static ILookup<ObjectKey?, Resource<Pod>> ByInstance(IReadOnlyCollection<Resource<Pod>> pods)
@@ -21,12 +20,9 @@ internal static class KubeVirtPods
         Dictionary<(string Namespace, string? Uid), ObjectKey?> launchers = [];
         foreach (Resource<Pod> launcher in pods.Where(IsLauncher))
         {
-            launchers[(launcher.Key.Namespace, launcher.Uid)] = new ObjectKey(launcher.Key.Namespace, ControllerOf(launcher)!.Name);
+            launchers[(launcher.Key.Namespace, launcher.Uid)] = new ObjectKey(launcher.Key.Namespace, launcher.Controller()!.Name);
         }
 
-        return pods.ToLookup(pod => launchers.GetValueOrDefault((pod.Key.Namespace, pod.IsLauncher() ? pod.Uid : ControllerOf(pod)?.Uid)));
+        return pods.ToLookup(pod => launchers.GetValueOrDefault((pod.Key.Namespace, pod.IsLauncher() ? pod.Uid : pod.Controller()?.Uid)));
     }
-
-    private static V1OwnerReference? ControllerOf(Resource<Pod> pod) =>
-        pod.Metadata.OwnerReferences?.FirstOrDefault(o => o.Controller == true);
 }

@@ -1,4 +1,5 @@
 using Colo.Control;
+using Colo.Operator.Cluster;
 
 namespace Colo.Operator.Volumes.Consumers;
 
@@ -18,11 +19,7 @@ internal sealed class PodChecks
     {
         lock (guard)
         {
-            foreach (string node in results.Where(r => time.GetElapsedTime(r.Value.At) > Lifetime).Select(r => r.Key).ToArray())
-            {
-                results.Remove(node);
-            }
-
+            results.RemoveWhere(r => time.GetElapsedTime(r.Value.At) > Lifetime);
             return results.ToDictionary(r => r.Key, r => r.Value.Result, StringComparer.Ordinal);
         }
     }

@@ -8,7 +8,7 @@ using k8s;
 namespace Colo.Operator.Volumes.Quiesce;
 
 /// <summary>The guest thaws itself after <see cref="ThawsItself"/>, so a crash of the operator cannot leave it frozen.</summary>
-public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> log) : IGuestQuiesce
+public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> log)
 {
     public static readonly TimeSpan ThawsItself = TimeSpan.FromSeconds(30);
 
@@ -19,6 +19,7 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
 
     private readonly ConcurrentDictionary<string, TaskCompletionSource> turns = new(StringComparer.Ordinal);
 
+    /// <summary>Freezes the guest's filesystems. Disposing the result always thaws them.</summary>
     public async Task<IAsyncDisposable> FreezeAsync(ObjectKey guest, CancellationToken token)
     {
         string instance = guest.Name;

@@ -6,7 +6,7 @@ using Colo.Operator.Cluster;
 namespace Colo.Operator.Volumes.Quiesce;
 
 /// <summary>If the freeze fails, the checkpoint is only crash-consistent, and an Event reports it.</summary>
-internal sealed class QuiescedCheckpoint(IGuestQuiesce guests, GuestFinder finder, VolumeEventSender events)
+internal sealed class QuiescedCheckpoint(KubeVirtQuiesce guests, GuestFinder finder, VolumeEventSender events)
 {
     public async Task<IAsyncDisposable?> FreezeIfNeededAsync(Resource<ReplicatedVolume> volume, VolumePlan plan, CancellationToken token)
     {

@@ -24,12 +24,8 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
 
     public VolumeRequests Read(VolumeSession session, VolumeRecord? record)
     {
-        foreach (RequestVerb verb in session.Unwritten.Where(one => ValueOf(session.Volume, one.Key) != one.Value.Value)
-            .Select(one => one.Key).ToArray())
-        {
-            session.Unwritten.Remove(verb); // the request was withdrawn or replaced
-        }
-
+        // These requests were withdrawn or replaced.
+        session.Unwritten.RemoveWhere(one => ValueOf(session.Volume, one.Key) != one.Value.Value);
         return VolumeRequests.Read(session.Volume.Value.Metadata.Annotations, time.GetUtcNow(), session.Pending, record)
             .Without(session.Unwritten.Keys);
     }
@@ -96,13 +92,9 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
         for (int attempt = 0; attempt < MaxAttempts && latest is not null && latest.Uid == session.Volume.Uid
             && ValueOf(latest, verb) == value; attempt++)
         {
-            JsonObject patch = new()
-            {
-                ["metadata"] = new JsonObject { ["resourceVersion"] = latest.ResourceVersion, ["annotations"] = annotations.DeepClone() },
-            };
             try
             {
-                session.Wrote(await volumes.MergePatchAsync(latest.Key, patch, null, token));
+                session.Wrote(await volumes.PatchMetadataIfUnchangedAsync(latest, "annotations", annotations.DeepClone(), null, token));
                 return true;
             }
             catch (ApiException e) when (e.Kind == ApiErrorKind.Conflict)
