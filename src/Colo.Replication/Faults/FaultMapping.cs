@@ -11,6 +11,18 @@ public static class FaultMapping
     public static bool IsExpected(Exception e) =>
         e is IOException or UnauthorizedAccessException or VolumeFaultException or InvalidDataException or ReplicationException;
 
+    public static async Task MapAsync(Func<ValueTask> call)
+    {
+        try
+        {
+            await call();
+        }
+        catch (ReplicationException e)
+        {
+            throw ToFault(e);
+        }
+    }
+
     public static VolumeFaultException ToFault(Exception e) => e switch
     {
         VolumeFaultException already => already,
@@ -29,7 +41,6 @@ public static class FaultMapping
             ReplicationFault.StaleTerm or ReplicationFault.Superseded => VolumeFaultKind.StaleTerm,
             ReplicationFault.WrongState or ReplicationFault.Mismatch or ReplicationFault.Unrelated
                 or ReplicationFault.NeedsResync => VolumeFaultKind.Precondition,
-            ReplicationFault.Arbiter => VolumeFaultKind.Unavailable,
             _ => VolumeFaultKind.Failed,
         },
         e.Error is null || e.Message.Contains(e.Error.Message, StringComparison.Ordinal) ? e.Message : $"{e.Message} ({e.Error})",
