@@ -1,5 +1,4 @@
 using System.Reflection;
-using System.Text.RegularExpressions;
 using NetArchTest.Rules;
 
 namespace Colo.Architecture.Tests;
@@ -36,20 +35,34 @@ public sealed class DependencyTests
         ["Colo.Blocks", "Colo.Linux", "Colo.Nbd", "Colo.Fuse", "Colo.Qcow2", "Colo.Replication", "Colo.Contracts", "Colo.Control",
             "Colo.Kubernetes", "Colo.Csi", "Colo.Fronts"];
 
-    /// <summary>The layers of src/Colo.Operator/README.md, from the top. A folder includes its subfolders.</summary>
-    private static readonly string[][] OperatorLayers =
-    [
-        ["Hosting", "Crd"],
-        ["Schedules", "Backups", "Drains", "Site", "LostNodes", "DeadMounts", "Nodes", "Keepers", "Tls", "VmAccess", "ControlPlane"],
-        ["Csi"],
-        ["Snapshots", "Vms"],
-        ["Volumes"],
-        ["Cluster"],
-        ["Options"],
-    ];
-
-    /// <summary>For each top folder of the operator, the other top folders that its code references.</summary>
-    private static readonly Lazy<Dictionary<string, string[]>> OperatorReferences = new(ReadOperatorReferences);
+    /// <summary>The top folders of each project, from the top. A folder includes its subfolders. Files in the root are left out.</summary>
+    private static readonly Dictionary<string, string[]> Layers = new(StringComparer.Ordinal)
+    {
+        ["Colo.Agent"] = ["Hosting", "Metrics Service", "Network", "Csi Volumes", "Cluster", "Checks Listeners Pools", "Options"],
+        ["Colo.Backup"] = ["Hosting", "Service", "Uploads", "Retention", "Checks", "Restores Work", "Options Restic", "Stores"],
+        ["Colo.Cli"] =
+        [
+            "VmSnapshots", "Backups Reports Ui", "Doctor Setup Shell Snapshots", "Nodes Restores Site VmAccess Vms Volumes",
+            "Installation", "Manifests Output",
+        ],
+        ["Colo.Contracts"] = ["Snapshots", "Vms", "Certificates Fields Nodes Protocol Record"],
+        ["Colo.Control"] = ["Forecast", "Vms", "Execution Snapshots", "Planning", "Agents"],
+        ["Colo.Fronts"] = ["Guests Pods", "Links"],
+        ["Colo.Kubernetes"] = ["Controllers", "Leadership Writing", "Client Informers", "Reading", "Requests", "Connection Objects"],
+        ["Colo.Linux"] = ["Devices Network", "Native"],
+        ["Colo.Nbd"] = ["Client", "Server", "Wire"],
+        ["Colo.Operator"] =
+        [
+            "Hosting Crd", "Schedules Backups Drains Site LostNodes DeadMounts Nodes Keepers Tls VmAccess ControlPlane", "Csi",
+            "Snapshots Vms", "Volumes", "Cluster", "Options",
+        ],
+        ["Colo.Replication"] =
+        [
+            "Replica", "Primary", "Resync", "Verify", "Repair", "Secondary Serving", "Snapshots", "Checksums Peers",
+            "Lineage Pacing SavedBlocks", "Digests Faults Terms",
+        ],
+        ["Colo.VmKeeper"] = ["Lockstep Migration", "Running", "Guest Memory", "Instance Reader", "Access Disks Networks", "Qemu"],
+    };
 
     public static TheoryData<string> AllProjects => [.. Repository.Projects.Keys.Order(StringComparer.Ordinal)];
 
@@ -73,27 +86,27 @@ public sealed class DependencyTests
         result.IsSuccessful.ShouldBeTrue($"{string.Join(", ", result.FailingTypeNames ?? [])} -> one of {string.Join(", ", forbidden)}");
     }
 
-    [Fact]
-    public void No_folder_of_the_operator_references_a_layer_above_it()
+    [Theory, MemberData(nameof(AllProjects))]
+    public void The_folders_of_a_project_form_no_cycle_and_use_no_layer_above_them(string project)
     {
-        static int LayerOf(string folder) => Array.FindIndex(OperatorLayers, layer => layer.Contains(folder));
-        OperatorReferences.Value.Keys.ShouldBe(OperatorLayers.SelectMany(layer => layer), ignoreOrder: true);
-        OperatorReferences.Value["Volumes"].ShouldContain("Cluster", "the search finds references");
-        OperatorReferences.Value
-            .SelectMany(from => from.Value.Where(to => LayerOf(to) < LayerOf(from.Key)), (from, to) => $"{from.Key} -> {to}")
-            .ShouldBeEmpty();
+        FolderReference[] references = FolderReferences(project);
+        string[][] layers = [.. Layers.GetValueOrDefault(project, []).Select(layer => layer.Split(' '))];
+        int LayerOf(string folder) => Array.FindIndex(layers, layer => layer.Contains(folder));
+
+        FolderGraph.InCycles(references).ShouldBeEmpty();
+        references.Where(one => LayerOf(one.From) < 0 || LayerOf(one.To) < 0).ShouldBeEmpty("list each new folder in Layers");
+        references.Where(one => LayerOf(one.To) < LayerOf(one.From)).ShouldBeEmpty();
     }
 
     [Fact]
-    public void The_folders_of_the_operator_form_no_cycle()
+    public void The_search_finds_calls_and_constants_and_a_cycle_through_them()
     {
-        Dictionary<string, string[]> left = new(OperatorReferences.Value, StringComparer.Ordinal);
-        while (left.Keys.FirstOrDefault(folder => !left[folder].Any(left.ContainsKey)) is { } lowest)
-        {
-            left.Remove(lowest);
-        }
+        FolderReference[] references = FolderReferences("Colo.Replication");
+        FolderReference back = new("Lineage", "Replica", "ActivityLog", "Replica");
 
-        left.Select(from => $"{from.Key} -> {string.Join(", ", from.Value.Where(left.ContainsKey))}").ShouldBeEmpty();
+        references.ShouldContain(new FolderReference("Primary", "Lineage", "PrimaryReplica", "ReplicaLineage"));
+        FolderReferences("Colo.Operator").ShouldContain(one => one.From == "Csi" && one.Used == "EventReason");
+        FolderGraph.InCycles([.. references, back]).ShouldContain(one => one.From == "Primary" && one.To == "Lineage");
     }
 
     [Fact]
@@ -139,16 +152,8 @@ public sealed class DependencyTests
         result.IsSuccessful.ShouldBeTrue(string.Join(", ", result.FailingTypeNames ?? []));
     }
 
-    /// <summary>Reads the sources, because the compiler leaves no trace of a constant's type.</summary>
-    private static Dictionary<string, string[]> ReadOperatorReferences()
-    {
-        Dictionary<string, string> code = Directory.EnumerateDirectories(Repository.Projects["Colo.Operator"])
-            .Where(folder => Repository.SourceFiles(folder).Any())
-            .ToDictionary(folder => Path.GetFileName(folder), f => string.Join('\n', Repository.CodeLines(f).Select(line => line.Code)));
-        return code.ToDictionary(
-            from => from.Key,
-            from => code.Keys.Where(to => to != from.Key && Regex.IsMatch(from.Value, $@"\bOperator\.{to}\b")).ToArray());
-    }
+    private static FolderReference[] FolderReferences(string project) => FolderGraph.Read(
+        Repository.Projects[project], Repository.SourceFiles(Repository.Projects[project]), Repository.Assembly(project).Location);
 
     private static IEnumerable<string> References(string project) =>
         Repository.Assembly(project).GetReferencedAssemblies().Select(r => r.Name!);
