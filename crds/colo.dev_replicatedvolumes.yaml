@@ -722,7 +722,7 @@ spec:
                     description: ID of the verify. If a user requested it, this is the value of the request's annotation.
                     type: string
                   state:
-                    description: "State of the verify. Completed: The whole disk was compared, and every difference was repaired. Interrupted: The secondary was detached or lost, or the primary's agent stopped. The verify is repeated within a day. Failed: A replica could not be read, or a difference could not be repaired. NotSupported: The agent of the secondary is too old."
+                    description: "State of the verify. Completed: The whole disk was compared, and every difference was repaired. Interrupted: The secondary was detached or lost, or the primary's agent stopped. The verify is repeated within a day. Failed: A replica could not be read, or a difference could not be repaired. NotSupported: The secondary is not an agent."
                     type: string
                     enum:
                     - Running

@@ -25,7 +25,7 @@ internal static class MetricsPage
         let texts = call.Arguments.SelectMany(argument => Strings(argument.Expression)).ToArray()
         where texts.Length > 1
         orderby texts[0]
-        select new[] { Page.Code(texts[0]), type, string.Join(", ", texts[2..]), Page.Prose(texts[1]) });
+        select new[] { Page.Code(texts[0]), type, string.Join(", ", [.. ObjectLabels(call), .. texts[2..]]), Page.Prose(texts[1]) });
 
     private static string TypeOf(ArgumentListSyntax call)
     {
@@ -35,8 +35,14 @@ internal static class MetricsPage
             ImplicitObjectCreationExpressionSyntax { Parent.Parent.Parent: VariableDeclarationSyntax field } => field.Type.ToString(),
             _ => null,
         };
-        return Regex.Match(callee ?? "", "^(?:Create|Bucket)(Gauge|Counter|Histogram|Summary)$").Groups[1].Value.ToLowerInvariant();
+        return Regex.Match(callee ?? "", "^(?:Create|Bucket)?(Gauge|Counter|Histogram|Summary)$").Groups[1].Value.ToLowerInvariant();
     }
+
+    /// <summary>The first labels of a metric that an ObjectMetrics creates. A file has one, which gets the kind as its last argument.</summary>
+    private static IEnumerable<string> ObjectLabels(ArgumentListSyntax call) =>
+        call.Parent is InvocationExpressionSyntax { Expression: MemberAccessExpressionSyntax { Name.Identifier.Text: "Gauge" or "Counter" } }
+            ? ["namespace", Regex.Match(call.SyntaxTree.ToString(), """metrics = new\(registry, "(\w+)"\)""").Groups[1].Value]
+            : [];
 
     private static IEnumerable<string> Strings(SyntaxNode? node) => node switch
     {
