@@ -17,5 +17,5 @@ public static class Invariant
     private static void Throw(string rule) => throw new InvariantException(rule);
 }
 
-/// <summary>A bug in this program. Its owner stops before the next write, and does not retry.</summary>
+/// <summary>A bug in this program. Its owner stops before the next write, and later starts again from what it has stored.</summary>
 public sealed class InvariantException(string rule) : Exception($"assertion failed: {rule}");

@@ -34,7 +34,7 @@ public sealed partial class PrimaryReplica
 
     internal Reopening Reopening { get; }
 
-    internal Takeover Takeover { get; }
+    internal TakeoverWait Takeover { get; }
 
     private bool IsRecovering => losses.State == LossState.Recovering;
 

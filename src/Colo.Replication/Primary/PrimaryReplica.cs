@@ -64,7 +64,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         disk = new OwnDisk(local, lineage, quorum, errors, context);
         inFlight = disk.InFlight;
         Reopening = new Reopening(options.Reopens);
-        Takeover = new Takeover(context, disk, records, Reopening, PollRecordAsync);
+        Takeover = new TakeoverWait(context, disk, records, Reopening, PollRecordAsync);
         lossReport = new LossReport(context, disk);
         losses = new LostWrites(context, disk, lossReport, Reopening);
         repair = new ReadRepair(context, disk, this, pacer) { FailedLocally = DropIncompleteCopy };

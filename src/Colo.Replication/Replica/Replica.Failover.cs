@@ -157,7 +157,7 @@ public sealed partial class Replica
             bool defersStale = requested.DefersStale && spec.RecoveryPoint != RecoveryPoint.LastCheckpoint;
             primary = await OpenPrimaryAsync(storage, role.Lineage, new(MayHaveInFlight: true, waitForSecondary, DefersStale: defersStale));
         }
-        catch (Exception e) when (FaultMapping.IsExpected(e))
+        catch (Exception e) when (FaultMapping.IsExpected(e) || e is InvariantException)
         {
             SetFault(e.InnerException is TimeoutException ? PromotionTimedOut : new($"promotion failed: {e.Message}"));
             await CloseLockedAsync("promotion failed", TimeSpan.Zero);

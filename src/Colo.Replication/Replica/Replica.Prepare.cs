@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Contracts;
 using static Colo.Replication.VolumeFaultException;
 
@@ -140,7 +141,7 @@ public sealed partial class Replica
             });
             await OpenAsync("created");
         }
-        catch (Exception e) when (FaultMapping.IsExpected(e))
+        catch (Exception e) when (FaultMapping.IsExpected(e) || e is InvariantException)
         {
             // No guest was served, so the caller may retry.
             await CloseLockedAsync("creation failed", TimeSpan.Zero);

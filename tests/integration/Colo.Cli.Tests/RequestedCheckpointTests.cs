@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Colo.Cli.Installation.Local;
 using Colo.Testing;
 using Colo.Testing.Local;
 
@@ -29,6 +30,13 @@ public sealed class RequestedCheckpointTests
             checkpoint.EnsureSuccess();
             checkpoint.Error.ShouldContain("spec.checkpoint.interval is now 0s");
             await DiskAsync("write -P 2 0 1M");
+
+            ControlClient loop = new(new LocalLayout(directory.File("state")));
+            foreach (string invalid in (string[])["{\"spec\": {\"replicas\": 7}}", "{\"spec\": {\"size\": \"banana\"}}"])
+            {
+                ControlRequest patch = new(ControlVerb.PatchVolume) { Patch = JsonNode.Parse(invalid)!.AsObject() };
+                (await Should.ThrowAsync<CommandException>(loop.SendAsync(patch, CancellationToken.None))).Code.ShouldBe(ExitCode.Failed);
+            }
 
             // This restarts the control loop, which must have stored the spec.
             (await LocalAsync("up")).EnsureSuccess();

@@ -133,9 +133,17 @@ public sealed class ControlLoop : IDisposable
 
     private ControlReply Patch(VolumeLoop loop, JsonObject patch)
     {
-        Save(loop.Name, volume => volume with { Manifest = MergePatch.Apply(volume.Manifest, patch) });
-        loop.ChangeManifest(manifest => MergePatch.Apply(manifest, patch));
+        Save(loop.Name, volume => volume with { Manifest = Patched(volume.Manifest) });
+        loop.ChangeManifest(Patched);
         return Report([loop]);
+
+        ReplicatedVolume Patched(ReplicatedVolume before)
+        {
+            ReplicatedVolume after = MergePatch.Apply(before, patch);
+            return VolumeRules.All.FirstOrDefault(rule => rule.Holds(before.Spec) && !rule.Holds(after.Spec)) is { } broken
+                ? throw new CommandException(ExitCode.Failed, $"{loop.Name}: spec.{broken.Path} {broken.Message}")
+                : after;
+        }
     }
 
     /// <summary>A request is not stored, so it does not survive the loop. A failover that has begun does.</summary>

@@ -44,7 +44,7 @@ public sealed class ControlServer(string socketPath, Func<ControlRequest, Cancel
                 var request => await answer(request, token),
             };
         }
-        catch (Exception e) when (e is CommandException or IOException)
+        catch (Exception e) when (e is CommandException or IOException or JsonException)
         {
             return new((e as CommandException)?.Code ?? ExitCode.Failed, e.Message);
         }

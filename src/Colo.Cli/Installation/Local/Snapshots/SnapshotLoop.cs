@@ -28,7 +28,7 @@ internal sealed class SnapshotLoop(LocalLayout layout, VolumeLoop volume, Snapsh
         {
             IReadOnlyList<LocalSnapshot> own = Own;
             VolumeSnapshots seen = await Reconciler.ReconcileAsync([.. own.Select(s => s.AsWanted())], LocalState.NodeNames, token);
-            foreach (string failure in own.Count > 0 ? seen.Failures : [])
+            foreach (string failure in own.Count > 0 || seen.Bug is not null ? seen.Failures : [])
             {
                 volume.Events.Add(new("SnapshotFailed", failure, IsWarning: true));
             }

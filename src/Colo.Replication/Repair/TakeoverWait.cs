@@ -2,7 +2,8 @@ namespace Colo.Replication;
 
 /// <summary>If this disk may lack writes that the secondary has, the primary gives the control plane time for a failover.</summary>
 /// <param name="pollRecordAsync">Reads the record, and fences the primary at a newer term.</param>
-internal sealed class Takeover(PrimaryContext context, OwnDisk disk, ArbiterClient records, Reopening reopening, Func<Task> pollRecordAsync)
+internal sealed class TakeoverWait(
+    PrimaryContext context, OwnDisk disk, ArbiterClient records, Reopening reopening, Func<Task> pollRecordAsync)
 {
     /// <summary>Makes 10 minutes of the default takeover timeout. A disk that needs longer for a flush counts as failed.</summary>
     private const int ReachableSecondaryFactor = 20;
