@@ -143,9 +143,12 @@ internal sealed class StatusCommand(IInstallation installation, VolumeSelection 
         }
     }
 
-    private async Task<string?> WarningAsync(VolumeListing listing, CancellationToken token) =>
-        await installation.WarningAsync(listing.Volumes, token)
-        ?? (installation is ClusterConnection cluster && await SiteClient.IsShutDownAsync(cluster, token) ? SiteClient.Notice : null);
+    private async Task<string?> WarningAsync(VolumeListing listing, CancellationToken token)
+    {
+        string? warning = await installation.WarningAsync(listing.Volumes, token);
+        bool isShutDown = installation is ClusterConnection cluster && await SiteClient.IsShutDownAsync(cluster, token);
+        return isShutDown ? $"{warning}\n{SiteClient.Notice}".TrimStart() : warning;
+    }
 
     /// <summary>The details of a volume contain their own warning.</summary>
     private string WarningsOfTable(VolumeListing listing) => ListWarnings.Of(

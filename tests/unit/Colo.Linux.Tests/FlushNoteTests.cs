@@ -31,7 +31,7 @@ public sealed class FlushNoteTests
     }
 
     [Fact]
-    public async Task A_disk_that_was_flushed_and_closed_leaves_no_note()
+    public async Task A_disk_that_was_flushed_and_closed_has_no_failure_at_its_next_open()
     {
         using TempDirectory directory = new(onTmpfs: true);
         FlushNote note = new(directory.File("note"));
@@ -40,7 +40,9 @@ public sealed class FlushNoteTests
             (await disk.FlushAsync()).ShouldBe(BlockStatus.Ok);
         }
 
-        Directory.GetFiles(directory.Path).ShouldBe([directory.File("disk")]);
+        FlushNote next = new(directory.File("note"));
+        next.CheckInterruptedFlush(directory.File("disk"));
+        (next.HasFailed, next.WasInterrupted).ShouldBe((false, false));
     }
 
     [Fact]

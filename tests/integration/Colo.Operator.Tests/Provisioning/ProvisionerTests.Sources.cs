@@ -215,7 +215,8 @@ public sealed partial class ProvisionerTests
     {
         ReplicatedVolume source = await ReadVolumeAsync();
         JsonNode copy = await cluster.Colo.VolumeAsync(name);
-        return $"nbd://{cluster.Colo.Agents[source.Status!.CurrentPrimary].ReplicationAddress}/copy/{source.Metadata.Uid}/"
+        return $"nbd://{cluster.Colo.Agents[source.Status!.CurrentPrimary].ReplicationAddress}/copy/"
+            + $"{source.Metadata.Namespace}/{source.Metadata.Name}/{source.Metadata.Uid}/"
             + $"{copy["status"]!["currentPrimary"]}/{Namespace}/{name}/{copy["metadata"]!["uid"]}";
     }
 

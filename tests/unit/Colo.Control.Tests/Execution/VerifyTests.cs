@@ -48,7 +48,8 @@ public sealed class VerifyTests
         // The copy on the node of the NBD client would stay for this time.
         FailoverSpec failover = volume.Volume.Spec.Failover with { ReplaceAfter = Duration.FromSeconds(0) };
         volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Replicas = 1, Failover = failover } };
-        VolumeOutcome alone = await volume.UntilAsync(r => r.Plan?.State == VolumeState.SingleCopy, "it is the only one");
+        VolumeOutcome alone = await volume.UntilAsync(
+            r => r is { Plan.State: VolumeState.SingleCopy, Status.CurrentSecondary: "" }, "it is the only one");
         Differed(alone).ShouldNotBeNull().Message.ShouldContain("4.0 KiB of the disk (offset+length: 0+4096)");
 
         (await RequestAsync(volume, VerifyId.New(BlockChoice.Other))).Message.ShouldBe("kept the other version of 4.0 KiB");
