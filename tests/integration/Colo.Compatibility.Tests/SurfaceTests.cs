@@ -2,7 +2,7 @@ using Colo.Testing.Local;
 
 namespace Colo.Compatibility.Tests;
 
-/// <summary>LastRelease.txt lists what the last release offers. At a release, replace it by the artifacts/surface.txt of this test.</summary>
+/// <summary>LastRelease.txt lists what the last release offers. At a release, replace it by artifacts/surface.txt.</summary>
 public sealed class SurfaceTests
 {
     [Fact]

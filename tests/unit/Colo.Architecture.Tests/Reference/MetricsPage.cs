@@ -38,9 +38,10 @@ internal static class MetricsPage
         return Regex.Match(callee ?? "", "^(?:Create|Bucket)?(Gauge|Counter|Histogram|Summary)$").Groups[1].Value.ToLowerInvariant();
     }
 
-    /// <summary>The first labels of a metric that an ObjectMetrics creates. A file has one, which gets the kind as its last argument.</summary>
+    /// <summary>The first labels of a metric of an ObjectMetrics. A file creates one, with the kind as the last argument.</summary>
     private static IEnumerable<string> ObjectLabels(ArgumentListSyntax call) =>
-        call.Parent is InvocationExpressionSyntax { Expression: MemberAccessExpressionSyntax { Name.Identifier.Text: "Gauge" or "Counter" } }
+        call.Parent is InvocationExpressionSyntax { Expression: MemberAccessExpressionSyntax method }
+        && method.Name.ToString() is "Gauge" or "Counter"
             ? ["namespace", Regex.Match(call.SyntaxTree.ToString(), """metrics = new\(registry, "(\w+)"\)""").Groups[1].Value]
             : [];
 
