@@ -12,7 +12,7 @@
 
 # These two only build. Nothing of them goes into an image. They match the release's workflow and eng/release/sdk.json.
 ARG BUILD_IMAGE=docker.io/library/buildpack-deps:bookworm@sha256:c82cc01646f8d244ddc4f095488f261cef7634d445dc5829fc67215bbec98ab8
-ARG SDK_IMAGE=mcr.microsoft.com/dotnet/sdk:10.0.401@sha256:e70cdb7f80b0348f5cb85f19a8f670fca061f033d57eed12fa003d58b0e06317
+ARG SDK_IMAGE=mcr.microsoft.com/dotnet/sdk:11.0.100@sha256:2794448a07118a6eaf00f29ab5d2bf44928517ce5ff86505a63a69230374f599
 # With `published`, nothing is compiled, and the programs come from artifacts/publish/{operator,agent,vm} in the build context.
 ARG PUBLISHED_FROM=build
 ARG RUNTIME_IMAGE=operator-base

@@ -41,8 +41,8 @@ PARTS ?= rare ui-test large faults seeds upgrade kubevirt e2e-volumes e2e-alerts
 	vm migration kvm memory stages powercut fuzz chaos pauses deaths lossy load \
 	simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable simulate-damage
 
-SIMULATOR = tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation
-STACKED_CLUSTER = eng/precompile.sh && tests/faults/Colo.Stacked/bin/$(CONFIGURATION)/net10.0/colo-stacked
+SIMULATOR = tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net11.0/Colo.Simulation
+STACKED_CLUSTER = eng/precompile.sh && tests/faults/Colo.Stacked/bin/$(CONFIGURATION)/net11.0/colo-stacked
 
 export CONFIGURATION TESTS FILTER JOBS SCENARIO FROM
 export DOTNET_CLI_TELEMETRY_OPTOUT := 1
@@ -91,9 +91,9 @@ rare: deps build ## Costly tests of rare combinations of faults
 .PHONY: large
 large: deps build ## Run the operator beside 5 GB of a tenant's objects, and read a file from a backup of 8 GiB (needs 20 GB of memory, and guestfish)
 	@eng/kube.sh >/dev/null
-	@tests/integration/Colo.Operator.Tests/bin/$(CONFIGURATION)/net10.0/Colo.Operator.Tests -noColor -noLogo -showLiveOutput \
+	@tests/integration/Colo.Operator.Tests/bin/$(CONFIGURATION)/net11.0/Colo.Operator.Tests -noColor -noLogo -showLiveOutput \
 		-explicit only -class '*.LargeObjectTests'
-	@tests/integration/Colo.Cli.Tests/bin/$(CONFIGURATION)/net10.0/Colo.Cli.Tests -noColor -noLogo -showLiveOutput \
+	@tests/integration/Colo.Cli.Tests/bin/$(CONFIGURATION)/net11.0/Colo.Cli.Tests -noColor -noLogo -showLiveOutput \
 		-explicit only -class '*.LocalExportTests'
 
 seeds: build ## A short run of the fault simulator, and its search for planted bugs
@@ -106,12 +106,12 @@ faults: deps build ## Short runs of random kills, power cuts, fuzzing and chaos
 vm: deps build ## Kill the nodes of VMs in lockstep 110 times, and measure checkpoints
 	@ROUNDS=10 eng/demo-vm.sh
 	@eng/debian-guest/run.sh
-	@COLO_KILL_ROUNDS=100 tests/integration/Colo.Vm.Tests/bin/$(CONFIGURATION)/net10.0/Colo.Vm.Tests -noColor -noLogo -showLiveOutput \
+	@COLO_KILL_ROUNDS=100 tests/integration/Colo.Vm.Tests/bin/$(CONFIGURATION)/net11.0/Colo.Vm.Tests -noColor -noLogo -showLiveOutput \
 		-parallel none -explicit on -method '*random_moment' -method '*Figures*'
 
 .PHONY: migration kvm bench-vm
 migration: deps build ## Migrate a VM 50 times with a random kill, and measure the pause beside bare QEMU's (root)
-	@COLO_KILL_ROUNDS=50 tests/integration/Colo.Vm.Tests/bin/$(CONFIGURATION)/net10.0/Colo.Vm.Tests -noColor -noLogo -showLiveOutput \
+	@COLO_KILL_ROUNDS=50 tests/integration/Colo.Vm.Tests/bin/$(CONFIGURATION)/net11.0/Colo.Vm.Tests -noColor -noLogo -showLiveOutput \
 		-method '*random_step'
 	@MODE=Restart eng/debian-guest/run.sh migrate
 
@@ -160,20 +160,20 @@ e2e-kubevirt: ## Run real KubeVirt on that cluster (root; needs KUBEVIRT=FOLDER)
 
 bench: build ## Compare the speed with QEMU, nbdkit and the local disk (claims need root)
 	@eng/deps.sh bench
-	@tests/perf/Colo.Benchmarks/bin/$(CONFIGURATION)/net10.0/Colo.Benchmarks $(BENCH)
+	@tests/perf/Colo.Benchmarks/bin/$(CONFIGURATION)/net11.0/Colo.Benchmarks $(BENCH)
 
 crds: build ## Generate the CRDs, their copies in the chart and docs/api*.md from src/Colo.Contracts
-	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd >crds/colo.dev_replicatedvolumes.yaml
-	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd --markdown >docs/api.md
-	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd --vm >crds/colo.dev_protectedvirtualmachines.yaml
-	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd --vm --markdown >docs/api-vm.md
-	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd --snapshot >crds/colo.dev_replicatedvolumesnapshots.yaml
-	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd --snapshot --markdown >docs/api-snapshot.md
+	@src/Colo.Operator/bin/$(CONFIGURATION)/net11.0/colo-operator crd >crds/colo.dev_replicatedvolumes.yaml
+	@src/Colo.Operator/bin/$(CONFIGURATION)/net11.0/colo-operator crd --markdown >docs/api.md
+	@src/Colo.Operator/bin/$(CONFIGURATION)/net11.0/colo-operator crd --vm >crds/colo.dev_protectedvirtualmachines.yaml
+	@src/Colo.Operator/bin/$(CONFIGURATION)/net11.0/colo-operator crd --vm --markdown >docs/api-vm.md
+	@src/Colo.Operator/bin/$(CONFIGURATION)/net11.0/colo-operator crd --snapshot >crds/colo.dev_replicatedvolumesnapshots.yaml
+	@src/Colo.Operator/bin/$(CONFIGURATION)/net11.0/colo-operator crd --snapshot --markdown >docs/api-snapshot.md
 	@cp crds/colo.dev_*.yaml charts/colo-operator/files/crds/
 
 .PHONY: reference docs docs-serve
 reference: build ## Generate docs/reference from the programs and the chart
-	@COLO_WRITE_REFERENCE=1 tests/unit/Colo.Architecture.Tests/bin/$(CONFIGURATION)/net10.0/Colo.Architecture.Tests -noColor -noLogo \
+	@COLO_WRITE_REFERENCE=1 tests/unit/Colo.Architecture.Tests/bin/$(CONFIGURATION)/net11.0/Colo.Architecture.Tests -noColor -noLogo \
 		-class '*ReferenceTests'
 
 docs: ## Build the site in artifacts/docs and check all links (needs npm)
@@ -187,7 +187,7 @@ format: build ## Format the files that lint checks
 
 fuzz: deps build ## Send damaged input to all parsers
 	@mkdir -p artifacts/fuzz
-	@tests/faults/Colo.Fuzz/bin/$(CONFIGURATION)/net10.0/colo-fuzz --seconds $(FUZZ_SECONDS) --out artifacts/fuzz
+	@tests/faults/Colo.Fuzz/bin/$(CONFIGURATION)/net11.0/colo-fuzz --seconds $(FUZZ_SECONDS) --out artifacts/fuzz
 
 simulate: simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable simulate-damage ## Run 9,700 fixed and 50 random seeds of the fault simulator
 
@@ -221,8 +221,8 @@ simulate-damage: build ## ... in which the copies have checksums, and blocks are
 	@for first in 40 30000 40000 50000; do $(SIMULATOR) --first $$first --seeds $$(($(SEEDS) / 10)) --checksums || exit; done
 
 chaos: deps build ## Kill, freeze and isolate real processes under load (root)
-	@tests/faults/Colo.Chaos/bin/$(CONFIGURATION)/net10.0/colo-chaos --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED))
-	@COLO_KILL_ROUNDS=$(ROUNDS) COLO_SEED=$(SEED) tests/integration/Colo.EndToEnd.Tests/bin/$(CONFIGURATION)/net10.0/Colo.EndToEnd.Tests \
+	@tests/faults/Colo.Chaos/bin/$(CONFIGURATION)/net11.0/colo-chaos --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED))
+	@COLO_KILL_ROUNDS=$(ROUNDS) COLO_SEED=$(SEED) tests/integration/Colo.EndToEnd.Tests/bin/$(CONFIGURATION)/net11.0/Colo.EndToEnd.Tests \
 		-noColor -noLogo -class '*SigkillRoundsTests'
 
 .PHONY: pauses deaths lossy load
@@ -242,7 +242,7 @@ load: deps build ## Run the benchmark's jobs on that cluster for 10 minutes, and
 memory: build ## Use claims on an emulated node: without free memory, and on an old kernel (root)
 	@eng/deps.sh memory
 	@INSTRUCTION_SET=x86-64-v3 eng/precompile.sh # QEMU emulates no newer processor
-	@DOTNET_ROOT=$$PWD/artifacts/runtime tests/integration/Colo.CsiNode.Tests/bin/$(CONFIGURATION)/net10.0/Colo.CsiNode.Tests \
+	@DOTNET_ROOT=$$PWD/artifacts/runtime tests/integration/Colo.CsiNode.Tests/bin/$(CONFIGURATION)/net11.0/Colo.CsiNode.Tests \
 		-noColor -noLogo -showLiveOutput -explicit only
 
 upgrade: deps build ## Let this version adopt the volumes of the previous release, and run beside it
@@ -252,14 +252,14 @@ kubevirt: ## Check the documented VirtualMachine against KubeVirt's API (needs n
 	@eng/kubevirt.sh
 
 scale: deps build ## Run the operator with 2,000 volumes on 200 simulated nodes
-	@tests/perf/Colo.Scale/bin/$(CONFIGURATION)/net10.0/colo-scale $(SCALE)
+	@tests/perf/Colo.Scale/bin/$(CONFIGURATION)/net11.0/colo-scale $(SCALE)
 
 powercut: deps build ## Replay power cuts of two agents and check the disks
-	@COLO_POWERCUT_EVERY=1 COLO_POWERCUT_POINTS=$(POINTS) tests/faults/Colo.PowerCut.Tests/bin/$(CONFIGURATION)/net10.0/Colo.PowerCut.Tests -noColor -noLogo \
+	@COLO_POWERCUT_EVERY=1 COLO_POWERCUT_POINTS=$(POINTS) tests/faults/Colo.PowerCut.Tests/bin/$(CONFIGURATION)/net11.0/Colo.PowerCut.Tests -noColor -noLogo \
 		-showLiveOutput -class '*PowerCutTests'
 
 stages: deps build ## Interrupt the mount of a claim at each of its requests (root)
-	@COLO_EVERY_REQUEST=1 tests/integration/Colo.CsiNode.Tests/bin/$(CONFIGURATION)/net10.0/Colo.CsiNode.Tests \
+	@COLO_EVERY_REQUEST=1 tests/integration/Colo.CsiNode.Tests/bin/$(CONFIGURATION)/net11.0/Colo.CsiNode.Tests \
 		-noColor -noLogo -class '*FaultAtEachRequestTests'
 
 .PHONY: locks release release-check

@@ -23,7 +23,7 @@ if [[ ${1:-} != --inside ]]; then
 fi
 
 work=$(mktemp -d "${TMPDIR:-/var/tmp}/colo-vm.XXXX")
-readonly work rounds=${ROUNDS:-1} guest=10.77.0.10 coloctl=src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl
+readonly work rounds=${ROUNDS:-1} guest=10.77.0.10 coloctl=src/Colo.Cli/bin/${CONFIGURATION:-Release}/net11.0/coloctl
 # The waits below end by progress, so coloctl needs no limit of its own.
 readonly no_limit=(--timeout 24h)
 current=Start records=0 table=()

@@ -14,7 +14,7 @@ repo=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 echo "Checking for the .NET SDK and the NBD clients"
 "$repo/eng/deps.sh" demo
 work=$(mktemp -d "${TMPDIR:-/var/tmp}/colo-demo.XXXX")
-coloctl=$repo/src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl
+coloctl=$repo/src/Colo.Cli/bin/${CONFIGURATION:-Release}/net11.0/coloctl
 state=$work/state
 files_mib=${DEMO_FILES_MIB:-256}
 python=/usr/bin/python3

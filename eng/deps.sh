@@ -183,9 +183,9 @@ install_packages() {
 }
 
 explain_missing_dotnet() {
-  echo "error: the .NET 10 SDK is missing (Debian does not package it). Install it one of these ways:" >&2
-  echo "  curl -fsSL https://dot.net/v1/dotnet-install.sh | bash -s -- --channel 10.0   # then add ~/.dotnet to PATH" >&2
-  echo "  or the package dotnet-sdk-10.0 from https://learn.microsoft.com/dotnet/core/install/linux-debian" >&2
+  echo "error: the .NET 11 SDK is missing (Debian does not package it). Install it one of these ways:" >&2
+  echo "  curl -fsSL https://dot.net/v1/dotnet-install.sh | bash -s -- --channel 11.0   # then add ~/.dotnet to PATH" >&2
+  echo "  or the package dotnet-sdk-11.0 from https://learn.microsoft.com/dotnet/core/install/linux-debian" >&2
 }
 
 require_dotnet() {
@@ -196,7 +196,7 @@ require_dotnet() {
   fi
   # `dotnet --version` checks global.json and explains a mismatch.
   if ! output=$(dotnet --version 2>&1); then
-    echo "error: no installed .NET SDK satisfies global.json (10.0.100 or a later 10.0 SDK):" >&2
+    echo "error: no installed .NET SDK satisfies global.json (11.0.100 or a later 11.0 SDK):" >&2
     echo "$output" >&2
     exit 1
   fi

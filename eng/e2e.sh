@@ -29,7 +29,7 @@ results=$PWD/artifacts/e2e
 readonly namespace=colo-system release=colo-operator
 # All repeats together: four of the longest scenarios.
 readonly repeat_seconds=300
-readonly program=tests/cluster/Colo.Cluster/bin/$configuration/net10.0/Colo.Cluster network=/run/netns/${COLO_CLUSTER:-colo-e2e}-cp
+readonly program=tests/cluster/Colo.Cluster/bin/$configuration/net11.0/Colo.Cluster network=/run/netns/${COLO_CLUSTER:-colo-e2e}-cp
 export COLO_RESULTS=$results COLO_STATE=${COLO_STATE:-$results/cluster} COLO_PROGRAMS
 
 die() { echo "e2e: error: $*" >&2; exit 2; }
@@ -65,7 +65,7 @@ quiet_dotnet() {
 publish_into() {
   if [[ ${PRECOMPILED:-} == 1 ]]; then
     mkdir -p "artifacts/publish/$1"
-    find "src/$2/bin/$configuration/net10.0" -maxdepth 1 -type f -exec cp -t "artifacts/publish/$1" {} +
+    find "src/$2/bin/$configuration/net11.0" -maxdepth 1 -type f -exec cp -t "artifacts/publish/$1" {} +
   else
     quiet_dotnet publish "src/$2" -p:PublishReadyToRun=true -p:RunAnalyzers=false -o "artifacts/publish/$1"
   fi

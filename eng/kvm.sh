@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 PATH=$PATH:/usr/sbin:/sbin
-readonly bin=bin/${CONFIGURATION:-Release}/net10.0
+readonly bin=bin/${CONFIGURATION:-Release}/net11.0
 
 if [[ ${1:-} == --inside ]]; then
   ip link set lo up

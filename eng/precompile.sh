@@ -11,11 +11,11 @@ set -euo pipefail
 shopt -s extglob
 cd "$(dirname "$0")/.."
 
-framework() { dotnet --list-runtimes | sed -nE "s|^$1 (10\.[^ ]+) \[(.*)\]|\2/\1|p" | tail -n 1; }
+framework() { dotnet --list-runtimes | sed -nE "s|^$1 (11\.[^ ]+) \[(.*)\]|\2/\1|p" | tail -n 1; }
 
 core=$(framework Microsoft.NETCore.App)
 web=$(framework Microsoft.AspNetCore.App)
-readonly core web installed=${core%/shared/*} runtime=artifacts/runtime bin=bin/${CONFIGURATION:-Release}/net10.0
+readonly core web installed=${core%/shared/*} runtime=artifacts/runtime bin=bin/${CONFIGURATION:-Release}/net11.0
 
 # The assemblies that the programs load. One that is missing here still works, but starts slower. The first of each name counts.
 list_assemblies() {

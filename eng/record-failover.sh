@@ -32,7 +32,7 @@ play() {
 record() {
   "$repo/eng/deps.sh" recording
   "$repo/eng/build.sh" programs
-  PATH=$repo/src/Colo.Cli/bin/Release/net10.0:$PATH
+  PATH=$repo/src/Colo.Cli/bin/Release/net11.0:$PATH
   work=$(mktemp -d /tmp/colo.XXX)
   cd "$work"
   export XDG_STATE_HOME=$work

@@ -96,7 +96,7 @@ summary_of() {
   tr -d '\000-\037' <"$results/$1.json" 2>/dev/null | jq -r '.results.summary | "\(.passed) \(.failed) \(.skipped)"' 2>/dev/null
 }
 
-executable_of() { echo tests/*/"$1/bin/$configuration/net10.0/$1"; }
+executable_of() { echo tests/*/"$1/bin/$configuration/net11.0/$1"; }
 
 # name_timeouts LOG PID: until that process ends, prints each test that reaches its limit. The project's report comes only at its end.
 name_timeouts() {

@@ -9,7 +9,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-readonly new=$PWD/src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl size=256M timed_out=3
+readonly new=$PWD/src/Colo.Cli/bin/${CONFIGURATION:-Release}/net11.0/coloctl size=256M timed_out=3
 readonly all_states='clean killed degraded degraded-killed checkpoint checkpoint-killed checkpoint-alone snapshot mixed checksums vm'
 read -ra states <<<"${STATES:-$all_states}"
 readonly commit=${1:-615fe893}
@@ -127,7 +127,7 @@ crash_mixed_pair() {
   coloctl=$old
   cat >"$directory/agent" <<EOF
 #!/bin/bash
-[[ \$* == */node-b/* ]] && exec "${new%/Colo.Cli/*}/Colo.Agent/bin/${CONFIGURATION:-Release}/net10.0/colo-agent" "\$@"
+[[ \$* == */node-b/* ]] && exec "${new%/Colo.Cli/*}/Colo.Agent/bin/${CONFIGURATION:-Release}/net11.0/colo-agent" "\$@"
 exec "${old%/*}/colo-agent" "\$@"
 EOF
   chmod +x "$directory/agent"

@@ -39,7 +39,7 @@ for part; do printf '%-20s FAILED  did not end\n' "$part" >"$results/$part.row";
 
 # Other parts build again, so the simulator runs from a copy.
 rm -rf "$results/simulator"
-cp -r "tests/simulation/Colo.Simulation/bin/${CONFIGURATION:-Release}/net10.0" "$results/simulator"
+cp -r "tests/simulation/Colo.Simulation/bin/${CONFIGURATION:-Release}/net11.0" "$results/simulator"
 setsid nice -n 19 xargs -r -n 1 -P "$(nproc)" eng/verify.sh --simulate < <(printf '%s\n' "$@" | grep ^simulate) &
 readonly simulations=$!
 trap 'kill -- -$simulations 2>/dev/null; exit 130' INT TERM HUP

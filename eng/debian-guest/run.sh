@@ -22,7 +22,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 export PATH=$PATH:/usr/sbin:/sbin LC_ALL=C
-readonly self=eng/debian-guest/run.sh coloctl=src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl
+readonly self=eng/debian-guest/run.sh coloctl=src/Colo.Cli/bin/${CONFIGURATION:-Release}/net11.0/coloctl
 readonly address=10.77.0.10 mac=52:54:00:77:00:10 image_server=10.77.0.1:8077 duration=${DURATION:-10}
 readonly database="host=$address user=postgres sslmode=disable connect_timeout=30"
 

@@ -71,7 +71,7 @@ check_tool() {
 check_git() {
   git clone --depth 1 "file://$checkout" clone
   CONFIGURATION=Release clone/eng/build.sh programs
-  fail_over clone/src/Colo.Cli/bin/Release/net10.0/coloctl
+  fail_over clone/src/Colo.Cli/bin/Release/net11.0/coloctl
 }
 
 check_emulated() {
@@ -102,7 +102,7 @@ check_identity() {
   printf '#!/bin/bash\nexec chroot %q /usr/bin/env %s dotnet /app/colo-backup.dll "$@"\n' "$root" "${environment[*]@Q}" >colo-backup
   chmod +x colo-backup
   dotnet build "$checkout/tests/integration/Colo.Backup.Tests" -c Release -v quiet -nologo --disable-build-servers
-  COLO_BACKUP=$PWD/colo-backup TMPDIR=$PWD/tmp "$checkout/tests/integration/Colo.Backup.Tests/bin/Release/net10.0/Colo.Backup.Tests" \
+  COLO_BACKUP=$PWD/colo-backup TMPDIR=$PWD/tmp "$checkout/tests/integration/Colo.Backup.Tests/bin/Release/net11.0/Colo.Backup.Tests" \
     -noColor -method '*.The_program_backs_up_and_prunes_with_a_web_identity*' | tee result
   grep -q 'Total: 1,' result
 }

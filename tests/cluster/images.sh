@@ -16,16 +16,16 @@ mkdir -p "$2"
 out=$(cd "$2" && pwd)
 
 readonly cache=${COLO_IMAGE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/colo-operator/images}
-runtime_image=localhost/colo/aspnet:10
+runtime_image=localhost/colo/aspnet:11
 readonly pause_image=localhost/colo/pause:1 qemu_image=localhost/colo/qemu:11
 # eng/e2e.sh passes the same names to the chart.
 readonly tag=${COLO_IMAGE_TAG:-e2e}
 
 say() { printf '%(%H:%M:%S)T images: %s\n' -1 "$*" >&2; }
 
-# The runtime that the SDK on the PATH brings: newest 10.0.x with ASP.NET Core.
+# The runtime that the SDK on the PATH brings: newest 11.0.x with ASP.NET Core.
 dotnet_root() { dirname "$(readlink -f "$(command -v dotnet)")"; }
-runtime_version() { dotnet --list-runtimes | awk '$1 == "Microsoft.AspNetCore.App" { print $2 }' | grep '^10\.' | sort -V | tail -n 1; }
+runtime_version() { dotnet --list-runtimes | awk '$1 == "Microsoft.AspNetCore.App" { print $2 }' | grep '^11\.' | sort -V | tail -n 1; }
 
 work=$(mktemp -d)
 trap clean_up EXIT
@@ -102,7 +102,7 @@ add_precompiled_runtime() {
   chmod -R a+rX "$work/precompiled"
   container=$(buildah_on_base from --pull-never "$runtime_image")
   buildah_on_base add --quiet "$container" "$work/precompiled" /usr/share/dotnet >/dev/null
-  runtime_image=localhost/colo/precompiled:10
+  runtime_image=localhost/colo/precompiled:11
   buildah_on_base commit --quiet --rm "$container" "$runtime_image" >/dev/null
 }
 

@@ -12,7 +12,7 @@ runs:
         global-json-file: ${{ inputs.sdk }}
     - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
       with:
-        node-version: 22
+        node-version: 26
     - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
       with:
         micromamba-version: 2.9.0-0

@@ -11,7 +11,7 @@ import { type Browser, chromium, type Page } from "playwright-core";
 
 export const repository = fileURLToPath(new URL("../../..", import.meta.url));
 
-const coloctl = join(repository, `src/Colo.Cli/bin/${process.env.CONFIGURATION ?? "Release"}/net10.0/coloctl`);
+const coloctl = join(repository, `src/Colo.Cli/bin/${process.env.CONFIGURATION ?? "Release"}/net11.0/coloctl`);
 
 /** It only ends a test that hangs. */
 const LIMIT_MILLISECONDS = 90000;

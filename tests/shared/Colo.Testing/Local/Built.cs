@@ -15,7 +15,7 @@ public static class Built
     public static string Program(string checkout, string project, string program)
     {
         string configuration = AppContext.BaseDirectory.Contains("/Release/", StringComparison.Ordinal) ? "Release" : "Debug";
-        string path = Path.Combine(checkout, "src", project, "bin", configuration, "net10.0", program);
+        string path = Path.Combine(checkout, "src", project, "bin", configuration, "net11.0", program);
         return File.Exists(path) ? path : throw new FileNotFoundException($"{path} is not built (make build)");
     }
 
