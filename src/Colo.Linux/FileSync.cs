@@ -4,7 +4,7 @@ using Microsoft.Win32.SafeHandles;
 namespace Colo.Linux;
 
 /// <summary>
-/// An fsync that reports failure. In .NET 10, <see cref="RandomAccess.FlushToDisk"/> and <see cref="FileStream.Flush(bool)"/> ignore it.
+/// An fsync that reports failure. <see cref="RandomAccess.FlushToDisk"/> and <see cref="FileStream.Flush(bool)"/> ignore it.
 /// </summary>
 public static class FileSync
 {

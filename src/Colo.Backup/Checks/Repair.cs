@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using Colo.Backup.Restic;
-using ZstdSharp;
 
 namespace Colo.Backup.Checks;
 
@@ -75,8 +74,8 @@ internal sealed class Repair(Repository repository, RepositoryLock held, BlobInd
         // All holes of all backups depend on this blob, and its content is known.
         foreach (PackedBlob blob in pack.Blobs.Where(blob => blob.Id == DiskContent.Zeroes && !index.Has(blob)))
         {
-            using Compressor zstd = new(Repository.CompressionLevel);
-            Append(blob with { PlainBytes = DiskContent.BlobBytes }, repository.Key.SealCopy(zstd.Wrap(new byte[DiskContent.BlobBytes])));
+            byte[] zeroes = new byte[DiskContent.BlobBytes];
+            Append(blob with { PlainBytes = DiskContent.BlobBytes }, repository.Key.SealCopy(Zstd.Compress(zeroes)));
         }
 
         if (blobs.Count > 0)

@@ -1,6 +1,6 @@
+using System.IO.Compression;
 using System.Security.Cryptography;
 using System.Text;
-using ZstdSharp;
 
 namespace Colo.Backup.Restic;
 
@@ -68,10 +68,10 @@ internal sealed class DiskContent
         try
         {
             MemoryStream stored = new(message, CipherKey.NonceBytes, message.Length - CipherKey.Overhead);
-            using Stream json = tree.PlainBytes == 0 ? stored : new DecompressionStream(stored);
+            using Stream json = tree.PlainBytes == 0 ? stored : new ZstandardStream(stored, CompressionMode.Decompress);
             return content.Read(json) == backup.Tree ? content : throw new FormatException("its hash differs");
         }
-        catch (Exception e) when (e is FormatException or EndOfStreamException or ZstdException)
+        catch (Exception e) when (e is FormatException or EndOfStreamException or InvalidDataException)
         {
             throw BackupException.Damaged($"{what} is not that of a disk: {e.Message}");
         }
@@ -118,7 +118,7 @@ internal sealed class DiskContent
     private (BlobId Id, long PlainBytes) Write(Stream destination, DateTimeOffset time)
     {
         using IncrementalHash hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-        using CompressionStream zstd = new(destination, Repository.CompressionLevel, leaveOpen: true);
+        using ZstandardStream zstd = new(destination, new ZstandardCompressionOptions { Quality = Repository.CompressionLevel }, true);
         long plainBytes = 0;
         void Append(ReadOnlySpan<byte> text)
         {

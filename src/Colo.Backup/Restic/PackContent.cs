@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
+using System.IO.Compression;
 using System.Security.Cryptography;
-using ZstdSharp;
 
 namespace Colo.Backup.Restic;
 
@@ -22,9 +22,8 @@ internal sealed record PackContent(byte[] Bytes, List<PackedBlob> Intact, bool I
             return new([], [], IsWhole: false);
         }
 
-        using Decompressor zstd = new();
         List<PackedBlob> intact = pack.Blobs.FindAll(blob => blob.Offset + blob.StoredBytes <= bytes.Length
-            && IsIntact(blob, bytes.AsSpan((int)blob.Offset, blob.StoredBytes), repository.Key, zstd));
+            && IsIntact(blob, bytes.AsSpan((int)blob.Offset, blob.StoredBytes), repository.Key));
         return new(bytes, intact, intact.Count == pack.Blobs.Count && lengthBytes == bytes.Length && BlobId.Of(bytes) == pack.Id);
     }
 
@@ -49,7 +48,7 @@ internal sealed record PackContent(byte[] Bytes, List<PackedBlob> Intact, bool I
     }
 
     /// <summary>Decrypts a copy, because a repair stores the blob as it is. A tree is too large to decompress at once.</summary>
-    private static bool IsIntact(PackedBlob blob, ReadOnlySpan<byte> message, CipherKey key, Decompressor zstd)
+    private static bool IsIntact(PackedBlob blob, ReadOnlySpan<byte> message, CipherKey key)
     {
         byte[] copy = blob.IsTree ? new byte[message.Length] : ArrayPool<byte>.Shared.Rent(message.Length);
         try
@@ -61,11 +60,10 @@ internal sealed record PackContent(byte[] Bytes, List<PackedBlob> Intact, bool I
             }
 
             MemoryStream stored = new(copy, CipherKey.NonceBytes, message.Length - CipherKey.Overhead);
-            zstd.ResetStream();
-            using Stream plain = blob.PlainBytes == 0 ? stored : new DecompressionStream(stored, zstd, checkEndOfStream: false);
+            using Stream plain = blob.PlainBytes == 0 ? stored : new ZstandardStream(stored, CompressionMode.Decompress);
             return BlobId.From(SHA256.HashData(plain)) == blob.Id;
         }
-        catch (ZstdException)
+        catch (InvalidDataException)
         {
             return false;
         }

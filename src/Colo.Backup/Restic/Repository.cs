@@ -1,6 +1,5 @@
 using System.Text.Json;
 using Colo.Backup.Stores;
-using ZstdSharp;
 
 namespace Colo.Backup.Restic;
 
@@ -71,11 +70,7 @@ internal sealed class Repository(IObjectStore store, DamageNotes notes, string p
         store.TryReadAsync(PathOf(Packs, pack.ToString()), offsetBytes, destination, token);
 
     /// <summary>Compresses and encrypts the JSON of an index, a snapshot or a lock.</summary>
-    public byte[] SealDocument(ReadOnlySpan<byte> json)
-    {
-        using Compressor zstd = new(CompressionLevel);
-        return key.SealCopy([Compressed, .. zstd.Wrap(json)]);
-    }
+    public byte[] SealDocument(ReadOnlySpan<byte> json) => key.SealCopy([Compressed, .. Zstd.Compress(json)]);
 
     /// <returns>Null if the file has been deleted.</returns>
     public async Task<T?> TryReadDocumentAsync<T>(string kind, StoredFile file, Func<ReadOnlySpan<byte>, T> parse, CancellationToken token)
@@ -103,10 +98,9 @@ internal sealed class Repository(IObjectStore store, DamageNotes notes, string p
         try
         {
             Span<byte> text = CipherKey.TextOf(content);
-            using Decompressor zstd = new();
-            return parse(text[0] == Compressed ? zstd.Unwrap(text[1..], MaxDocumentBytes) : text);
+            return parse(text[0] == Compressed ? Zstd.Decompress(text[1..], MaxDocumentBytes) : text);
         }
-        catch (Exception e) when (e is ZstdException or JsonException or FormatException or InvalidOperationException)
+        catch (Exception e) when (e is InvalidDataException or JsonException or FormatException or InvalidOperationException)
         {
             throw BackupException.Damaged($"{name} cannot be parsed: {e.Message}");
         }

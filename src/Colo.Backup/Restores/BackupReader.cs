@@ -1,8 +1,8 @@
 using System.Buffers;
+using System.IO.Compression;
 using System.Collections.Concurrent;
 using Colo.Backup.Restic;
 using Colo.Contracts;
-using ZstdSharp;
 
 namespace Colo.Backup.Restores;
 
@@ -202,9 +202,8 @@ internal sealed class BackupReader
                 return run;
             }
 
-            using Decompressor zstd = new();
             return run.FindAll(piece =>
-                !TryUnpack(zstd, piece.Blob, stored.AsSpan((int)(piece.Blob.Offset - start), piece.Blob.StoredBytes), piece.Plain.Span));
+                !TryUnpack(piece.Blob, stored.AsSpan((int)(piece.Blob.Offset - start), piece.Blob.StoredBytes), piece.Plain.Span));
         }
         finally
         {
@@ -212,19 +211,13 @@ internal sealed class BackupReader
         }
     }
 
-    private bool TryUnpack(Decompressor zstd, PackedBlob blob, Span<byte> message, Span<byte> plain)
+    private bool TryUnpack(PackedBlob blob, Span<byte> message, Span<byte> plain)
     {
-        try
-        {
-            Span<byte> text = CipherKey.TextOf(message);
-            return repository.Key.TryOpen(message)
-                && (blob.PlainBytes == 0 ? text.Length == plain.Length && text.TryCopyTo(plain) : zstd.Unwrap(text, plain) == plain.Length)
-                && BlobId.Of(plain) == blob.Id;
-        }
-        catch (ZstdException)
-        {
-            return false;
-        }
+        Span<byte> text = CipherKey.TextOf(message);
+        int length = text.Length;
+        return repository.Key.TryOpen(message)
+            && (blob.PlainBytes == 0 ? text.TryCopyTo(plain) : ZstandardDecoder.TryDecompress(text, plain, out length))
+            && length == plain.Length && BlobId.Of(plain) == blob.Id;
     }
 
     /// <param name="Zeroes">The number of the blob of zeroes.</param>

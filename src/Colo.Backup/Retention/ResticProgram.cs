@@ -1,5 +1,6 @@
 using System.ComponentModel;
 using System.Diagnostics;
+using System.Runtime.InteropServices;
 using Colo.Backup.Options;
 using Colo.Backup.Restic;
 using Colo.Backup.Stores;
@@ -64,7 +65,7 @@ internal sealed class ResticProgram(BackupOptions options, IObjectStore store)
     /// <summary>On SIGINT, restic removes its lock. That of a killed one blocks the repository's uploads for half an hour.</summary>
     private static async Task StopAsync(Process restic)
     {
-        using Process signal = Process.Start("/bin/sh", ["-c", $"kill -INT {restic.Id}"]);
+        restic.Signal(PosixSignal.SIGINT);
         using CancellationTokenSource limit = new(StopTimeout);
         await restic.WaitForExitAsync(limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         restic.Kill();

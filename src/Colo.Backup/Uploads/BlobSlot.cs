@@ -1,6 +1,5 @@
 using Colo.Backup.Restic;
 using Colo.Blocks;
-using ZstdSharp;
 
 namespace Colo.Backup.Uploads;
 
@@ -8,10 +7,8 @@ namespace Colo.Backup.Uploads;
 internal sealed class BlobSlot(SnapshotSource source, DiskContent content, CipherKey key) : IDisposable
 {
     private readonly byte[] plain = GC.AllocateUninitializedArray<byte>(DiskContent.BlobBytes);
-    private readonly byte[] message =
-        GC.AllocateUninitializedArray<byte>(Compressor.GetCompressBound(DiskContent.BlobBytes) + CipherKey.Overhead);
-
-    private readonly Compressor zstd = new(Repository.CompressionLevel);
+    private readonly byte[] message = GC.AllocateUninitializedArray<byte>(Zstd.MaxLengthFor(DiskContent.BlobBytes) + CipherKey.Overhead);
+    private readonly Zstd zstd = new();
 
     public int Position { get; private set; }
 
@@ -41,7 +38,7 @@ internal sealed class BlobSlot(SnapshotSource source, DiskContent content, Ciphe
         Id = text.Length == DiskContent.BlobBytes && text.IsAllZero() ? DiskContent.Zeroes : BlobId.Of(text);
         if (content.Index.Find(Id) == BlobIndex.Missing)
         {
-            int length = zstd.Wrap(text, CipherKey.TextOf(message)) + CipherKey.Overhead;
+            int length = zstd.Compress(text, CipherKey.TextOf(message)) + CipherKey.Overhead;
             key.Seal(message.AsSpan(0, length));
             Message = message.AsMemory(0, length);
         }
