@@ -10,9 +10,10 @@
 #
 # `make release` and tests/cluster use only the last stage of each image, on bases that they pass in. These stages must not contain RUN.
 
-# These two only build. Nothing of them goes into an image. They match the release's workflow and eng/release/sdk.json.
+# These three only build. Nothing of them goes into an image. The first two match the release's workflow and eng/release/sdk.json.
 ARG BUILD_IMAGE=docker.io/library/buildpack-deps:bookworm@sha256:c82cc01646f8d244ddc4f095488f261cef7634d445dc5829fc67215bbec98ab8
 ARG SDK_IMAGE=mcr.microsoft.com/dotnet/sdk:11.0.100@sha256:2794448a07118a6eaf00f29ab5d2bf44928517ce5ff86505a63a69230374f599
+ARG NODE_IMAGE=docker.io/library/node:26.13.1-bookworm-slim@sha256:5df79989ed685e09f0a98019db4cebfb22fb9df1a53c0161664a011f7ff6b0f1
 # With `published`, nothing is compiled, and the programs come from artifacts/publish/{operator,agent,vm} in the build context.
 ARG PUBLISHED_FROM=build
 ARG RUNTIME_IMAGE=operator-base
@@ -20,6 +21,8 @@ ARG AGENT_BASE=agent-base
 ARG VM_BASE=vm-base
 
 FROM --platform=$BUILDPLATFORM ${SDK_IMAGE} AS sdk
+
+FROM --platform=$BUILDPLATFORM ${NODE_IMAGE} AS node
 
 FROM --platform=$BUILDPLATFORM ${BUILD_IMAGE} AS tools
 COPY --from=sdk /usr/share/dotnet/ /usr/share/dotnet/
@@ -32,6 +35,7 @@ COPY charts/ charts/
 COPY eng/ eng/
 
 FROM tools AS build
+COPY --from=node /usr/local/ /usr/local/
 COPY . .
 ARG TARGETARCH
 RUN ARCHITECTURES=$TARGETARCH eng/release/programs.sh && mv "artifacts/release-stages/$TARGETARCH/images" /publish

@@ -8,10 +8,9 @@ cd "$(dirname "$0")/.."
 readonly tree=$PWD/artifacts/upgrade/$1
 if [[ ! -e $tree/built ]]; then
   echo "building $1"
-  mkdir -p "$tree"
-  git archive "$1" | tar -x -C "$tree"
+  eng/unpack-commit.sh "$1"
   for project in Colo.Agent Colo.Cli Colo.VmKeeper Colo.Backup; do
-    [[ ! -d $tree/src/$project ]] || dotnet publish "$tree/src/$project" -p:RunAnalyzers=false -o "$tree/bin" -v quiet -nologo
+    [[ ! -d $tree/src/$project ]] || dotnet publish "$tree/src/$project" -p:RunAnalyzers=false -o "$tree/bin" -v quiet -nologo -clp:ErrorsOnly
   done
   touch "$tree/built"
 fi >&2

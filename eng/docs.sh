@@ -17,7 +17,7 @@ case ${1:-} in
     biome check --error-on-warnings
     tsc
     vitepress build
-    tsx check-links.ts
+    node check-links.ts
     ;;
   serve)
     vitepress build

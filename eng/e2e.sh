@@ -128,8 +128,7 @@ load_images() {
 load_older_images() {
   local tree=$PWD/artifacts/upgrade/$FROM
   if [[ ! -e $tree/images/agent.tar ]]; then
-    mkdir -p "$tree"
-    git archive "$FROM" | tar -x -C "$tree"
+    eng/unpack-commit.sh "$FROM"
     RELEASE="" "$tree/eng/e2e.sh" publish
     "$tree/tests/cluster/images.sh" project "$tree/images"
   fi

@@ -2,8 +2,8 @@
 # . eng/npm.sh FOLDER - enters the folder, installs its locked npm packages, and puts their programs into PATH.
 die() { echo "error: $*" >&2; exit 2; }
 
-if ! command -v npm >/dev/null || ! node -e 'process.exit(parseInt(process.versions.node) < 18 ? 1 : 0)'; then
-  die "Node.js 18 or later and npm are needed. On Debian, run: sudo apt-get install nodejs npm"
+if ! command -v npm >/dev/null || ! node -e 'process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)'; then
+  die "Node.js 26 or later and npm are needed: https://nodejs.org/en/download"
 fi
 cd "$1" || exit
 PATH=$PWD/node_modules/.bin:$PATH

@@ -31,6 +31,6 @@ case ${1:-} in
     tsc
     ;;
   format) biome check --write ;;
-  test) node --import tsx --test --test-concurrency=1 --test-reporter=spec tests/*.test.ts ;;
+  test) node --test --test-concurrency=1 --test-reporter=spec tests/*.test.ts ;;
   *) die "usage: eng/ui.sh [lint|format|test]" ;;
 esac

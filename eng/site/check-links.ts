@@ -4,7 +4,7 @@ import { existsSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import Slugger from "github-slugger";
 import MarkdownIt from "markdown-it";
-import { base, filesIn, repository, site } from "./paths";
+import { base, filesIn, repository, site } from "./paths.ts";
 
 interface Page {
     links: string[];

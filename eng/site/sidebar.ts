@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { DefaultTheme } from "vitepress";
-import { filesIn, manual } from "./paths";
+import { filesIn, manual } from "./paths.ts";
 
 /** An entry that ends with a slash stands for the remaining pages of that folder. */
 const sections: Record<string, string[]> = {

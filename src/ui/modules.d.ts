@@ -9,3 +9,6 @@ declare module "@novnc/novnc" {
         sendCtrlAltDel(): void;
     }
 }
+
+/** esbuild bundles the style sheets. */
+declare module "*.css" {}

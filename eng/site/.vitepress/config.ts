@@ -1,8 +1,8 @@
 import { join } from "node:path";
 import { slug } from "github-slugger";
 import { defineConfig, type MarkdownRenderer } from "vitepress";
-import { base, manual, repository, site } from "../paths";
-import { sidebar } from "../sidebar";
+import { base, manual, repository, site } from "../paths.ts";
+import { sidebar } from "../sidebar.ts";
 
 /** Keeps Vue from evaluating double braces, and lets a long name wrap after a separator. */
 function renderInlineCode(markdown: MarkdownRenderer): void {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { type OutgoingHttpHeaders, request } from "node:http";
 import { after, before, test } from "node:test";
-import { run, Site, volume } from "./site";
+import { run, Site, volume } from "./site.ts";
 
 const site = new Site();
 before(() => site.start(volume("db")));

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { act, repository, run, Site, volume } from "./site";
+import { act, repository, run, Site, volume } from "./site.ts";
 
 const site = new Site();
 before(async () => {

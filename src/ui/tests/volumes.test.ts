@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import type { Page } from "playwright-core";
-import type { Overview } from "../model";
-import { act, Site, volume } from "./site";
+import type { Overview } from "../model.ts";
+import { act, Site, volume } from "./site.ts";
 
 const site = new Site();
 before(() => site.start(volume("db"), volume("logs")));
