@@ -42,12 +42,16 @@ internal sealed partial class Revert
             // A real agent pushes this report. The simulated operator must poll it.
             first.Agent!.IsStopping = true;
             await DelayAsync(2, 3);
+
+            // If such a secondary stayed InSync and returned first, a failover would discard the writes after its checkpoint.
+            bool mayBecomeStale = !world.Profile.IsLatestWrite && first == Secondary && world.Checkpoints.HasChangedSince(first);
             Task stopped = StopAsync(first);
             await process.Time.DelayAsync(gap);
             await Task.WhenAll(stopped, StopAsync(second));
 
             // The control plane may replace a copy that stays away, or discard the writes after a checkpoint.
-            if (Record.SecondaryState != SecondaryState.InSync && Record.RollbackTerm == before.RollbackTerm && !world.Profile.HasThirdNode)
+            if (Record.SecondaryState != SecondaryState.InSync && Record.RollbackTerm == before.RollbackTerm && !world.Profile.HasThirdNode
+                && !mayBecomeStale)
             {
                 world.Violated(new("9 an orderly stop of both leaves both in sync", $"{first.Node} stopped {gap} earlier: {Record}"));
             }
