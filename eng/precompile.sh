@@ -26,8 +26,9 @@ list_assemblies() {
     "$core"/System.{IO.Pipelines,Linq,Memory,Net.{Http,NameResolution,Primitives,Security,Sockets},Runtime{,.InteropServices}}.dll \
     "$core"/System.{Security.Cryptography,Text.{Encodings.Web,Json,RegularExpressions},Threading{,.Channels}}.dll \
     "$web"/Microsoft.AspNetCore{,.{Connections,Hosting,Routing}*,.Http{,.Abstractions,.Features},.Server.Kestrel{,.Core,*Sockets}}.dll \
+    "$core"/Microsoft.Extensions.!(Caching*|FileProviders*).dll \
     "$web"/Microsoft.Extensions.{Configuration,{DependencyInjection,Diagnostics,Hosting,Options}*}.dll \
-    "$web"/Microsoft.Extensions.{Features,Logging{,.Abstractions,.Configuration,.Console},ObjectPool,Primitives}.dll |
+    "$web"/Microsoft.Extensions.{Features,Logging{,.Configuration,.Console},ObjectPool}.dll |
     awk -F / '!seen[$NF]++'
 }
 
