@@ -48,18 +48,26 @@ public static class PrivateFile
     }
 
     /// <summary>Opens a file in a directory to which a less trusted process can write. Null if it is missing, a link or a pipe.</summary>
-    public static SafeFileHandle? TryOpenRegular(string path)
+    public static unsafe SafeFileHandle? TryOpenRegular(string path)
     {
         int fd = Libc.Open(path, Constants.O_RDWR | Constants.O_NOFOLLOW | Constants.O_NONBLOCK | Constants.O_CLOEXEC, 0);
-        SafeFileHandle? file = fd >= 0 ? new(fd, ownsHandle: true) : null;
+        if (fd < 0)
+        {
+            return null;
+        }
+
+        // RandomAccess ignores the offset on a descriptor that does not block.
+        int isNonBlocking = 0;
+        _ = Libc.Ioctl(fd, Constants.FIONBIO, &isNonBlocking);
+        SafeFileHandle file = new(fd, ownsHandle: true);
         try
         {
-            _ = file is null ? 0 : RandomAccess.GetLength(file);
+            _ = RandomAccess.GetLength(file);
             return file;
         }
         catch (NotSupportedException)
         {
-            file!.Dispose();
+            file.Dispose();
             return null;
         }
     }
