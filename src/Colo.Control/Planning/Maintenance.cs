@@ -30,7 +30,7 @@ internal static class Maintenance
         record.Revision > 0 && (record.RecordId.Length == 0 || !record.Initialized) && primary.IsPrimaryOf(record.Term) && primary.Serves;
 
     /// <summary>The stored settings are not changed while a promoted primary commits its buffer.</summary>
-    private static bool HasOutdatedSettings(ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary)
+    public static bool HasOutdatedSettings(ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary)
     {
         bool isSettled = primary.State is ReplicaState.Prepared or ReplicaState.Syncing or ReplicaState.Running or ReplicaState.Degraded;
         return primary.IsPrimaryOf(record.Term) && primary.IsAvailable && isSettled && primary.SettingsHash is { } hash

@@ -105,7 +105,7 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
         BeginRepair();
     }
 
-    /// <summary>False if no copy gets the whole block. The write would then be unreadable, and leave no checksum to find the rest.</summary>
+    /// <summary>False if no copy gets the whole block. The write would be unreadable, and leave no checksum to find the rest.</summary>
     public bool TryRepairPartlyWritten(BlockRange damagedBlock)
     {
         if (primary.CompleteSecondary is null)

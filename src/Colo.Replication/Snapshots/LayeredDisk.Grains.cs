@@ -116,7 +116,7 @@ public sealed partial class LayeredDisk
         return wanted;
     }
 
-    /// <summary>The unreadable grains that the change leaves as they are. A repair of their bad blocks then heals the snapshot too.</summary>
+    /// <summary>The unreadable grains that the change leaves alone. A repair of their bad blocks then heals the snapshot too.</summary>
     private async Task<ulong> FindUnalteredAsync(GrainRun run, Change change)
     {
         ulong unaltered = 0;

@@ -68,7 +68,7 @@ public sealed partial class LayeredDisk
         {
             // A layer knows nothing about the space that the disk gained later.
             BlockRange gained = BlockRange.FromTo(between.LengthBytes, long.MaxValue);
-            foreach (BlockRange range in between.File!.Durable.SetRanges().Append(gained).Where(range => range.Offset < changes.LengthBytes))
+            foreach (BlockRange range in between.File!.Durable.SetRanges().Append(gained).Where(set => set.Offset < changes.LengthBytes))
             {
                 changes.Set(BlockRange.FromTo(range.Offset, Math.Min(range.End, changes.LengthBytes)));
             }

@@ -38,13 +38,16 @@ internal static class SingleCopy
                 : Remove(record, primary);
         }
 
-        VolumeAction[] forgetPeer = primary.PeerNode is null ? [] : [new VolumeAction.ApplySettings(primary.Node, record.Term)];
+        // The primary verifies alone only when its settings say that it has one copy.
+        VolumeAction[] settings = primary.PeerNode is not null || Maintenance.HasOutdatedSettings(input.Spec, record, primary)
+            ? [new VolumeAction.ApplySettings(primary.Node, record.Term)]
+            : [];
         VolumeAction[] verify = VerifySchedule.Due(input, record, primary) is { } due ? [due] : [];
 
         // A late call may have attached the former secondary again.
         return Replacement.IsAttached(primary) ? Remove(record, primary)
             : move is { Target: { } target } ? MoveTo(target, move.Reason)
-            : new(VolumeState.SingleCopy, [.. forgetPeer, .. verify, .. Replacement.Leftovers(input, record)],
+            : new(VolumeState.SingleCopy, [.. settings, .. verify, .. Replacement.Leftovers(input, record)],
                 $"{primary.Node} holds the only copy, because spec.replicas is 1", VolumePlanner.IdleRecheck);
 
         VolumePlan MoveTo(string node, string reason) => Add(node, $"the only copy moves to {node} ({reason})");

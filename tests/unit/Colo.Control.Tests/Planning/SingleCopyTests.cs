@@ -140,7 +140,8 @@ public sealed class SingleCopyTests
     [InlineData(true)]
     public void A_request_to_stay_is_refused_while_the_node_is_cordoned(bool isCordoned)
     {
-        VolumeInput input = Alone with { Intent = new() { SwitchOverTo = "node-a" }, Candidates = [A with { Schedulable = !isCordoned }, B] };
+        VolumeInput input =
+            Alone with { Intent = new() { SwitchOverTo = "node-a" }, Candidates = [A with { Schedulable = !isCordoned }, B] };
 
         SingleCopyRequests.Evaluate("v", VolumePlanner.Plan(input), input).ShouldHaveSingleItem().Done.ShouldBe(!isCordoned);
     }
@@ -168,6 +169,14 @@ public sealed class SingleCopyTests
     [Fact]
     public void No_record_is_rebuilt_from_a_primary_without_a_term() =>
         VolumePlanner.Plan(Alone with { Record = null, Nodes = [Detached with { Term = 0 }] }).Actions.ShouldBeEmpty();
+
+    [Fact]
+    public void The_primary_learns_that_it_has_one_copy_before_it_verifies() =>
+        VolumePlanner.Plan(Alone with
+        {
+            Intent = new() { Verify = "mine" },
+            Nodes = [Detached with { SettingsHash = "of two copies", VerifyBytesPerSecond = 0 }],
+        }).Actions.Select(action => action.GetType()).ShouldBe([typeof(VolumeAction.ApplySettings), typeof(VolumeAction.Verify)]);
 
     private static T Step<T>(VolumeInput input) => VolumePlanner.Plan(input).Actions.ShouldHaveSingleItem().ShouldBeOfType<T>();
 }

@@ -270,7 +270,8 @@ public sealed partial class VmPlannerTests
     [Fact]
     public void A_restored_record_of_a_volume_causes_no_takeover()
     {
-        VmMachine machine = new() { Disks = [.. New.Disks.Select(disk => new VmDisk { Name = "", Volume = "", Uid = disk.Uid, Term = 2 })] };
+        VmMachine machine =
+            new() { Disks = [.. New.Disks.Select(disk => new VmDisk { Name = "", Volume = "", Uid = disk.Uid, Term = 2 })] };
         ObservedDisk[] disks = [.. Moved(2).Select(disk => disk with { Term = 1 })];
         VmInput restored = Pair with { Record = Pair.Record with { Machine = machine }, Disks = disks };
 
