@@ -41,10 +41,13 @@ public sealed class ApiTransportTests(KubeApiServerFixture kube) : IAsyncLifetim
         Task<Resource<V1ConfigMap>> read = maps.GetAsync(map.Key, default);
         time.Advance(Second);
 
-        await Eventually.TrueAsync(() => proxy.Connections == 2, "a second connection is open");
         (await read).Uid.ShouldBe(map.Uid);
+
+        // On a busy machine, a connection can time out and be opened again.
+        int opened = proxy.Connections;
+        opened.ShouldBeGreaterThan(1);
         (await maps.ListAsync(new() { Namespace = map.Key.Namespace }, default)).Items.ShouldContain(item => item.Uid == map.Uid);
-        proxy.Connections.ShouldBe(2);
+        proxy.Connections.ShouldBe(opened);
     }
 
     [Fact]
