@@ -17,7 +17,7 @@ public static class Cause
         RpcException { StatusCode: StatusCode.Cancelled } => "the call was cancelled",
         RpcException call => call.Status.Detail.Length > 0 ? call.Status.Detail : "it refused the call",
         CertificateRefusedException or SocketException => error.Message,
-        AuthenticationException { InnerException: CertificateRefusedException refusal } => refusal.Message,
+        AuthenticationException { InnerException: AuthenticationException reason } => Of(reason),
         AuthenticationException handshake => $"the TLS handshake failed{ReasonOf(handshake.Message)}",
         OperationCanceledException or TimeoutException => "timed out",
 

@@ -82,9 +82,9 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
         {
             tls.AuthenticateAsClient(authentication);
         }
-        catch (AuthenticationException e) when (refusal is not null)
+        catch (AuthenticationException e) when (refusal is not null || e.InnerException is AuthenticationException)
         {
-            throw new AuthenticationException(refusal, e);
+            throw new AuthenticationException(refusal ?? e.InnerException!.Message, e);
         }
 
         wire.Gather();
