@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
@@ -18,12 +19,16 @@ public sealed class LeaseWatchTests(KubeApiServerFixture kube) : ClusterTest(kub
         using IKubernetes api = KubernetesConnection.Open(Kubeconfig.Find(Cluster.OperatorKubeconfig));
         ResourceClient<V1Lease> leases = new(api, ResourceTypes.Leases, TimeProvider.System);
         await Eventually.TrueAsync(async () => await VersionAsync("a") is not null && await VersionAsync("b") is not null, "Leases exist");
-        int reads = 0, lists = 0;
+        int reads = 0;
+        ConcurrentDictionary<string, bool> lists = [];
         await using MortalOperator running = await MortalOperator.StartAsync(Cluster, steps: 1, isStep: _ => false, hangs: request =>
         {
             Uri uri = request.RequestUri!;
             Interlocked.Add(ref reads, uri.Segments[^1] == name ? 1 : 0);
-            return uri.Segments[^1] == "leases" && Interlocked.Increment(ref lists) > 1; // only the first list gets an answer
+
+            // The operator lists several kinds of Leases. Only the first list of each gets an answer.
+            return uri.Segments[^1] == "leases"
+                && (uri.Query.Contains("watch=true", StringComparison.Ordinal) || !lists.TryAdd(uri.PathAndQuery, value: true));
         });
         await ProtectedVolumeAsync(WithPrimaryOn("a") + ", mode: MicroCheckpoint");
         string? listed = await VersionAsync("a");

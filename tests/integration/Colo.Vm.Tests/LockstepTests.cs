@@ -44,7 +44,7 @@ public sealed class LockstepTests
         await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync(
             $"{Lockstep}, checkpointInterval: {BusyIntervalMs}ms",
             """
-            [[ ! -e scratch0.qcow ]] || cp scratch0.qcow nothing.qcow
+            [[ ! -e scratch0.qcow ]] || cp -p scratch0.qcow nothing.qcow
             set -- "${@/file.file=trigger-export0/file.file.driver=file,file.file.filename=nothing.qcow}"
             """);
 

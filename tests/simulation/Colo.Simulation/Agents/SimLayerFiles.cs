@@ -21,7 +21,7 @@ internal sealed class SimLayerFiles(AgentParts parts, Medium disk) : ILayerFiles
     public Task DeleteAllExceptAsync(IReadOnlyCollection<string> ids) =>
         Task.WhenAll(disk.Layers.Keys.Except(ids).ToArray().Select(DeleteAsync));
 
-    public ISavedBlockFile SavedBlocks => new SavedFile(this, parts.Mutant.SavesBlocks ? disk : new(0, 0));
+    public ISavedBlockFile SavedBlocks => new SavedFile(this, parts.Mutant.SavesBlocks && disk is not null ? disk : new(0, 0));
 
     public IWriteLog OpenLog() => new Log(parts, disk);
 
