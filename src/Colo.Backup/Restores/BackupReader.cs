@@ -1,6 +1,6 @@
 using System.Buffers;
-using System.IO.Compression;
 using System.Collections.Concurrent;
+using System.IO.Compression;
 using Colo.Backup.Restic;
 using Colo.Contracts;
 

@@ -17,7 +17,14 @@ public sealed class RuleTests
 
     private static readonly LineageRecord InSync = new()
     {
-        Term = 2, Current = Second, History = [First], Attached = true, PeerNode = "b", SyncPoint = 5, PeerSyncPoint = 5, Life = "life",
+        Term = 2,
+        Current = Second,
+        History = [First],
+        Attached = true,
+        PeerNode = "b",
+        SyncPoint = 5,
+        PeerSyncPoint = 5,
+        Life = "life",
         Guests = new(null, null, Token: 7),
     };
 

@@ -62,7 +62,10 @@ internal sealed class LocalVolumes(LocalInstallation local) : IVolumes
         ObjectMetadata given = report.Volume.Metadata;
         V1ObjectMeta metadata = new()
         {
-            NamespaceProperty = given.Namespace, Name = given.Name, Uid = given.Uid, ResourceVersion = VolumeDocument.ToJson(report),
+            NamespaceProperty = given.Namespace,
+            Name = given.Name,
+            Uid = given.Uid,
+            ResourceVersion = VolumeDocument.ToJson(report),
         };
         JsonObject document = JsonSerializer.SerializeToNode(report.Volume, VolumeDocument.JsonOptions)!.AsObject();
         return new(new(metadata, document)) { Snapshots = report.Snapshots };
