@@ -186,6 +186,8 @@ crds: build ## Generate the CRDs, their copies in the chart and docs/api*.md fro
 	@src/Colo.Operator/bin/$(CONFIGURATION)/net11.0/colo-operator crd --vm --markdown >docs/api-vm.md
 	@src/Colo.Operator/bin/$(CONFIGURATION)/net11.0/colo-operator crd --snapshot >crds/colo.dev_replicatedvolumesnapshots.yaml
 	@src/Colo.Operator/bin/$(CONFIGURATION)/net11.0/colo-operator crd --snapshot --markdown >docs/api-snapshot.md
+	@src/Colo.Operator/bin/$(CONFIGURATION)/net11.0/colo-operator crd --standby >crds/colo.dev_standbys.yaml
+	@src/Colo.Operator/bin/$(CONFIGURATION)/net11.0/colo-operator crd --standby --markdown >docs/api-standby.md
 	@cp crds/colo.dev_*.yaml charts/colo-operator/files/crds/
 
 .PHONY: reference docs docs-serve

@@ -5,3 +5,4 @@ resources:
   - colo.dev_replicatedvolumes.yaml
   - colo.dev_replicatedvolumesnapshots.yaml
   - colo.dev_snapshotschedules.yaml
+  - colo.dev_standbys.yaml

@@ -11,4 +11,6 @@
 {{ regexReplaceAllLiteral "(?m)^metadata:\n" (.Files.Get "files/crds/colo.dev_imagesources.yaml") $keep }}
 ---
 {{ regexReplaceAllLiteral "(?m)^metadata:\n" (.Files.Get "files/crds/colo.dev_protectedvirtualmachines.yaml") $keep }}
+---
+{{ regexReplaceAllLiteral "(?m)^metadata:\n" (.Files.Get "files/crds/colo.dev_standbys.yaml") $keep }}
 {{- end }}

@@ -10,11 +10,13 @@ public static class CrdCommand
         Option<bool> markdown = new("--markdown") { Description = "Prints a reference of the fields instead" };
         Option<bool> vm = new("--vm") { Description = "Describes ProtectedVirtualMachine instead" };
         Option<bool> snapshot = new("--snapshot") { Description = "Describes ReplicatedVolumeSnapshot instead" };
-        Command command = new("crd", "Prints the custom resource definition of ReplicatedVolume") { markdown, vm, snapshot };
+        Option<bool> standby = new("--standby") { Description = "Describes Standby instead" };
+        Command command = new("crd", "Prints the custom resource definition of ReplicatedVolume") { markdown, vm, snapshot, standby };
         command.SetAction(parsed =>
         {
             CustomResource resource = parsed.GetValue(vm) ? CustomResource.Vm
                 : parsed.GetValue(snapshot) ? CustomResource.Snapshot
+                : parsed.GetValue(standby) ? CustomResource.Standby
                 : CustomResource.Volume;
 
             Console.Out.Write(parsed.GetValue(markdown) ? FieldReference.ToMarkdown(resource) : resource.ToYaml());

@@ -76,6 +76,23 @@ public sealed class CustomResource
         ],
     };
 
+    public static CustomResource Standby { get; } = new()
+    {
+        Kind = Contracts.Standby.KindName,
+        Plural = Contracts.Standby.Plural,
+        ShortName = "sby",
+        Schema = SchemaBuilder.OfStandby,
+        Columns =
+        [
+            new("Target", "string", ".spec.target"),
+            new("Ready", "string", ".status.conditions[?(@.type==\"Ready\")].status"),
+            new("Reason", "string", ".status.conditions[?(@.type==\"Ready\")].reason"),
+            new("Oldest", "date", ".status.oldestTime", "Age of the oldest state that a promotion would use."),
+            new("Age", "date", ".metadata.creationTimestamp"),
+            new("Message", "string", ".status.conditions[?(@.type==\"Ready\")].message", OnlyWide: true),
+        ],
+    };
+
     public required string Kind { get; init; }
 
     public required string Plural { get; init; }

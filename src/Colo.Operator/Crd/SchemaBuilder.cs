@@ -87,6 +87,21 @@ internal static class SchemaBuilder
             $"has(self.{name}) ? has(oldSelf.{name}) && self.{name} == oldSelf.{name} : !has(oldSelf.{name})";
     }
 
+    public static JsonObject OfStandby()
+    {
+        SpecField[] fields = [.. SpecField.Of<StandbySpec>().SelectMany(top => top.WithDescendants())];
+        (string Path, string Cel, string Message)[] rules =
+        [
+            .. from field in fields
+               from limit in field.Limits
+               where limit.Cel is not null
+               select (field.Path, limit.Cel!, limit.Message),
+        ];
+        JsonObject root = Build(typeof(Standby), fields, [.. rules.Select(r => (r.Path, r.Message))]);
+        root.At("spec").With((Validations, rules.Select(r => Rule(r.Cel, r.Message, r.Path))));
+        return root;
+    }
+
     public static JsonObject With(this JsonObject schema, params IEnumerable<(string Name, object? Value)> keywords)
     {
         foreach ((string name, object? value) in keywords.Where(k => k.Value is not null))

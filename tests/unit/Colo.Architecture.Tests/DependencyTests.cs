@@ -53,7 +53,8 @@ public sealed class DependencyTests
         ["Colo.Nbd"] = ["Client", "Server", "Wire"],
         ["Colo.Operator"] =
         [
-            "Hosting Crd", "Schedules Backups Drains Site LostNodes DeadMounts Nodes Keepers Tls VmAccess ControlPlane", "Csi",
+            "Hosting Crd", "Drills", "Standbys",
+            "Schedules Backups Drains Site LostNodes DeadMounts Nodes Keepers Tls VmAccess ControlPlane", "Csi",
             "Snapshots Vms", "Volumes", "Cluster", "Options",
         ],
         ["Colo.Replication"] =
