@@ -20,6 +20,7 @@ internal enum FailureReason
     SourceUnavailable,
     UnreadableBlocks,
     VolumeTooLarge,
+    PromotedElsewhere,
     InvalidTarget,
     InternalError,
 }

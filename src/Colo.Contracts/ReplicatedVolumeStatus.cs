@@ -411,6 +411,12 @@ public static class ConditionType
     /// </summary>
     public const string ControlPlaneSurvives = "ControlPlaneSurvives";
 
+    /// <summary>
+    /// True if another cluster has taken over the volume's backups. Unknown while its target cannot be read after an outage of the site.
+    /// In both cases no VM boots and no pod starts with it. Absent until one of them occurs. Only in Kubernetes.
+    /// </summary>
+    public const string Superseded = "Superseded";
+
     /// <summary>False if the operator cannot apply a part of the spec, such as an invalid value or a new size.</summary>
     public const string SpecApplied = "SpecApplied";
 

@@ -136,7 +136,7 @@ internal sealed class BackupFiles
         return backup;
     }
 
-    private async Task<List<BackupFile>> ReadAsync(
+    public async Task<List<BackupFile>> ReadAsync(
         Repository repository, IEnumerable<StoredFile> files, Action<StoredFile, BackupException> damaged, CancellationToken token)
     {
         ConcurrentBag<BackupFile?> found = [];

@@ -5,7 +5,7 @@ using Colo.Backup.Stores;
 namespace Colo.Backup.Restic;
 
 /// <summary>Remembers the packs in which a read has found damage, as empty files in damaged/. restic ignores them. Thread-safe.</summary>
-internal sealed class DamageNotes(IObjectStore store)
+internal sealed class DamageNotes(IObjectStore store, TargetUse use)
 {
     private const string Folder = "damaged";
 
@@ -27,7 +27,8 @@ internal sealed class DamageNotes(IObjectStore store)
         if (unsaved.TryAdd((repository.Path, pack), true))
         {
             Added?.Invoke(repository.Path);
-            await SaveAsync(repository, pack, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await (use.OnlyReads ? Task.CompletedTask : SaveAsync(repository, pack, token))
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 

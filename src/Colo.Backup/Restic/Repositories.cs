@@ -26,7 +26,9 @@ internal sealed class Repositories(IObjectStore store, KeyFiles keys)
 
     private readonly ConcurrentDictionary<string, SemaphoreSlim> writers = new(StringComparer.Ordinal);
 
-    public DamageNotes Notes { get; } = new(store);
+    public TargetUse Use { get; } = new();
+
+    public DamageNotes Notes => LazyInitializer.EnsureInitialized(ref field, () => new(store, Use));
 
     public static bool IsPath(string path) => path.Length <= MaxPathLength && path.Split('/') is { Length: <= MaxDepth } parts
         && parts.All(part => part.Length > 0 && part.All(c => char.IsAsciiLetterLower(c) || char.IsAsciiDigit(c) || c == '-'));

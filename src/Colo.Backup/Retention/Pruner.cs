@@ -55,6 +55,11 @@ internal sealed class Pruner(
         for (TimeSpan pause = FirstSweep; ; pause = SweepInterval)
         {
             await Task.Delay(pause, time, stoppingToken);
+            if (repositories.Use.OnlyReads)
+            {
+                continue;
+            }
+
             try
             {
                 await foreach (string path in repositories.FindAsync("", "", stoppingToken))

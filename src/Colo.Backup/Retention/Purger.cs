@@ -26,6 +26,11 @@ internal sealed class Purger(
         for (TimeSpan pause = Pruner.FirstSweep; ; pause = Pruner.SweepInterval)
         {
             await Task.Delay(pause, time, stoppingToken);
+            if (repositories.Use.OnlyReads)
+            {
+                continue;
+            }
+
             try
             {
                 Dictionary<string, (int Count, long Bytes)> left = new(StringComparer.Ordinal);

@@ -19,6 +19,7 @@ internal sealed class BackupApi(
     Uploader uploader,
     Pruner pruner,
     DeletionMarks marks,
+    PromotionNotes promotions,
     Checker checker,
     RestoreExports exports,
     RestoreListener listener) : BackupService.BackupServiceBase
@@ -47,6 +48,8 @@ internal sealed class BackupApi(
         {
             UploadProgress progress = new(TimeProvider.System);
             running.State = progress;
+            await promotions.RequireOwnerAsync(request.Repository, Promotion.Parse(request.Tags?.Promotion), token);
+            repositories.Use.HasUploads = true;
             StoredBackup backup = await uploader.RunAsync(() => (UploadBackupRequest)running.Request, running.Scan, progress, token);
             checker.Find(request.Repository)?.Stored(Parse(backup.Reference).Name, backup.Unreadable);
             await exports.CloseDamagedAsync(request.Repository);
@@ -94,7 +97,8 @@ internal sealed class BackupApi(
             "page_token: not from a former reply");
         try
         {
-            return await new Catalog(repositories, files, marks, request.Namespace)
+            repositories.Use.IsFollowed |= request.Follows;
+            return await new Catalog(repositories, files, marks, promotions, request)
                 .ListAsync(prefix, request.PageToken, context.CancellationToken);
         }
         catch (BackupException e)
@@ -146,6 +150,24 @@ internal sealed class BackupApi(
         reply.Failure ??= notKept;
         await (request.Demand.Length > 0 && !reply.IsRunning ? exports.CloseDamagedAsync(request.Repository) : Task.CompletedTask);
         return reply;
+    }
+
+    public override async Task<PromoteBackupReply> Promote(PromoteBackupRequest request, ServerCallContext context)
+    {
+        RequireRepository(request.Repository);
+        (Promotion take, Promotion withdraw) = (Promotion.Parse(request.Take), Promotion.Parse(request.Withdraw));
+        Require($"{take}" == request.Take && $"{withdraw}" == request.Withdraw, "take and withdraw: TERM-SITE");
+        (string path, CancellationToken token) = (request.Repository, context.CancellationToken);
+        try
+        {
+            await (withdraw == Promotion.None ? Task.CompletedTask : promotions.WithdrawAsync(path, withdraw, token));
+            Promotion[] noted = await (take == Promotion.None ? promotions.ListAsync(path, token) : promotions.TakeAsync(path, take, token));
+            return new() { Promotions = string.Join(',', noted.AsEnumerable()) };
+        }
+        catch (BackupException e)
+        {
+            return new() { Failure = BackupException.Describe(e) };
+        }
     }
 
     /// <summary>Ends the upload that the request names, and releases each of its backups.</summary>

@@ -33,6 +33,14 @@ public sealed record VolumeFill
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string? Revert { get; init; }
 
+    /// <summary>On a standby, the backup whose content the disk gets instead. Only its differences from that snapshot are read.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? Backup { get; init; }
+
+    /// <summary>The copies remember such a round as a revert. So a record that is rebuilt from them returns to the snapshot.</summary>
+    public static VolumeFill Applying(string backup, string snapshotId, long round) =>
+        Reverting(snapshotId, round) with { Source = IdOf(backup, snapshotId, FormattableString.Invariant($"{round}")), Backup = backup };
+
     public static VolumeFill Reverting(string snapshotId, long round) =>
         new() { Source = IdOf(nameof(Revert), snapshotId, FormattableString.Invariant($"{round}")), Round = round, Revert = snapshotId };
 

@@ -97,6 +97,7 @@ public sealed record VmDefinition(string Name, string MacSeed, VmSpec Spec, IRea
         spec = kept.Disks.SequenceEqual(fresh.Disks) && kept.Networks.SequenceEqual(fresh.Networks) ? spec : kept;
         return spec with
         {
+            Running = spec.Running && record.PoweredOff != true,
             HardwareVersion = record.Primary is not null && machine is not null ? machine.HardwareVersion : spec.EffectiveHardwareVersion,
             MachineType = spec.MachineType ?? (spec.Profile.HasMachineType(record.MachineType) ? record.MachineType : null),
             Disks = [.. spec.Disks.Select(disk => disk with { Source = null })],

@@ -28,9 +28,9 @@ public sealed record ProtectedVirtualMachine
     /// <summary>Current state of the VM. The operator writes it.</summary>
     public VmStatus? Status { get; init; }
 
-    /// <summary>False if a user has stopped the VM, by its spec or in the guest.</summary>
+    /// <summary>False if a user has stopped the VM, by its spec or in the guest, or if a standby holds it.</summary>
     [JsonIgnore]
-    public bool ShouldRun => Spec.Running && Status?.Record.PoweredOff != true;
+    public bool ShouldRun => Spec.Running && Status?.Record.PoweredOff != true && Standby.HolderOf(Metadata) is null;
 
     [JsonIgnore]
     public string MacSeed => Metadata.Annotations?.GetValueOrDefault(MacSeedAnnotation) ?? Metadata.Uid!;

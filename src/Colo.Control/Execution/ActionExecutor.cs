@@ -226,8 +226,11 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
     private async Task<ActionOutcome> RevertAsync(VolumeAction.Revert action, CancellationToken token)
     {
         FillRequest request = new() { Volume = Ref(action.Term), Source = action.Round.Source, RevertTo = action.Round.Revert };
+        request.Access = action.Backup?.Access;
         await Client(action.Node).FillAsync(request, Options(token));
-        return ActionOutcome.Success($"{action.Node} reverts the volume to the snapshot {action.Round.Revert}");
+        return ActionOutcome.Success(action.Backup is null
+            ? $"{action.Node} reverts the volume to the snapshot {action.Round.Revert}"
+            : $"{action.Node} applies the backup {action.Round.Backup}");
     }
 
     private async Task<ActionOutcome> CheckAsync(VolumeAction.CheckCandidate action, VolumeObservation seen, CancellationToken token)

@@ -107,6 +107,9 @@ internal static class ActionRules
                 break;
             case VolumeAction.Revert revert:
                 Assert(record.AwaitsRevert && revert.Round == record.Fill, "the record names a revert before the disk is overwritten");
+                Assert(
+                    revert.Backup is not null == (revert.Round.Backup is not null && input.SourceSnapshot is not { IsUnneeded: true }),
+                    "a round ends with the content that the record names");
                 break;
         }
     }

@@ -94,6 +94,13 @@ internal static class FillPlanner
                 : [complete, .. notify];
         }
 
+        if (fill.Backup is not null && input.SourceSnapshot is not { IsUnneeded: true })
+        {
+            return input.SourceSnapshot?.SecretFor(primary.Node) is { } backup && ReportOf(input, primary)?.AccessVersion != backup.Access.Version
+                ? [new VolumeAction.Revert(primary.Node, record.Term, fill, backup)]
+                : [];
+        }
+
         if (fill.Revert is not null)
         {
             return ReportOf(input, primary) is null ? [new VolumeAction.Revert(primary.Node, record.Term, fill)] : [];
@@ -122,7 +129,8 @@ internal static class FillPlanner
         : record.Fill is { } fill && (fill.State == FillState.Complete || IsCopied(fill, input.Spec.Source))
             ? new() { Step = FillStep.Replicating }
         : record.Fill?.Revert is null && SourceFault(input) is { } fault ? new() { Step = FillStep.Failed, Message = fault }
-        : ReportOf(input, primary) is not { } report ? new() { Step = FillStep.Waiting }
+        : ReportOf(input, primary) is not { } report
+            ? new() { Step = FillStep.Waiting, Message = record.Fill?.Backup is null ? "" : input.SourceSnapshot?.Fault ?? "" }
         : new()
         {
             Step = report.Step != FillStep.Unspecified && Enum.IsDefined(report.Step) ? report.Step : FillStep.Waiting,

@@ -63,8 +63,8 @@ public abstract record VolumeAction
     /// <summary>Starts to copy spec.source into the disk. The record already names that source.</summary>
     public sealed record Fill(string Node, long Term, SourceVolume? Volume, SourceSecret? Secret = null) : PrimaryCall(Node, Term);
 
-    /// <summary>Starts the fill that the record names, from a snapshot of the volume itself.</summary>
-    public sealed record Revert(string Node, long Term, VolumeFill Round) : PrimaryCall(Node, Term);
+    /// <summary>Starts the fill that the record names, from a snapshot of the volume itself, or from the given backup.</summary>
+    public sealed record Revert(string Node, long Term, VolumeFill Round, SourceSecret? Backup = null) : PrimaryCall(Node, Term);
 
     /// <summary>Checks that the candidate can serve as primary now. If the check fails, the record stays unchanged.</summary>
     /// <param name="Term">The term that the candidate would serve under.</param>

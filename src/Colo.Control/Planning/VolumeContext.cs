@@ -43,6 +43,9 @@ public record VolumeContext(VolumeIntent Intent)
     /// <summary>Needed only while the volume is to be deleted. The reconciler adds the guests, and the planner the pods.</summary>
     public VolumeUse Use { get; init; } = VolumeUse.None;
 
+    /// <summary>Why no further node may use the volume, or null. The workload may be running in another cluster.</summary>
+    public string? SiteHold { get; init; }
+
     /// <summary>Set while a revert must not complete. See <see cref="GroupRevert"/>.</summary>
     public string? RevertAwaits { get; init; }
 

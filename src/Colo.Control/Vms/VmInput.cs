@@ -21,6 +21,9 @@ public sealed record VmInput(string Uid, VmSpec Spec, VmRecord Record, IReadOnly
 
     public bool IsDeleted { get; init; }
 
+    /// <summary>The name of the Standby that keeps the VM stopped, or null.</summary>
+    public string? Standby { get; init; }
+
     public string? MacSeed { get; init; }
 
     public string Image { get; init; } = "";
@@ -70,7 +73,7 @@ public sealed record VmInput(string Uid, VmSpec Spec, VmRecord Record, IReadOnly
     /// <summary>A disk that has not answered a request of the primary VM for some seconds, or null.</summary>
     public ObservedDisk? StalledDisk => Disks.FirstOrDefault(disk => Primary.StallOf(disk) is not null);
 
-    public bool WantsToRun => Spec.Running && !IsDeleted && Record.PoweredOff != true;
+    public bool WantsToRun => Spec.Running && !IsDeleted && Record.PoweredOff != true && Standby is null;
 
     public bool WantsSecondary => WantsToRun && Spec.Protection is { Mode: ProtectionMode.Lockstep, Suspended: false };
 }

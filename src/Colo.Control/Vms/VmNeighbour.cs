@@ -14,7 +14,9 @@ public sealed record VmNeighbour(string Name, VmSpec Spec, bool Runs, bool IsUp)
         where vm.Metadata.Namespace == own.Namespace && vm.Metadata.Name != own.Name
         where vm is { Spec.Running: true, Metadata.DeletionTimestamp: null }
         let primary = vm.Status?.Record.Primary
-        where primary is not null || vm.Status is not { Phase: VmPhase.Stopped, Reason: not VmStatusReason.SiteShutDown } status
+        where primary is not null || Standby.HolderOf(vm.Metadata) is null
+        where primary is not null
+            || vm.Status is not { Phase: VmPhase.Stopped, Reason: not (VmStatusReason.SiteShutDown or VmStatusReason.Standby) } status
             || status.ObservedGeneration != vm.Metadata.Generation
         select new VmNeighbour(vm.Metadata.Name, vm.Spec, primary is not null, primary is not null && upToken(vm) == primary.Token);
 }

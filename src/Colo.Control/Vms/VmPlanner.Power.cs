@@ -122,8 +122,9 @@ public static partial class VmPlanner
         _ => null,
     };
 
-    private static VmReason WhyStopped(VmRecord record) => record switch
+    private static VmReason WhyStopped(VmInput input) => input.Record switch
     {
+        _ when input.Standby is { } standby => new(VmStatusReason.Standby, $"Stopped: it boots when the Standby {standby} is promoted"),
         { PoweredOff: true } => new(VmStatusReason.PoweredOff, "Stopped: the guest has powered off. Run `vm start` to boot it"),
         { LastStop: { IsForced: true } stop } => new(VmStatusReason.Stopped, $"Stopped: {stop.Reason}"),
         _ => new(VmStatusReason.Stopped, "Stopped"),

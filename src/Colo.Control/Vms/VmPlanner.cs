@@ -341,7 +341,7 @@ public static partial class VmPlanner
         if (record.Primary is not { } primary)
         {
             return input.WantsToRun ? null
-                : record is { Secondary: null, Failover: null, KeepsMachine: null } ? new(VmPhase.Stopped, WhyStopped(record))
+                : record is { Secondary: null, Failover: null, KeepsMachine: null } ? new(VmPhase.Stopped, WhyStopped(input))
                 : Change(record with { Secondary = null, Failover = null, KeepsMachine = null });
         }
 

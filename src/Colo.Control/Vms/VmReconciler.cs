@@ -157,6 +157,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             Secondary = Seen(record.Partner),
             Request = request,
             IsDeleted = vm.Metadata.DeletionTimestamp is not null,
+            Standby = Standby.HolderOf(vm.Metadata),
             Image = host.Image,
             MacSeed = vm.MacSeed,
             Site = host.Site,

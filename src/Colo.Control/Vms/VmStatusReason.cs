@@ -117,6 +117,12 @@ public static class VmStatusReason
     /// <summary>The VM's disks are being reverted. If that command has ended, repeat it.</summary>
     public const string Reverting = "Reverting";
 
+    /// <summary>A Standby keeps the VM stopped, because it belongs to another cluster.</summary>
+    public const string Standby = "Standby";
+
+    /// <summary>The VM may be running in another cluster. See the condition Superseded of its volumes.</summary>
+    public const string Superseded = "Superseded";
+
     /// <summary>A volume does not exist.</summary>
     public const string VolumeMissing = "VolumeMissing";
 

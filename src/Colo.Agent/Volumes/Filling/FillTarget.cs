@@ -5,7 +5,7 @@ using Colo.Contracts;
 namespace Colo.Agent.Volumes;
 
 /// <summary>The disk that is being filled, and its progress in the record. One call at a time.</summary>
-internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, FillRequest request, TimeProvider time)
+internal sealed partial class FillTarget(IBlockDevice disk, IVolumeRecordStore records, FillRequest request, TimeProvider time)
 {
     public const int ChunkBytes = 1 << 20;
 
@@ -13,7 +13,7 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
     private const int PieceBytes = 64 << 10;
 
     /// <summary>Limits the work of one query or erase. Only a hole is followed further.</summary>
-    private const int QueryBytes = 1 << 30;
+    public const int QueryBytes = 1 << 30;
 
     /// <summary>Limits the memory for counting the data of a source.</summary>
     private const int QueryExtents = 4096;
@@ -190,36 +190,6 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
             doneBytes = Math.Min(doneBytes + chunk.Length, totalBytes);
             await WriteAsync(at, chunk, doneBytes, totalBytes, token);
         }
-    }
-
-    /// <summary>Copies some ranges over the present content. Those past the end of the source become zeroes.</summary>
-    /// <remarks>It continues after a damaged chunk. So one attempt finds all damage, and the next one follows its repair.</remarks>
-    public async Task OverwriteAsync(IBlockDevice source, DirtyBitmap ranges, CancellationToken token)
-    {
-        await SaveAsync(saved with { Version = request.RevertTo }, token);
-        byte[] buffer = new byte[ChunkBytes];
-        long doneBytes = 0;
-        BlockRange? damaged = null;
-        for (long at = 0; at < source.LengthBytes && ranges.TryFindSet(at, out BlockRange run, ChunkBytes); at = run.End)
-        {
-            token.ThrowIfCancellationRequested();
-            Memory<byte> chunk = buffer.AsMemory(0, (int)Math.Clamp(source.LengthBytes - run.Offset, 0, run.Length));
-            BlockStatus status = chunk.IsEmpty ? BlockStatus.Ok : await source.ReadAsync(run.Offset, chunk);
-            if (status == BlockStatus.IoError)
-            {
-                damaged ??= run;
-                continue;
-            }
-
-            Require(status);
-            Require(await (chunk.Span.IsAllZero()
-                ? disk.WriteZeroesAsync(new(run.Offset, chunk.Length), RequestFlags.MayUnmap)
-                : disk.WriteAsync(run.Offset, chunk)));
-            Show(FillStep.Copying, doneBytes += run.Length, ranges.SetBytes);
-        }
-
-        await (damaged is not { } first ? EraseFromAsync(source.LengthBytes, token) : throw new FillException(
-            $"The snapshot is damaged within {SnapshotFills.Name([first])}. Unless another copy repairs it, revert to another snapshot."));
     }
 
     /// <summary>Reads the disk back, so the checksum also covers what was copied before an interruption.</summary>

@@ -108,7 +108,7 @@ public sealed class VolumeFiller(
     private Task CopyAsync(FillablePrimary primary, FillTarget target, FillRequest request, CancellationToken token) =>
         primary.IsInUse && request.RevertTo.Length > 0
             ? throw FillException.Waiting("A guest is still connected. Stop it, and the revert starts.")
-        : request.RevertTo.Length > 0 ? SnapshotFills.RevertAsync(primary.Served, target, request.RevertTo, token)
+        : request.RevertTo.Length > 0 ? SnapshotFills.RevertAsync(primary.Served, target, request.RevertTo, clients, token)
         : request.Access?.Snapshot is not null ? SnapshotFills.RestoreAsync(target, clients, token)
         : request.SourceUid.Length > 0 ? CopyVolumeAsync(primary.Served.Spec, target, request, token)
         : request.Nbd.Length > 0 ? CopyExportAsync(target, request.Nbd, token)
@@ -206,7 +206,7 @@ public sealed class VolumeFiller(
     }
 
     private static string? FaultOf(FillRequest request) =>
-        new[] { request.Url, request.Nbd, request.SourceUid, request.Access?.Snapshot?.Export ?? "", request.RevertTo }
+        new[] { request.Url, request.Nbd, request.SourceUid, request.Access?.Snapshot?.Export + request.RevertTo }
             .Count(s => s.Length > 0) != (request.Upload ? 0 : 1)
             ? "expected exactly one of url, nbd, source_uid, access.snapshot, revert_to and upload"
         : request.RevertTo.Length > 0 && !SnapshotIdentity.IsId(request.RevertTo) ? "revert_to: expected 16 hexadecimal digits"
