@@ -9,6 +9,15 @@ public static class ConditionReason
     /// <summary>Ready is False. The primary holds the guest's writes, and the message says why.</summary>
     public const string WritesHeld = "WritesHeld";
 
+    /// <summary>Superseded is True. Another cluster was promoted, and the workload runs there.</summary>
+    public const string PromotedElsewhere = "PromotedElsewhere";
+
+    /// <summary>Superseded is Unknown. The site has had an outage, and has not read the volume's backup target since.</summary>
+    public const string Unchecked = "Unchecked";
+
+    /// <summary>Superseded is False. The volume belongs to a Standby, which admits no VM or pod until it is promoted.</summary>
+    public const string Standby = "Standby";
+
     /// <summary>CopiesDiffered is True. Both versions are saved until a user chooses one.</summary>
     public const string BlocksSaved = "BlocksSaved";
 

@@ -27,6 +27,23 @@ rules:
   - apiGroups: [colo.dev]
     resources: [replicatedvolumesnapshots/status]
     verbs: [patch]
+  - apiGroups: [colo.dev]
+    resources: [standbys]
+    verbs: [get, list, watch]
+  - apiGroups: [colo.dev]
+    resources: [standbys/status]
+    verbs: [patch]
+  {{- if and (include "colo-operator.backupTargets" .) .Values.vm.enabled }}
+  # A standby creates VMs, and at a promotion claims. An admission policy limits both rights.
+  - apiGroups: [colo.dev]
+    resources: [protectedvirtualmachines]
+    verbs: [create]
+  {{- end }}
+  {{- if and (include "colo-operator.backupTargets" .) .Values.csi.enabled }}
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    verbs: [create]
+  {{- end }}
   # A backup stays if its snapshot is deleted with a namespace or a CRD.
   - apiGroups: [""]
     resources: [namespaces]

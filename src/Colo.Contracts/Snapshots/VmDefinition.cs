@@ -40,7 +40,7 @@ public sealed record VmDefinition(string Name, string MacSeed, VmSpec Spec, IRea
         WithPresentHardware(vm.Spec, vm.Status?.Record ?? new()),
         vm.VolumeNames().ToDictionary(name => name, name => volume(name) with { Source = new() }, StringComparer.Ordinal))
     {
-        Labels = vm.Metadata.Labels,
+        Labels = vm.Metadata.Labels?.Where(label => label.Key != Standby.Label).ToDictionary(StringComparer.Ordinal),
     };
 
     /// <exception cref="InvalidDataException">The text is damaged, or is from a later release.</exception>

@@ -100,6 +100,9 @@ public sealed record StandbyAnswer
     /// <summary>How far the request is.</summary>
     public StandbyStep Step { get; init; }
 
+    /// <summary>While it runs, the VMs and claims that it changes. For a promotion, each has its TERM-SITE.</summary>
+    public IReadOnlyDictionary<string, string>? Workloads { get; init; }
+
     /// <summary>What it waits for, why it was refused, or what it has done.</summary>
     public string Message { get; init; } = "";
 }

@@ -108,7 +108,9 @@ internal static class ActionRules
             case VolumeAction.Revert revert:
                 Assert(record.AwaitsRevert && revert.Round == record.Fill, "the record names a revert before the disk is overwritten");
                 Assert(
-                    revert.Backup is not null == (revert.Round.Backup is not null && input.SourceSnapshot is not { IsUnneeded: true }),
+                    revert.Round.Backup is null
+                        ? revert.Backup is null
+                        : input.SourceSnapshot is { } source && source.Round == revert.Round.Round && source.IsUnneeded == revert.Backup is null,
                     "a round ends with the content that the record names");
                 break;
         }

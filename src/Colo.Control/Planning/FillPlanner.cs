@@ -94,6 +94,11 @@ internal static class FillPlanner
                 : [complete, .. notify];
         }
 
+        if (fill.Backup is not null && input.SourceSnapshot?.Round != fill.Round)
+        {
+            return [];
+        }
+
         if (fill.Backup is not null && input.SourceSnapshot is not { IsUnneeded: true })
         {
             return input.SourceSnapshot?.SecretFor(primary.Node) is { } backup && ReportOf(input, primary)?.AccessVersion != backup.Access.Version

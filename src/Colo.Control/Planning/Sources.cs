@@ -29,6 +29,9 @@ public sealed record SourceSnapshot(SnapshotLocation? Location, string? Fault = 
     /// <summary>It has no location yet, because its backup's index is being read.</summary>
     public bool IsOpening { get; init; }
 
+    /// <summary>The round of the fill for which it was looked up. The caller's cache may show an earlier one than the record.</summary>
+    public long Round { get; init; }
+
     /// <summary>The snapshot from which a round starts has the content of the round's backup, so a revert is enough.</summary>
     public bool IsUnneeded { get; init; }
 

@@ -63,8 +63,11 @@ internal sealed class BackupConnection : IDisposable
     public Task<OpenBackupReply> OpenAsync(OpenBackupRequest request) =>
         CallAsync(options => client.OpenAsync(request, options), failure => new() { Failure = failure }, CancellationToken.None);
 
+    public Task<PromoteBackupReply> PromoteAsync(PromoteBackupRequest request, CancellationToken token) =>
+        CallAsync(options => client.PromoteAsync(request, options), failure => new() { Failure = failure }, token);
+
     /// <summary>Joins all pages. Below a prefix, it lists only the backups of the namespace with which the prefix begins.</summary>
-    public async Task<ListBackupsReply> ListAsync(string prefix, CancellationToken token)
+    public async Task<ListBackupsReply> ListAsync(string prefix, CancellationToken token, bool follows = false)
     {
         ListBackupsReply all = new(), page = new();
         do
@@ -74,6 +77,7 @@ internal sealed class BackupConnection : IDisposable
                 Prefix = prefix,
                 Namespace = StoredBackup.NamespaceIn(prefix),
                 PageToken = page.NextPageToken,
+                Follows = follows,
             };
             page = await CallAsync(options => client.ListAsync(request, options), failure => new() { Failure = failure }, token);
             all.MergeFrom(page);

@@ -7,6 +7,7 @@ internal static class BackupReason
     public const string TargetUnavailable = "TargetUnavailable";
     public const string InvalidRequest = "InvalidRequest";
     public const string OtherNamespace = "OtherNamespace";
+    public const string PromotedElsewhere = "PromotedElsewhere";
     public const string NoSuchBackup = "NoSuchBackup";
     public const string SourceUnavailable = "SourceUnavailable";
 }

@@ -12,7 +12,7 @@ internal sealed class BackupTagger(OperatorOptions options, StorageWatch? storag
 {
     private const int MaxTagLength = 253;
 
-    public BackupTags TagsOf(Resource<ReplicatedVolumeSnapshot> snapshot, Resource<ReplicatedVolume> volume)
+    public BackupTags TagsOf(Resource<ReplicatedVolumeSnapshot> snapshot, Resource<ReplicatedVolume> volume, string? vmDefinition)
     {
         BackupTags tags = new()
         {
@@ -23,6 +23,9 @@ internal sealed class BackupTagger(OperatorOptions options, StorageWatch? storag
             GroupSize = snapshot.Value.Spec.Group is null ? "" : $"{snapshot.Value.Spec.GroupSize}",
             Vm = Tag(snapshot.Value.Spec.Vm),
             Consistency = Tag(snapshot.Metadata.Annotation(ReplicatedVolumeSnapshot.ConsistencyAnnotation)),
+            VmLabels = LabelsTag(LabelsIn(vmDefinition)),
+            Promotion = $"{volume.Promotion()}",
+            HandedOver = volume.Holder() is not null && snapshot.Metadata.Annotation(StandbyMarks.HandOverAnnotation) is not null ? "true" : "",
         };
 
         // A tenant could name any claim, and an import would then offer the tenant's data in that claim's namespace.
@@ -34,7 +37,7 @@ internal sealed class BackupTagger(OperatorOptions options, StorageWatch? storag
             (tags.ClaimNamespace, tags.ClaimName) = (Tag(claimNamespace), Tag(claimName));
             (tags.VolumeMode, tags.Filesystem) = (Tag(origin.VolumeMode), Tag(origin.Filesystem));
             (tags.StorageClass, tags.AccessModes) = (Tag(origin.StorageClass), Tag(origin.AccessModes, "-.,"));
-            tags.ClaimLabels = Tag(origin.Labels, "-.,_/=", SnapshotOrigin.MaxLabelsLength);
+            tags.ClaimLabels = LabelsTag(origin.Labels);
             tags.GivenName = Tag(snapshot.Metadata.Annotation(SnapshotOrigin.GivenNameAnnotation));
         }
 
@@ -44,6 +47,20 @@ internal sealed class BackupTagger(OperatorOptions options, StorageWatch? storag
     /// <summary>A snapshot from a manifest or from an older version lacks annotations.</summary>
     private SnapshotOrigin? PresentOriginOf(string volume, ObjectKey claim) =>
         storage?.PersistentVolumes.FirstOrDefault(found => found.Value.VolumeName() == volume)?.Value.Origin(storage.Claim(claim));
+
+    private static string? LabelsIn(string? vmDefinition)
+    {
+        try
+        {
+            return vmDefinition is null ? null : SnapshotOrigin.FormatLabels(VmDefinition.Decode(vmDefinition).Labels);
+        }
+        catch (InvalidDataException)
+        {
+            return null;
+        }
+    }
+
+    private static string LabelsTag(string? labels) => Tag(labels, "-.,_/=", SnapshotOrigin.MaxLabelsLength);
 
     /// <summary>A malformed annotation must not fail the backup.</summary>
     private static string Tag(string? text, string signs = "-.", int maxLength = MaxTagLength) =>

@@ -18,6 +18,8 @@ internal sealed class BackupTargets : IDisposable
 
     public IReadOnlyList<BackupConnection> All { get; }
 
+    public BackupConnection? Find(string? name) => All.FirstOrDefault(known => known.Target == name);
+
     public BackupFailure Unknown(string name) => new()
     {
         Reason = BackupReason.UnknownTarget,

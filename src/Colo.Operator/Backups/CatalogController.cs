@@ -52,7 +52,7 @@ internal sealed class CatalogController(
     private async Task<byte[]> PageForAsync(Resource<V1ConfigMap> request, CancellationToken token)
     {
         string name = ValueOf(request, BackupCatalog.TargetKey);
-        if (targets.All.FirstOrDefault(known => known.Target == name) is not { } target)
+        if (targets.Find(name) is not { } target)
         {
             return CatalogPages.Failed(targets.Unknown(name));
         }

@@ -14,6 +14,7 @@ internal sealed class SnapshotBackups(
     BackupKeeping keeping,
     ScheduledExpiries expiries,
     ClusterWatch cluster,
+    SnapshotWatch snapshots,
     EventRecorder events,
     OperatorOptions options,
     TimeProvider time) : ISnapshotBackups
@@ -146,13 +147,23 @@ internal sealed class SnapshotBackups(
             });
         }
 
+        if (!volume.HasOwnContent())
+        {
+            return Failed(new()
+            {
+                Reason = BackupReason.PromotedElsewhere,
+                Message = "its volume follows the backups of another cluster, so this one uploads nothing. Remove spec.backupTarget",
+            });
+        }
+
         UploadBackupRequest request = new()
         {
-            Repository = RepositoryOf(volume),
+            Repository = volume.Repository(),
             Snapshot = identity,
             Sources = { (local?.Locations ?? []).Select(location => location.For(ExportTicket.BackupReader)) },
             Full = snapshot.Value.Spec.FullBackup == true && snapshot.Value.Status?.Backup?.Damage is null,
-            Tags = tagger.TagsOf(snapshot, volume),
+            Tags = tagger.TagsOf(snapshot, volume, local?.VmDefinition),
+            Base = BaseOf(volume),
             VmDefinition = local?.VmDefinition ?? "",
         };
         UploadBackupReply? reply = await target.Uploads.PollAsync(snapshot.Uid, () => target.Connection.UploadAsync(request), token);
@@ -213,7 +224,7 @@ internal sealed class SnapshotBackups(
         },
         { Status.Backup.Reason: BackupReason.UnknownTarget } when TargetOf(snapshot) is null => null,
         { Spec.Volume: { } name } when IdOf(snapshot) is { } id && cluster.Volume(new(snapshot.Key.Namespace, name)) is { } volume =>
-            new() { Repository = RepositoryOf(volume), SnapshotId = id, Namespace = snapshot.Key.Namespace },
+            new() { Repository = volume.Repository(), SnapshotId = id, Namespace = snapshot.Key.Namespace },
         _ => null,
     };
 
@@ -239,7 +250,14 @@ internal sealed class SnapshotBackups(
     private BackupFailure UnknownTargetOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
         targets.Unknown(snapshot.Value.Spec.BackupTarget ?? "");
 
-    private static string RepositoryOf(Resource<ReplicatedVolume> volume) => $"{volume.Key.Namespace}/{volume.Value.DataUid}";
+    /// <summary>A promoted volume continues the other cluster's backups, whose snapshots it does not have.</summary>
+    private BackupBase? BaseOf(Resource<ReplicatedVolume> volume) => (
+        from state in snapshots.OfVolume(volume.Key)
+        where state is { IsBeingDeleted: false, Value.Status.Id: not null }
+        let backup = StandbyMarks.StateOf(state)
+        where backup is not null
+        orderby state.Value.Status!.Time descending
+        select new BackupBase { SnapshotId = state.Value.Status!.Id, Reference = backup.Reference }).FirstOrDefault();
 
     private static string? IdOf(Resource<ReplicatedVolumeSnapshot> snapshot) =>
         snapshot.Value.Metadata.Annotations?.GetValueOrDefault(ReplicatedVolumeSnapshot.IdAnnotation) is { } id && SnapshotIdentity.IsId(id)

@@ -17,6 +17,7 @@ using Colo.Operator.Options;
 using Colo.Operator.Schedules;
 using Colo.Operator.Site;
 using Colo.Operator.Snapshots;
+using Colo.Operator.Standbys;
 using Colo.Operator.Tls;
 using Colo.Operator.VmAccess;
 using Colo.Operator.Vms;
@@ -68,6 +69,7 @@ public static class OperatorHost
         builder.Services.AddLeadership(options);
         builder.Services.AddProvisioning(options);
         builder.Services.AddSnapshotting(options);
+        builder.Services.AddStandbys(options);
         replace?.Invoke(builder.Services);
 
         WebApplication app = builder.Build();
@@ -281,16 +283,32 @@ public static class OperatorHost
 
     private static void AddSnapshotting(this IServiceCollection services, OperatorOptions options)
     {
-        services.AddSingleton<RestoreSources>().AddSingleton(new ScheduleMetrics(Prometheus.Metrics.DefaultRegistry));
+        services.AddSingleton<ServedTypes>().AddSingleton<RestoreSources>().AddSingleton(new ScheduleMetrics(Prometheus.Metrics.DefaultRegistry));
         if (options.Csi)
         {
-            services.AddSingleton<ServedTypes>().AddSingleton<DriverSnapshots>();
+            services.AddSingleton<DriverSnapshots>();
             services.AddSingleton<PendingRestores>().AddSingleton<IPendingRestores>(s => s.GetRequiredService<PendingRestores>());
             services.AddSingleton<SnapshotCalls>().AddSingleton<GroupControllerService>();
             services.AddSingleton<CloneSnapshots>().AddSingleton<IControllerSource>(s => s.GetRequiredService<CloneSnapshots>());
             services.AddSingleton<ClaimSchedules>().AddSingleton<IControllerSource, ScheduleController>();
             services.AddSingleton<IControllerSource, SnapshotClasses>();
             services.AddSingleton<IControllerSource, Snapshotter>();
+        }
+    }
+
+    /// <summary>It follows the snapshots, because its source of a fill replaces theirs.</summary>
+    private static void AddStandbys(this IServiceCollection services, OperatorOptions options)
+    {
+        services.AddSingleton<OutageLease>().AddSingleton<SiteGuard>().AddSingleton<ISiteHolds>(s => s.GetRequiredService<SiteGuard>());
+        services.AddSingleton<IControllerSource>(s => s.GetRequiredService<SiteGuard>());
+        services.AddSingleton<IVolumeInput>(s => s.GetRequiredService<SiteGuard>());
+        services.AddSingleton<IVolumeCondition>(s => s.GetRequiredService<SiteGuard>());
+        services.AddSingleton<StandbyWatch>().AddSingleton<StandbyVms>().AddSingleton<RequestCheck>();
+        services.AddSingleton<StandbySources>().AddSingleton<IVolumeInput>(s => s.GetRequiredService<StandbySources>());
+        services.AddSingleton<UnitObserver>().AddSingleton<UnitExecutor>().AddSingleton<IControllerSource, StandbyController>();
+        if (options.Csi)
+        {
+            services.AddSingleton<StandbyClaims>();
         }
     }
 

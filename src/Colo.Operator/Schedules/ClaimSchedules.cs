@@ -66,7 +66,8 @@ internal sealed class ClaimSchedules(
         (await claims.SelectAsync(
             new() { Namespace = schedule.Key.Namespace },
             claim => claim is { IsBeingDeleted: false, Value.Status.Phase: "Bound" }
-                && storage.PersistentVolume(claim.Value.Spec.VolumeName)?.Value.VolumeName() is not null
+                && storage.PersistentVolume(claim.Value.Spec.VolumeName)?.Value.VolumeName() is { } volume
+                && driver.Cached(volume)?.Holder() is null
                 && LabelSelectors.Selects(schedule.Value.Spec.Selector, claim.Metadata.Labels),
             token)).Items
             .ToDictionary(claim => claim.Key.Name, claim => claim.Value.Spec.VolumeName, StringComparer.Ordinal),

@@ -160,7 +160,7 @@ internal sealed class ScheduleController(
             IScheduledSnapshots snapshots, SortedDictionary<string, string> volumes, Func<ScheduleInput, Task<(string, int)?>> limit)
         {
             (input, status, string? refusal) = await CreateAndDeleteAsync(schedule, status, input, snapshots, volumes, now, token);
-            VolumeCondition ready = spec.BackupTarget is { } target && !targets.All.Any(known => known.Target == target)
+            VolumeCondition ready = spec.BackupTarget is { } target && targets.Find(target) is null
                 ? ScheduleCondition.NotReady(ScheduleReason.UnknownTarget, $"spec.backupTarget: {targets.Unknown(target).Message}.")
                 : ScheduleCondition.Of(input, refusal, await limit(input), now);
             return (status with { Conditions = [ready] }, SchedulePlanner.Overdue(input, now));

@@ -19,6 +19,10 @@ internal sealed class StandbyWatch(
 
     public Informer<Standby> Informer { get; } = new(api, Type, new() { Namespace = options.Namespace, IsTrusted = true }, time, log);
 
+    public string Namespace => options.Namespace;
+
+    public Resource<Standby>? Find(string? name) => name is null ? null : Informer.Get(new(options.Namespace, name));
+
     public async Task RunAsync(CancellationToken token)
     {
         await served.WaitForAsync([Type], token);

@@ -10,13 +10,15 @@ using Colo.Operator.Vms.Disks;
 using Colo.Operator.Vms.Policies;
 using Colo.Operator.Vms.Room;
 using Colo.Operator.Volumes.Requests;
+using Colo.Operator.Volumes;
 using k8s;
 
 namespace Colo.Operator.Vms;
 
 /// <summary>The requests that the VM controller sends to the API server. Failures throw <see cref="ApiException"/>.</summary>
 internal sealed class VmObjects(
-    IKubernetes api, OperatorOptions options, VmPolicyController policies, AntiAffinityGroups groups, VmRooms rooms, TimeProvider time)
+    IKubernetes api, OperatorOptions options, VmPolicyController policies, AntiAffinityGroups groups, VmRooms rooms, ISiteHolds holds,
+    TimeProvider time)
 {
     /// <summary>The shortest grace period with which a pod stays until its kubelet has killed it.</summary>
     private const int KillGraceSeconds = 1;
@@ -36,6 +38,8 @@ internal sealed class VmObjects(
     public VmPolicyController Policies => policies;
 
     public VmRooms Rooms => rooms;
+
+    public ISiteHolds Holds => holds;
 
     public MigrationSlots Migrations { get; } = new();
 

@@ -159,9 +159,9 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     public VmReason? ObstacleTo(VmSpec spec) =>
         VmRules.FaultsOf(spec).FirstOrDefault() is { } fault
             ? new(VmStatusReason.InvalidSpec, fault)
-            : RefusalOf(spec.Networks) ?? disks.Obstacle;
+            : RefusalOf(spec.Networks) ?? disks.Obstacle ?? SiteHold();
 
-    public VmReason? ObstacleTo(VmMachine machine) => RefusalOf(machine.Networks);
+    public VmReason? ObstacleTo(VmMachine machine) => RefusalOf(machine.Networks) ?? SiteHold();
 
     public Task<IReadOnlyDictionary<string, byte[]>?> FindSecretAsync(string name, CancellationToken token) =>
         objects.Secrets.FindAsync(new(key.Namespace, name), token);
@@ -208,6 +208,12 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
     public Task RequestSwitchoverAsync(string volume, string node, CancellationToken token) =>
         objects.RequestSwitchoverAsync(new(key.Namespace, volume), node, token);
+
+    /// <summary>A VM that a standby holds does not want to run, so it has no obstacle.</summary>
+    private VmReason? SiteHold() => Vm.Holder() is null
+        && Vm.Value.HeldVolumes().Select(name => objects.Holds.HoldOf(new(key.Namespace, name))).FirstOrDefault(why => why is not null) is { } hold
+            ? new(VmStatusReason.Superseded, hold)
+            : null;
 
     private VmReason? RefusalOf(IEnumerable<VmNetworkSpec> cards) =>
         cards.Select(card => BridgeGrant.RefusalOf(card, key.Namespace, objects.Options)).OfType<string>().FirstOrDefault() is { } refusal

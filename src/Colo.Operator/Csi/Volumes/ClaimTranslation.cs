@@ -56,10 +56,13 @@ internal static class ClaimTranslation
         return VolumeOrder.Parse(request) with { PreferredNode = claim.Metadata.Annotation(SelectedNodeAnnotation) ?? "" };
     }
 
-    public static JsonNode ToPersistentVolume(Resource<Claim> claim, V1StorageClass storageClass, ByteQuantity size)
+    public static JsonNode ToPersistentVolume(Resource<Claim> claim, V1StorageClass storageClass, ByteQuantity size) =>
+        ToPersistentVolume(claim, storageClass, size, DriverMarks.VolumeNameOf(claim), FilesystemOf(claim.Value.Spec, storageClass));
+
+    public static JsonNode ToPersistentVolume(
+        Resource<Claim> claim, V1StorageClass storageClass, ByteQuantity size, string name, string? filesystem)
     {
         ClaimSpec spec = claim.Value.Spec;
-        string name = DriverMarks.VolumeNameOf(claim);
         V1PersistentVolume persistent = new()
         {
             ApiVersion = "v1",
@@ -76,7 +79,7 @@ internal static class ClaimTranslation
                 AccessModes = [.. spec.AccessModes.OrderByDescending(mode => mode == ReadWriteMany)],
                 Capacity = new Dictionary<string, ResourceQuantity>(StringComparer.Ordinal) { ["storage"] = new(size.ToString()) },
                 ClaimRef = StorageResources.Claims.ReferenceTo(claim),
-                Csi = new() { Driver = CsiDriver.Name, VolumeHandle = name, FsType = FilesystemOf(spec, storageClass) },
+                Csi = new() { Driver = CsiDriver.Name, VolumeHandle = name, FsType = filesystem },
                 MountOptions = storageClass.MountOptions,
                 NodeAffinity = new() { Required = new() { NodeSelectorTerms = [NodesWithDriver()] } },
                 PersistentVolumeReclaimPolicy = storageClass.ReclaimPolicy,

@@ -1,0 +1,64 @@
+using System.Globalization;
+using System.Text.Json.Nodes;
+using Colo.Kubernetes;
+using Colo.Operator.Cluster;
+using Colo.Operator.Options;
+using k8s;
+using k8s.Models;
+
+namespace Colo.Operator.Standbys;
+
+/// <summary>Detects an outage of the whole site by a gap in the leader's renewals of a Lease. One renewal at a time.</summary>
+internal sealed class OutageLease(IKubernetes api, OperatorOptions options, TimeProvider time)
+{
+    /// <summary>
+    /// Annotation on the Lease colo-outage. The site has had an outage, and has not read all its backup targets since. Remove it to start
+    /// the VMs and pods without that.
+    /// </summary>
+    public const string UncheckedAnnotation = "colo.dev/unchecked";
+
+    public static readonly TimeSpan Interval = TimeSpan.FromSeconds(5);
+
+    private const string Name = "colo-outage";
+
+    /// <summary>A change of the leader takes less, so a failover never waits for a target. A reboot of the site takes more.</summary>
+    private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(30);
+
+    private readonly ResourceClient<V1Lease> leases = new(api, ResourceTypes.Leases, time);
+    private readonly ObjectKey key = new(options.Namespace, Name);
+    private volatile Renewal? last;
+
+    /// <summary>False before the first renewal, and after a gap that no renewal has recorded yet.</summary>
+    public bool IsCurrent => last is { } renewal && !IsLongAgo(renewal.Time);
+
+    /// <summary>The monotonic time at which this process has learned of an unchecked outage, or null.</summary>
+    public long? UncheckedSince => last?.UncheckedSince;
+
+    public bool IsDue => last is not { } renewal || (time.GetUtcNow() - renewal.Time).Duration() >= Interval;
+
+    public string Overrule => $"kubectl -n {key.Namespace} annotate lease {Name} {UncheckedAnnotation}-";
+
+    /// <param name="isChecked">Every target has been read since <see cref="UncheckedSince"/>.</param>
+    public async Task RenewAsync(bool isChecked, CancellationToken token)
+    {
+        Resource<V1Lease>? found = await leases.FindAsync(key, token);
+        DateTimeOffset now = time.GetUtcNow();
+        bool hasGap = found?.Value.Spec?.RenewTime is { } renewed && IsLongAgo(new(renewed.ToUniversalTime()));
+        bool isUnchecked = hasGap || (!isChecked && found?.Metadata.Annotation(UncheckedAnnotation) is not null);
+        JsonObject lease = new()
+        {
+            ["metadata"] = new JsonObject
+            {
+                ["name"] = Name,
+                ["annotations"] = found is null ? [] : new JsonObject { [UncheckedAnnotation] = isUnchecked ? "true" : null },
+            },
+            ["spec"] = new JsonObject { ["renewTime"] = now.UtcDateTime.ToString("yyyy-MM-ddTHH:mm:ss.ffffffZ", CultureInfo.InvariantCulture) },
+        };
+        await (found is null ? leases.CreateAsync(key.Namespace, lease, token) : leases.PatchIfUnchangedAsync(found, lease, null, token));
+        last = new(now, !isUnchecked ? null : hasGap ? time.GetTimestamp() : UncheckedSince ?? time.GetTimestamp());
+    }
+
+    private bool IsLongAgo(DateTimeOffset then) => (time.GetUtcNow() - then).Duration() > LongestGap;
+
+    private sealed record Renewal(DateTimeOffset Time, long? UncheckedSince);
+}

@@ -1,0 +1,141 @@
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Kubernetes;
+using Colo.Operator.Cluster;
+using Colo.Operator.Snapshots;
+
+namespace Colo.Operator.Standbys;
+
+// The rules of a promotion and of a demotion.
+internal sealed partial class UnitPlanner
+{
+    /// <summary>Its demotion has not replaced any content yet, or its promotion has begun to release it.</summary>
+    private bool KeepsContent => unit.Present.Any(disk => unit.IsCurrent(disk) && !disk.IsHeld)
+        || (unit.Present.Any() && unit.Present.All(disk => disk.Volume!.HasOwnContent()));
+
+    /// <summary>Why a promotion could not start it, or null.</summary>
+    public string? ObstacleToPromotion() =>
+        (unit.Conflict ?? unit.Lack)?.Message
+        ?? (KeepsContent ? null
+            : unit.Applied is null ? "this cluster has no complete state of it yet"
+            : unit.IsVm && unit.Vm is null ? "its VM is missing, and is being created again"
+            : null);
+
+    /// <summary>The term of the state that a promotion would continue. It takes the next one.</summary>
+    public long TermOfContent() => unit.Present.Select(disk => disk.Volume!.Promotion().Term)
+        .Concat(KeepsContent ? [] : unit.Sets.Take(1).Append(unit.Applied).Select(set => set?.Term ?? 0)).DefaultIfEmpty().Max();
+
+    private UnitPlan Promote()
+    {
+        Disk[] kept = [.. unit.Present.Where(disk => unit.Vm is null ? disk.Content is not null || disk.Volume!.HasOwnContent() : unit.IsDiskOfVm(disk))];
+        if (KeepsContent)
+        {
+            return Release(kept);
+        }
+
+        bool isAsIs = context.Request!.AsIs || (context.Request.IsForced && context.AwaitedListing is not null);
+        if (!isAsIs && context.AwaitedListing is { } awaited)
+        {
+            return new(Phase, $"it waits for the newest backups. {awaited}. To use the applied state, promote with --as-is");
+        }
+
+        // The former site has stopped in the belief that nothing is lost, so only a user may settle for less.
+        if (!isAsIs && unit.Sets[0] is { IsHandedOver: true } last && last.IsNewerThan(unit.Applied) && FailureOf(last) is { } failure
+            && IsLasting(failure))
+        {
+            return Follow(Wanted()) with
+            {
+                Reason = failure.Reason,
+                Message = $"the backup of its demotion cannot be applied ({failure.Reason}). Repair it in the other cluster, "
+                    + $"or promote with --as-is to lose the writes since {unit.Applied?.Time:u}",
+            };
+        }
+
+        BackupSet? defined = Current is { } current && IsDefined(current) ? current : null;
+        BackupSet? wanted = isAsIs ? defined ?? unit.Applied : Newer().FirstOrDefault() ?? unit.Applied;
+        if (wanted is not null && wanted.Id == defined?.Id && (isAsIs || (wanted.Id == unit.Applied?.Id && !NeedsDefinition(wanted))))
+        {
+            return Release([.. wanted.Members.Select(unit.DiskOf)]);
+        }
+
+        UnitPlan plan = Follow(wanted);
+        return plan.Reason is null || isAsIs ? plan : plan with { Message = $"{plan.Message}. To use the applied state, promote with --as-is" };
+    }
+
+    /// <summary>The VM comes last, so it finds all its disks.</summary>
+    private UnitPlan Release(Disk[] disks)
+    {
+        UnitPlan plan = new(Phase, "it is being promoted");
+
+        // They would be taken after the workload has started.
+        if (unit.Present.SelectMany(disk => disk.Own.Append(disk.IsHeld ? disk.Find(disk.SavedName) : null))
+            .OfType<Resource<ReplicatedVolumeSnapshot>>().Where(snapshot => snapshot.AwaitsCut()).ToArray() is [_, ..] untaken)
+        {
+            return plan with { Obsolete = untaken };
+        }
+
+        return disks.Where(disk => disk.IsHeld || disk.Volume!.Promotion() != context.Promotion).ToArray() is [_, ..] held
+            ? plan with { Step = new UnitStep.Release(held, context.Promotion) }
+            : unit.Vm?.Holder() is null ? new(WorkloadPhase.Active, "it belongs to this cluster") { IsDone = true }
+            : context.AwaitedVm is { } earlier ? plan with { Message = $"it waits for the VM {earlier} (spec.startOrder)" }
+            : plan with { Step = new UnitStep.StartVm() };
+    }
+
+    private UnitPlan Hold() => context.AwaitedVm is { } later
+        ? new(WorkloadPhase.HandingOver, $"it waits for the VM {later} to stop (spec.startOrder)")
+        : new(WorkloadPhase.HandingOver, "it is being stopped") { Step = new UnitStep.Hold() };
+
+    /// <summary>Saves the own content of a demoted unit. If no other cluster has taken over, that is also its last backup.</summary>
+    /// <returns>Null if that is done.</returns>
+    private UnitPlan? Save()
+    {
+        Disk[] own = [.. unit.Present.Where(disk => disk.IsHeld && disk.Volume!.HasOwnContent())];
+        if (own.Length == 0 || unit.Present.Any(disk => disk.Round is not null))
+        {
+            return own.FirstOrDefault(disk => disk.Find(disk.SavedName)?.RecordedId() is null && unit.IsCurrent(disk)) is { } late ? SaveAlone(late) : null;
+        }
+
+        if (own.Select(UserOf).FirstOrDefault(user => user is not null) is { } user)
+        {
+            return new(WorkloadPhase.HandingOver, user);
+        }
+
+        Disk[] group = [.. own.Where(disk => !unit.IsVm || unit.IsDiskOfVm(disk))];
+        bool uploads = !unit.IsSuperseded;
+        if (group.Any(disk => disk.Find(disk.SavedName) is not { } saved || saved.AwaitsCut()
+            || (uploads && saved.Value.Spec.BackupTarget is not null && !saved.HasCompleteBackup())))
+        {
+            UnitPlan plan = Take(WorkloadPhase.HandingOver, [.. group.Select(disk => (disk, disk.SavedName))], (disk, one) => Saved(disk, one, uploads));
+            return plan.Reason is null ? plan with { Message = $"its last state is being {(uploads ? "uploaded" : "saved")}" } : plan;
+        }
+
+        return own.FirstOrDefault(disk => disk.Find(disk.SavedName)?.RecordedId() is null) is { } detached ? SaveAlone(detached) : null;
+
+        UnitPlan SaveAlone(Disk disk) => Take(
+            WorkloadPhase.HandingOver, [(disk, disk.SavedName)], (_, one) => Saved(disk, one with { Spec = one.Spec with { Vm = null } }, uploads: false));
+    }
+
+    /// <summary>The statuses show that the reconciles have seen the label. An earlier one could still admit a user.</summary>
+    private string? UserOf(Disk disk) =>
+        unit.Vm is { Value.Status: not { Phase: VmPhase.Stopped, Reason: VmStatusReason.Standby } } ? "it waits for the guest to shut down"
+        : disk.Volume!.Value.Status is { Consumers: [var consumer, ..] }
+            ? $"a pod on {consumer.Node} uses the claim {disk.Name}. Stop it, for example with `kubectl scale --replicas=0`"
+        : disk.Volume.Value.Status?.Conditions.Any(c => c is { Type: ConditionType.Superseded, Reason: ConditionReason.Standby }) != true
+            ? "it is being stopped"
+        : null;
+
+    private ReplicatedVolumeSnapshot Saved(Disk disk, ReplicatedVolumeSnapshot snapshot, bool uploads)
+    {
+        Dictionary<string, string> annotations = new(StringComparer.Ordinal) { [StandbyMarks.HandOverAnnotation] = "true" };
+        if (disk.Volume!.Metadata.Annotation(DriverMarks.ClaimAnnotation) is { } claim)
+        {
+            annotations[DriverMarks.ClaimAnnotation] = claim;
+        }
+
+        return snapshot with
+        {
+            Metadata = snapshot.Metadata with { Annotations = annotations },
+            Spec = snapshot.Spec with { BackupTarget = uploads ? context.Standby.Spec.Target : null },
+        };
+    }
+}
