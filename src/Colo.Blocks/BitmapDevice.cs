@@ -1,6 +1,4 @@
-using Colo.Blocks;
-
-namespace Colo.Replication;
+namespace Colo.Blocks;
 
 /// <summary>Shows the set grains of a bitmap as data, and the others as holes. So NBD's block status can carry it.</summary>
 public sealed class BitmapDevice(DirtyBitmap bitmap) : ComputedDevice
@@ -22,7 +20,7 @@ public sealed class BitmapDevice(DirtyBitmap bitmap) : ComputedDevice
     }
 
     /// <summary>The range may reach past the bitmap. It must not be empty.</summary>
-    internal static BlockExtent FirstExtent(DirtyBitmap bitmap, BlockRange range)
+    public static BlockExtent FirstExtent(DirtyBitmap bitmap, BlockRange range)
     {
         bool isFound = bitmap.TryFindSet(range.Offset, out BlockRange run, range.Length + bitmap.GrainBytes);
         return isFound && run.Offset <= range.Offset

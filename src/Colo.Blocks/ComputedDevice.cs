@@ -1,6 +1,4 @@
-using Colo.Blocks;
-
-namespace Colo.Replication;
+namespace Colo.Blocks;
 
 /// <summary>A device whose content is computed at each read. It is read-only by default.</summary>
 public abstract class ComputedDevice : IBlockDevice
