@@ -139,6 +139,11 @@ internal sealed class Checker
         Verdict verdict = repository is null ? new() : await Verdict.ReadAsync(repository, files, token);
         verdict.Defects.AddRange(absent.Damage is { } defect ? [defect] : []);
         verdict.Defects.ForEach(each => log.FoundDefect(path, each));
+        if (!verdict.IsClean)
+        {
+            repositories.Indexes.Forget(path);
+        }
+
         return (verdict, absent);
     }
 

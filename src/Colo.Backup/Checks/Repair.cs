@@ -41,6 +41,9 @@ internal sealed class Repair(Repository repository, RepositoryLock held, BlobInd
         }
     }
 
+    private static int ZeroBytesOf(PackedBlob blob) =>
+        blob.Id == DiskContent.Zeroes ? BlobLayout.BlockBytes : blob.Id == DiskContent.ZeroPiece ? BlobLayout.PieceBytes : 0;
+
     private async ValueTask ExamineAsync(BlobId id, CancellationToken token)
     {
         (Pack? pack, PackContent? content) = await index.ExamineAsync(repository, id, token);
@@ -66,16 +69,16 @@ internal sealed class Repair(Repository repository, RepositoryLock held, BlobInd
     {
         using MemoryStream bytes = new();
         List<PackedBlob> blobs = [];
-        foreach (PackedBlob blob in content.Intact.Where(blob => blob.Id != DiskContent.Zeroes && !index.Has(blob)))
+        foreach (PackedBlob blob in content.Intact.Where(blob => ZeroBytesOf(blob) == 0 && !index.Has(blob)))
         {
             Append(blob, content.Bytes.AsSpan((int)blob.Offset, blob.StoredBytes));
         }
 
-        // All holes of all backups depend on this blob, and its content is known.
-        foreach (PackedBlob blob in pack.Blobs.Where(blob => blob.Id == DiskContent.Zeroes && !index.Has(blob)))
+        // All holes of all backups depend on these blobs, and their content is known.
+        foreach (PackedBlob blob in pack.Blobs.Where(blob => ZeroBytesOf(blob) > 0 && !index.Has(blob)))
         {
-            byte[] zeroes = new byte[DiskContent.BlobBytes];
-            Append(blob with { PlainBytes = DiskContent.BlobBytes }, repository.Key.SealCopy(Zstd.Compress(zeroes)));
+            byte[] zeroes = new byte[ZeroBytesOf(blob)];
+            Append(blob with { PlainBytes = (uint)zeroes.Length }, repository.Key.SealCopy(Zstd.Compress(zeroes)));
         }
 
         if (blobs.Count > 0)

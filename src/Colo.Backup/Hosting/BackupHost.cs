@@ -43,7 +43,7 @@ public static class BackupHost
             .AddSingleton<RestoreListener>().AddHostedService(services => services.GetRequiredService<RestoreListener>())
             .AddSingleton<Pruner>().AddHostedService(services => services.GetRequiredService<Pruner>())
             .AddSingleton<DeletionMarks>().AddHostedService<Purger>()
-            .AddSingleton<Checker>().AddHostedService<Housekeeping>();
+            .AddSingleton<Differences>().AddSingleton<Checker>().AddHostedService<Housekeeping>();
 
         WebApplication app = builder.Build();
         app.MapGrpcService<BackupApi>();

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
+using System.Text.Json.Serialization;
 using Colo.Backup.Stores;
 using Colo.Contracts;
 using Google.Protobuf.Reflection;
@@ -11,6 +12,8 @@ internal sealed record BackupFile(string Name, BlobId Tree, StoredBackup Stored)
 {
     /// <summary>A former release has stored the definition of the VM in a tag, instead of in the tree.</summary>
     public bool HasDefinitionTag { get; init; }
+
+    public bool HasSplitBlocks { get; init; }
 }
 
 /// <summary>Reads and writes the files in snapshots/. Their tags are NAME=VALUE, and describe the backup. Thread-safe.</summary>
@@ -35,15 +38,17 @@ internal sealed class BackupFiles
 
     public static IList<FieldDescriptor> TagFields => BackupTags.Descriptor.Fields.InFieldNumberOrder();
 
-    public static async Task<BackupFile> WriteAsync(Repository repository, BlobId tree, StoredBackup backup, CancellationToken token)
+    public static async Task<BackupFile> WriteAsync(
+        Repository repository, DiskContent content, StoredBackup backup, CancellationToken token)
     {
         bool hasGaps = backup.Unreadable is not null;
-        SnapshotFile file = new(DateTimeOffset.FromUnixTimeMilliseconds(backup.Snapshot.TimeUnixMilliseconds), tree.ToString())
+        SnapshotFile file = new(DateTimeOffset.FromUnixTimeMilliseconds(backup.Snapshot.TimeUnixMilliseconds), content.Tree.ToString())
         {
             Paths = ["/" + DiskContent.FileName(hasGaps)],
 
             // restic's retention rules group by host, so it must not vary within a repository.
             Hostname = "colo",
+            SplitBlocks = content.Layout.HasSplit ? content.Layout.ToText() : null,
             Tags =
             [
                 $"{(hasGaps ? IncompleteIdTag : IdTag)}={backup.Snapshot.Id}", $"{SizeTag}={backup.Snapshot.SizeBytes}",
@@ -57,15 +62,34 @@ internal sealed class BackupFiles
         return Parse(repository, id.ToString(), file)!;
     }
 
-    /// <summary>Reads the file again, because the cache has no room for the definitions of VMs.</summary>
-    public static async Task<string> ReadDefinitionTagAsync(Repository repository, BackupFile backup, CancellationToken token)
+    public static async Task<string> ReadDefinitionTagAsync(Repository repository, BackupFile backup, CancellationToken token) =>
+        (await TryReadWholeAsync(repository, backup, token))?.Tag(DefinitionTag) ?? "";
+
+    /// <summary>Returns a backup's layout for a disk of this size. It needs no tree, so a lost tree can be made again.</summary>
+    /// <param name="backup">If it is null or cannot be read, no block is split.</param>
+    public static async Task<BlobLayout> ReadLayoutAsync(Repository repository, BackupFile? backup, long sizeBytes, CancellationToken token)
     {
-        StoredFile file = (await repository.ListAsync(Repository.Snapshots, token)).Find(each => each.Name == backup.Name);
-        return file.Name is not null
-            && await repository.TryReadDocumentAsync(Repository.Snapshots, file, ResticJson.Read<SnapshotFile>, token) is { } read
-            ? read.Tag(DefinitionTag)
-            : "";
+        try
+        {
+            return backup is { HasSplitBlocks: true } && await TryReadWholeAsync(repository, backup, token) is { } file
+                ? BlobLayout.Parse(file.SplitBlocks, backup.Stored.Snapshot.SizeBytes).Resize(sizeBytes)
+                : new(sizeBytes, []);
+        }
+        catch (Exception e) when (e is FormatException or BackupException { IsBadFile: true })
+        {
+            return new(sizeBytes, []);
+        }
     }
+
+    /// <returns>Null if there is no such backup.</returns>
+    public async Task<BackupFile?> TryFindAsync(Repository repository, string name, CancellationToken token) =>
+        (await repository.ListAsync(Repository.Snapshots, token)).Find(file => file.Name == name) is { Name: not null } found
+            ? await TryReadAsync(repository, found, token)
+            : null;
+
+    /// <summary>Also returns a forgotten backup that this process has read. Its tree exists until a prune.</summary>
+    public async Task<BackupFile?> TryRecallAsync(Repository repository, string name, CancellationToken token) =>
+        cache.GetValueOrDefault($"{repository.Path}/{name}") ?? await TryFindAsync(repository, name, token);
 
     /// <summary>Returns the backups, the oldest first.</summary>
     /// <param name="damaged">Receives the failure for each file that is left out because it is damaged.</param>
@@ -127,7 +151,12 @@ internal sealed class BackupFiles
         {
             if (cache.Count >= MaxCached)
             {
-                cache.Clear();
+                // A standby may still need one of the newer half as its base.
+                foreach ((string old, _) in
+                    cache.ToArray().OrderBy(each => each.Value?.Stored.CompletedUnixMilliseconds).Take(MaxCached / 2))
+                {
+                    cache.TryRemove(old, out _);
+                }
             }
 
             cache[reference] = backup = Parse(repository, file.Name, read);
@@ -153,6 +182,12 @@ internal sealed class BackupFiles
         });
         return [.. found.OfType<BackupFile>().OrderBy(OrderOf, StringComparer.Ordinal)];
     }
+
+    /// <summary>Reads the file again, because the cache has no room for layouts and the definitions of VMs.</summary>
+    private static async Task<SnapshotFile?> TryReadWholeAsync(Repository repository, BackupFile backup, CancellationToken token) =>
+        (await repository.ListAsync(Repository.Snapshots, token)).Find(each => each.Name == backup.Name) is { Name: not null } file
+            ? await repository.TryReadDocumentAsync(Repository.Snapshots, file, ResticJson.Read<SnapshotFile>, token)
+            : null;
 
     private static string TagOf(FieldDescriptor field) => field.Name.Replace('_', '-');
 
@@ -181,7 +216,11 @@ internal sealed class BackupFiles
         }
 
         return backup.Snapshot is { IsValid: true, SizeBytes: > 0 and <= DiskContent.MaxSizeBytes } && BlobId.IsName(file.Tree)
-            ? new(name, BlobId.Parse(file.Tree), backup) { HasDefinitionTag = Text(DefinitionTag).Length > 0 }
+            ? new(name, BlobId.Parse(file.Tree), backup)
+            {
+                HasDefinitionTag = Text(DefinitionTag).Length > 0,
+                HasSplitBlocks = file.SplitBlocks is not null,
+            }
             : null;
     }
 
@@ -192,6 +231,10 @@ internal sealed class BackupFiles
         public string? Hostname { get; init; }
 
         public string[]? Tags { get; init; }
+
+        /// <summary>A copy of the tree's field. restic ignores it.</summary>
+        [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+        public string? SplitBlocks { get; init; }
 
         public string Tag(string name) => All(name).FirstOrDefault("");
 

@@ -19,18 +19,47 @@ internal sealed class BlobIndex
 
     /// <summary>A hash table with linear probing, at most half full. Each slot holds a blob's number plus one.</summary>
     private int[] slots = new int[2 * ChunkEntries];
-    private int count;
-    private bool isRecovered;
+    private int count, reserved;
+    private bool isRecovered, isAmended;
+
+    /// <summary>The next upload starts from the last one, and a standby compares the last two.</summary>
+    private volatile DiskContent[] recent = [];
 
     public Inventory Inventory { get; private set; } = null!;
+
+    /// <summary>It holds only what intact index files list, and the blobs of uploads.</summary>
+    public bool IsRefreshable => !isRecovered && !isAmended && Inventory is { HasDamage: false, IsMixed: false };
+
+    /// <summary>Its memory, as a number of blobs. A position of a disk takes a sixteenth of a blob, and a pack four times as much.</summary>
+    public long Weight => count + (4L * packs.Count) + recent.Sum(content => content.Blobs.Length / 16);
 
     /// <summary>Leaves out damaged index files and suspect packs. So an upload stores their blobs again.</summary>
     public static async Task<BlobIndex> LoadAsync(Repository repository, CancellationToken token)
     {
         BlobIndex index = new();
-        index.Inventory = await Inventory.ReadAsync(repository, index.Add, token);
+        index.Inventory = await Inventory.ReadAsync(repository, index.AddListed, token);
         return index;
     }
+
+    /// <summary>Reads the new index files. The numbers of the blobs stay.</summary>
+    /// <returns>False if a prune or damage has taken blobs away, or a reserved blob was not stored. The index is then outdated.</returns>
+    public async Task<bool> TryRefreshAsync(Repository repository, CancellationToken token)
+    {
+        Inventory? next = IsRefreshable ? await Inventory.TryReadNewsAsync(repository, AddListed, token) : null;
+        if (next is null || reserved > 0)
+        {
+            return false;
+        }
+
+        Inventory = next;
+        return true;
+    }
+
+    /// <summary>Keeps a complete content, which must not change any more.</summary>
+    public void Remember(DiskContent content) =>
+        recent = content.IsComplete ? [content, .. recent.Where(other => other.Tree != content.Tree).Take(1)] : recent;
+
+    public DiskContent? Recall(BlobId tree) => Array.Find(recent, content => content.Tree == tree);
 
     /// <summary>Adds each blob that a repair would save, without changing the repository. An upload must not use the result.</summary>
     /// <returns>False if that was done before.</returns>
@@ -49,8 +78,9 @@ internal sealed class BlobIndex
             }
         });
 
-        // A restore does not read this blob.
+        // A restore does not read these blobs.
         _ = Find(DiskContent.Zeroes) == Missing ? Reserve(DiskContent.Zeroes) : 0;
+        _ = Find(DiskContent.ZeroPiece) == Missing ? Reserve(DiskContent.ZeroPiece) : 0;
         return true;
     }
 
@@ -90,6 +120,7 @@ internal sealed class BlobIndex
     {
         lock (gate)
         {
+            reserved++;
             return Add(new Entry(id, Missing, 0, 0, 0));
         }
     }
@@ -119,7 +150,14 @@ internal sealed class BlobIndex
         }
     }
 
+    /// <summary>Adds a pack that the index files may not list.</summary>
     public void Add(Pack pack)
+    {
+        isAmended = true;
+        AddListed(pack);
+    }
+
+    private void AddListed(Pack pack)
     {
         lock (gate)
         {
@@ -130,11 +168,25 @@ internal sealed class BlobIndex
                 {
                     trees.TryAdd(blob.Id, (pack.Id, blob));
                 }
-                else if (SlotOf(blob.Id) == 0)
+                else
                 {
-                    Add(new Entry(blob.Id, packs.Count - 1, blob.Offset, blob.StoredBytes, blob.PlainBytes));
+                    Place(new(blob.Id, packs.Count - 1, blob.Offset, blob.StoredBytes, blob.PlainBytes));
                 }
             }
+        }
+    }
+
+    private void Place(Entry entry)
+    {
+        int number = SlotOf(entry.Id) - 1;
+        if (number == Missing)
+        {
+            Add(entry);
+        }
+        else if (At(number).Pack == Missing)
+        {
+            At(number) = entry;
+            reserved--;
         }
     }
 

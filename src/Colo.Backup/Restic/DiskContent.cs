@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.IO.Compression;
 using System.Security.Cryptography;
 using System.Text;
@@ -7,9 +8,6 @@ namespace Colo.Backup.Restic;
 /// <summary>The blobs of a disk, stored as a tree with one file. Its JSON is streamed, because it has 134 MiB for each TiB.</summary>
 internal sealed class DiskContent
 {
-    /// <summary>`restic restore --sparse` recognizes a blob of zeroes only at this size.</summary>
-    public const int BlobBytes = 512 << 10;
-
     /// <summary>The compressed tree of a full disk must fit into one array.</summary>
     public const long MaxSizeBytes = 16L << 40;
 
@@ -19,21 +17,31 @@ internal sealed class DiskContent
     private const int CompressedItemBytes = 38;
     private const long LargeBytes = 256L << 30;
     private const int BatchItems = 1024;
-    private const int MaxStartBytes = 4096;
-    private const string DefinitionStart = ",\"vm_definition\":\"";
 
-    public DiskContent(BlobIndex index, long sizeBytes)
+    /// <summary>The fields before the list of blobs. A split block adds at most 9 characters.</summary>
+    private const int FieldsBytes = 4096, MaxStartBytes = FieldsBytes + (9 * BlobLayout.MaxSplit);
+
+    private const string DefinitionStart = ",\"vm_definition\":\"", LayoutStart = "\"split_blocks\":\"";
+
+    public DiskContent(BlobIndex index, BlobLayout layout)
     {
-        (Index, SizeBytes) = (index, sizeBytes);
-        Blobs = new int[(sizeBytes + BlobBytes - 1) / BlobBytes];
+        (Index, Layout) = (index, layout);
+        Blobs = new int[layout.Count];
         Array.Fill(Blobs, BlobIndex.Missing);
     }
 
-    public static BlobId Zeroes { get; } = BlobId.Of(new byte[BlobBytes]);
+    public static BlobId Zeroes { get; } = BlobId.Of(new byte[BlobLayout.BlockBytes]);
+
+    public static BlobId ZeroPiece { get; } = BlobId.Of(new byte[BlobLayout.PieceBytes]);
 
     public BlobIndex Index { get; }
 
-    public long SizeBytes { get; }
+    public BlobLayout Layout { get; }
+
+    public long SizeBytes => Layout.SizeBytes;
+
+    /// <summary>The ID of the tree that was read, or written by <see cref="ToPack"/>.</summary>
+    public BlobId Tree { get; private set; }
 
     /// <summary>For each position, the blob's number in <see cref="Index"/>, or <see cref="BlobIndex.Missing"/>.</summary>
     public int[] Blobs { get; }
@@ -46,7 +54,7 @@ internal sealed class DiskContent
     /// <summary>Chooses the name of the file in a new tree.</summary>
     public bool HasGaps { get; set; }
 
-    private BlobId TreePack { get; init; }
+    private BlobId TreePack { get; set; }
 
     private static ReadOnlySpan<byte> ListStart => "\"content\":["u8;
 
@@ -64,12 +72,13 @@ internal sealed class DiskContent
             throw BackupException.Damaged($"{what} in pack {pack} is damaged");
         }
 
-        DiskContent content = new(index, backup.Stored.Snapshot.SizeBytes) { TreePack = pack };
         try
         {
             MemoryStream stored = new(message, CipherKey.NonceBytes, message.Length - CipherKey.Overhead);
             using Stream json = tree.PlainBytes == 0 ? stored : new ZstandardStream(stored, CompressionMode.Decompress);
-            return content.Read(json) == backup.Tree ? content : throw new FormatException("its hash differs");
+            DiskContent content = Read(json, index, backup.Stored.Snapshot.SizeBytes);
+            content.TreePack = pack;
+            return content.Tree == backup.Tree ? content : throw new FormatException("its hash differs");
         }
         catch (Exception e) when (e is FormatException or EndOfStreamException or InvalidDataException)
         {
@@ -89,7 +98,10 @@ internal sealed class DiskContent
 
     public bool DependsOn(HashSet<BlobId> packs) => packs.Contains(TreePack) || Index.IsAnyIn(Blobs, packs);
 
-    public int LengthAt(int position) => (int)Math.Min(BlobBytes, SizeBytes - ((long)position * BlobBytes));
+    /// <returns>Null if the blob is missing.</returns>
+    public BlobId? IdAt(int position) => Blobs[position] == BlobIndex.Missing ? null : Index.IdOf(Blobs[position]);
+
+    public bool IsZero(int position) => IdAt(position) is { } id && (id == Zeroes || id == ZeroPiece);
 
     /// <summary>Each phase of an upload has large buffers. Without this, the peak memory would be their sum.</summary>
     public void FreeGarbageIfLarge()
@@ -104,12 +116,12 @@ internal sealed class DiskContent
     public (ArraySegment<byte> Bytes, PackedBlob Tree) ToPack(CipherKey key, DateTimeOffset time)
     {
         int zeroes = Blobs.AsSpan().Count(Index.Find(Zeroes));
-        MemoryStream pack = new(((Blobs.Length - zeroes) * CompressedItemBytes) + (zeroes / 16) + MaxStartBytes + VmDefinition.Length);
+        MemoryStream pack = new(((Blobs.Length - zeroes) * CompressedItemBytes) + (zeroes / 16) + FieldsBytes + VmDefinition.Length);
         pack.Position = CipherKey.NonceBytes;
-        (BlobId id, long plainBytes) = Write(pack, time);
+        (Tree, long plainBytes) = Write(pack, time);
         int storedBytes = (int)pack.Length + CipherKey.Overhead - CipherKey.NonceBytes;
         pack.SetLength(storedBytes + PackedBlob.HeaderBytes(1));
-        PackedBlob tree = new(id, IsTree: true, 0, storedBytes, checked((uint)plainBytes));
+        PackedBlob tree = new(Tree, IsTree: true, 0, storedBytes, checked((uint)plainBytes));
         key.Seal(pack.GetBuffer().AsSpan(0, storedBytes));
         PackedBlob.WriteHeader([tree], key, pack.GetBuffer().AsSpan(storedBytes));
         return (new(pack.GetBuffer(), 0, (int)pack.Length), tree);
@@ -131,6 +143,7 @@ internal sealed class DiskContent
         Append(Encoding.UTF8.GetBytes(
             $"{{\"nodes\":[{{\"name\":\"{FileName(HasGaps)}\",\"type\":\"file\",\"mode\":{OwnerMayReadAndWrite},"
             + $"\"mtime\":\"{time:O}\",\"atime\":\"{time:O}\",\"ctime\":\"{time:O}\",\"uid\":0,\"gid\":0,\"size\":{SizeBytes},"));
+        Append(Encoding.ASCII.GetBytes(Layout.HasSplit ? $"{LayoutStart}{Layout.ToText()}\"," : ""));
         Append(ListStart);
         byte[] batch = new byte[BatchItems * ItemBytes];
         for (int position = 0; position < Blobs.Length; position++)
@@ -151,17 +164,30 @@ internal sealed class DiskContent
     }
 
     /// <summary>A tree never changes, because it is named by its hash. So it has exactly the layout of <see cref="Write"/>.</summary>
-    private BlobId Read(Stream json)
+    private static DiskContent Read(Stream json, BlobIndex index, long sizeBytes)
     {
         using IncrementalHash hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-        byte[] batch = new byte[BatchItems * ItemBytes];
-        int length = 0;
-        while (!batch.AsSpan(0, length).EndsWith(ListStart))
+        ArrayBufferWriter<byte> start = new();
+        while (!start.WrittenSpan.EndsWith(ListStart))
         {
-            json.ReadExactly(batch, length < MaxStartBytes ? length++ : throw new FormatException("it lists no blobs"), 1);
+            json.ReadExactly(start.WrittenCount < MaxStartBytes ? start.GetSpan()[..1] : throw new FormatException("it lists no blobs"));
+            start.Advance(1);
         }
 
-        hash.AppendData(batch, 0, length);
+        hash.AppendData(start.WrittenSpan);
+        DiskContent content = new(index, BlobLayout.Parse(FieldOf(start.WrittenSpan, LayoutStart), sizeBytes));
+        content.ReadList(json, hash);
+        return content;
+    }
+
+    /// <returns>Empty if the field is absent.</returns>
+    private static string FieldOf(ReadOnlySpan<byte> json, string start) =>
+        Encoding.ASCII.GetString(json).Split(start, 2) is [_, string rest] ? rest.Split('"', 2)[0] : "";
+
+    private void ReadList(Stream json, IncrementalHash hash)
+    {
+        byte[] batch = new byte[BatchItems * ItemBytes];
+        int length;
         for (int position = 0; position < Blobs.Length; position++)
         {
             if (position % BatchItems == 0)
@@ -179,8 +205,7 @@ internal sealed class DiskContent
 
         length = json.ReadAtLeast(batch, batch.Length, throwOnEndOfStream: false);
         hash.AppendData(batch, 0, length);
-        string end = Encoding.ASCII.GetString(batch, 0, length);
-        VmDefinition = end.StartsWith(DefinitionStart, StringComparison.Ordinal) ? end[DefinitionStart.Length..].Split('"')[0] : "";
-        return BlobId.From(hash.GetHashAndReset());
+        VmDefinition = FieldOf(batch.AsSpan(0, length), DefinitionStart);
+        Tree = BlobId.From(hash.GetHashAndReset());
     }
 }

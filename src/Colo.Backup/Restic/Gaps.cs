@@ -39,10 +39,9 @@ internal static class Gaps
     /// <summary>Makes an upload read the blobs again that have a gap in this backup.</summary>
     public static void Forget(DiskContent content, StoredBackup backup)
     {
-        foreach (BlockRange blob in Of(backup).SelectMany(
-            gap => gap.ExpandTo(DiskContent.BlobBytes, content.SizeBytes).Split(DiskContent.BlobBytes)))
+        foreach (int position in Of(backup).SelectMany(content.Layout.PositionsIn))
         {
-            content.Blobs[blob.Offset / DiskContent.BlobBytes] = BlobIndex.Missing;
+            content.Blobs[position] = BlobIndex.Missing;
         }
     }
 

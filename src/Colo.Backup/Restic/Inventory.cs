@@ -7,6 +7,7 @@ internal sealed class Inventory
 {
     private readonly Lock gate = new();
     private readonly HashSet<BlobId> listed = [];
+    private readonly Dictionary<StoredFile, BlobId[]> packsByFile = [];
 
     private Inventory(List<StoredFile> files) => Files = files;
 
@@ -36,30 +37,38 @@ internal sealed class Inventory
     /// <param name="sound">Receives each pack that is no suspect once, and one at a time.</param>
     public static async Task<Inventory> ReadAsync(Repository repository, Action<Pack> sound, CancellationToken token)
     {
-        // A pack is written before its index file, so this order misses none.
-        Inventory inventory = new(await repository.ListAsync(Repository.Indexes, token));
-        (await repository.ListAsync(Repository.Packs, token))
-            .ForEach(pack => inventory.Lengths[BlobId.Parse(pack.Name)] = pack.LengthBytes);
-        inventory.Noted = await repository.Notes.ListAsync(repository, token);
-        await Parallel.ForEachAsync(inventory.Files, Repository.InParallel(token), async (file, reading) =>
-        {
-            try
-            {
-                inventory.Add(file, await repository.TryReadDocumentAsync(Repository.Indexes, file, IndexFile.Read, reading) ?? [], sound);
-            }
-            catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository)
-            {
-                lock (inventory.gate)
-                {
-                    inventory.DamagedFiles.Add(file);
-                }
-            }
-            catch (BackupException e) when (e.Reason == FailureReason.MixedRepository)
-            {
-                inventory.IsMixed = true;
-            }
-        });
+        Inventory inventory = await ListAsync(repository, token);
+        await inventory.ReadFilesAsync(repository, inventory.Files, sound, token);
         return inventory;
+    }
+
+    /// <summary>Reads only the index files that this inventory lacks. It must have no damage.</summary>
+    /// <param name="sound">Receives each new pack.</param>
+    /// <returns>Null if there is damage now, or a pack is no longer listed.</returns>
+    public async Task<Inventory?> TryReadNewsAsync(Repository repository, Action<Pack> sound, CancellationToken token)
+    {
+        Inventory next = await ListAsync(repository, token);
+        if (listed.Any(pack => next.Noted.Contains(pack) || next.Lengths.GetValueOrDefault(pack) != Lengths[pack]))
+        {
+            return null;
+        }
+
+        foreach (StoredFile file in next.Files.Where(packsByFile.ContainsKey))
+        {
+            next.listed.UnionWith(next.packsByFile[file] = packsByFile[file]);
+        }
+
+        await next.ReadFilesAsync(repository, next.Files.FindAll(file => !packsByFile.ContainsKey(file)), IfNew, token);
+        return next is { HasDamage: false, IsMixed: false } && listed.IsSubsetOf(next.listed) ? next : null;
+
+        // A merged file repeats the packs of former ones.
+        void IfNew(Pack pack)
+        {
+            if (!listed.Contains(pack.Id))
+            {
+                sound(pack);
+            }
+        }
     }
 
     /// <summary>True if a prune, a repair or an upload has changed the index files since they were read.</summary>
@@ -71,10 +80,46 @@ internal sealed class Inventory
         .Concat(Suspects.Keys.Select(pack => $"pack {pack} is {(Lengths.ContainsKey(pack) ? "damaged" : "missing")}"))
         .Order(StringComparer.Ordinal);
 
+    private static async Task<Inventory> ListAsync(Repository repository, CancellationToken token)
+    {
+        // A pack is written before its index file, so this order misses none.
+        Inventory inventory = new(await repository.ListAsync(Repository.Indexes, token));
+        List<StoredFile> packs = await repository.ListAsync(Repository.Packs, token);
+        inventory.Lengths.EnsureCapacity(packs.Count);
+        inventory.listed.EnsureCapacity(packs.Count);
+        packs.ForEach(pack => inventory.Lengths[BlobId.Parse(pack.Name)] = pack.LengthBytes);
+        inventory.Noted = await repository.Notes.ListAsync(repository, token);
+        return inventory;
+    }
+
+    private Task ReadFilesAsync(Repository repository, List<StoredFile> files, Action<Pack> sound, CancellationToken token) =>
+        Parallel.ForEachAsync(files, Repository.InParallel(token), async (file, reading) =>
+        {
+            try
+            {
+                if (await repository.TryReadDocumentAsync(Repository.Indexes, file, IndexFile.Read, reading) is { } packs)
+                {
+                    Add(file, packs, sound);
+                }
+            }
+            catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository)
+            {
+                lock (gate)
+                {
+                    DamagedFiles.Add(file);
+                }
+            }
+            catch (BackupException e) when (e.Reason == FailureReason.MixedRepository)
+            {
+                IsMixed = true;
+            }
+        });
+
     private void Add(StoredFile file, List<Pack> packs, Action<Pack> sound)
     {
         lock (gate)
         {
+            packsByFile[file] = [.. packs.Select(pack => pack.Id)];
             foreach (Pack pack in packs)
             {
                 bool isNew = listed.Add(pack.Id);

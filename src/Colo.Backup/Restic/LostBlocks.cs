@@ -14,7 +14,7 @@ internal static class LostBlocks
     {
         // A lost disk has millions of blobs, so they are joined as they come.
         List<BlockRange> blobs = [];
-        foreach (BlockRange blob in positions.Select(at => new BlockRange((long)at * DiskContent.BlobBytes, content.LengthAt(at))))
+        foreach (BlockRange blob in positions.Select(content.Layout.RangeAt))
         {
             if (blobs is [.., var last] && last.End == blob.Offset)
             {

@@ -28,6 +28,8 @@ internal sealed class Repositories(IObjectStore store, KeyFiles keys)
 
     public DamageNotes Notes { get; } = new(store);
 
+    public IndexCache Indexes { get; } = new();
+
     public static bool IsPath(string path) => path.Length <= MaxPathLength && path.Split('/') is { Length: <= MaxDepth } parts
         && parts.All(part => part.Length > 0 && part.All(c => char.IsAsciiLetterLower(c) || char.IsAsciiDigit(c) || c == '-'));
 

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Security.Cryptography;
 using Colo.Backup.Options;
 using Colo.Backup.Restic;
+using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Hosting;
 using Colo.Nbd.Server;
@@ -18,18 +19,21 @@ internal sealed class RestoreExports(BackupOptions options, TimeProvider time, I
     /// <summary>Each holds the index of its repository, and a user may look into many backups in a row.</summary>
     private const int MaxIdleRandom = 4;
 
+    /// <summary>For each repository. A standby opens a backup every minute. A reader may be about to connect to the former one.</summary>
+    private const int MaxIdleWithBase = 1;
+
     private static readonly TimeSpan IdleLifetime = TimeSpan.FromMinutes(10);
 
     /// <summary>The cause of a failed read is reported for this long. The next read of a silent store fails within that time.</summary>
     private static readonly TimeSpan FailureLifetime = TimeSpan.FromMinutes(1);
 
-    private readonly ConcurrentDictionary<(string Reference, bool SkipsDamaged, bool IsRandom), Entry> byReference = new();
+    private readonly ConcurrentDictionary<Key, Entry> byReference = new();
     private int connections;
 
     /// <returns>Null if the backup is not open, or belongs to another namespace. The location lacks its address.</returns>
     public OpenBackupReply? TryDescribe(OpenBackupRequest request)
     {
-        if (!byReference.TryGetValue((request.Reference, request.SkipDamaged, request.RandomAccess), out Entry? entry)
+        if (!byReference.TryGetValue(Key.Of(request), out Entry? entry)
             || !entry.Backup.BelongsTo(request.Namespace))
         {
             return null;
@@ -45,18 +49,19 @@ internal sealed class RestoreExports(BackupOptions options, TimeProvider time, I
         };
     }
 
-    public async Task AddAsync(BackupReader reader, bool isRandom)
+    /// <param name="differences">From the request's base, if it has one.</param>
+    public async Task AddAsync(OpenBackupRequest request, BackupReader reader, DirtyBitmap? differences)
     {
         Entry[] excess =
         [
-            .. byReference.Where(open => open.Key.IsRandom && open.Value.Export.Connections.Count == 0).Select(open => open.Value)
-                .OrderByDescending(idle => idle.UsedAt).Skip(MaxIdleRandom),
+            .. Idle(open => open.Key.IsRandom).Skip(MaxIdleRandom),
+            .. Idle(open => open.Key.BaseId is not null && open.Value.Repository == reader.Repository.Path).Skip(MaxIdleWithBase),
         ];
         await CloseAsync(excess.Contains);
         Entry entry = new(reader) { UsedAt = time.GetTimestamp() };
-        BackupDisk disk = new(
+        BackupDisk disk = entry.Disk = new(
             reader,
-            isRandom,
+            request.RandomAccess ? [] : (differences ?? reader.Data).SetRanges(),
             () => Math.Min(MaxWindowsAhead, TotalWindowsAhead / Math.Max(1, Volatile.Read(ref connections))),
             e => (entry.Failure, entry.FailedAt) = (log.Report($"reading {entry.Backup.Reference}", e), time.GetTimestamp()));
         entry.Export = new(entry.Backup.Snapshot.Id, disk)
@@ -74,15 +79,15 @@ internal sealed class RestoreExports(BackupOptions options, TimeProvider time, I
                 }
             },
         };
-        if (byReference.TryAdd((entry.Backup.Reference, reader.SkipsDamaged, isRandom), entry))
+        entry.Changes = differences is null ? null : new(entry.Backup.Snapshot.Id, new BitmapDevice(differences)) { IsReadOnly = true };
+        if (byReference.TryAdd(Key.Of(request), entry))
         {
             log.Opened(entry.Backup.Reference);
         }
     }
 
     /// <summary>True if a backup of this repository is being read.</summary>
-    public bool IsReading(string repository) => byReference.Any(
-        open => open.Value.Export.Connections.Count > 0 && BackupReference.TryParse(open.Key.Reference)!.Repository == repository);
+    public bool IsReading(string repository) => byReference.Values.Any(entry => !entry.IsIdle && entry.Repository == repository);
 
     /// <summary>Closes the exports without clients that have been unused for long, or whose backup has been forgotten.</summary>
     public Task CloseIdleAsync(string? forgotten = null) =>
@@ -90,17 +95,20 @@ internal sealed class RestoreExports(BackupOptions options, TimeProvider time, I
 
     /// <summary>Closes the exports without clients that have met damage which an upload or a repair may have healed.</summary>
     public Task CloseDamagedAsync(string repository) => CloseAsync(entry =>
-        BackupReference.TryParse(entry.Backup.Reference)!.Repository == repository
-        && (entry.Failure is not null || entry.Reader.Skipped is not null));
+        entry.Repository == repository && (entry.Failure is not null || entry.Reader.Skipped is not null));
+
+    /// <summary>The most recently used first.</summary>
+    private IEnumerable<Entry> Idle(Func<KeyValuePair<Key, Entry>, bool> isIncluded) =>
+        byReference.Where(isIncluded).Select(open => open.Value).Where(entry => entry.IsIdle).OrderByDescending(entry => entry.UsedAt);
 
     private async Task CloseAsync(Predicate<Entry> isUnwanted)
     {
-        foreach (((string, bool, bool) key, Entry entry) in byReference)
+        foreach ((Key key, Entry entry) in byReference)
         {
-            if (entry.Export.Connections.Count == 0 && isUnwanted(entry) && byReference.TryRemove(key, out _))
+            if (entry.IsIdle && isUnwanted(entry) && byReference.TryRemove(key, out _))
             {
-                await entry.Export.CloseAsync();
-                await entry.Export.Device.DisposeAsync();
+                await Task.WhenAll(entry.Export.CloseAsync(), entry.Changes?.CloseAsync() ?? Task.CompletedTask);
+                await entry.Disk.CloseAsync();
             }
         }
     }
@@ -111,11 +119,12 @@ internal sealed class RestoreExports(BackupOptions options, TimeProvider time, I
     {
         string? reader = null;
         TlsOptions tls = options.Tls;
+        string[] parts = name.Split(SnapshotLocation.ChangesInfix, 2);
 
         // A unix socket is protected by its mode.
-        Entry? found = name.Length == 0 && options.EndPointOf(options.NbdListen) is UnixDomainSocketEndPoint
-            ? byReference.Values.ToArray() is [var only] ? only : null
-            : byReference.Values.FirstOrDefault(entry => ExportTicket.Opens(name, entry.Ticket.Reveal(), out reader));
+        (Key? key, Entry? found) = name.Length == 0 && options.EndPointOf(options.NbdListen) is UnixDomainSocketEndPoint
+            ? byReference.ToArray() is [var only] ? only : default
+            : byReference.FirstOrDefault(open => ExportTicket.Opens(parts[0], open.Value.Ticket.Reveal(), out reader));
         if (peer.Certificate is { } certificate
             && CertificateNames.Refusal(certificate, tls.AgentNames, found is null ? null : reader, tls.NodeNamesRequired) is { } refusal)
         {
@@ -123,7 +132,16 @@ internal sealed class RestoreExports(BackupOptions options, TimeProvider time, I
             return new(NbdExportAnswer.RefusedByPolicy(refusal));
         }
 
-        return new(found is null ? NbdExportAnswer.Unknown("no such backup is open") : NbdExportAnswer.Serve(found.Export));
+        return new(found is null ? NbdExportAnswer.Unknown("no such backup is open")
+            : parts is not [_, string baseId] ? NbdExportAnswer.Serve(found.Export)
+            : baseId == key.BaseId ? NbdExportAnswer.Serve(found.Changes!)
+            : NbdExportAnswer.Unknown("the backup was not opened with this base"));
+    }
+
+    private sealed record Key(string Reference, bool SkipsDamaged, bool IsRandom, string? BaseId, string? BaseReference)
+    {
+        public static Key Of(OpenBackupRequest request) =>
+            new(request.Reference, request.SkipDamaged, request.RandomAccess, request.Base?.SnapshotId, request.Base?.Reference);
     }
 
     private sealed class Entry(BackupReader reader)
@@ -134,7 +152,15 @@ internal sealed class RestoreExports(BackupOptions options, TimeProvider time, I
 
         public Secret Ticket { get; } = new("backup/" + RandomNumberGenerator.GetHexString(2 * ExportTicket.Bytes, lowercase: true));
 
+        public string Repository => reader.Repository.Path;
+
+        public BackupDisk Disk { get; set; } = null!;
+
         public NbdExport Export { get; set; } = null!;
+
+        public NbdExport? Changes { get; set; }
+
+        public bool IsIdle => Export.Connections.Count == 0 && Changes is not { Connections.Count: > 0 };
 
         public long UsedAt { get; set; }
 

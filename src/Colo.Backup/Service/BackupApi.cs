@@ -20,6 +20,7 @@ internal sealed class BackupApi(
     Pruner pruner,
     DeletionMarks marks,
     Checker checker,
+    Differences differences,
     RestoreExports exports,
     RestoreListener listener) : BackupService.BackupServiceBase
 {
@@ -31,10 +32,8 @@ internal sealed class BackupApi(
         Require(
             request.Snapshot is not null && new SnapshotIdentity(request.Snapshot) { Owner = "" }.IsValid,
             "snapshot: needs a valid ID, time and size");
-        Require(
-            request.Sources.Count <= MaxSources && request.Sources.All(source =>
-                source.Id == request.Snapshot!.Id && source.Export.Length > 0 && BackupOptions.IsAddress(source.Address)),
-            $"sources: at most {MaxSources}, each with the snapshot's ID, an export, and host:port or unix:/path");
+        RequireSources("sources", request.Sources, request.Snapshot!.Id);
+        RequireBase(request.Base);
         Require(
             request.Tags is null
                 || BackupFiles.TagFields.All(field => field.Accessor.GetValue(request.Tags) is string { Length: <= MaxTagLength }),
@@ -106,18 +105,23 @@ internal sealed class BackupApi(
     public override async Task<OpenBackupReply> Open(OpenBackupRequest request, ServerCallContext context)
     {
         BackupReference reference = Parse(request.Reference);
+        RequireBase(request.Base);
         OpenBackupReply? reply = exports.TryDescribe(request);
         if (reply is null)
         {
             string name = JobName(
-                $"opening {(request.RandomAccess ? "parts of " : "")}{(request.SkipDamaged ? "the rest of " : "")}{reference}",
+                $"opening {(request.RandomAccess ? "parts of " : "")}{(request.SkipDamaged ? "the rest of " : "")}{reference}"
+                    + (request.Base is { } since ? $" with the base {since.SnapshotId} {since.Reference}".TrimEnd() : ""),
                 request.Namespace);
-            (Job job, _) = await jobs.PollAsync(name, request, async (_, token) =>
+            (Job job, _) = await jobs.PollAsync(name, request, async (running, token) =>
             {
                 try
                 {
                     BackupReader reader = await BackupReader.OpenAsync(repositories, files, reference, request, token);
-                    await exports.AddAsync(reader, request.RandomAccess);
+                    await exports.AddAsync(
+                        request,
+                        reader,
+                        request.Base is null ? null : await differences.FindAsync(reader, () => (OpenBackupRequest)running.Request, token));
                 }
                 catch (BackupException e) when (e.Reason is FailureReason.DamagedRepository or FailureReason.NoSuchBackup)
                 {
@@ -213,6 +217,21 @@ internal sealed class BackupApi(
     {
         Require(asker.Length == 0 || Repositories.IsPath(asker), "namespace: a-z, 0-9 and '-'");
         return asker.Length == 0 ? operation : $"{operation} for {asker}";
+    }
+
+    private static void RequireSources(string field, IList<SnapshotLocation> sources, string snapshotId) => Require(
+        sources.Count <= MaxSources
+            && sources.All(source => source.Id == snapshotId && source.Export.Length > 0 && BackupOptions.IsAddress(source.Address)),
+        $"{field}: at most {MaxSources}, each with the snapshot's ID, an export, and host:port or unix:/path");
+
+    private static void RequireBase(BackupBase? named)
+    {
+        if (named is not null)
+        {
+            Require(SnapshotIdentity.IsId(named.SnapshotId), "base.snapshot_id: 16 hexadecimal digits");
+            Require(named.Reference.Length == 0 || BackupReference.TryParse(named.Reference) is not null, "base.reference: REPOSITORY/ID");
+            RequireSources("base.sources", named.Sources, named.SnapshotId);
+        }
     }
 
     private static void RequireRepository(string repository) =>

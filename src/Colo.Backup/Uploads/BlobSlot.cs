@@ -6,8 +6,8 @@ namespace Colo.Backup.Uploads;
 /// <summary>Reads, hashes, compresses and encrypts one blob at a time. Several slots work in parallel.</summary>
 internal sealed class BlobSlot(SnapshotSource source, DiskContent content, CipherKey key) : IDisposable
 {
-    private readonly byte[] plain = GC.AllocateUninitializedArray<byte>(DiskContent.BlobBytes);
-    private readonly byte[] message = GC.AllocateUninitializedArray<byte>(Zstd.MaxLengthFor(DiskContent.BlobBytes) + CipherKey.Overhead);
+    private readonly byte[] plain = GC.AllocateUninitializedArray<byte>(BlobLayout.BlockBytes);
+    private readonly byte[] message = GC.AllocateUninitializedArray<byte>(Zstd.MaxLengthFor(BlobLayout.BlockBytes) + CipherKey.Overhead);
     private readonly Zstd zstd = new();
 
     public int Position { get; private set; }
@@ -19,7 +19,8 @@ internal sealed class BlobSlot(SnapshotSource source, DiskContent content, Ciphe
 
     public async Task ReadAsync(int position, CancellationToken token)
     {
-        await source.ReadAsync((long)position * DiskContent.BlobBytes, plain.AsMemory(0, content.LengthAt(position)), token);
+        BlockRange range = content.Layout.RangeAt(position);
+        await source.ReadAsync(range.Offset, plain.AsMemory(0, (int)range.Length), token);
         Prepare(position);
     }
 
@@ -33,9 +34,9 @@ internal sealed class BlobSlot(SnapshotSource source, DiskContent content, Ciphe
 
     private void Prepare(int position)
     {
-        ReadOnlySpan<byte> text = plain.AsSpan(0, content.LengthAt(position));
+        ReadOnlySpan<byte> text = plain.AsSpan(0, content.Layout.LengthAt(position));
         (Position, Message) = (position, default);
-        Id = text.Length == DiskContent.BlobBytes && text.IsAllZero() ? DiskContent.Zeroes : BlobId.Of(text);
+        Id = text.Length == BlobLayout.BlockBytes && text.IsAllZero() ? DiskContent.Zeroes : BlobId.Of(text);
         if (content.Index.Find(Id) == BlobIndex.Missing)
         {
             int length = zstd.Compress(text, CipherKey.TextOf(message)) + CipherKey.Overhead;

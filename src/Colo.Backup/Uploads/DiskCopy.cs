@@ -15,7 +15,7 @@ internal sealed class DiskCopy(SnapshotSource source, DiskContent content, PackW
     {
         BitArray data = await ReadPlan.FindDataAsync(content, source, token);
         IEnumerable<int> positions = Enumerable.Range(0, data.Length).Where(position => data[position]);
-        progress.Begin(positions.Sum(position => (long)content.LengthAt(position)));
+        progress.Begin(positions.Sum(position => (long)content.Layout.LengthAt(position)));
         using CancellationTokenSource reading = CancellationTokenSource.CreateLinkedTokenSource(token);
         try
         {
@@ -46,7 +46,7 @@ internal sealed class DiskCopy(SnapshotSource source, DiskContent content, PackW
         (Task read, BlobSlot slot) = reads.Dequeue();
         await read;
         await PackAsync(slot, token);
-        progress.AddDone(content.LengthAt(slot.Position));
+        progress.AddDone(content.Layout.LengthAt(slot.Position));
         return slot;
     }
 
@@ -56,22 +56,23 @@ internal sealed class DiskCopy(SnapshotSource source, DiskContent content, PackW
         if (number == BlobIndex.Missing)
         {
             number = content.Index.Reserve(slot.Id);
-            await packs.AddAsync(slot.Id, content.LengthAt(slot.Position), slot.Message, token);
+            await packs.AddAsync(slot.Id, content.Layout.LengthAt(slot.Position), slot.Message, token);
         }
 
         content.Blobs[slot.Position] = number;
     }
 
-    /// <summary>The last blob comes first, because only it may be shorter.</summary>
     private async Task FillHolesAsync(CancellationToken token)
     {
-        while (Array.LastIndexOf(content.Blobs, BlobIndex.Missing) is >= 0 and int hole)
+        Dictionary<int, int> byLength = [];
+        foreach (int hole in content.MissingPositions())
         {
-            slots[0].SetZeroes(hole);
-            await PackAsync(slots[0], token);
-            if (content.LengthAt(hole) == DiskContent.BlobBytes)
+            int length = content.Layout.LengthAt(hole);
+            if (!byLength.TryGetValue(length, out content.Blobs[hole]))
             {
-                content.Blobs.AsSpan().Replace(BlobIndex.Missing, content.Blobs[hole]);
+                slots[0].SetZeroes(hole);
+                await PackAsync(slots[0], token);
+                byLength[length] = content.Blobs[hole];
             }
         }
     }

@@ -27,7 +27,7 @@ internal sealed class PackWriter(Repository repository, RepositoryLock held, Upl
     /// <param name="message">The compressed and encrypted blob.</param>
     public async ValueTask AddAsync(BlobId id, int plainBytes, ReadOnlyMemory<byte> message, CancellationToken token)
     {
-        buffer ??= GC.AllocateUninitializedArray<byte>(PackBytes + (2 * DiskContent.BlobBytes) + PackedBlob.HeaderBytes(MaxPackBlobs));
+        buffer ??= GC.AllocateUninitializedArray<byte>(PackBytes + (2 * BlobLayout.BlockBytes) + PackedBlob.HeaderBytes(MaxPackBlobs));
         message.CopyTo(buffer.AsMemory(length));
         blobs.Add(new(id, IsTree: false, (uint)length, message.Length, (uint)plainBytes));
         length += message.Length;
@@ -49,7 +49,7 @@ internal sealed class PackWriter(Repository repository, RepositoryLock held, Upl
     }
 
     /// <summary>Stores the remaining blobs, the tree and the index.</summary>
-    public async Task<BlobId> CompleteAsync(DiskContent content, DateTimeOffset taken, CancellationToken token)
+    public async Task CompleteAsync(DiskContent content, DateTimeOffset taken, CancellationToken token)
     {
         if (blobs.Count > 0)
         {
@@ -66,7 +66,6 @@ internal sealed class PackWriter(Repository repository, RepositoryLock held, Upl
         (ArraySegment<byte> bytes, PackedBlob tree) = content.ToPack(repository.Key, taken);
         unlisted.AddRange(content.Index.Has(tree) ? [] : [await UploadAsync(bytes, [tree], token)]);
         await (unlisted.Count > 0 ? WriteIndexAsync(token) : Task.CompletedTask);
-        return tree.Id;
     }
 
     /// <summary>After a failure, waits for the running uploads and tries to list the stored packs, for the next attempt.</summary>

@@ -5,52 +5,28 @@ using Colo.Contracts;
 
 namespace Colo.Backup.Uploads;
 
+/// <summary>A former backup, and the snapshot on the nodes that has its content.</summary>
+internal sealed record Parent(BackupFile Backup, string SnapshotId);
+
 /// <summary>Decides which blobs of a snapshot have to be read.</summary>
-internal static class ReadPlan
+internal sealed class ReadPlan(Repository repository, BlobIndex index, SnapshotSource source)
 {
     /// <summary>Each costs a connection. The newest is nearly always the one that the agent still has.</summary>
-    private const int MaxBases = 16;
+    private const int MaxParents = 16;
 
-    /// <summary>Copies the unchanged blobs from the closest former backup with which an agent can compare the snapshot.</summary>
-    public static async Task InheritAsync(
-        DiskContent content,
-        Repository repository,
-        IEnumerable<BackupFile> bases,
-        SnapshotSource source,
-        CancellationToken token)
+    /// <summary>Orders the parents: first those before the snapshot, each side with the closest first.</summary>
+    /// <param name="named">The caller's choice. It is included even if another cluster has stored many backups since.</param>
+    public static List<Parent> Closest(List<BackupFile> backups, Parent? named, SnapshotIdentity snapshot)
     {
-        foreach (BackupFile backup in bases.Take(MaxBases))
+        (bool IsLater, long Distance) Rank(Parent parent)
         {
-            BitArray changed = new(content.Blobs.Length);
-            if (!await source.TryListChangesAsync(backup.Stored.Snapshot.Id, range => Mark(changed, range), token))
-            {
-                continue;
-            }
-
-            try
-            {
-                DiskContent former = await DiskContent.LoadAsync(repository, content.Index, backup, token);
-                for (int position = 0; position < Math.Min(former.Blobs.Length, content.Blobs.Length); position++)
-                {
-                    bool isSame = !changed[position] && former.LengthAt(position) == content.LengthAt(position);
-                    content.Blobs[position] = isSame ? former.Blobs[position] : BlobIndex.Missing;
-                }
-
-                Gaps.Forget(content, backup.Stored);
-                return;
-            }
-            catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository)
-            {
-                // A damaged backup must not prevent a new one.
-            }
+            long age = snapshot.TimeUnixMilliseconds - parent.Backup.Stored.Snapshot.TimeUnixMilliseconds;
+            return (age < 0, Math.Abs(age));
         }
-    }
 
-    /// <summary>Orders the backups, which are sorted by time: first those before the snapshot, each side with the closest first.</summary>
-    public static IEnumerable<BackupFile> Closest(List<BackupFile> backups, SnapshotIdentity snapshot)
-    {
-        int before = backups.Count(backup => backup.Stored.Snapshot.TimeUnixMilliseconds <= snapshot.TimeUnixMilliseconds);
-        return backups.Take(before).Reverse().Concat(backups.Skip(before));
+        IEnumerable<Parent> closest =
+            backups.Select(backup => new Parent(backup, backup.Stored.Snapshot.Id)).OrderBy(Rank).Take(MaxParents);
+        return [.. (named is null ? closest : closest.Prepend(named)).OrderBy(Rank)];
     }
 
     /// <summary>Returns the missing blobs that contain data. The other missing ones are holes.</summary>
@@ -61,23 +37,62 @@ internal static class ReadPlan
         {
             int count = content.Blobs.AsSpan(start).IndexOfAnyExcept(BlobIndex.Missing);
             end = count < 0 ? content.Blobs.Length : start + count;
-            long endBytes = Math.Min((long)end * DiskContent.BlobBytes, content.SizeBytes);
-            for (long at = (long)start * DiskContent.BlobBytes; at < endBytes;)
+            BlockRange missing = BlockRange.FromTo(content.Layout.RangeAt(start).Offset, content.Layout.RangeAt(end - 1).End);
+
+            // Reading a piece costs no more than asking whether it is a hole.
+            if (missing.Length == BlobLayout.PieceBytes)
             {
-                List<BlockExtent> extents = await source.GetExtentsAsync(BlockRange.FromTo(at, endBytes), token);
-                extents.FindAll(extent => !extent.Kind.HasFlag(ExtentKind.Zero)).ForEach(extent => Mark(data, extent.Range));
-                at = extents[^1].Range.End;
+                Mark(missing);
+                continue;
             }
+
+            await source.ListDataAsync(missing, Mark, token);
         }
 
         return data;
+
+        void Mark(BlockRange range)
+        {
+            foreach (int position in content.Layout.PositionsIn(range))
+            {
+                data[position] = true;
+            }
+        }
     }
 
-    private static void Mark(BitArray blobs, BlockRange range)
+    /// <summary>Copies the unchanged blobs from the first parent with which an agent can compare the snapshot.</summary>
+    /// <param name="required">The layout of a backup that is being repaired.</param>
+    /// <returns>Null if there is no such parent.</returns>
+    public async Task<DiskContent?> TryInheritAsync(List<Parent> parents, BlobLayout? required, CancellationToken token)
     {
-        for (long position = range.Offset / DiskContent.BlobBytes; position * DiskContent.BlobBytes < range.End; position++)
+        foreach ((BackupFile backup, string snapshotId) in parents)
         {
-            blobs[(int)position] = true;
+            DirtyBitmap changes = new(source.SizeBytes, BlobLayout.PieceBytes);
+            if (!await source.TryListChangesAsync(snapshotId, range => changes.Set(range), token))
+            {
+                continue;
+            }
+
+            try
+            {
+                DiskContent former = index.Recall(backup.Tree) ?? await DiskContent.LoadAsync(repository, index, backup, token);
+                DiskContent content = new(index, required ?? former.Layout.After(changes));
+                for (int position = 0; position < content.Blobs.Length; position++)
+                {
+                    BlockRange range = content.Layout.RangeAt(position);
+                    content.Blobs[position] =
+                        !changes.IsAnySet(range) && former.Layout.Find(range) is >= 0 and int same ? former.Blobs[same] : BlobIndex.Missing;
+                }
+
+                Gaps.Forget(content, backup.Stored);
+                return content;
+            }
+            catch (BackupException e) when (e.Reason == FailureReason.DamagedRepository)
+            {
+                // A damaged backup must not prevent a new one.
+            }
         }
+
+        return null;
     }
 }

@@ -70,16 +70,20 @@ internal sealed class SnapshotSource(AgentConnections agents, Func<IReadOnlyList
         },
         token);
 
-    /// <summary>Returns the extents at the start of the range.</summary>
-    public async Task<List<BlockExtent>> GetExtentsAsync(BlockRange range, CancellationToken token)
+    /// <summary>Reports each part of the range that is not known to be zero.</summary>
+    public async Task ListDataAsync(BlockRange range, Action<BlockRange> data, CancellationToken token)
     {
-        List<BlockExtent> extents = [];
-        await RequestAsync(
-            async used => await used.Device.GetExtentsAsync(range, extents) == BlockStatus.Ok
-                ? null
-                : $"no node that answers can list the snapshot's extents at offset {range.Offset}",
-            token);
-        return extents;
+        for (long at = range.Offset; at < range.End;)
+        {
+            List<BlockExtent> extents = [];
+            await RequestAsync(
+                async used => await used.Device.GetExtentsAsync(BlockRange.FromTo(at, range.End), extents) == BlockStatus.Ok
+                    ? null
+                    : $"no node that answers can list the snapshot's extents at offset {at}",
+                token);
+            extents.FindAll(extent => !extent.Kind.HasFlag(ExtentKind.Zero)).ForEach(extent => data(extent.Range));
+            at = extents[^1].Range.End;
+        }
     }
 
     /// <summary>Reports each range in which the snapshot may differ from another one.</summary>

@@ -113,26 +113,33 @@ internal sealed class Uploader(
         await using RepositoryLock held = await RepositoryLock.TakeAsync(repository, time, token);
         (List<BackupFile> backups, StoredFile[] damaged) = await ListOwnAsync(repository, request, token);
         await TryMaintainAsync(repository, files.SetDamagedAsideAsync(repository, damaged, token));
-        DiskContent content = new(await PrepareAsync(repository, held, token), source.SizeBytes);
+        BlobIndex index = await PrepareAsync(repository, held, token);
 
-        // The same snapshot gives the same tree, so storing the lost blobs makes an incomplete backup whole.
+        // The same snapshot in the same layout gives the same tree, so storing the lost blobs makes an incomplete backup whole.
         BackupFile[] former = Find(backups, request);
         BackupFile? incomplete = former.FirstOrDefault();
-        content.VmDefinition = incomplete is { HasDefinitionTag: true } ? "" : request.VmDefinition;
-        if (incomplete is not null && content.Index.FindTree(incomplete.Tree) is not null)
+        DiskContent content;
+        if (incomplete is not null && index.FindTree(incomplete.Tree) is not null)
         {
-            content = await DiskContent.LoadAsync(repository, content.Index, incomplete, token);
+            content = await DiskContent.LoadAsync(repository, index, incomplete, token);
             Gaps.Forget(content, incomplete.Stored);
         }
-        else if (!request.Full)
+        else
         {
             backups.RemoveAll(other => other == incomplete);
-            await ReadPlan.InheritAsync(content, repository, ReadPlan.Closest(backups, request.Snapshot), source, token);
+            List<Parent> parents = ReadPlan.Closest(backups, await FindBaseAsync(repository, request, token), request.Snapshot);
+            BlobLayout? required =
+                incomplete is null ? null : await BackupFiles.ReadLayoutAsync(repository, incomplete, source.SizeBytes, token);
+
+            // Without a list of changes, the closest backup's layout finds the most stored blobs.
+            BackupFile? closest = parents.FirstOrDefault()?.Backup;
+            content = await new ReadPlan(repository, index, source).TryInheritAsync(request.Full ? [] : parents, required, token)
+                ?? new(index, required ?? await BackupFiles.ReadLayoutAsync(repository, closest, source.SizeBytes, token));
+            content.VmDefinition = incomplete is { HasDefinitionTag: true } ? "" : request.VmDefinition;
         }
 
         content.FreeGarbageIfLarge();
         PackWriter packs = new(repository, held, progress, time);
-        BlobId tree;
         List<BlockRange> unreadable;
         using CancellationTokenSource attempt = CancellationTokenSource.CreateLinkedTokenSource(token);
         try
@@ -142,7 +149,7 @@ internal sealed class Uploader(
             unreadable = source.Unreadable;
             content.HasGaps = unreadable.Count > 0;
             long taken = (incomplete?.Stored.Snapshot ?? request.Snapshot).TimeUnixMilliseconds;
-            tree = await packs.CompleteAsync(content, DateTimeOffset.FromUnixTimeMilliseconds(taken), attempt.Token);
+            await packs.CompleteAsync(content, DateTimeOffset.FromUnixTimeMilliseconds(taken), attempt.Token);
         }
         catch
         {
@@ -160,7 +167,7 @@ internal sealed class Uploader(
         BackupDamage? gaps = Gaps.Describe(unreadable);
         if (incomplete is not null && !Gaps.AreFewer(gaps, incomplete.Stored))
         {
-            return tree == incomplete.Tree ? (incomplete.Stored, former) : throw new BackupException(
+            return content.Tree == incomplete.Tree ? (incomplete.Stored, former) : throw new BackupException(
                 FailureReason.DamagedRepository,
                 gaps is null
                     ? "the snapshot on the node differs from its backup, so it cannot repair it"
@@ -175,7 +182,9 @@ internal sealed class Uploader(
             CompletedUnixMilliseconds = time.GetUtcNow().ToUnixTimeMilliseconds(),
             Unreadable = gaps,
         };
-        backup = await CommitAsync(repository, held, tree, backup, token);
+        backup = await CommitAsync(repository, held, content, backup, token);
+        index.Remember(content);
+        repositories.Indexes.Return(repository, index);
         log.Uploaded(backup.Snapshot.Id, backup.Reference, progress.DoneBytes, backup.StoredBytes);
         if (gaps is not null)
         {
@@ -185,11 +194,28 @@ internal sealed class Uploader(
         return (backup, former);
     }
 
+    /// <summary>A forgotten backup will do. The upload inherits only blobs that the index lists while it holds its lock.</summary>
+    private async Task<Parent?> FindBaseAsync(Repository repository, UploadBackupRequest request, CancellationToken token)
+    {
+        try
+        {
+            return BackupReference.TryParse(request.Base?.Reference ?? "") is { } reference && reference.Repository == repository.Path
+                && await files.TryRecallAsync(repository, reference.Name, token) is { } backup
+                && backup.Stored.BelongsTo(StoredBackup.OwnerOf(request.Tags))
+                    ? new(backup, request.Base!.SnapshotId)
+                    : null;
+        }
+        catch (BackupException e) when (e.IsBadFile)
+        {
+            return null;
+        }
+    }
+
     /// <summary>Repairs the known damage, so that the upload neither reuses it nor leaves a prune the choice between two copies.</summary>
     private async Task<BlobIndex> PrepareAsync(Repository repository, RepositoryLock held, CancellationToken token)
     {
         await TryMaintainAsync(repository, repositories.RenewSparesAsync(repository, token));
-        BlobIndex index = await BlobIndex.LoadAsync(repository, token);
+        BlobIndex index = await repositories.Indexes.TakeAsync(repository, token);
         if (new Repair(repository, held, index) is not { IsNeeded: true } repair)
         {
             await TryMaintainAsync(repository, IndexRewrite.MergeSmallAsync(repository, held, index.Inventory, token));
@@ -222,10 +248,10 @@ internal sealed class Uploader(
     }
 
     private static async Task<StoredBackup> CommitAsync(
-        Repository repository, RepositoryLock held, BlobId tree, StoredBackup backup, CancellationToken token)
+        Repository repository, RepositoryLock held, DiskContent content, StoredBackup backup, CancellationToken token)
     {
         await held.ConfirmAsync(token);
-        BackupFile file = await BackupFiles.WriteAsync(repository, tree, backup, token);
+        BackupFile file = await BackupFiles.WriteAsync(repository, content, backup, token);
         try
         {
             await held.ConfirmAsync(token);

@@ -18,7 +18,7 @@ internal static class SyntheticBackup
         Task WriteIndexAsync(IEnumerable<Pack> packs) =>
             repository.WriteAsync(Repository.Indexes, repository.SealDocument(IndexFile.Write(packs)), token);
 
-        DiskContent content = new(await BlobIndex.LoadAsync(repository, token), request.Snapshot.SizeBytes);
+        DiskContent content = new(await BlobIndex.LoadAsync(repository, token), new(request.Snapshot.SizeBytes, []));
         foreach (int[][] packs in Enumerable.Range(0, content.Blobs.Length).Chunk(PackBlobs).Chunk(IndexPacks))
         {
             await WriteIndexAsync(packs.Select(positions => AddPack(Path.Combine(server.Target, request.Repository), content, positions)));
@@ -26,7 +26,7 @@ internal static class SyntheticBackup
 
         (ArraySegment<byte> bytes, PackedBlob tree) = content.ToPack(repository.Key, DateTimeOffset.UtcNow);
         await WriteIndexAsync([new(await repository.WriteAsync(Repository.Packs, bytes, token), [tree])]);
-        await BackupFiles.WriteAsync(repository, tree.Id, new() { Snapshot = request.Snapshot, Tags = new() }, token);
+        await BackupFiles.WriteAsync(repository, content, new() { Snapshot = request.Snapshot, Tags = new() }, token);
     }
 
     private static Pack AddPack(string repository, DiskContent content, int[] positions)
@@ -35,14 +35,14 @@ internal static class SyntheticBackup
         foreach (int position in positions)
         {
             pack.Blobs.Add(new(
-                RandomId(), IsTree: false, (uint)pack.Blobs.Count * DiskContent.BlobBytes, DiskContent.BlobBytes, DiskContent.BlobBytes));
+                RandomId(), IsTree: false, (uint)pack.Blobs.Count * BlobLayout.BlockBytes, BlobLayout.BlockBytes, BlobLayout.BlockBytes));
             content.Blobs[position] = content.Index.Reserve(pack.Blobs[^1].Id);
         }
 
         string name = pack.Id.ToString();
         using FileStream file =
             File.Create(Path.Combine(Directory.CreateDirectory($"{repository}/{Repository.Packs}/{name[..2]}").FullName, name));
-        file.SetLength((PackBlobs * DiskContent.BlobBytes) + PackedBlob.HeaderBytes(PackBlobs));
+        file.SetLength((PackBlobs * BlobLayout.BlockBytes) + PackedBlob.HeaderBytes(PackBlobs));
         return pack;
     }
 
