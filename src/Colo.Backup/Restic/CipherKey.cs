@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.Numerics;
 using System.Security.Cryptography;
+using Colo.Linux;
 using Org.BouncyCastle.Crypto.Macs;
 using Org.BouncyCastle.Crypto.Parameters;
 
@@ -83,6 +84,12 @@ internal sealed class CipherKey(byte[] bytes)
         using Aes aes = Aes.Create();
         aes.Key = K;
         byte[] oneTimeKey = [.. R, .. aes.EncryptEcb(message[..NonceBytes], PaddingMode.None)];
+        if (OpenSslPoly1305.IsSupported)
+        {
+            OpenSslPoly1305.Compute(oneTimeKey, TextOf(message), tag);
+            return;
+        }
+
         Poly1305 mac = new();
         mac.Init(new KeyParameter(oneTimeKey));
         mac.BlockUpdate(TextOf(message));
