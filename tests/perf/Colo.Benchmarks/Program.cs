@@ -9,6 +9,7 @@ RootCommand root = new("Compares our speed with QEMU's block replication, qemu-n
     EmptyVolumes.Create(),
     SnapshotCosts.Create(),
     BackupSpeed.Create(),
+    FrequentBackups.Create(),
     BuildComparison.Create(),
 };
 BenchCommand.AddTo(root);

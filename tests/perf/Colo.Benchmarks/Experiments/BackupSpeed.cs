@@ -75,7 +75,7 @@ internal static class BackupSpeed
         UploadBackupRequest second = agent.Serve(2, disk, (1, [.. changed.Select(at => new BlockRange(at, MiB))]));
         string reference = "";
         bool isIncremental = await RaceAsync(
-            "incremental", 20, async () => reference = await ours.UploadAsync(second), () => ResticAsync("backup", diskPath));
+            "incremental", 20, async () => reference = (await ours.UploadAsync(second)).Reference, () => ResticAsync("backup", diskPath));
 
         // Each restored disk takes the space of the original.
         RandomAccess.SetLength(file, 0);
@@ -95,10 +95,10 @@ internal static class BackupSpeed
         await using SnapshotServer agent = new();
         await using BackupServer ours = await BackupServer.StartAsync(folder);
         ComputedDisk disk = new(sizeBytes, (_, to) => RandomNumberGenerator.Fill(to.Span));
-        await SyntheticBackup.WriteAsync(ours, agent.Serve(1, disk));
+        await SyntheticBackup.WriteAsync(ours, agent.Serve(1, disk), new(sizeBytes, []), sizeBytes);
         BlockRange[] changes = [.. Enumerable.Range(0, ChangedMiB).Select(i => new BlockRange(sizeBytes / ChangedMiB * i, MiB))];
         string reference = "";
-        double seconds = await TimeAsync(async () => reference = await ours.UploadAsync(agent.Serve(2, disk, (1, changes))));
+        double seconds = await TimeAsync(async () => reference = (await ours.UploadAsync(agent.Serve(2, disk, (1, changes)))).Reference);
         long peak = ours.PeakBytes / MiB;
         double opening = await TimeAsync(async () => await (await ours.ConnectAsync(reference)).DisposeAsync());
         Console.WriteLine(

@@ -1,3 +1,6 @@
+using System.Collections;
+using Colo.Backup.Options;
+using Colo.Backup.Stores;
 using Colo.Backup.Tests;
 using Colo.Contracts;
 using Colo.Nbd.Client;
@@ -12,6 +15,7 @@ internal sealed class BackupServer : IAsyncDisposable
 {
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(50);
 
+    private readonly string[] arguments;
     private readonly RunningTool program;
     private readonly GrpcChannel channel;
     private readonly BackupService.BackupServiceClient api;
@@ -20,12 +24,12 @@ internal sealed class BackupServer : IAsyncDisposable
     {
         (PasswordFile, Target) = (folder.File("password"), Directory.CreateDirectory(folder.File("target")).FullName);
         File.WriteAllText(PasswordFile, "benchmark");
-        program = RunningTool.Start(
-            Built.Program("Colo.Backup", "colo-backup"),
-            [
-                .. bucket?.Arguments ?? ["--directory", Target], "--password-file", PasswordFile,
-                "--grpc-listen", "unix:" + folder.File("grpc"), "--nbd-listen", "unix:" + folder.File("nbd"),
-            ]);
+        arguments =
+        [
+            .. bucket?.Arguments ?? ["--directory", Target], "--password-file", PasswordFile,
+            "--grpc-listen", "unix:" + folder.File("grpc"), "--nbd-listen", "unix:" + folder.File("nbd"),
+        ];
+        program = RunningTool.Start(Built.Program("Colo.Backup", "colo-backup"), arguments);
         channel = SnapshotServer.Connect(folder.File("grpc"));
         api = new(channel);
     }
@@ -51,30 +55,41 @@ internal sealed class BackupServer : IAsyncDisposable
         return server;
     }
 
-    /// <returns>The reference of the backup.</returns>
-    public async Task<string> UploadAsync(UploadBackupRequest request)
+    public static Task<NbdClientDevice> ConnectAsync(SnapshotLocation location, string export) =>
+        NbdClient.ConnectAsync(new NbdClientOptions { Endpoint = NbdEndpoint.Unix(location.Address["unix:".Length..], export) });
+
+    public IObjectStore OpenStore() => BackupOptions.Command().Read(arguments, new Hashtable()) is { Directory.Length: 0 } options
+        ? new S3Store(options.S3, TimeProvider.System)
+        : new DirectoryStore(Target);
+
+    public async Task<UploadBackupReply> UploadAsync(UploadBackupRequest request)
     {
         for (; ; await Task.Delay(Poll))
         {
             UploadBackupReply reply = await api.UploadAsync(request);
             if (Require(reply, reply.Failure).Reference.Length > 0)
             {
-                return reply.Reference;
+                return reply;
+            }
+        }
+    }
+
+    public async Task<SnapshotLocation> OpenAsync(OpenBackupRequest request)
+    {
+        for (; ; await Task.Delay(Poll))
+        {
+            OpenBackupReply reply = await api.OpenAsync(request);
+            if (Require(reply, reply.Failure).Location is { } location)
+            {
+                return location.For("node-a");
             }
         }
     }
 
     public async Task<NbdClientDevice> ConnectAsync(string reference)
     {
-        for (; ; await Task.Delay(Poll))
-        {
-            OpenBackupReply reply = await api.OpenAsync(new() { Reference = reference });
-            if (Require(reply, reply.Failure).Location?.For("node-a") is { } location)
-            {
-                return await NbdClient.ConnectAsync(
-                    new NbdClientOptions { Endpoint = NbdEndpoint.Unix(location.Address["unix:".Length..], location.Export) });
-            }
-        }
+        SnapshotLocation location = await OpenAsync(new() { Reference = reference });
+        return await ConnectAsync(location, location.Export);
     }
 
     public ValueTask DisposeAsync()

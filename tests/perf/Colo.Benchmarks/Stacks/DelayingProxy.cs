@@ -15,6 +15,7 @@ internal sealed class DelayingProxy : IAsyncDisposable
     private readonly TcpListener listener = new(IPAddress.Loopback, 0);
     private readonly CancellationTokenSource stopped = new();
     private readonly List<Task> connections = [];
+    private readonly Wire upward = new(), downward = new();
     private readonly TimeSpan roundTrip;
     private readonly Task accepting;
 
@@ -26,6 +27,9 @@ internal sealed class DelayingProxy : IAsyncDisposable
     }
 
     public int Port => ((IPEndPoint)listener.LocalEndpoint).Port;
+
+    /// <summary>All connections share this bandwidth in each direction.</summary>
+    public double BitsPerSecond { get; set; } = double.PositiveInfinity;
 
     public async ValueTask DisposeAsync()
     {
@@ -53,16 +57,17 @@ internal sealed class DelayingProxy : IAsyncDisposable
         await Task.Delay(roundTrip, stopped.Token);
         await server.ConnectAsync(IPAddress.Loopback, serverPort, stopped.Token);
         Channel<Piece> up = Channel.CreateUnbounded<Piece>(), down = Channel.CreateUnbounded<Piece>();
-        await Task.WhenAll(ReceiveAsync(client, up), DeliverAsync(up, server), ReceiveAsync(server, down), DeliverAsync(down, client));
+        await Task.WhenAll(
+            ReceiveAsync(client, upward, up), DeliverAsync(up, server), ReceiveAsync(server, downward, down), DeliverAsync(down, client));
     }
 
-    private async Task ReceiveAsync(Socket from, ChannelWriter<Piece> line)
+    private async Task ReceiveAsync(Socket from, Wire wire, ChannelWriter<Piece> line)
     {
         try
         {
             while (buffers.Rent(PieceBytes) is var buffer && await from.ReceiveAsync(buffer, stopped.Token) is > 0 and int length)
             {
-                line.TryWrite(new(buffer, length, Stopwatch.GetTimestamp()));
+                line.TryWrite(new(buffer, length, wire.Send(8.0 * length / BitsPerSecond)));
             }
         }
         finally
@@ -88,4 +93,19 @@ internal sealed class DelayingProxy : IAsyncDisposable
     }
 
     private readonly record struct Piece(byte[] Buffer, int Length, long SentAt);
+
+    private sealed class Wire
+    {
+        private readonly Lock gate = new();
+        private long freeAt;
+
+        /// <summary>Returns the timestamp at which a transfer that starts after the former ones will have ended.</summary>
+        public long Send(double seconds)
+        {
+            lock (gate)
+            {
+                return freeAt = Math.Max(freeAt, Stopwatch.GetTimestamp()) + (long)(seconds * Stopwatch.Frequency);
+            }
+        }
+    }
 }

@@ -42,6 +42,8 @@ internal sealed class DistantBucket : IAsyncDisposable
 
     public string Description { get; }
 
+    public double BitsPerSecond { get => link.BitsPerSecond; set => link.BitsPerSecond = value; }
+
     public string[] Arguments =>
     [
         "--s3-endpoint", Url, "--s3-bucket", SeaweedFs.Bucket, "--s3-prefix", "ours", "--s3-ca-file", files.File("ca"),

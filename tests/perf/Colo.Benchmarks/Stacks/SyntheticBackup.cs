@@ -5,46 +5,60 @@ using Colo.Contracts;
 
 namespace Colo.Benchmarks.Stacks;
 
-/// <summary>Writes the index and the tree of a full disk of distinct blobs. Its packs are sparse files, so a TiB takes seconds.</summary>
+/// <summary>
+/// Writes the index and the tree of a disk of distinct blobs. It has as many packs as a real one, but their blobs are empty. So a TiB
+/// takes seconds, and cannot be restored.
+/// </summary>
 internal static class SyntheticBackup
 {
-    private const int PackBlobs = 32, IndexPacks = 256;
+    private const int PackBytes = 16 << 20, IndexPacks = 256, ParallelWrites = 32;
 
-    public static async Task WriteAsync(BackupServer server, UploadBackupRequest request)
+    /// <param name="dataBytes">The rest of the disk is zeroes.</param>
+    /// <returns>The reference of the backup.</returns>
+    public static async Task<string> WriteAsync(BackupServer server, UploadBackupRequest request, BlobLayout layout, long dataBytes)
     {
         CancellationToken token = CancellationToken.None;
-        Repository repository = await new Repositories(new DirectoryStore(server.Target), new(server.PasswordFile, TimeProvider.System))
-            .OpenOrCreateAsync(request.Repository, token);
+        IObjectStore store = server.OpenStore();
+        using IDisposable? owned = store as IDisposable;
+        Repository repository =
+            await new Repositories(store, new(server.PasswordFile, TimeProvider.System)).OpenOrCreateAsync(request.Repository, token);
         Task WriteIndexAsync(IEnumerable<Pack> packs) =>
             repository.WriteAsync(Repository.Indexes, repository.SealDocument(IndexFile.Write(packs)), token);
 
-        DiskContent content = new(await BlobIndex.LoadAsync(repository, token), new(request.Snapshot.SizeBytes, []));
-        foreach (int[][] packs in Enumerable.Range(0, content.Blobs.Length).Chunk(PackBlobs).Chunk(IndexPacks))
-        {
-            await WriteIndexAsync(packs.Select(positions => AddPack(Path.Combine(server.Target, request.Repository), content, positions)));
-        }
+        DiskContent content = new(await BlobIndex.LoadAsync(repository, token), layout);
+        Array.Fill(content.Blobs, content.Index.Reserve(DiskContent.Zeroes));
+        await WriteIndexAsync([await WritePackAsync(repository, [DiskContent.Zeroes])]);
+        await Parallel.ForEachAsync(
+            layout.PositionsIn(new(0, dataBytes)).GroupBy(position => layout.RangeAt(position).Offset / PackBytes).Chunk(IndexPacks),
+            async (groups, _) =>
+            {
+                List<Pack> packs = [];
+                foreach (IEnumerable<int>[] batch in groups.Chunk(ParallelWrites))
+                {
+                    packs.AddRange(await Task.WhenAll(batch.Select(group => WritePackAsync(repository, [.. group.Select(Invent)]))));
+                }
+
+                await WriteIndexAsync(packs);
+            });
 
         (ArraySegment<byte> bytes, PackedBlob tree) = content.ToPack(repository.Key, DateTimeOffset.UtcNow);
         await WriteIndexAsync([new(await repository.WriteAsync(Repository.Packs, bytes, token), [tree])]);
-        await BackupFiles.WriteAsync(repository, content, new() { Snapshot = request.Snapshot, Tags = new() }, token);
-    }
+        return (await BackupFiles.WriteAsync(repository, content, new() { Snapshot = request.Snapshot, Tags = new() }, token))
+            .Stored.Reference;
 
-    private static Pack AddPack(string repository, DiskContent content, int[] positions)
-    {
-        Pack pack = new(RandomId(), []);
-        foreach (int position in positions)
+        BlobId Invent(int position)
         {
-            pack.Blobs.Add(new(
-                RandomId(), IsTree: false, (uint)pack.Blobs.Count * BlobLayout.BlockBytes, BlobLayout.BlockBytes, BlobLayout.BlockBytes));
-            content.Blobs[position] = content.Index.Reserve(pack.Blobs[^1].Id);
+            BlobId id = BlobId.From(RandomNumberGenerator.GetBytes(BlobId.Bytes));
+            content.Blobs[position] = content.Index.Reserve(id);
+            return id;
         }
-
-        string name = pack.Id.ToString();
-        using FileStream file =
-            File.Create(Path.Combine(Directory.CreateDirectory($"{repository}/{Repository.Packs}/{name[..2]}").FullName, name));
-        file.SetLength((PackBlobs * BlobLayout.BlockBytes) + PackedBlob.HeaderBytes(PackBlobs));
-        return pack;
     }
 
-    private static BlobId RandomId() => BlobId.From(RandomNumberGenerator.GetBytes(BlobId.Bytes));
+    private static async Task<Pack> WritePackAsync(Repository repository, BlobId[] ids)
+    {
+        Pack pack =
+            new(default, [.. ids.Select((id, i) => new PackedBlob(id, false, (uint)i * CipherKey.Overhead, CipherKey.Overhead, 1))]);
+        byte[] bytes = RandomNumberGenerator.GetBytes((int)pack.LengthBytes);
+        return pack with { Id = await repository.WriteAsync(Repository.Packs, bytes, CancellationToken.None) };
+    }
 }
