@@ -10,6 +10,7 @@ internal enum FailureReason
     ClockSkew,
     ObjectArchived,
     NoSuchBucket,
+    NotMounted,
     StoreUnavailable,
     StoreFull,
     DamagedRepository,

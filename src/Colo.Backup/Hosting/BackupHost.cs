@@ -36,14 +36,17 @@ public static class BackupHost
         builder.Services.AddSingleton(options).AddSingleton<TlsOptions>(options.Tls).AddSingleton(time).AddSingleton<CertificateFiles>()
             .AddSingleton(Metrics.NewCustomRegistry())
             .AddSingleton<IObjectStore>(_ => options.Directory.Length > 0
-                ? new DirectoryStore(Path.GetFullPath(options.Directory))
+                ? new DirectoryStore(Path.GetFullPath(options.Directory), options.DirectoryMarked, options.DirectoryTimeout)
                 : new S3Store(options.S3, time))
             .AddSingleton(new KeyFiles(options.PasswordFile, time)).AddSingleton<Repositories>().AddSingleton<BackupFiles>()
             .AddSingleton<AgentConnections>().AddSingleton<Uploader>().AddSingleton<RestoreExports>().AddSingleton<Jobs>()
             .AddSingleton<RestoreListener>().AddHostedService(services => services.GetRequiredService<RestoreListener>())
-            .AddSingleton<Pruner>().AddHostedService(services => services.GetRequiredService<Pruner>())
-            .AddSingleton<DeletionMarks>().AddHostedService<Purger>()
+            .AddSingleton<Pruner>().AddSingleton<DeletionMarks>()
             .AddSingleton<Checker>().AddHostedService<Housekeeping>();
+        if (options.Sweep)
+        {
+            builder.Services.AddHostedService(services => services.GetRequiredService<Pruner>()).AddHostedService<Purger>();
+        }
 
         WebApplication app = builder.Build();
         app.MapGrpcService<BackupApi>();

@@ -20,6 +20,12 @@ public sealed class BackupOptions : IProgramOptions
     [Option("DIR", "directory that holds the backups, instead of a bucket. It must exist")]
     public string Directory { get; init; } = "";
 
+    [Option("true|false", $"use the directory only while it has the file {BackupDirectory.Marker}, which shows that it is mounted")]
+    public bool DirectoryMarked { get; init; }
+
+    [Option("DURATION", "time after which a filesystem that does not answer counts as unavailable", Least = "1s", Most = "1h")]
+    public TimeSpan DirectoryTimeout { get; init; } = BackupDirectory.DefaultTimeout;
+
     [OptionGroup("s3-")]
     public S3Options S3 { get; init; } = new();
 
@@ -60,6 +66,9 @@ public sealed class BackupOptions : IProgramOptions
         Least = "0s",
         Most = "720h")]
     public TimeSpan PruneInterval { get; init; } = TimeSpan.FromHours(24);
+
+    [Option("true|false", "search the target every hour for backups to purge and prune. Turn it off if the target is read-only")]
+    public bool Sweep { get; init; } = true;
 
     [Option("DURATION", "time between two read-backs of a repository. 0s turns them off", Least = "0s", Most = "720h")]
     public TimeSpan CheckInterval { get; init; } = TimeSpan.FromHours(24);

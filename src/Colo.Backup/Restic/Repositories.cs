@@ -24,6 +24,8 @@ internal sealed class Repositories(IObjectStore store, KeyFiles keys)
     /// <summary>Only `restic backup` uses it, to cut files. It must be irreducible and of degree 53.</summary>
     private const string ChunkerPolynomial = "3da3358b4dc173";
 
+    private static readonly TimeSpan ProbeInterval = TimeSpan.FromSeconds(5);
+
     private readonly ConcurrentDictionary<string, SemaphoreSlim> writers = new(StringComparer.Ordinal);
 
     public DamageNotes Notes { get; } = new(store);
@@ -35,7 +37,13 @@ internal sealed class Repositories(IObjectStore store, KeyFiles keys)
     public async Task<T> AsOnlyWriterAsync<T>(string path, Func<Task<T>> write, CancellationToken token)
     {
         SemaphoreSlim writer = writers.GetOrAdd(path, _ => new(1, 1));
-        using SemaphoreHold hold = await SemaphoreHold.TakeAsync(writer, token);
+        while (!await writer.WaitAsync(ProbeInterval, token))
+        {
+            // restic hangs with a filesystem that hangs. Those who wait for its prune then fail with that reason.
+            await store.FreeBytesAsync(token);
+        }
+
+        using SemaphoreHold hold = new(writer);
         return await write();
     }
 

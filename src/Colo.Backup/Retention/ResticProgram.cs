@@ -12,7 +12,7 @@ namespace Colo.Backup.Retention;
 internal sealed class ResticProgram(BackupOptions options, IObjectStore store)
 {
     /// <summary>Bounds the time for which a prune keeps the uploads of its repository waiting. The next prune continues.</summary>
-    private const string MaxRepackSize = "20G";
+    private const long MaxRepackBytes = 20L << 30;
 
     private const int MaxErrorLength = 400;
 
@@ -24,7 +24,9 @@ internal sealed class ResticProgram(BackupOptions options, IObjectStore store)
 
     public async Task PruneAsync(Repository repository, CancellationToken token)
     {
-        ProcessStartInfo start = new(options.Restic, ["prune", "--quiet", "--no-cache", $"--max-repack-size={MaxRepackSize}"])
+        // restic writes new packs before it deletes any. On a full filesystem, it can still delete those that are wholly unused.
+        long repackBytes = Math.Min(MaxRepackBytes, await store.FreeBytesAsync(token) / 2);
+        ProcessStartInfo start = new(options.Restic, ["prune", "--quiet", "--no-cache", $"--max-repack-size={repackBytes}"])
         {
             UseShellExecute = false,
             RedirectStandardInput = true,
@@ -36,7 +38,7 @@ internal sealed class ResticProgram(BackupOptions options, IObjectStore store)
             start.Environment.Remove(name);
         }
 
-        start.Environment["RESTIC_PASSWORD_FILE"] = options.PasswordFile;
+        start.Environment["RESTIC_PASSWORD_FILE"] = Path.GetFullPath(options.PasswordFile);
 
         // restic fails on a bad key file that it tries before the right one, and runs scrypt with any parameters.
         start.Environment["RESTIC_KEY_HINT"] = repository.KeyName;

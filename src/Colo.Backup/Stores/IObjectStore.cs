@@ -18,6 +18,9 @@ internal interface IObjectStore
     /// <summary>Succeeds if the file is missing.</summary>
     Task DeleteAsync(string path, CancellationToken token);
 
+    /// <summary>The room for new files. A bucket reports no limit.</summary>
+    Task<long> FreeBytesAsync(CancellationToken token) => Task.FromResult(long.MaxValue);
+
     /// <summary>Adds the options and variables with which the program restic finds a repository of this target.</summary>
     void Direct(ProcessStartInfo restic, string repository);
 }

@@ -14,7 +14,7 @@ public sealed class BackupTests : IAsyncDisposable
     [Fact]
     public async Task Restic_restores_an_incremental_backup_that_read_only_changes_and_growth_after_its_base_is_pruned()
     {
-        await target.StartAsync("--prune-interval", "0s");
+        await target.StartAsync("--prune-interval", "0s", "--sweep", "false");
         byte[] first = RandomBytes((20 * MiB) + 4096);
         Array.Clear(first, 2 * MiB, 3 * MiB);
         Array.Copy(first, 0, first, 8 * MiB, MiB);
