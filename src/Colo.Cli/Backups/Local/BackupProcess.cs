@@ -25,7 +25,7 @@ internal sealed class BackupProcess : IAsyncDisposable
     private readonly Process process;
     private readonly GrpcChannel channel;
 
-    private BackupProcess(string program, string directory, Secret secret)
+    private BackupProcess(string program, string directory, bool isMarked, Secret secret)
     {
         // The file has no name, so the password does not stay on the disk after a kill.
         string path = Path.Combine(sockets.FullName, "password");
@@ -36,6 +36,7 @@ internal sealed class BackupProcess : IAsyncDisposable
         [
             "-c", EndWithInput, "sh", .. ProgramPath.CommandOf(program),
             "--directory", directory,
+            "--directory-marked", isMarked ? "true" : "false",
             "--password-file", $"/proc/{Environment.ProcessId}/fd/{password.SafeFileHandle.DangerousGetHandle()}",
             "--grpc-listen", "unix:" + ApiSocket,
             "--nbd-listen", "unix:" + NbdSocket,
@@ -63,9 +64,9 @@ internal sealed class BackupProcess : IAsyncDisposable
 
     private string NbdSocket => Path.Combine(sockets.FullName, "nbd.sock");
 
-    public static async Task<BackupProcess> StartAsync(string directory, Secret password, CancellationToken token)
+    public static async Task<BackupProcess> StartAsync(string directory, bool isMarked, Secret password, CancellationToken token)
     {
-        BackupProcess started = new(ProgramPath.Backup(), directory, password);
+        BackupProcess started = new(ProgramPath.Backup(), directory, isMarked, password);
         try
         {
             await started.WaitUntilListeningAsync(token);

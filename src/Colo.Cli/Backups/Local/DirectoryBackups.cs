@@ -27,12 +27,12 @@ internal sealed class DirectoryBackups(LocalInstallation local, BackupProcess pr
     public static async Task<DirectoryBackups> OpenAsync(
         IInstallation installation, ParseResult parsed, CancellationToken token, string option = BackupOptions.From)
     {
-        string? given = parsed.GetValue<string>(option);
-        string directory = Directory.Exists(given)
-            ? Path.TrimEndingDirectorySeparator(Path.GetFullPath(given))
-            : throw new CommandException(ExitCode.Usage, $"{option}: the directory '{given}' does not exist");
-        Secret password = BackupPassword.Read(parsed, isForNewBackup: option != BackupOptions.From);
-        return new((LocalInstallation)installation, await BackupProcess.StartAsync(directory, password, token), directory);
+        LocalInstallation local = (LocalInstallation)installation;
+        bool isForNewBackup = option != BackupOptions.From;
+        KnownDirectory directory = await KnownDirectory.FindAsync(local.Layout, option, parsed.GetValue<string>(option), token);
+        Secret password = BackupPassword.Read(parsed, isForNewBackup);
+        await (isForNewBackup ? directory.MarkAsync(token) : Task.CompletedTask);
+        return new(local, await BackupProcess.StartAsync(directory.FullPath, directory.IsMarked, password, token), directory.FullPath);
     }
 
     public static CatalogEntry EntryOf(StoredBackup backup) =>

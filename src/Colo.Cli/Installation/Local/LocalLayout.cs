@@ -35,6 +35,9 @@ public sealed class LocalLayout
 
     public string Snapshots => Path.Combine(Root, "snapshots.json");
 
+    /// <summary>Has an empty file for each directory that has received a backup, named by the hash of its path.</summary>
+    public string BackupDirectories => Path.Combine(Root, "backup-directories");
+
     public string Lock => Path.Combine(Root, "lock");
 
     public string Records => Path.Combine(Root, "record");
@@ -126,7 +129,7 @@ public sealed class LocalLayout
 
     public void RemoveAll(IEnumerable<string> nodes)
     {
-        foreach (string directory in nodes.Select(Node).Append(Run).Append(Records).Append(MemoryBuffers))
+        foreach (string directory in nodes.Select(Node).Append(Run).Append(Records).Append(MemoryBuffers).Append(BackupDirectories))
         {
             if (Directory.Exists(directory))
             {
