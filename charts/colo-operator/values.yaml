@@ -200,7 +200,8 @@ vm:
 
 # Backups of snapshots to S3 (docs/backups.md).
 backup:
-  # Each target gets a Deployment of colo-backup: {offsite: {bucket: ..., endpoint: ..., secret: ...}}. docs/backups.md lists the keys.
+  # Each target gets a Deployment of colo-backup: {offsite: {bucket: ..., endpoint: ..., secret: ...}}.
+  # Instead of a bucket, it can have nfs: {server: ..., path: ...} or claim: NAME. docs/backups.md lists the keys.
   targets: {}
   # An existing Secret with tls.crt, tls.key and ca.crt for the DNS name colo-backup.
   tlsSecret: ""                   # empty: tls.mode provides the certificate

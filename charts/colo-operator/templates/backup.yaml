@@ -4,12 +4,40 @@
 {{- range $target, $values := .Values.backup.targets }}
 {{- $name := include "colo-operator.backupName" (list $ $target) }}
 {{- $proxy := default "" $values.proxy }}
-{{- /* The schema does not check this, because its error would print a password. */}}
-{{- if not (regexMatch `^(https?://([^\s@$?#/:]+@)?[^\s@$?#/]+/?)?$` $proxy) }}
-{{- fail (printf "backup.targets.%s.proxy: use http://[USER@]HOST:PORT. Put a password into the Secret's key proxyPassword" $target) }}
-{{- end }}
-{{- if and $values.sessionToken $values.ambientCredentials }}
-{{- fail (printf "backup.targets.%s: sessionToken excludes ambientCredentials" $target) }}
+{{- include "colo-operator.checkBackupTarget" (list $ $target) }}
+{{- $claim := $values.claim }}
+{{- with $values.nfs }}
+{{- /* A volume's source cannot change, so another export gets other objects. Namespaces share the names of volumes. */}}
+{{- $claim = printf "%s-%s" $name (list $.Release.Namespace . | toJson | sha256sum | trunc 8) }}
+---
+# Unlike a volume in the pod's spec, this has mount options, and the Pod Security level `restricted` allows it.
+apiVersion: v1
+kind: PersistentVolume
+metadata:
+  name: {{ $claim }}
+  {{- include "colo-operator.metadata" (list $ "backup") | nindent 2 }}
+spec:
+  # NFS ignores the size.
+  capacity: {storage: 1Gi}
+  accessModes: [ReadWriteMany]
+  persistentVolumeReclaimPolicy: Retain
+  claimRef: {namespace: {{ quote $.Release.Namespace }}, name: {{ $claim }}}
+  nfs: {server: {{ quote .server }}, path: {{ quote .path }}}
+  {{- with .mountOptions }}
+  mountOptions: {{ toJson . }}
+  {{- end }}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: {{ $claim }}
+  namespace: {{ $.Release.Namespace }}
+  {{- include "colo-operator.metadata" (list $ "backup") | nindent 2 }}
+spec:
+  storageClassName: ""
+  volumeName: {{ $claim }}
+  accessModes: [ReadWriteMany]
+  resources: {requests: {storage: 1Gi}}
 {{- end }}
 ---
 apiVersion: apps/v1
@@ -25,7 +53,7 @@ spec:
       {{- include "colo-operator.selectorLabels" $ | nindent 6 }}
       app.kubernetes.io/component: backup
       {{ $targetLabel }}: {{ quote $target }}
-  # Two pods would run the same uploads.
+  # Two pods would run the same uploads, and the second could not attach a ReadWriteOnce claim.
   strategy: {type: Recreate}
   template:
     metadata:
@@ -47,10 +75,17 @@ spec:
       {{- end }}
       securityContext:
         runAsNonRoot: true
-        {{- if include "colo-operator.clusterNeeds" (list $ "fixedIds") }}
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
+        {{- $defaultId := and (include "colo-operator.clusterNeeds" (list $ "fixedIds")) 65532 }}
+        {{- with default $defaultId $values.runAsUser }}
+        runAsUser: {{ int . }}
+        {{- end }}
+        {{- with default $defaultId $values.runAsGroup }}
+        runAsGroup: {{ int . }}
+        fsGroup: {{ int . }}
+        {{- end }}
+        {{- if $claim }}
+        # By default, the kubelet would change the group of every file of the backups at each start.
+        fsGroupChangePolicy: OnRootMismatch
         {{- end }}
         seccompProfile: {type: RuntimeDefault}
       containers:
@@ -59,6 +94,13 @@ spec:
           imagePullPolicy: {{ $.Values.image.pullPolicy }}
           command: [dotnet, /app/colo-backup.dll]
           args:
+            {{- if $claim }}
+            - --directory={{ printf "/backups/%s" (default "" $values.prefix) | clean }}
+            - --directory-marked=true
+            {{- if $values.readOnly }}
+            - --sweep=false
+            {{- end }}
+            {{- else }}
             - --s3-bucket={{ $values.bucket }}
             {{- with $values.prefix }}
             - --s3-prefix={{ . }}
@@ -92,6 +134,7 @@ spec:
             {{- end }}
             {{- if contains "@" $proxy }}
             - --s3-proxy-password-file=/etc/colo/target/proxyPassword
+            {{- end }}
             {{- end }}
             - --password-file=/etc/colo/target/password
             - --grpc-listen=0.0.0.0:9550
@@ -139,6 +182,9 @@ spec:
           volumeMounts:
             - {name: tmp, mountPath: /tmp}
             - {name: target, mountPath: /etc/colo/target, readOnly: true}
+            {{- if $claim }}
+            - {name: backups, mountPath: /backups{{ if $values.readOnly }}, readOnly: true{{ end }}}
+            {{- end }}
             {{- if $values.caConfigMap }}
             - {name: s3-ca, mountPath: /etc/colo/s3-ca, readOnly: true}
             {{- end }}
@@ -155,7 +201,7 @@ spec:
             defaultMode: 288    # 0440: readable by the pod's group
             items:
               - {key: password, path: password}
-              {{- if not $values.ambientCredentials }}
+              {{- if and $values.bucket (not $values.ambientCredentials) }}
               - {key: accessKeyId, path: accessKeyId}
               - {key: secretAccessKey, path: secretAccessKey}
               {{- end }}
@@ -165,6 +211,10 @@ spec:
               {{- if contains "@" $proxy }}
               - {key: proxyPassword, path: proxyPassword}
               {{- end }}
+        {{- with $claim }}
+        - name: backups
+          persistentVolumeClaim: {claimName: {{ quote . }}{{ if $values.readOnly }}, readOnly: true{{ end }}}
+        {{- end }}
         {{- with $values.caConfigMap }}
         - name: s3-ca
           configMap:
@@ -206,6 +256,7 @@ spec:
 {{- if and .Values.networkPolicy.enabled (include "colo-operator.backupTargets" .) }}
 ---
 # Egress is not restricted, because no selector matches the agents' node addresses or the bucket.
+# The node, not the pod, talks to an NFS server.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -19,9 +19,13 @@ internal sealed class BackupTarget : IAsyncDisposable
 
     public async Task StartAsync()
     {
-        await File.WriteAllTextAsync(Values, await KubeCluster.RunAsync("helm", "get", "values", ClusterSettings.Release, "-o", "yaml"));
+        await SaveValuesAsync();
         await bucket.StartAsync();
     }
+
+    /// <summary>A target on a filesystem needs only this.</summary>
+    public async Task SaveValuesAsync() =>
+        await File.WriteAllTextAsync(Values, await KubeCluster.RunAsync("helm", "get", "values", ClusterSettings.Release, "-o", "yaml"));
 
     public async Task AddAsync(KubeCluster cluster)
     {
