@@ -21,6 +21,7 @@ internal enum FailureReason
     SourceUnavailable,
     UnreadableBlocks,
     VolumeTooLarge,
+    PromotedElsewhere,
     InvalidTarget,
     InternalError,
 }

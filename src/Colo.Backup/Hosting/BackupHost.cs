@@ -42,7 +42,7 @@ public static class BackupHost
             .AddSingleton<AgentConnections>().AddSingleton<Uploader>().AddSingleton<RestoreExports>().AddSingleton<Jobs>()
             .AddSingleton<RestoreListener>().AddHostedService(services => services.GetRequiredService<RestoreListener>())
             .AddSingleton<Pruner>().AddSingleton<DeletionMarks>()
-            .AddSingleton<Checker>().AddHostedService<Housekeeping>();
+            .AddSingleton<PromotionNotes>().AddSingleton<Checker>().AddHostedService<Housekeeping>();
         if (options.Sweep)
         {
             builder.Services.AddHostedService(services => services.GetRequiredService<Pruner>()).AddHostedService<Purger>();
