@@ -12,6 +12,7 @@ using Colo.Cli.Setup;
 using Colo.Cli.Shell;
 using Colo.Cli.Site;
 using Colo.Cli.Snapshots;
+using Colo.Cli.Standbys;
 using Colo.Cli.Ui;
 using Colo.Cli.Uploads;
 using Colo.Cli.VmAccess;
@@ -104,7 +105,7 @@ internal static class ColoctlCommand
         RootCommand root = new(Purpose) { HelpName = CalledAs.Command };
         Add(root, Shared(Mode.Cluster));
         Add(root, [NodesCommand.Create(), EvacuateCommand.Create(), SiteCommands.Create(), OrphansCommand.Create(), AdoptCommand.Create()]);
-        Add(root, [DoctorCommand.Create(), ReportCommand.Create(), Local(), CompletionCommand.Create()]);
+        Add(root, [StandbyCommands.Create(), DoctorCommand.Create(), ReportCommand.Create(), Local(), CompletionCommand.Create()]);
         foreach (Option option in ClusterOptions.Everywhere)
         {
             root.Options.Add(option);

@@ -28,6 +28,7 @@ internal static class Refusals
         ("local nodes", "both nodes are this machine. `agents` shows their processes"),
         ("local evacuate", "there is no third node for the copies. `switchover` moves a primary"),
         ("local site", "use `vm stop` and `down` before you switch this machine off, and `up` afterwards"),
+        ("local standby", "only a cluster follows backups. Use `backup restore`"),
         ("local orphans", "a local volume is deleted only with its installation, so it leaves no copy behind"),
         ("local adopt", "it recreates the objects that a cluster has lost. Restore state.json instead"),
         ("local doctor", "it checks a cluster. Use `status` and `logs`"),

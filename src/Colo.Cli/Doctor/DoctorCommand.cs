@@ -17,13 +17,9 @@ internal static class DoctorCommand
         return Mode.ClusterReading(command, RunAsync);
     }
 
-    /// <summary>Ignores the context's namespace, which is usually that of a workload.</summary>
-    public static string? NamespaceOf(ParseResult parsed) =>
-        (parsed.GetValue(NodeClient.OperatorNamespace) ?? parsed.GetValue(ClusterOptions.Namespace)) is { Length: > 0 } name ? name : null;
-
     private static async Task<int> RunAsync(ClusterConnection cluster, ParseResult parsed, CancellationToken token)
     {
-        InstalledObjects installation = await InstalledObjects.ReadAsync(cluster, NamespaceOf(parsed), token);
+        InstalledObjects installation = await InstalledObjects.ReadAsync(cluster, NodeClient.NamespaceOf(parsed), token);
         Diagnosis diagnosis = await Diagnosis.OfAsync(cluster, installation, token);
         OutputFormat? format = parsed.GetValue(Documents.Format);
         if (!Documents.TryWrite(format, diagnosis))

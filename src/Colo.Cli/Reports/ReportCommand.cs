@@ -45,7 +45,7 @@ internal static class ReportCommand
         int missing;
         try
         {
-            InstalledObjects installation = await InstalledObjects.ReadAsync(cluster, DoctorCommand.NamespaceOf(parsed), token);
+            InstalledObjects installation = await InstalledObjects.ReadAsync(cluster, NodeClient.NamespaceOf(parsed), token);
             await Console.Error.WriteLineAsync("Collecting checks, resources, Events and logs...");
             using ReportArchive archive = new(file);
             await new ReportCollector(cluster, installation, archive, lines).CollectAsync(token);

@@ -1,3 +1,4 @@
+using Colo.Cli.Installation;
 using Colo.Contracts;
 using Colo.Control;
 
@@ -23,7 +24,8 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
         VolumePhase phase = volume.Metadata.DeletionTimestamp is null ? status.Phase : VolumePhase.Deleting;
         string? vm = vmsByVolume[IdOf(volume.Metadata)].FirstOrDefault();
         List<ActionView> actions = [];
-        if (phase is VolumePhase.Protected or VolumePhase.SingleCopy or VolumePhase.Degraded or VolumePhase.Syncing)
+        string? notice = StandbyNotice.Of(volume.Metadata);
+        if (notice is null && phase is VolumePhase.Protected or VolumePhase.SingleCopy or VolumePhase.Degraded or VolumePhase.Syncing)
         {
             actions.Add(new("Take a snapshot", complete(["snapshot", "create", name], @namespace)));
         }
@@ -35,29 +37,36 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
         }
 
         return new(
-            volume.Metadata, @namespace, name, vm, phase, status.Message, [.. status.Conditions.Where(IsRisk).Select(c => c.Message)],
+            volume.Metadata, @namespace, name, vm, phase, notice is null ? status.Message : $"{notice} {status.Message}",
+            [.. status.Conditions.Where(c => IsRisk(c) || c == StandbyNotice.SupersededIn(status)).Select(c => c.Message)],
             (status.Size ?? volume.Spec.Size).Bytes, volume.Spec.StoragePool, CopiesOf(status),
             status.Resync is { } resync ? new(resync.Percent, resync.BytesRemaining.Bytes, resync.EstimatedFinish) : null,
             ActionView.CommandOf(complete(["status", name], @namespace)), actions)
         {
             Damage = DataDamage.FailsReads(status) ? DataDamage.In(status)!.Message : null,
+            IsCatchingUp = notice is not null && phase == VolumePhase.Provisioning && status.Fill is { Step: not FillStep.Failed }
+                && (status.SecondaryState == SecondaryState.InSync || volume.Spec.Replicas == 1),
         };
     }
 
     public VmView Of(ProtectedVirtualMachine vm)
     {
         VmStatus status = vm.Status ?? new();
-        List<ActionView> actions = [vm.ShouldRun ? Action("Stop", "stop") : Action("Start", "start")];
+        string? notice = status.Record.Primary is null ? StandbyNotice.Of(vm.Metadata) : null;
+        List<ActionView> actions = notice is not null ? [] : [vm.ShouldRun ? Action("Stop", "stop") : Action("Start", "start")];
         if (status.Record.Migration is null && status.Conditions.Any(c => c is { Type: ConditionType.Migratable, Status: "True" }))
         {
             actions.Add(Action("Migrate", "migrate"));
         }
 
         return new(
-            IdOf(vm.Metadata), vm.Metadata.Namespace, vm.Metadata.Name, status.Phase, status.Message,
+            IdOf(vm.Metadata), vm.Metadata.Namespace, vm.Metadata.Name, status.Phase, notice ?? status.Message,
             [.. status.Conditions.Where(IsRisk).Select(c => c.Message)], vm.Spec.Protection.Mode.ToString(), status.Record.Primary?.Node,
             status.Addresses ?? [], [.. VolumesOf(vm)], status.Record.Machine?.Profile.HasScreen == true, Action("", "status").Command,
-            actions);
+            actions)
+        {
+            IsHeld = notice is not null,
+        };
 
         ActionView Action(string label, string verb) => new(label, complete(["vm", verb, vm.Metadata.Name], vm.Metadata.Namespace));
     }

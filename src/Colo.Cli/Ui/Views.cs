@@ -36,7 +36,13 @@ internal sealed record VolumeView(
     /// <summary>The message of the condition DataDamaged, if reads fail.</summary>
     public string? Damage { get; init; }
 
-    public Severity Severity => Damage is null || Phase == VolumePhase.Deleting ? Severities.Of(Phase) : Severity.Bad;
+    /// <summary>A Standby applies a backup to it, which is routine.</summary>
+    [JsonIgnore]
+    public bool IsCatchingUp { get; init; }
+
+    public Severity Severity => Damage is not null && Phase != VolumePhase.Deleting ? Severity.Bad
+        : IsCatchingUp ? Severity.Idle
+        : Severities.Of(Phase);
 }
 
 internal sealed record CopyView(string Node, Role Role, string State, bool Online, bool InSync, ChecksumStatus? Checksums);
@@ -47,7 +53,11 @@ internal sealed record VmView(
     string Id, string Namespace, string Name, VmPhase Phase, string Message, IReadOnlyList<string> Warnings, string Mode, string? Node,
     IReadOnlyList<string> Addresses, IReadOnlyList<string> Volumes, bool HasScreen, string Next, IReadOnlyList<ActionView> Actions)
 {
-    public Severity Severity => Severities.Of(Phase);
+    /// <summary>A Standby keeps it stopped.</summary>
+    [JsonIgnore]
+    public bool IsHeld { get; init; }
+
+    public Severity Severity => IsHeld ? Severity.Idle : Severities.Of(Phase);
 }
 
 /// <param name="Next">The command for a node that does not answer.</param>

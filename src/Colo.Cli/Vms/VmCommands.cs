@@ -124,6 +124,11 @@ internal static class VmCommands
         return mode.Request(command, async (installation, parsed, token) =>
         {
             ProtectedVirtualMachine vm = await installation.Vms.GetAsync(parsed.GetValue(name), token);
+            if (vm.Status?.Record.Primary is null && StandbyNotice.Of(vm.Metadata) is { } notice)
+            {
+                throw new CommandException(ExitCode.Failed, $"{vm.Metadata.Name} was not changed. {notice}");
+            }
+
             VmChange change = await makeChange(installation, vm, parsed, token);
             if (parsed.GetValue(WaitOptions.Wait))
             {

@@ -1,3 +1,4 @@
+using Colo.Cli.Installation;
 using Colo.Cli.Output;
 using Colo.Contracts;
 using static System.FormattableString;
@@ -44,6 +45,7 @@ public static class VmStatusView
         (VmSpec spec, VmStatus status) = (vm.Spec, vm.Status ?? new());
         VmRecord record = status.Record;
         yield return ("State", status.Message.Length > 0 ? status.Message : status.Phase.ToString());
+        yield return ("Standby", StandbyNotice.Of(vm.Metadata));
         yield return ("Pending", status.Conditions.FirstOrDefault(c => c.Type == ConditionType.SpecApplied)?.Message);
         yield return ("Mode", spec.Protection.Mode + (spec.Protection.Suspended ? ", suspended" : ""));
         yield return ("Primary", record.Primary is { } primary ? Invariant($"{primary.Node}, term {record.Term}") : null);

@@ -5,7 +5,7 @@ using Spectre.Console;
 
 namespace Colo.Cli.Volumes;
 
-/// <summary>The warnings below a list of volumes. They repeat the conditions DataDamaged and ControlPlaneSurvives.</summary>
+/// <summary>The warnings below a list of volumes. They say what the phases do not show.</summary>
 internal static class ListWarnings
 {
     private const int Width = 80;
@@ -20,6 +20,7 @@ internal static class ListWarnings
                 .GroupBy(volume => DataDamage.In(volume.Status)?.Message, nameOf, StringComparer.Ordinal)
                 .Concat(volumes.Where(volume => volume.Status.CurrentSecondary.Length > 0)
                     .GroupBy(volume => StatusView.ControlPlaneWarning(volume.Status), nameOf, StringComparer.Ordinal))
+                .Concat(volumes.GroupBy(StandbyWarning, nameOf, StringComparer.Ordinal))
                 .Where(cause => cause.Key is not null))
             {
                 int more = cause.Count() - MaxListed;
@@ -29,4 +30,9 @@ internal static class ListWarnings
             }
         },
         Width);
+
+    /// <summary>The condition's message names its volume, so it would be repeated for each.</summary>
+    private static string? StandbyWarning(ListedVolume volume) => StandbyNotice.SupersededIn(volume.Status) is { } superseded
+        ? $"Another site {(superseded.Status == "True" ? "has" : "may have")} taken it over, so no VM or pod starts on it."
+        : StandbyNotice.Of(volume.Volume?.Metadata);
 }

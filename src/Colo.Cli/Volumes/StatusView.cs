@@ -84,7 +84,7 @@ public static class StatusView
         }
 
         Section(console, "Errors", Errors(status));
-        if (!isOfClaim)
+        if (!isOfClaim && Standby.HolderOf(volume.Metadata) is null)
         {
             Section(console, "Endpoints", Endpoints(status), wrap: false);
         }
@@ -127,6 +127,8 @@ public static class StatusView
         Pair(grid, "UID", volume.DataUid);
         Pair(grid, "Phase", status.Phase.ToString(), PhaseStyle(status.Phase, status));
         Pair(grid, "Reason", status.Message);
+        Pair(grid, "Standby", StandbyNotice.Of(volume.Metadata));
+        Pair(grid, "Superseded", StandbyNotice.SupersededIn(status)?.Message, new(Color.Red));
         Pair(grid, "Warning", ControlPlaneWarning(status), new(Color.Yellow));
         if (status.FailoverHold is { } hold)
         {

@@ -59,6 +59,10 @@ public sealed record StandbyWorkload
     [JsonIgnore]
     public string Id => IdOf(Namespace, Kind, Name);
 
+    /// <summary>False if this cluster holds its own data of it, so that there is nothing to promote.</summary>
+    [JsonIgnore]
+    public bool IsFollowed => Phase is WorkloadPhase.Copying or WorkloadPhase.Following or WorkloadPhase.Blocked;
+
     public static string IdOf(string space, WorkloadKind kind, string name) => $"{space}/{(kind == WorkloadKind.Vm ? "vm" : "pvc")}/{name}";
 }
 

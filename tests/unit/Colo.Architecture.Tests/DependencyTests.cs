@@ -43,7 +43,7 @@ public sealed class DependencyTests
         ["Colo.Cli"] =
         [
             "Imports", "VmSnapshots", "Backups Reports Ui Uploads", "Doctor Setup Shell Snapshots",
-            "Nodes Restores Site VmAccess Vms Volumes", "Installation", "Manifests Output",
+            "Nodes Restores Site Standbys VmAccess Vms Volumes", "Installation", "Manifests Output",
         ],
         ["Colo.Contracts"] = ["Snapshots", "Vms", "Certificates Fields Nodes Protocol Record"],
         ["Colo.Control"] = ["Forecast", "Vms", "Execution Snapshots", "Planning", "Agents"],

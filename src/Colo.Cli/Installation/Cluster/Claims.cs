@@ -58,6 +58,12 @@ internal sealed class Claims
         where claim.Value.Status?.Phase == "Bound" && claim.Value.Metadata.Annotations?.GetValueOrDefault(Provisioner) == Driver
         select Prefix + claim.Key.Name;
 
+    /// <returns>The names of the unfinished pods of each claim in the namespace. Null if the user may not list pods.</returns>
+    public static async Task<Func<string, string[]>?> UsersInAsync(ClusterConnection cluster, string space, CancellationToken token) =>
+        await cluster.TryListAsync(Pods, new() { Namespace = space, FieldSelector = Unfinished }, token) is { } pods
+            ? claim => [.. pods.Where(pod => Uses(pod, new(space, claim))).Select(pod => pod.Key.Name)]
+            : null;
+
     /// <summary>A PersistentVolume names a volume of the operator's namespace. If that is unknown, the driver's label decides.</summary>
     public VolumeClaim? Of(ListedVolume volume) =>
         (operatorNamespaces.Count > 0 ? operatorNamespaces.Contains(volume.Namespace) : volume.Volume?.IsProvisioned() == true)
@@ -74,12 +80,11 @@ internal sealed class Claims
         IEnumerable<ListedVolume> claimed = volumes.Where(v => Of(v) is not null);
         foreach (IGrouping<string, ListedVolume> group in claimed.GroupBy(NamespaceOf, StringComparer.Ordinal))
         {
-            ListOptions unfinished = new() { Namespace = group.Key, FieldSelector = Unfinished };
-            IReadOnlyList<Resource<Pod>>? pods = await cluster.TryListAsync(Pods, unfinished, token);
+            Func<string, string[]>? usersOf = await UsersInAsync(cluster, group.Key, token);
             foreach (ListedVolume volume in group)
             {
                 VolumeClaim claim = byVolume[volume.Name];
-                byVolume[volume.Name] = claim with { Pods = pods?.Where(pod => Uses(pod, claim)).Select(pod => pod.Key.Name).ToList() };
+                byVolume[volume.Name] = claim with { Pods = usersOf?.Invoke(claim.Name) };
             }
         }
     }

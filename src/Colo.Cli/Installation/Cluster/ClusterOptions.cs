@@ -20,7 +20,7 @@ internal static class ClusterOptions
 
     public static readonly Option<string?> Namespace = new("--namespace", "-n")
     {
-        Description = "Namespace (default: the context's; doctor and report search all)",
+        Description = "Namespace (default: the context's; doctor, report and standby search all)",
         HelpName = "NS",
     };
 

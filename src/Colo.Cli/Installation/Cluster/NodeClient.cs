@@ -27,6 +27,10 @@ internal sealed class NodeClient(ClusterConnection cluster, string? operatorName
 
     private readonly ResourceClient<ColoNode> objects = cluster.Of(Type);
 
+    /// <summary>The operator's namespace, if the user has named it. The context's namespace is usually that of a workload.</summary>
+    public static string? NamespaceOf(ParseResult parsed) =>
+        (parsed.GetValue(OperatorNamespace) ?? parsed.GetValue(ClusterOptions.Namespace)) is { Length: > 0 } name ? name : null;
+
     public static IReadOnlyList<NodeOrphan> OrphansOf(IEnumerable<ColoNode> nodes) =>
         [.. nodes.SelectMany(node => node.Status.Orphans, (node, copy) => new NodeOrphan(node, copy))];
 

@@ -26,27 +26,33 @@ internal sealed class OperatorLease(ClusterConnection cluster, IReadOnlyList<V1L
     private readonly long firstAt = Stopwatch.GetTimestamp();
 
     public static async Task<OperatorLease> LookAsync(ClusterConnection cluster, CancellationToken token) =>
-        new(cluster, await ReadAsync(cluster, token));
+        new(cluster, await ReadAsync(cluster, space: null, token));
 
     public async Task<(bool? Runs, string Sentence)> EvaluateAsync(CancellationToken token)
     {
-        IReadOnlyList<V1Lease>? now = await ReadAsync(cluster, token);
+        IReadOnlyList<V1Lease>? now = await ReadAsync(cluster, space: null, token);
         return Evaluate(first, now, Stopwatch.GetElapsedTime(firstAt));
     }
 
     /// <summary>A warning that no operator updates the status. Null if an operator runs, or if that is unknown.</summary>
     public static async Task<string?> WarningAsync(ClusterConnection cluster, IEnumerable<ListedVolume> volumes, CancellationToken token)
     {
-        IReadOnlyList<V1Lease>? leases = await ReadAsync(cluster, token);
-        IReadOnlyList<V1Lease>? before = null;
-        if (SecondReadAfter(leases, DateTimeOffset.UtcNow) is { } delay)
-        {
-            await Task.Delay(delay, token);
-            (before, leases) = (leases, await ReadAsync(cluster, token));
-        }
-
+        (IReadOnlyList<V1Lease>? before, IReadOnlyList<V1Lease>? leases) = await ReadUntilSureAsync(cluster, space: null, token);
         string? warning = Warning(leases, DateTimeOffset.UtcNow, volumes.Max(v => v.Status.LastUpdateTime), before);
         return warning is null || leases is null ? warning : $"{warning}\n{await AgentLeases.DescribeAsync(cluster, token)}";
+    }
+
+    /// <summary>For a status without a time of its own, whose only evidence is the Lease of its namespace.</summary>
+    /// <returns>Runs is null if that is unknown. Doubt is null if an operator runs.</returns>
+    public static async Task<(bool? Runs, string? Doubt)> CheckAsync(ClusterConnection cluster, string space, CancellationToken token)
+    {
+        (IReadOnlyList<V1Lease>? before, IReadOnlyList<V1Lease>? leases) = await ReadUntilSureAsync(cluster, space, token);
+        return leases switch
+        {
+            null => (null, "This status may be outdated. The operator's Lease cannot be read."),
+            [] or [{ Spec.RenewTime: null }] => (null, "This status may be outdated. No operator runs, or leader election is off."),
+            _ => Warning(leases, DateTimeOffset.UtcNow, updated: null, before) is { } warning ? (false, warning) : (true, null),
+        };
     }
 
     /// <summary>Null if one read is enough, or if the Lease is renewed too rarely to wait for it.</summary>
@@ -118,8 +124,22 @@ internal sealed class OperatorLease(ClusterConnection cluster, IReadOnlyList<V1L
             : (null, $"whether the operator runs is unknown: its Lease {Full(held)} was watched for {since} s only");
     }
 
-    private static async Task<IReadOnlyList<V1Lease>?> ReadAsync(ClusterConnection cluster, CancellationToken token) =>
-        (await OwnLeases.TryListAsync(cluster, new() { FieldSelector = $"metadata.name={Name}" }, token))
+    /// <returns>Before is null if one read was enough.</returns>
+    private static async Task<(IReadOnlyList<V1Lease>? Before, IReadOnlyList<V1Lease>? Now)> ReadUntilSureAsync(
+        ClusterConnection cluster, string? space, CancellationToken token)
+    {
+        IReadOnlyList<V1Lease>? leases = await ReadAsync(cluster, space, token);
+        if (SecondReadAfter(leases, DateTimeOffset.UtcNow) is not { } delay)
+        {
+            return (null, leases);
+        }
+
+        await Task.Delay(delay, token);
+        return (leases, await ReadAsync(cluster, space, token));
+    }
+
+    private static async Task<IReadOnlyList<V1Lease>?> ReadAsync(ClusterConnection cluster, string? space, CancellationToken token) =>
+        (await OwnLeases.TryListAsync(cluster, new() { Namespace = space, FieldSelector = $"metadata.name={Name}" }, token))
             ?.Select(r => r.Value).ToList();
 
     private static V1Lease? Renewed(IReadOnlyList<V1Lease> before, IReadOnlyList<V1Lease> now) => now.FirstOrDefault(

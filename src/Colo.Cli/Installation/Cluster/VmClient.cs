@@ -21,8 +21,11 @@ internal sealed class VmClient(ClusterConnection cluster) : IVms
         : await FindAsync(name, token)
             ?? throw new CommandException(ExitCode.Usage, $"no VM '{name}' in namespace '{cluster.Namespace}'");
 
-    public async Task<ProtectedVirtualMachine?> FindAsync(string name, CancellationToken token) =>
-        (await ExplainedAsync(() => resources.FindAsync(new(cluster.Namespace, name), token)))?.Value;
+    public Task<ProtectedVirtualMachine?> FindAsync(string name, CancellationToken token) =>
+        FindAsync(new ObjectKey(cluster.Namespace, name), token);
+
+    public async Task<ProtectedVirtualMachine?> FindAsync(ObjectKey key, CancellationToken token) =>
+        (await ExplainedAsync(() => resources.FindAsync(key, token)))?.Value;
 
     public async Task<ProtectedVirtualMachine> CreateAsync(ProtectedVirtualMachine vm, CancellationToken token) => (await ExplainedAsync(
         () => resources.CreateAsync(cluster.Namespace, JsonSerializer.SerializeToNode(vm, VolumeDocument.JsonOptions)!, token))).Value;
